@@ -30,6 +30,7 @@
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"
 #include "broker/delivery/throttle.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"

@@ -16,6 +16,7 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
 {
     uint64_t marked = 0;
     uint64_t retrying = 0;
+    uint64_t bytes = 0;
     const struct message *m = waiting_first(lq->queue);
     for (; m != NULL; m = waiting_next(m)) {
         bool is_marked = m->sent_seq == MARK_DELAYED;
@@ -27,11 +28,12 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
             !timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)))
             return "a message is still marked as delayed after its delay ended";
         marked += is_marked;
+        bytes += is_marked ? message_length_bytes(m) : 0;
         retrying += is_marked && message_own_deliveries(m) > 0;
     }
     if (retrying != lq->retrying)
         return "the count of retrying messages is wrong";
-    if (marked != lq->delayed)
+    if (marked != lq->delayed || bytes != lq->delayed_bytes)
         return "the count of delayed messages is wrong";
     if (marked > 0 && !timer_is_set(queue_timer_peek(lq, TIMER_DELAY)))
         return "messages are delayed but the delay timer is not set";

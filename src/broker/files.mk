@@ -84,6 +84,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/session.c src/broker/delivery/session.h \
 	src/broker/delivery/settle.c src/broker/delivery/settle.h \
 	src/broker/delivery/throttle.c src/broker/delivery/throttle.h \
+	src/broker/delivery/trim.c src/broker/delivery/trim.h \
 	src/broker/jobs/pending.c src/broker/jobs/pending.h \
 	src/broker/jobs/occurrence.c src/broker/jobs/occurrence.h \
 	src/broker/jobs/schedules.c src/broker/jobs/schedules.h \

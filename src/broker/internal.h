@@ -112,6 +112,8 @@ struct leader_queue {
     bool prefers_polls;
     /* True if a copy-mode message was published since this node became the leader. */
     bool has_copied;
+    /* True while messages beyond a length limit remain to be dropped (broker/delivery/trim.h). */
+    bool has_surplus;
     uint32_t unresponsive; /* The number of clients with is_unresponsive. */
     /* The position in the queue's leases at which authz_enforce_leases() continues. It
      * consists of the expiry time of a lease and the order number of its message. */
@@ -171,7 +173,10 @@ struct leader_queue {
      * clients. They count towards the queue's memory limit. */
     uint64_t presettled_bytes;
     struct admitted admitted;
+    /* The time and the queue's next_order at the end of the last dispatch, for trim_spares(). */
+    struct waiting_place offered;
     uint64_t delayed;
+    uint64_t delayed_bytes;    /* The message_length_bytes() of the delayed messages. */
     uint64_t retrying;         /* The delayed messages that this queue has delivered before. */
     struct failures *failures; /* NULL unless a delivery has failed recently. */
     /* A decaying count of the acks up to acked_ms (broker/delivery/failures.c). */

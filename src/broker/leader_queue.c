@@ -19,6 +19,7 @@
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/throttle.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/publish/producer.h"
@@ -120,6 +121,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     ack_timeouts_begin(b, lq);
     notifications_schedule(b, lq);
     expiry_schedule(b, lq);
+    trim_begin(b, lq);
     temporary_check_soon(b, lq);
     producers_begin(b, lq);
     task_runners_begin(b, lq);

@@ -285,6 +285,8 @@ put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
         [DEAD_DAMAGED] = {"Its body was corrupted on disk. ",
                           "Their bodies were corrupted on disk. "},
         [DEAD_ATTEMPTS] = {"It used up its attempts. ", "They used up their attempts. "},
+        [DEAD_EXPIRED] = {"It expired. ", "They expired. "},
+        [DEAD_MAX_LENGTH] = {"A length limit dropped it. ", "A length limit dropped them. "},
     };
     struct reasons *reasons = reasons_new(of->state, of->readable, SAMPLE_MESSAGES);
     const struct reason_group *g = &reasons->groups[0];

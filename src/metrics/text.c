@@ -130,8 +130,8 @@ metrics_put_topics(struct prom *p, const struct metrics *m)
 
 static const char *const ROLE_NAMES[ROLE_COUNT] = {"publisher", "subscriber", "admin"};
 static const char *const TYPE_NAMES[] = {"distribute", "copy"};
-static const char *const REASON_NAMES[DEAD_REASONS] = {NULL, "nack", "moved", "damaged",
-                                                       "attempts"};
+static const char *const REASON_NAMES[DEAD_REASONS] = {NULL,       "nack",    "moved", "damaged",
+                                                       "attempts", "expired", "maxlen"};
 
 /* --- this process --- */
 

@@ -120,6 +120,7 @@ unlink_from_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_WAITING:
         waiting_remove(q, m);
+        q->counts.waiting_bytes -= message_length_bytes(m);
         break;
     case MESSAGE_UNACKED:
         list_remove(&m->in_unacked);
@@ -168,6 +169,7 @@ link_to_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_WAITING:
         waiting_add(q, m);
+        q->counts.waiting_bytes += message_length_bytes(m);
         break;
     case MESSAGE_UNACKED:
         link_unacked(q, m);

@@ -11,6 +11,7 @@
 #include "base/container/map.h"
 #include "base/container/tree.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "queue/record/record.h"
 #include "queue/subset.h"
 
@@ -221,6 +222,7 @@ struct queue_counts {
     uint64_t paged_bytes;
     uint64_t segment_bytes; /* The total size of the queue's segment files. */
     uint64_t saved_sessions;
+    uint64_t waiting_bytes; /* The message_length_bytes() of the waiting messages. */
 };
 
 /* The reasons for which a publish is rejected (broker/publish/rejections.h). */
@@ -426,6 +428,14 @@ message_cost_bytes(const struct message *m)
     return (uint64_t)m->body->size + m->history_bytes + MESSAGE_COST_BYTES;
 }
 
+/* Returns the size that counts towards max-length-bytes. A job counts with all its contents,
+ * because the index entry by which it is deleted from a segment has no body size. */
+static inline uint64_t
+message_length_bytes(const struct message *m)
+{
+    return m->fields.job_size == 0 ? m->fields.body_size : message_fields_blob_bytes(&m->fields);
+}
+
 /* The most memory that the history of a message can use (queue/message/message_history.h). */
 #define MESSAGE_HISTORY_MAX_BYTES 816
 
@@ -552,6 +562,47 @@ message_has_ttl(const struct message *m)
     return m->fields.ttl_ms != 0 && m->delivery.source_queue == 0;
 }
 
+/* Returns when a waiting message first became ready in its queue, which is never after its ready
+ * time. A dead-letter queue knows only the ready time. */
+static inline uint64_t
+message_waiting_since_ms(const struct message *m)
+{
+    uint64_t since_ms = max_u64(message_retained_since_ms(m), message_fields_ready_ms(&m->fields));
+    return m->delivery.source_queue != 0 ? m->ready_ms : min_u64(since_ms, m->ready_ms);
+}
+
+/* Returns when the message's own time to live ends in its current state, or UINT64_MAX. */
+static inline uint64_t
+message_own_ttl_end_ms(const struct message *m)
+{
+    if (!message_has_ttl(m) || m->state == MESSAGE_DEAD)
+        return UINT64_MAX;
+    if (m->fields.ttl_kind == TTL_TOTAL)
+        return message_retained_since_ms(m) + m->fields.ttl_ms;
+    return m->state == MESSAGE_WAITING
+               ? message_waiting_since_ms(m) + message_fields_ttl_ms(&m->fields)
+               : UINT64_MAX;
+}
+
+/* Returns when message-ttl-ms ends for a message that waits since since_ms, or UINT64_MAX. */
+static inline uint64_t
+queue_ttl_end_ms(const struct queue *q, uint64_t since_ms)
+{
+    uint64_t ttl_ms = q->settings[SETTING_MESSAGE_TTL_MS];
+    return ttl_ms == SETTING_NO_LIMIT ? UINT64_MAX : since_ms + ttl_ms;
+}
+
+/* Works like message_own_ttl_end_ms(), but also applies the queue's message-ttl-ms. */
+static inline uint64_t
+message_ttl_end_ms(const struct message *m)
+{
+    uint64_t end_ms = message_own_ttl_end_ms(m);
+    if (m->queue->settings[SETTING_MESSAGE_TTL_MS] == SETTING_NO_LIMIT ||
+        m->state != MESSAGE_WAITING)
+        return end_ms;
+    return min_u64(end_ms, queue_ttl_end_ms(m->queue, message_waiting_since_ms(m)));
+}
+
 /* Returns true if the queue's retention period or the message's time to live has
  * elapsed. A redrive restarts both. Always returns false for MESSAGE_DEAD, and ignores
  * the time to live of a message in a dead-letter queue. */
@@ -560,8 +611,7 @@ message_is_expired(const struct message *m, uint64_t now_ms)
 {
     uint64_t since_ms = message_retained_since_ms(m);
     uint64_t keep_ms = 1000 * m->queue->settings[SETTING_RETENTION_SECS];
-    return ((keep_ms != 0 && since_ms + keep_ms < now_ms) ||
-            (message_has_ttl(m) && since_ms + m->fields.ttl_ms <= now_ms)) &&
+    return ((keep_ms != 0 && since_ms + keep_ms < now_ms) || message_ttl_end_ms(m) <= now_ms) &&
            m->state != MESSAGE_DEAD;
 }
 

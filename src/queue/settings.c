@@ -273,6 +273,30 @@ static const struct setting_info table[SETTING_COUNT] = {
         "ends (failure), or when it would next be delivered (delivery). auto is like "
         "failure, but marks max-deliveries as a default, which follows max-failures and "
         "is suspended during a short outage of the consumers."},
+    [SETTING_MESSAGE_TTL_MS] = {"message-ttl-ms", SETTING_GROUP_RETENTION, false,
+        OF_PLAIN_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
+        "How long after it first became ready a message expires. A message in flight expires "
+        "only if it is requeued. With 0, only a waiting consumer can receive a message."},
+    [SETTING_MAX_LENGTH] = {"max-length", SETTING_GROUP_LIMITS, false,
+        OF_PLAIN_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
+        "The maximum number of ready messages. on-overflow selects what happens at the limit."},
+    [SETTING_MAX_LENGTH_BYTES] = {"max-length-bytes", SETTING_GROUP_LIMITS, false,
+        OF_PLAIN_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
+        "The maximum total size of the bodies of the ready messages. on-overflow selects what "
+        "happens at the limit."},
+    [SETTING_ON_OVERFLOW] = {"on-overflow", SETTING_GROUP_LIMITS, false,
+        OF_PLAIN_QUEUES, IN_ALL, GUARD_MANAGE,
+        ON_OVERFLOW_REJECT, ON_OVERFLOW_DROP_HEAD, ON_OVERFLOW_REJECT, ON_OVERFLOW_REJECT,
+        "Whether a queue at max-length or max-length-bytes rejects new messages "
+        "(reject-publish), or drops those that it would deliver next (drop-head)."},
+    [SETTING_MAX_PRIORITY] = {"max-priority", SETTING_GROUP_DELIVERY, false,
+        OF_PLAIN_QUEUES, IN_ALL,
+        GUARD_MANAGE, 0, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE,
+        "Caps the priority of new messages on the AMQP scale, on which higher is more urgent. "
+        "A message without a priority then has 0. With 0, the queue ignores priorities."},
 };
 /* clang-format on */
 
@@ -337,7 +361,9 @@ setting_hard_max(enum setting_id id)
 bool
 setting_is_unlimited(enum setting_id id, uint64_t value)
 {
-    return (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY) &&
+    return (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY ||
+            id == SETTING_MESSAGE_TTL_MS || id == SETTING_MAX_LENGTH ||
+            id == SETTING_MAX_LENGTH_BYTES || id == SETTING_MAX_PRIORITY) &&
            value >= table[id].max;
 }
 
@@ -367,6 +393,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_DISPATCH] = {"first-available", "round-robin", "auto"},
     [SETTING_EXHAUST_ON] = {"failure", "delivery", "auto"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},
+    [SETTING_ON_OVERFLOW] = {"reject-publish", "drop-head"},
 };
 
 struct slice

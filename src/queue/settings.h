@@ -88,7 +88,26 @@ enum setting_id {
     SETTING_DELIVERY_BURST,
     SETTING_KEY_DELIVERY_RATE,
     SETTING_KEY_DELIVERY_BURST,
+    /* How long a message may wait, and the limits on the ready messages (broker/delivery/trim.h).
+     * Each can be 0 or SETTING_NO_LIMIT. */
+    SETTING_MESSAGE_TTL_MS,
+    SETTING_MAX_LENGTH,
+    SETTING_MAX_LENGTH_BYTES,
+    SETTING_ON_OVERFLOW, /* An enum on_overflow. */
+    /* The highest message_fields.rank that the queue distinguishes, or MAX_PRIORITY_NONE. */
+    SETTING_MAX_PRIORITY,
     SETTING_COUNT
+};
+
+/* The maximum of a limit for which 0 is an ordinary value. It must be a power of two. */
+#define SETTING_NO_LIMIT  ((uint64_t)1 << 46)
+/* The max-priority with which messages keep the priority that they were published with. */
+#define MAX_PRIORITY_NONE 256
+
+/* The action of a queue that has reached max-length or max-length-bytes. */
+enum on_overflow {
+    ON_OVERFLOW_REJECT,
+    ON_OVERFLOW_DROP_HEAD,
 };
 
 /* How a queue selects the WebSocket or AMQP consumer that receives the next message. */
@@ -236,8 +255,7 @@ struct slice setting_value_name(enum setting_id id, uint64_t value);
 /* The text that people read and write for a value that sets no limit. */
 #define SETTING_UNLIMITED "unlimited"
 
-/* Returns true if the setting is max-messages or max-messages-memory and the value is its
- * maximum. Only the disk then limits the queue. */
+/* Returns true if the value is the maximum of a setting whose maximum sets no limit. */
 bool setting_is_unlimited(enum setting_id id, uint64_t value);
 /* Returns true if the setting's value is an encoded rate (base/text/rate.h). */
 bool setting_is_rate(enum setting_id id);

@@ -112,6 +112,7 @@ count_message(struct walk *walk, const struct message *m)
     walk->counts.volatile_bytes += m->fields.durability > 0 ? 0 : message_cost_bytes(m);
     walk->counts.shared_bytes += message_shared_bytes(m);
     walk->waiting += m->state == MESSAGE_WAITING;
+    walk->counts.waiting_bytes += m->state == MESSAGE_WAITING ? message_length_bytes(m) : 0;
 }
 
 static bool
@@ -284,6 +285,7 @@ check_counts(const struct walk *walk)
            check_count(walk, "dead letters", stored->dead, is->dead) &&
            check_count(walk, "durable messages", stored->durable, is->durable) &&
            check_count(walk, "messages with a ttl", stored->with_ttl, is->with_ttl) &&
+           check_count(walk, "waiting bytes", stored->waiting_bytes, is->waiting_bytes) &&
            check_count(walk, "bytes", stored->memory_bytes, is->memory_bytes) &&
            check_count(walk, "durability-0 bytes", stored->volatile_bytes, is->volatile_bytes) &&
            check_count(walk, "shared bytes", stored->shared_bytes, is->shared_bytes) &&

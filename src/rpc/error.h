@@ -123,6 +123,8 @@ enum failure_kind {
       "bound to it.")                                                                  \
     X(FAILURE_ROUTE_SIZE, 243, REQUEST,                                                \
       "Cannot publish: the bindings lead to more than 4,000 queues. Remove some.")     \
+    X(FAILURE_LENGTH_LIMIT, 245, FULL,                                                 \
+      "Cannot publish: the queue has reached its max-length or max-length-bytes.")     \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \

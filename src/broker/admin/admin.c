@@ -18,6 +18,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
@@ -225,6 +226,7 @@ admin_settings_changed(struct broker *b, struct leader_queue *lq)
     notifications_schedule(b, lq);
     sessions_schedule(b, lq);
     dispatch_settings_changed(b, lq);
+    trim_begin(b, lq);
     ack_timeouts_reschedule(b, lq);
 }
 

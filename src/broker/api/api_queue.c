@@ -9,6 +9,7 @@
 #include "broker/admin/operate.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/delivery/delay.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/name_walk.h"
@@ -259,13 +260,12 @@ describe(struct broker *b, const struct queue *q, struct api_queue *info)
 {
     const struct queue *target = queue_dead_target(b->state, q);
     uint64_t delayed = delays_count(b, leader_queue_of(q));
-    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
     memcpy(info->settings, q->settings, sizeof info->settings);
     if (target != NULL)
         memcpy(info->dead_letter_queue, target->name, strnlen(target->name, API_NAME_BYTES));
     info->created_ms = q->created_ms;
     info->changed_ms = q->changed_ms;
-    info->waiting = q->counts.messages - elsewhere;
+    info->waiting = trim_ready_count(b, leader_queue_of(q));
     info->delayed = delayed;
     info->in_flight = q->counts.in_flight;
     info->dead = q->counts.dead;

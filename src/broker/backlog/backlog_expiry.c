@@ -40,6 +40,9 @@ expires_ms(const struct queue *q, const struct backlog_segment *g, struct expiry
     uint64_t keep_ms =
         1000 * q->settings[g->stream.kind == BACKLOG_DEAD ? SETTING_DLQ_RETENTION_SECS
                                                           : SETTING_RETENTION_SECS];
+    /* Such a queue expires its messages in order, and must not drop them (broker/delivery/trim.h). */
+    if (times.ttl_end_ms != UINT64_MAX && queue_forwards(q))
+        times.ttl_end_ms = UINT64_MAX;
     return min_u64(keep_ms == 0 ? UINT64_MAX : times.retained_ms + keep_ms + 1, times.ttl_end_ms);
 }
 
@@ -80,8 +83,7 @@ times_of(const struct message *m)
     uint64_t since_ms = message_retained_since_ms(m);
     if (m->state == MESSAGE_DEAD)
         return (struct expiry_times){m->dead_ms, UINT64_MAX};
-    return (struct expiry_times){since_ms,
-                                 message_has_ttl(m) ? since_ms + m->fields.ttl_ms : UINT64_MAX};
+    return (struct expiry_times){since_ms, message_own_ttl_end_ms(m)};
 }
 
 /* Returns the first segment with an id above `after` that may contain an expired
@@ -144,6 +146,8 @@ backlog_expiry_end(struct broker *b, struct leader_queue *lq)
 bool
 backlog_expiry_catch_up(struct broker *b, struct leader_queue *lq, uint64_t time_ms)
 {
+    if (trim_is_pending(lq))
+        return true;
     if (lq->queue->counts.segment_bytes > EXPIRY_SMALL_BYTES)
         return false;
     backlog_expiry_begin(b, lq);

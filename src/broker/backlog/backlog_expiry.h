@@ -33,7 +33,7 @@ void backlog_expiry_step(struct broker *b, struct leader_queue *lq);
 
 /* Returns true if the queue has at most EXPIRY_SMALL_BYTES of segments, and they may
  * contain a message that had expired at cluster time time_ms. Calls
- * backlog_expiry_begin() first for such a small queue. */
+ * backlog_expiry_begin() first for such a small queue. Also returns true if trim_is_pending(). */
 bool backlog_expiry_catch_up(struct broker *b, struct leader_queue *lq, uint64_t time_ms);
 
 /* Ends the queue's pass, if one is running. */

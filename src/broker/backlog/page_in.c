@@ -481,6 +481,18 @@ plan_keys(struct step *s)
     return false;
 }
 
+/* Requests the messages that are to be trimmed, whatever else is resident. */
+static void
+plan_trimmed(struct step *s)
+{
+    for (struct tree_node *n = tree_first(&s->q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->leader.is_trimmed && !is_fetching(s->in, g))
+            (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, s->window);
+        s->visits++;
+    }
+}
+
 static void
 plan(struct step *s)
 {
@@ -494,6 +506,8 @@ plan(struct step *s)
     if (s->is_starved && keys_are_active(s->q))
         page_out_make_room(s->b, s->lq);
     plan_look_ahead(s);
+    if (s->lq->pager.is_trimming)
+        plan_trimmed(s);
     plan_shared(s);
     plan_due_delays(s);
     in->has_more_keys = s->q->key_plan != NULL && plan_keys(s);
@@ -513,12 +527,12 @@ static struct page_in_limits
 limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_segment *g)
 {
     uint64_t min_bytes = max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
-    uint64_t allowed_bytes =
-        pager_available(s->b, g, s->is_starved ? MEMORY_DELIVER : MEMORY_SPARE);
+    bool is_awaited = s->is_starved || g->leader.is_trimmed;
+    uint64_t allowed_bytes = pager_available(s->b, g, is_awaited ? MEMORY_DELIVER : MEMORY_SPARE);
     uint64_t max_bytes = s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
     /* The reserve is only for the next message. A later one might have to wait for another segment,
      * and its memory could then be missing for that segment's message. */
-    if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0 &&
+    if (allowed_bytes < min_bytes && is_awaited && s->q->counts.in_flight == 0 &&
         (g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms) ||
          g == backlog_first_due_delay(s->q, s->now_ms))) {
         allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
@@ -563,6 +577,7 @@ run_fetch(struct step *s,
         is_done || result == READER_END ? 0 : excess_u64(fetch->quota_bytes, builder.memory_bytes);
     if (page_in_has_effect(&builder, g)) {
         s->has_progress = true;
+        g->leader.is_trimmed = false;
         fetch->used_ms = s->now_ms;
     }
     /* No read is pending, so only the timer can lead to an attempt with a more urgent need. */
@@ -633,7 +648,7 @@ page_in_on_demand(struct broker *b, struct leader_queue *lq)
     struct pager_queue *pq = &lq->pager;
     if (pq->page_in != NULL && pq->page_in->is_stepping)
         return;
-    if (list_is_empty(&pq->polls) &&
+    if (list_is_empty(&pq->polls) && !pq->is_trimming &&
         (!has_waiting_segments(lq->queue) ||
          (!leader_queue_has_demand(lq) && lq->queue->totals.delivered < pq->check_at_delivered)))
         return;

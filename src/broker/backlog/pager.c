@@ -5,6 +5,7 @@
  * delivery does no work for the pager. */
 #include "broker/backlog/pager.h"
 
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
 #include "queue/message/ledger.h"
@@ -57,13 +58,16 @@ pager_forget_queues(struct broker *b)
         list_init(&p->ranks[i]);
 }
 
-/* Counts expired and purged messages too, because they also empty the read-ahead
+/* Counts expired, dropped and purged messages too, because they also empty the read-ahead
  * window. */
 static uint64_t
 consumed_count(const struct queue *q)
 {
-    return q->totals.delivered + ledger_removed(q, REMOVED_DELETED) +
-           ledger_removed(q, REMOVED_EXPIRED) + ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
+    return q->totals.delivered + q->totals.dead_for[DEAD_EXPIRED] +
+           q->totals.dead_for[DEAD_MAX_LENGTH] +
+           (trim_has_length_limit(q) ? ledger_removed(q, REMOVED_DISCARDED) : 0) +
+           ledger_removed(q, REMOVED_DELETED) + ledger_removed(q, REMOVED_EXPIRED) +
+           ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
 }
 
 void
@@ -136,7 +140,7 @@ pager_measure(const struct broker *b, struct leader_queue *lq)
     struct pager_queue *pq = &lq->pager;
     uint64_t now_ms = b->clock.time_ms;
     if (q->session_order.count > q->counts.saved_sessions || lq->poll_count > 0 ||
-        q->totals.delivered != pq->delivered)
+        pq->is_trimming || q->totals.delivered != pq->delivered)
         pq->active_until_ms = now_ms + ACTIVE_MS;
     pq->delivered = q->totals.delivered;
 

@@ -141,6 +141,7 @@ struct pager_queue {
     struct compaction *compaction; /* NULL until the queue's first compaction step. */
     uint64_t look_ahead_until_ms;  /* Until when the look-ahead limit is reported. */
     bool has_had_unreadable;
+    bool is_trimming; /* True if a segment has leader.is_trimmed, which counts as a consumer. */
 };
 
 /* A read-ahead window. Page-in starts below low_bytes and stops at high_bytes. */

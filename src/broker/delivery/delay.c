@@ -45,6 +45,7 @@ delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m
         return;
     m->sent_seq = MARK_DELAYED;
     lq->delayed++;
+    lq->delayed_bytes += message_length_bytes(m);
     lq->retrying += message_own_deliveries(m) > 0;
     timer_advance(b, queue_timer(lq, TIMER_DELAY), m->ready_ms);
 }
@@ -57,6 +58,7 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     assert(lq->delayed > 0);
     m->sent_seq = 0;
     lq->delayed--;
+    lq->delayed_bytes -= message_length_bytes(m);
     lq->retrying -= message_own_deliveries(m) > 0;
 }
 

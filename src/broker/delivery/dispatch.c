@@ -476,11 +476,13 @@ dispatch(struct broker *b, struct leader_queue *lq)
         expiry_hurry(b, lq);
         return;
     }
-    bool is_complete = deliver_all(b, lq);
+    bool is_complete = (lq->has_surplus && !trim_step(b, lq)) || deliver_all(b, lq);
     if (lq->queue->counts.paged > 0)
         page_in_on_demand(b, lq);
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
+    if (trim_has_ttl(lq->queue) || trim_has_length_limit(lq->queue))
+        trim_after_dispatch(b, lq, is_complete);
     if (!is_complete)
         timer_set_due(b, &lq->timers[TIMER_DISPATCH]);
     else if (!list_is_empty(&lq->draining))
@@ -516,7 +518,7 @@ dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
 {
     return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
            timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || expiry_is_due(b, lq) ||
-           !throttle_allows(lq);
+           lq->has_surplus || !throttle_allows(lq);
 }
 
 void

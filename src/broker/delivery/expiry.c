@@ -182,20 +182,13 @@ expire_dead(struct broker *b, struct leader_queue *lq)
 
 /* --- Individual expiry: per-message TTLs, and retention after a redrive --- */
 
-void
-expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
-{
-    work_charge(b, REMOVAL_STEPS);
-    admin_revoke(b, lq, m, REMOVED_EXPIRED);
-    notifications_schedule(b, lq);
-    /* The removal may allow another delivery: the next message with the same message
-     * key, or another message for the consumer that had this one. */
-    dispatch_soon(b, lq);
-}
-
-/* Dead-letters or discards a waiting message that has used up its deliveries. */
+/* Dead-letters or discards a waiting message. */
 static void
-exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
+dead_letter(struct broker *b,
+            struct leader_queue *lq,
+            struct message *m,
+            enum move_cause cause,
+            enum dead_reason reason)
 {
     work_charge(b, REMOVAL_STEPS);
     delay_message_leaves(lq, m);
@@ -206,9 +199,37 @@ exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
     }
     struct requeue how = requeue_begin(b, lq->queue, batch_begin(b, false));
     struct record_message fields = {
-        .id = m->id, .dead_order = how.dead_order, .cause = MOVE_EXHAUSTED};
-    message_dead_letter(b->state, m, DEAD_ATTEMPTS, &how);
+        .id = m->id, .dead_order = how.dead_order, .cause = (uint8_t)cause};
+    message_dead_letter(b->state, m, reason, &how);
     batch_add_message(b, lq, RECORD_MOVE_TO_DLQ, &fields);
+}
+
+void
+expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    if (m->state == MESSAGE_WAITING && m->fields.durability > 0 &&
+        message_ttl_end_ms(m) <= b->clock.time_ms && queue_forwards(lq->queue)) {
+        dead_letter(b, lq, m, MOVE_EXPIRED, DEAD_EXPIRED);
+        return;
+    }
+    work_charge(b, REMOVAL_STEPS);
+    admin_revoke(b, lq, m, REMOVED_EXPIRED);
+    notifications_schedule(b, lq);
+    /* The removal may allow another delivery: the next message with the same message
+     * key, or another message for the consumer that had this one. */
+    dispatch_soon(b, lq);
+}
+
+void
+expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    if (queue_forwards(lq->queue)) {
+        dead_letter(b, lq, m, MOVE_MAX_LENGTH, DEAD_MAX_LENGTH);
+        return;
+    }
+    work_charge(b, REMOVAL_STEPS);
+    admin_revoke(b, lq, m, REMOVED_DISCARDED);
+    dispatch_soon(b, lq);
 }
 
 void
@@ -217,7 +238,7 @@ expiry_remove_undeliverable(struct broker *b, struct leader_queue *lq, struct me
     if (message_is_expired(m, b->clock.time_ms))
         expiry_remove(b, lq, m);
     else
-        exhaust(b, lq, m);
+        dead_letter(b, lq, m, MOVE_EXHAUSTED, DEAD_ATTEMPTS);
 }
 
 /* A receive request can remove undeliverable messages for a whole turn before its
@@ -227,6 +248,8 @@ BATCH_ASSERT_BOUNDED(WORK_TURN_STEPS / REMOVAL_STEPS + 1, 0);
 struct message *
 expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
 {
+    if (lq->has_surplus && !trim_step(b, lq))
+        return NULL;
     do {
         struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
         if (m == NULL || !expiry_is_undeliverable(m, b->clock.time_ms))
@@ -234,6 +257,13 @@ expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct messag
         expiry_remove_undeliverable(b, lq, m);
     } while (work_may_continue(b));
     return NULL;
+}
+
+/* A queue that forwards its expired messages must do so in order, so only trimming expires them. */
+static bool
+needs_ttl_scan(const struct queue *q)
+{
+    return q->counts.with_ttl > 0 && !queue_forwards(q);
 }
 
 /* Scans a bounded number of messages for expiry, and returns true at the end of the
@@ -245,16 +275,18 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
     const struct queue *q = lq->queue;
     struct tree_node *next = message_ids_lower(&q->messages, &lq->ttl_seen, true);
     uint64_t old_ms = expiry_is_due(b, lq) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
+    bool scans_ttl = needs_ttl_scan(q);
     for (bool is_first = true; next != NULL; is_first = false) {
         if (!is_first && !work_may_continue(b))
             return false;
         work_charge(b, WORK_VISIT_STEPS);
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        if (q->counts.with_ttl == 0 && m->fields.received_ms >= old_ms)
+        if (!scans_ttl && m->fields.received_ms >= old_ms)
             break;
         next = tree_next(next);
         lq->ttl_seen = m->id;
-        if (message_is_expired(m, b->clock.time_ms))
+        if (scans_ttl ? message_is_expired(m, b->clock.time_ms) && !trim_spares(m)
+                      : message_retained_since_ms(m) < old_ms)
             expiry_remove(b, lq, m);
     }
     lq->ttl_seen = (struct uuid){{0}};
@@ -375,7 +407,7 @@ static uint64_t
 deadline_ms(const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    if (q->counts.with_ttl > 0 || q->dedups.count > 0 || ledger_sum(q->volatile_ledger.removed) > 0)
+    if (needs_ttl_scan(q) || q->dedups.count > 0 || ledger_sum(q->volatile_ledger.removed) > 0)
         return 0;
     if (q->jobs != NULL && job_index_count_stale(q) > 0)
         return 0;

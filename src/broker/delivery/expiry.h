@@ -3,6 +3,7 @@
 #ifndef HF_BROKER_EXPIRY_H
 #define HF_BROKER_EXPIRY_H
 
+#include "broker/delivery/trim.h"
 #include "queue/message/requeue.h"
 
 struct broker;
@@ -26,14 +27,16 @@ bool expiry_is_due(const struct broker *b, const struct leader_queue *lq);
  * messages. */
 void expiry_hurry(struct broker *b, struct leader_queue *lq);
 /* Removes a message for which message_is_expired() is true, and schedules a
- * dispatch. */
+ * dispatch. If its time to live has ended and queue_forwards(), it becomes a dead letter. */
 void expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m);
+/* Works like expiry_remove() for a waiting message that exceeds a length limit. */
+void expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m);
 
 /* Returns true if a waiting message must be removed instead of being delivered. */
 static inline bool
 expiry_is_undeliverable(const struct message *m, uint64_t now_ms)
 {
-    return message_is_expired(m, now_ms) ||
+    return (message_is_expired(m, now_ms) && !trim_spares(m)) ||
            (message_is_exhausted(m) && !message_lacks_dead_space(m));
 }
 

@@ -10,6 +10,7 @@
 
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/jobs/pending.h"
 #include "broker/outbox.h"
@@ -217,7 +218,7 @@ check_delay(const struct broker *b,
     uint64_t retention_secs =
         q->topic != NULL ? fanout_retention_secs(b, lq) : q->settings[SETTING_RETENTION_SECS];
     return publish_check_lifetime(message_fields_ready_ms(f) - f->received_ms, retention_secs,
-                                  f->ttl_ms, ret_late);
+                                  f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, ret_late);
 }
 
 void
@@ -231,6 +232,13 @@ publish_explain(const struct broker *b,
         (void)publish_check_time(b, publish->deliver_at_ms, ret_late);
     else if (failure_is_late_delay(code))
         (void)check_delay(b, lq, &publish->fields, ret_late);
+}
+
+uint64_t
+publish_length_bytes(const struct publish_fields *publish)
+{
+    const struct message_fields *f = &publish->fields;
+    return publish->body->size - (f->job_size > 0 ? 0 : f->key_size + f->attributes_size);
 }
 
 struct memory_charge
@@ -283,6 +291,9 @@ publish_check_capacity(const struct broker *b,
     if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
         replaced.memory_bytes == 0)
         return FAILURE_QUEUE_FULL;
+    if (trim_has_length_limit(q) && replaced.memory_bytes == 0 &&
+        trim_check_length(b, lq, publish_length_bytes(publish)) != 0)
+        return FAILURE_LENGTH_LIMIT;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
     if (queue_memory_bytes(q) - replaced.memory_bytes + added_bytes >

@@ -39,6 +39,8 @@ void publish_explain(const struct broker *b,
                      const struct publish_fields *publish,
                      unsigned code,
                      struct late_delay *ret_late);
+/* Returns the message_length_bytes() that the message will have. */
+uint64_t publish_length_bytes(const struct publish_fields *publish);
 /* Returns what one message in a queue adds to its tenant's usage. For a topic, pass the result to
  * fanout_charge(). */
 struct memory_charge publish_charge(const struct publish_fields *publish);

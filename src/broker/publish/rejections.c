@@ -36,6 +36,7 @@ rejection_reason_of(unsigned code)
 {
     switch (code) {
     case FAILURE_QUEUE_FULL:
+    case FAILURE_LENGTH_LIMIT:
         return REJECTED_MAX_MESSAGES;
     case FAILURE_QUEUE_MEMORY:
         return REJECTED_QUEUE_MEMORY;

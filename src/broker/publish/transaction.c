@@ -311,9 +311,10 @@ admit_rate(struct commit *x)
 }
 
 static void
-admit_message(struct leader_queue *lq, uint64_t cost_bytes)
+admit_message(struct leader_queue *lq, const struct publish_fields *publish, uint64_t cost_bytes)
 {
     lq->admitted.messages++;
+    lq->admitted.body_bytes += publish_length_bytes(publish);
     lq->admitted.memory_bytes += cost_bytes;
     lq->admitted.disk_bytes += cost_bytes;
 }
@@ -333,14 +334,14 @@ admit_send(struct broker *b, struct leader_queue *lq, const struct publish_field
     b->memory.pending.dedup_bytes += charge.dedup_bytes;
     lq->admitted.memory_bytes += charge.dedup_bytes;
     if (t == NULL) {
-        admit_message(lq, cost_bytes);
+        admit_message(lq, publish, cost_bytes);
         return;
     }
     lq->admitted.disk_bytes += cost_bytes;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct queue *q = t->subscriptions[i]->queue;
         if (q != NULL && subscription_is_selected(t, i, lq->matches))
-            admit_message(leader_queue_of(q), cost_bytes);
+            admit_message(leader_queue_of(q), publish, cost_bytes);
     }
 }
 

@@ -24,6 +24,7 @@ struct client;
  * of its later sends count them as stored. All fields are zero at any other time. */
 struct admitted {
     uint64_t messages;
+    uint64_t body_bytes;
     uint64_t memory_bytes;
     uint64_t disk_bytes;
 };

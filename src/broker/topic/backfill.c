@@ -19,6 +19,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/grants.h"
@@ -118,12 +119,17 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
     if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
         (overflow_serves(sub) && overflow_replaces_backlog(b, sub)))
         return (struct capacity){0, 0};
-    return (struct capacity){
+    struct capacity capacity = {
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4, q->counts.messages),
         min_u64(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
                         q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
                 resident_bytes_left(b, sub, quarters)),
     };
+    if (!trim_has_length_limit(q))
+        return capacity;
+    struct queue_length left = trim_capacity(b, leader_queue_of(q));
+    return (struct capacity){min_u64(capacity.messages, left.messages),
+                             min_u64(capacity.bytes, left.bytes)};
 }
 
 static bool

@@ -24,7 +24,8 @@ put_older(const struct options *o, struct slice value, struct bytes *out)
 static enum ctl_exit
 put_reason(const struct options *o, struct slice value, struct bytes *out)
 {
-    static const char *const reasons[] = {"nack", "moved", "damaged", "attempts"};
+    static const char *const reasons[] = {"nack",     "moved",   "damaged",
+                                          "attempts", "expired", "maxlen"};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
         if (!slice_equal(value, slice_from_text(reasons[i])))
             continue;
@@ -32,7 +33,8 @@ put_reason(const struct options *o, struct slice value, struct bytes *out)
         return CTL_DONE;
     }
     return ctl_fail(o, CTL_USAGE,
-                    "--filter reason=%.*s: the reason must be nack, moved, damaged or attempts",
+                    "--filter reason=%.*s: the reason must be nack, moved, damaged, attempts, "
+                    "expired or maxlen",
                     (int)value.size, (const char *)value.data);
 }
 
@@ -72,13 +74,14 @@ put_pair(
         *seen |= 1u << i;
         return NAMES[i].put(o, slice_of(equals + 1, pair.size - size - 1), out);
     }
-    return ctl_fail(
-        o, CTL_USAGE,
-        is_dead ? "--filter %.*s: filter dead letters with a comma-separated list of "
-                  "reason=nack|moved|damaged|attempts, older=DURATION, key=PUBLISHERKEY and "
-                  "text=TEXT"
-                : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
-        (int)pair.size, (const char *)pair.data);
+    return ctl_fail(o, CTL_USAGE,
+                    is_dead
+                        ? "--filter %.*s: filter dead letters with a comma-separated list of "
+                          "reason=nack|moved|damaged|attempts|expired|maxlen, older=DURATION, "
+                          "key=PUBLISHERKEY and "
+                          "text=TEXT"
+                        : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
+                    (int)pair.size, (const char *)pair.data);
 }
 
 enum ctl_exit

@@ -447,7 +447,7 @@ put_converted(struct bytes *out, const struct delivery *d)
     const struct amqp_header header = {
         .is_durable = f->durability == 2,
         .priority = amqp_priority_of(f->priority),
-        .ttl_ms = f->ttl_ms,
+        .ttl_ms = f->ttl_kind == TTL_WAIT_SECS ? 0 : f->ttl_ms - (f->ttl_kind == TTL_WAIT),
     };
     const struct labels labels = envelope_of(d->body, f).labels;
     struct content content;

@@ -24,10 +24,9 @@ read_reason(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
     static const struct {
         const char *name;
         enum dead_reason reason;
-    } reasons[] = {{"nack", DEAD_NACK},
-                   {"moved", DEAD_MOVED},
-                   {"damaged", DEAD_DAMAGED},
-                   {"attempts", DEAD_ATTEMPTS}};
+    } reasons[] = {{"nack", DEAD_NACK},       {"moved", DEAD_MOVED},
+                   {"damaged", DEAD_DAMAGED}, {"attempts", DEAD_ATTEMPTS},
+                   {"expired", DEAD_EXPIRED}, {"maxlen", DEAD_MAX_LENGTH}};
     const struct json_member *m = json_find(&p->object, "reason");
     if (m == NULL)
         return;

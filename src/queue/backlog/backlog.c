@@ -127,6 +127,7 @@ add_counts(struct queue_counts *counts, const struct backlog_segment *g, uint64_
     counts->durable += sign * g->left.messages;
     counts->paged += sign * g->left.messages;
     counts->with_ttl += sign * g->left.with_ttl;
+    counts->waiting_bytes += sign * g->left.waiting_bytes;
     counts->dead += sign * dead;
     counts->paged_dead += sign * dead;
     for (int reason = 0; reason < DEAD_REASONS; reason++)

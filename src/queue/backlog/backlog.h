@@ -72,7 +72,8 @@ struct backlog_counts {
     uint32_t delivered;
     uint32_t jobs; /* Messages that own a job id (queue/jobs/job_index.h). */
     uint32_t dead_for[DEAD_REASONS];
-    uint32_t stored_bytes; /* The size of the messages in the file. */
+    uint32_t waiting_bytes; /* See queue_counts.waiting_bytes. */
+    uint32_t stored_bytes;  /* The size of the messages in the file. */
     /* The memory that the messages would use if they were paged in
      * (message_cost_bytes()). */
     uint32_t memory_bytes;
@@ -88,6 +89,7 @@ struct backlog_leader_fields {
     /* True if the last attempt to read the segment's first remaining messages failed
      * permanently. */
     bool is_unreadable;
+    bool is_trimmed; /* True if broker/delivery/trim.h waits for its first messages. */
     /* For a segment of a single message key: the bytes of that key's messages that the
      * leader tries to keep in memory ahead of the consumers (broker/backlog/page_in.c). */
     uint32_t window_bytes;
@@ -141,7 +143,8 @@ struct backlog_segment {
      * exception is min_id, which advances with front.id if ids_ascend is set. */
     struct uuid min_id;
     struct uuid max_id;
-    bool ids_ascend; /* True if the file is also sorted by message id. */
+    bool ids_ascend;   /* True if the file is also sorted by message id. */
+    bool has_wait_ttl; /* True if a message in the file has a ttl_kind other than TTL_TOTAL. */
     /* When the retention periods started. For a dead letter, that is the time of
      * dead-lettering. */
     uint64_t min_retained_ms;

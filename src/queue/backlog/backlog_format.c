@@ -154,7 +154,8 @@ counts_are_valid(const struct backlog_segment *g)
         remaining -= !backlog_has_message(g, number);
     return left->messages > 0 && left->messages == remaining && left->with_ttl <= left->messages &&
            left->with_handle <= left->messages && left->delivered <= left->messages &&
-           left->jobs <= left->messages && left->dead_for[0] == 0 &&
+           left->jobs <= left->messages && left->waiting_bytes <= left->stored_bytes &&
+           left->dead_for[0] == 0 &&
            dead == (g->stream.kind == BACKLOG_DEAD ? left->messages : 0) &&
            left->stored_bytes <= g->size_bytes - g->front.offset &&
            /* The factor is 2 because a message's history can be twice as large in
@@ -210,9 +211,10 @@ snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
         bytes_put_u32(out, g->left.dead_for[reason]);
     bytes_put_u32(out, g->left.stored_bytes);
     bytes_put_u32(out, g->left.memory_bytes);
+    bytes_put_u32(out, g->left.waiting_bytes);
     bytes_put(out, g->min_id.b, UUID_SIZE);
     bytes_put(out, g->max_id.b, UUID_SIZE);
-    bytes_put_u8(out, g->ids_ascend);
+    bytes_put_u8(out, (uint8_t)(g->ids_ascend | g->has_wait_ttl << 1));
     bytes_put_u64(out, g->min_retained_ms);
     bytes_put_u64(out, g->max_retained_ms);
     bytes_put_u64(out, g->min_ttl_end_ms);
@@ -253,17 +255,19 @@ snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segmen
         g->left.dead_for[reason] = read_u32(r);
     g->left.stored_bytes = read_u32(r);
     g->left.memory_bytes = read_u32(r);
+    g->left.waiting_bytes = read_u32(r);
     read_copy(r, g->min_id.b, UUID_SIZE);
     read_copy(r, g->max_id.b, UUID_SIZE);
-    uint8_t ids_ascend = read_u8(r);
-    g->ids_ascend = ids_ascend == 1;
+    uint8_t flags = read_u8(r);
+    g->ids_ascend = (flags & 1) != 0;
+    g->has_wait_ttl = (flags & 2) != 0;
     g->min_retained_ms = read_u64(r);
     g->max_retained_ms = read_u64(r);
     g->min_ttl_end_ms = read_u64(r);
     g->max_ttl_end_ms = read_u64(r);
     get_stream(r, &g->stream);
     g->sample_count = read_u8(r);
-    if (ids_ascend > 1 || g->sample_count > BACKLOG_SAMPLES)
+    if (flags > 3 || g->sample_count > BACKLOG_SAMPLES)
         r->bad = true;
     for (uint8_t i = 0; i < g->sample_count && !r->bad; i++) {
         g->samples[i].number = read_u32(r);

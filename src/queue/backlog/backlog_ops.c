@@ -79,6 +79,7 @@ count_message(struct backlog_counts *left,
     left->delivered += sign * (m->state == MESSAGE_WAITING && message_own_deliveries(m) > 0);
     left->jobs += sign * message_owns_job_id(m);
     left->dead_for[m->dead_reason] += sign * (m->state == MESSAGE_DEAD);
+    left->waiting_bytes += m->state == MESSAGE_DEAD ? 0 : sign * (uint32_t)message_length_bytes(m);
     left->stored_bytes += sign * (uint32_t)stored_bytes;
     left->memory_bytes += sign * (uint32_t)resident_cost_bytes(m);
 }
@@ -245,9 +246,8 @@ describe_appended(struct backlog_segment *g, const struct message *m, size_t sto
     }
     widen(&g->min_retained_ms, &g->max_retained_ms,
           m->state == MESSAGE_DEAD ? m->dead_ms : since_ms);
-    widen(&g->min_ttl_end_ms, &g->max_ttl_end_ms,
-          m->state != MESSAGE_DEAD && message_has_ttl(m) ? since_ms + m->fields.ttl_ms
-                                                         : UINT64_MAX);
+    widen(&g->min_ttl_end_ms, &g->max_ttl_end_ms, message_own_ttl_end_ms(m));
+    g->has_wait_ttl = g->has_wait_ttl || m->fields.ttl_kind != TTL_TOTAL;
     g->last_ready_ms = m->ready_ms;
     g->last_order = m->order;
     g->size_bytes += (uint32_t)stored_bytes;
@@ -670,6 +670,7 @@ backlog_delete_message(struct state *s,
     left.with_handle -= counts->with_handle;
     left.delivered -= counts->delivered;
     left.jobs -= counts->jobs;
+    left.waiting_bytes -= counts->waiting_bytes;
     left.stored_bytes -= counts->stored_bytes;
     left.memory_bytes -= counts->memory_bytes;
     flip_gone(s, q, g, number, &left);

@@ -111,7 +111,7 @@ job_index_count_stale(const struct queue *q)
 static struct job_lifetime
 lifetime_of(const struct job_entry *job)
 {
-    return job->has_lifetime ? job->lifetime[0] : (struct job_lifetime){uuid7_ms(&job->id), 0};
+    return job->has_lifetime ? job->lifetime[0] : (struct job_lifetime){uuid7_ms(&job->id), 0, 0};
 }
 
 bool
@@ -262,14 +262,16 @@ job_index_page_out(struct state *s,
                    uint32_t stored_bytes)
 {
     const struct backlog_counts counts = backlog_counts_of(m, stored_bytes);
-    const struct job_lifetime lifetime = {message_retained_since_ms(m), m->fields.ttl_ms};
+    const struct job_lifetime lifetime = {message_retained_since_ms(m), m->fields.ttl_ms,
+                                          m->history_bytes};
     const struct job_entry job = {
         .id = m->id,
         .segment = segment,
         .account = m->fields.account & ACCOUNT_ID_MAX,
         .attempts = min_u64(message_own_deliveries(m), ATTEMPTS_MASK) & ATTEMPTS_MASK,
         .ready_ms = m->ready_ms & READY_MASK,
-        .has_lifetime = lifetime.ttl_ms != 0 || lifetime.retained_ms != uuid7_ms(&m->id),
+        .has_lifetime = lifetime.ttl_ms != 0 || m->history_bytes != 0 ||
+                        lifetime.retained_ms != uuid7_ms(&m->id),
         .has_handle = counts.with_handle != 0,
         .was_delivered = counts.delivered != 0,
         .stored_bytes = counts.stored_bytes & BYTES_MASK,
@@ -340,6 +342,8 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
             .with_handle = job->has_handle,
             .delivered = job->was_delivered,
             .jobs = 1,
+            .waiting_bytes =
+                (uint32_t)job->memory_bytes - MESSAGE_COST_BYTES - lifetime_of(job).history_bytes,
             .stored_bytes = job->stored_bytes,
             .memory_bytes = job->memory_bytes,
         };
@@ -408,7 +412,8 @@ digest_job(const struct queue *q, const struct job_entry *job)
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, q->number), &job->id);
     h = digest_mix(digest_mix(h, job->segment), pack_account(job));
     h = digest_mix(digest_mix(h, pack_time(job)), pack_place(job));
-    h = digest_mix(digest_mix(h, lifetime_of(job).retained_ms), lifetime_of(job).ttl_ms);
+    h = digest_mix(digest_mix(h, lifetime_of(job).retained_ms),
+                   (uint64_t)lifetime_of(job).history_bytes << 32 | lifetime_of(job).ttl_ms);
     return digest_mix_bytes(h, slice_of(job->hash, JOB_HASH_BYTES));
 }
 
@@ -425,6 +430,7 @@ snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entr
     if (job->has_lifetime) {
         bytes_put_u64(out, job->lifetime[0].retained_ms);
         bytes_put_u32(out, job->lifetime[0].ttl_ms);
+        bytes_put_u32(out, job->lifetime[0].history_bytes);
     }
 }
 
@@ -451,10 +457,11 @@ snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
     job.number = number & NUMBER_MASK;
     job.memory_bytes = place >> 23 & BYTES_MASK;
     job.stored_bytes = place & BYTES_MASK;
-    struct job_lifetime lifetime = {0, 0};
+    struct job_lifetime lifetime = {0, 0, 0};
     if (job.has_lifetime) {
         lifetime.retained_ms = read_u64(r);
         lifetime.ttl_ms = read_u32(r);
+        lifetime.history_bytes = read_u32(r);
     }
     if (!reader_done(r) || q == NULL || lookup(q, job.hash) != NULL)
         return ST_CORRUPT;

@@ -26,10 +26,11 @@
 struct message_outcome;
 struct undo_record;
 
-/* What determines when a message expires. */
+/* What determines when a message expires, and the size of its history. */
 struct job_lifetime {
     uint64_t retained_ms; /* See message_retained_since_ms(). */
     uint32_t ttl_ms;
+    uint32_t history_bytes;
 };
 
 struct job_entry {
@@ -49,8 +50,8 @@ struct job_entry {
     uint64_t stored_bytes : 23;
     uint64_t memory_bytes : 23;
     uint64_t number : 18; /* The message's number in its segment. */
-    /* One element if has_lifetime is set. Otherwise the message has no time to live, and its
-     * retention period starts at the time in its id. */
+    /* One element if has_lifetime is set. Otherwise the message has no time to live or history,
+     * and its retention period starts at the time in its id. */
     struct job_lifetime lifetime[];
 };
 

@@ -29,6 +29,8 @@ create_message(struct state *s,
     m->queue = q;
     m->id = publish->id;
     m->fields = *f;
+    if (q->settings[SETTING_MAX_PRIORITY] != MAX_PRIORITY_NONE)
+        message_fields_cap_priority(&m->fields, q->settings[SETTING_MAX_PRIORITY]);
     message_hold_blob(s, m, body);
     /* Excludes the message from a snapshot in progress. */
     m->snapshot_generation = s->snapshot_generation;

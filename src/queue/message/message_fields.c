@@ -5,6 +5,8 @@
 
 #include "base/crc32c.h"
 #include "base/limits.h"
+#include "base/minmax.h"
+#include "encoding/amqp_sections.h"
 #include "queue/index.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -141,7 +143,7 @@ get_late(struct reader *r, uint8_t *last, struct message_fields *f, struct late_
         return get_block(r, number, value, blocks);
 #define GET(its_number, name, min, max)                                                            \
     if (number == its_number) {                                                                    \
-        f->name = (__typeof__(f->name))value;                                                      \
+        f->name = value & LATE_MASK(max);                                                          \
         return value <= max && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;                           \
     }
     LATE_FIELDS(GET)
@@ -179,11 +181,43 @@ message_fields_are_valid(const struct message_fields *f)
         return false;
     LATE_FIELDS(CHECK)
     if (f->job_size > 0 && (!is_within(f->job_size, JOB_HASH_BYTES + 1, JOB_STORED_BYTES) ||
-                            f->durability == 0 || f->envelope_size > 0))
+                            f->durability == 0 || f->envelope_size > 0 || f->ttl_kind != TTL_TOTAL))
         return false;
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
            f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_RAW_BINARY) &&
            f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
+}
+
+void
+message_fields_set_wait_ttl(struct message_fields *f, uint64_t ttl_ms)
+{
+    assert(ttl_ms <= WAIT_TTL_MAX_MS);
+    f->ttl_kind = ttl_ms < UINT32_MAX ? TTL_WAIT : TTL_WAIT_SECS;
+    f->ttl_ms = (uint32_t)(ttl_ms < UINT32_MAX ? ttl_ms + 1 : (ttl_ms + 999) / 1000);
+}
+
+void
+message_fields_set_rank(struct message_fields *f, uint8_t rank)
+{
+    f->rank = rank;
+    f->priority = amqp_queue_priority(rank);
+}
+
+/* A second call changes nothing, because a leadership transfer publishes a message again. */
+void
+message_fields_cap_priority(struct message_fields *f, uint64_t max_priority)
+{
+    const uint8_t normal = message_fields_default().priority;
+    if (max_priority == MAX_PRIORITY_NONE)
+        return;
+    if (f->rank == 0 && f->priority < normal)
+        f->rank = amqp_priority_of(f->priority);
+    uint64_t top = min_u64(max_priority, MESSAGE_PRIORITIES - 1);
+    uint64_t level = min_u64(f->rank, max_priority);
+    /* The ranks 0 and max_priority each keep a level of their own. */
+    if (max_priority > top && level > 0)
+        level = 1 + (level - 1) * (top - 1) / (max_priority - 1);
+    f->priority = top == 0 ? normal : (uint8_t)(max_u64(AMQP_PRIORITY_SUM, top + 1) - level);
 }
 
 static void

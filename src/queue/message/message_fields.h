@@ -28,6 +28,18 @@ enum delivery_form {
     FORM_COUNT
 };
 
+/* The meaning of message_fields.ttl_ms. */
+enum ttl_kind {
+    TTL_TOTAL, /* It runs from received_ms, and also ends a delivery. 0 means no limit. */
+    /* It runs from the end of the publish delay, and only a waiting message expires. The field has
+     * the time plus 1, so that the time can be 0. */
+    TTL_WAIT,
+    TTL_WAIT_SECS, /* Like TTL_WAIT for a longer time. The field has that time in seconds. */
+};
+
+#define TTL_NONE        UINT64_MAX
+#define WAIT_TTL_MAX_MS UINT64_C(315360000000) /* Ten years. */
+
 /* This struct has no padding, so that it can be compared with memcmp() and uses little
  * memory per message. */
 struct message_fields {
@@ -36,10 +48,12 @@ struct message_fields {
     uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
     /* The milliseconds of the delay in addition to delay_secs, 0 to 999. */
     uint16_t delay_rest_ms;
-    uint8_t form; /* An enum delivery_form. */
+    uint8_t form : 2;        /* An enum delivery_form. */
+    uint8_t is_replayed : 1; /* 1 if a replay read the message from the archive. */
+    uint8_t ttl_kind : 5;    /* An enum ttl_kind. */
     /* The size of the stored form of the job id (base/text/job_id.h), or 0 if there is none. */
     uint8_t job_size;
-    uint32_t ttl_ms; /* The time to live from received_ms, or 0 for no limit. */
+    uint32_t ttl_ms; /* 0 if there is no time to live. See message_fields_ttl_ms(). */
     uint32_t body_size;
     uint32_t body_crc; /* The CRC-32C of the body. */
     uint32_t attributes_size;
@@ -49,7 +63,8 @@ struct message_fields {
     uint8_t durability;
     uint8_t priority;        /* 1 (highest) to 16 (lowest). */
     uint8_t attributes_kind; /* An enum attributes_kind. */
-    uint8_t is_replayed;     /* 1 if a replay read the message from the archive. */
+    /* The requested priority for queues with max-priority, from 0 (lowest) to 255. */
+    uint8_t rank;
     /* The size of the topic envelope (queue/topic/envelope.h), or 0 if this is not a topic
      * message. */
     uint16_t envelope_size;
@@ -74,7 +89,31 @@ message_fields_default(void)
     X(4, ttl_ms, 0, UINT32_MAX)                                                                    \
     X(5, is_replayed, 0, 1)                                                                        \
     X(6, account, 0, ACCOUNT_ID_MAX)                                                               \
-    X(7, form, 0, FORM_COUNT - 1)
+    X(7, form, 0, FORM_COUNT - 1)                                                                  \
+    X(8, ttl_kind, 0, TTL_WAIT_SECS)                                                               \
+    X(9, rank, 0, UINT8_MAX)
+
+/* The bits that an optional field with this maximum can use. */
+#define LATE_MASK(max) (UINT64_MAX >> __builtin_clzll(max))
+
+/* Returns the message's own time to live, or TTL_NONE. */
+static inline uint64_t
+message_fields_ttl_ms(const struct message_fields *f)
+{
+    if (f->ttl_ms == 0)
+        return TTL_NONE;
+    return f->ttl_kind == TTL_WAIT_SECS ? (uint64_t)1000 * f->ttl_ms
+                                        : f->ttl_ms - (f->ttl_kind == TTL_WAIT);
+}
+
+/* Sets a time to live of 0 to WAIT_TTL_MAX_MS that applies only while the message waits. */
+void message_fields_set_wait_ttl(struct message_fields *f, uint64_t ttl_ms);
+
+/* Sets the rank, and the corresponding priority for queues without max-priority. */
+void message_fields_set_rank(struct message_fields *f, uint8_t rank);
+
+/* Sets the priority that the message gets in a queue with this max-priority. */
+void message_fields_cap_priority(struct message_fields *f, uint64_t max_priority);
 
 /* Returns the earliest time at which the message may be delivered. */
 static inline uint64_t

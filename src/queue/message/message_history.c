@@ -48,6 +48,8 @@ static const struct {
     [MSG_HISTORY_TRANSFERRED] = {"redriven", "moved"},
     [MSG_HISTORY_SNOOZED] = {"returned", "snoozed"},
     [MSG_HISTORY_PROMOTED] = {"promoted", ""},
+    [MSG_HISTORY_TTL_ENDED] = {"dead", "expired"},
+    [MSG_HISTORY_DROPPED] = {"dead", "maxlen"},
 };
 
 const char *
@@ -80,10 +82,9 @@ uint8_t
 msg_history_kind_of_reason(enum dead_reason reason)
 {
     static const uint8_t of[DEAD_REASONS] = {
-        [DEAD_NACK] = MSG_HISTORY_NACKED,
-        [DEAD_MOVED] = MSG_HISTORY_MOVED,
-        [DEAD_DAMAGED] = MSG_HISTORY_DAMAGED,
-        [DEAD_ATTEMPTS] = MSG_HISTORY_EXHAUSTED,
+        [DEAD_NACK] = MSG_HISTORY_NACKED,       [DEAD_MOVED] = MSG_HISTORY_MOVED,
+        [DEAD_DAMAGED] = MSG_HISTORY_DAMAGED,   [DEAD_ATTEMPTS] = MSG_HISTORY_EXHAUSTED,
+        [DEAD_EXPIRED] = MSG_HISTORY_TTL_ENDED, [DEAD_MAX_LENGTH] = MSG_HISTORY_DROPPED,
     };
     assert((unsigned)reason < DEAD_REASONS);
     return of[reason];

@@ -47,8 +47,10 @@ enum msg_history_kind {
     MSG_HISTORY_NODE_LOST = 17,
     /* Moved by a task to a queue that had not dead-lettered it. */
     MSG_HISTORY_TRANSFERRED = 18,
-    MSG_HISTORY_SNOOZED = 19,  /* Postponed by its consumer, without counting the delivery. */
-    MSG_HISTORY_PROMOTED = 20, /* Made ready before the end of its delay. */
+    MSG_HISTORY_SNOOZED = 19,   /* Postponed by its consumer, without counting the delivery. */
+    MSG_HISTORY_PROMOTED = 20,  /* Made ready before the end of its delay. */
+    MSG_HISTORY_TTL_ENDED = 21, /* Dead-lettered because its time to live ended. */
+    MSG_HISTORY_DROPPED = 22,   /* Dead-lettered because its queue exceeded a length limit. */
     MSG_HISTORY_KIND_COUNT
 };
 

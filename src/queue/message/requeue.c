@@ -272,7 +272,7 @@ message_dead_letter(struct state *s,
     const struct queue *q = m->queue;
     struct queue *to = queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(s, q);
     enum setting_id policy = reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
-    bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED && !how->never_discards &&
+    bool is_discarded = (reason == DEAD_NACK || reason == DEAD_ATTEMPTS) && !how->never_discards &&
                         q->settings[policy] == POLICY_DISCARD;
     /* The dead-letter queue can already have a message with this id, but only if it is
      * a topic message. If that copy came from this queue, this message is a

@@ -111,10 +111,9 @@ apply_message(struct state *s, struct queue *q, const struct record *record, uin
         message_remove(s, m, fields->removal);
     } else if (type == RECORD_MOVE_TO_DLQ) {
         static const enum dead_reason reasons[MOVE_CAUSE_COUNT] = {
-            [MOVE_REQUESTED] = DEAD_MOVED,
-            [MOVE_DAMAGED] = DEAD_DAMAGED,
-            [MOVE_EXHAUSTED] = DEAD_ATTEMPTS,
-            [MOVE_REJECTED] = DEAD_NACK,
+            [MOVE_REQUESTED] = DEAD_MOVED,    [MOVE_DAMAGED] = DEAD_DAMAGED,
+            [MOVE_EXHAUSTED] = DEAD_ATTEMPTS, [MOVE_REJECTED] = DEAD_NACK,
+            [MOVE_EXPIRED] = DEAD_EXPIRED,    [MOVE_MAX_LENGTH] = DEAD_MAX_LENGTH,
         };
         apply_dead_letter(s, m, reasons[fields->cause], fields->cause == MOVE_REJECTED, fields,
                           now_ms);

@@ -118,10 +118,12 @@ enum dead_reason {
     DEAD_NACK = 1,
     DEAD_MOVED = 2,
     DEAD_DAMAGED = 3,
-    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries or max-failures. */
+    DEAD_ATTEMPTS = 4,   /* The message reached max-deliveries or max-failures. */
+    DEAD_EXPIRED = 5,    /* Its time to live ended. */
+    DEAD_MAX_LENGTH = 6, /* Its queue exceeded max-length or max-length-bytes. */
 };
 /* The size of an array indexed by enum dead_reason, including the unused value 0. */
-#define DEAD_REASONS 5
+#define DEAD_REASONS 7
 
 struct record_settings_set {
     uint32_t count;
@@ -153,6 +155,8 @@ enum move_cause {
     MOVE_DAMAGED,   /* The leader found the body corrupt. */
     MOVE_EXHAUSTED, /* See message_is_exhausted(). */
     MOVE_REJECTED,  /* A consumer rejected it, and the queue's on-reject does not apply. */
+    MOVE_EXPIRED,
+    MOVE_MAX_LENGTH,
     MOVE_CAUSE_COUNT
 };
 

@@ -157,6 +157,8 @@ write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
         struct message bare = *m;
         bare.fields = message_fields_default();
         bare.fields.delay_secs = m->fields.delay_secs;
+        bare.fields.priority = m->fields.priority;
+        bare.fields.rank = m->fields.rank;
         queue_number_put(&snapshot->scratch, share->snapshot_queue);
         bytes_put(&snapshot->scratch, share->snapshot_id.b, UUID_SIZE);
         bytes_put_u8(&snapshot->scratch, (uint8_t)m->fields.form);

@@ -66,7 +66,7 @@ prepare_copy(struct record_publish *copy,
 {
     uint64_t delay_secs = q->settings[SETTING_DELAY_SECS];
     copy->id = subscription_copy_id(sub, &publish->id);
-    copy->fields.form = sub->fields.options.form;
+    copy->fields.form = sub->fields.options.form & LATE_MASK(FORM_COUNT - 1);
     copy->fields.delay_secs = publish->fields.delay_secs;
     if (delay_secs > publish->fields.delay_secs && delay_secs <= LIMIT_SCHEDULE_SECS)
         copy->fields.delay_secs = (uint32_t)delay_secs;
@@ -236,6 +236,7 @@ subscription_put_copy(struct bytes *out,
     struct message_position position = {.queue = sub->queue};
     copy.fields.is_replayed = is_task || envelope_read(publish->envelope).sequence <
                                              sub->fields.position.rewind.origin.sequence;
+    message_fields_cap_priority(&copy.fields, sub->queue->settings[SETTING_MAX_PRIORITY]);
     if (copy.fields.is_replayed)
         position_renew(&position, &copy.fields, now_ms);
     struct message m = {

@@ -441,7 +441,7 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
     for (const [filter, error] of [
       ["older=1.5h", /duration such as 1h/],
       ["older=soon", /number of seconds/],
-      ["reson=nack", /reason=nack\|moved\|damaged\|attempts, older=DURATION/],
+      ["reson=nack", /reason=nack\|moved\|damaged\|attempts\|expired\|maxlen, older=DURATION/],
       ["reason=nak", /the reason must be nack/],
       ["key=a,key=b", /key= twice/],
       ["key=", /key=PUBLISHERKEY/],

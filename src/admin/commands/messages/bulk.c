@@ -13,6 +13,7 @@
 #include "broker/admin/operate.h"
 #include "broker/delivery/dead_letters.h"
 #include "queue/message/bulk.h"
+#include "queue/message/message_history.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,12 +37,8 @@ struct bulk_job {
 static bool
 read_reason(struct bulk *bulk, const char *value)
 {
-    static const char *const names[DEAD_REASONS] = {[DEAD_NACK] = "nack",
-                                                    [DEAD_MOVED] = "moved",
-                                                    [DEAD_DAMAGED] = "damaged",
-                                                    [DEAD_ATTEMPTS] = "attempts"};
-    for (unsigned i = DEAD_NACK; i < DEAD_REASONS; i++)
-        if (strcmp(names[i], value) == 0)
+    for (uint8_t i = DEAD_NACK; i < DEAD_REASONS; i++)
+        if (strcmp(msg_history_dead_reason_name(i), value) == 0)
             bulk->reasons |= (uint8_t)(1u << i);
     return bulk->reasons != 0;
 }
@@ -107,14 +104,15 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
     uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
     if (filter == NULL || read_filters(bulk, storage, filter, now_ms))
         return true;
-    command_fail(
-        command, EXIT_USAGE,
-        bulk->states == BULK_STATE_DEAD ? "--filter takes a comma-separated list of "
-                                          "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
-                                          "older=DURATION and text=TEXT, where text= must be last"
-        : bulk->is_promotion ? "--filter takes a comma-separated list of state=delayed|retrying, "
-                               "key=PUBLISHERKEY and text=TEXT, where text= must be last"
-                             : "--filter takes key=PUBLISHERKEY");
+    command_fail(command, EXIT_USAGE,
+                 bulk->states == BULK_STATE_DEAD
+                     ? "--filter takes a comma-separated list of "
+                       "reason=nack|moved|damaged|attempts|expired|maxlen, key=PUBLISHERKEY, "
+                       "older=DURATION and text=TEXT, where text= must be last"
+                 : bulk->is_promotion
+                     ? "--filter takes a comma-separated list of state=delayed|retrying, "
+                       "key=PUBLISHERKEY and text=TEXT, where text= must be last"
+                     : "--filter takes key=PUBLISHERKEY");
     return false;
 }
 

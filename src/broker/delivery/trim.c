@@ -1,0 +1,317 @@
+/* Trims a queue in passes. A pass first expires the head of each priority, and then drops the
+ * surplus. It stops at a paged-out message, and marks that message's segment for the pager. */
+#include "broker/delivery/trim.h"
+
+#include "broker/admin/audit.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/expiry.h"
+#include "broker/internal.h"
+
+/* A change of the queue is examined after this time, so that a busy queue needs few passes. */
+#define CHECK_MS      20
+#define UNREADABLE_MS 1000
+
+struct pass {
+    struct broker *b;
+    struct leader_queue *lq;
+    struct queue *q;
+    uint64_t now_ms;
+    uint64_t next_ms; /* The time for the next pass, or UINT64_MAX. */
+    /* The segment with the first paged-out message of each priority, or NULL. Index 0 is for the
+     * segments of an `ordered` queue, which mix the priorities. */
+    struct backlog_segment *fronts[MESSAGE_PRIORITIES + 1];
+};
+
+/* --- Lengths --- */
+
+static struct queue_length
+waiting_length(const struct queue *q)
+{
+    return (struct queue_length){q->waiting.count + q->counts.paged - q->counts.paged_dead,
+                                 q->counts.waiting_bytes};
+}
+
+/* A segment counts only when all its messages are due, because an estimate could drop too many.
+ * Lowers *next_ms to the time at which another segment counts. */
+static struct queue_length
+ready_length(const struct broker *b, const struct leader_queue *lq, uint64_t *next_ms)
+{
+    const struct queue *q = lq->queue;
+    struct queue_length length = waiting_length(q);
+    length.messages -= lq->delayed;
+    length.bytes -= lq->delayed_bytes;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind == BACKLOG_DEAD || g->last_ready_ms <= b->clock.time_ms)
+            continue;
+        length.messages -= g->left.messages;
+        length.bytes -= g->left.waiting_bytes;
+        *next_ms = min_u64(*next_ms, g->last_ready_ms);
+    }
+    return length;
+}
+
+static bool
+exceeds_limit(const struct queue *q, struct queue_length length)
+{
+    return length.messages > q->settings[SETTING_MAX_LENGTH] ||
+           length.bytes > q->settings[SETTING_MAX_LENGTH_BYTES];
+}
+
+static bool
+drops_head(const struct queue *q)
+{
+    return q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_DROP_HEAD;
+}
+
+static bool
+may_have_surplus(const struct queue *q)
+{
+    return drops_head(q) && exceeds_limit(q, waiting_length(q));
+}
+
+uint64_t
+trim_ready_count(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    uint64_t count = excess_u64(waiting_length(q).messages, delays_count(b, lq));
+    return drops_head(q) ? min_u64(count, q->settings[SETTING_MAX_LENGTH]) : count;
+}
+
+struct queue_length
+trim_capacity(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (!trim_has_length_limit(q) || drops_head(q))
+        return (struct queue_length){UINT64_MAX, UINT64_MAX};
+    struct queue_length ready = ready_length(b, lq, &(uint64_t){0});
+    work_charge(b, WORK_VISIT_STEPS * q->segments.count);
+    return (struct queue_length){excess_u64(q->settings[SETTING_MAX_LENGTH], ready.messages),
+                                 excess_u64(q->settings[SETTING_MAX_LENGTH_BYTES], ready.bytes)};
+}
+
+unsigned
+trim_check_length(const struct broker *b, const struct leader_queue *lq, uint64_t body_bytes)
+{
+    const struct queue *q = lq->queue;
+    struct queue_length added = {lq->admitted.messages + 1, lq->admitted.body_bytes + body_bytes};
+    struct queue_length all = waiting_length(q);
+    all.messages += added.messages;
+    all.bytes += added.bytes;
+    if (!exceeds_limit(q, all))
+        return 0;
+    struct queue_length left = trim_capacity(b, lq);
+    return added.messages > left.messages || added.bytes > left.bytes ? FAILURE_LENGTH_LIMIT : 0;
+}
+
+/* --- Passes --- */
+
+static void
+repeat_at(struct pass *p, uint64_t at_ms)
+{
+    p->next_ms = min_u64(p->next_ms, at_ms);
+}
+
+/* Returns true if the pass may add a record. Otherwise schedules the next pass. */
+static bool
+may_remove(struct pass *p)
+{
+    bool may = !p->b->is_quiet && work_may_continue(p->b) && !batch_is_overdue(p->b);
+    if (!may)
+        repeat_at(p, p->now_ms);
+    return may;
+}
+
+static struct waiting_place
+front_place(const struct backlog_segment *g)
+{
+    return (struct waiting_place){g->stream.kind == BACKLOG_WAITING ? g->front.ready_ms : 0,
+                                  g->front.order};
+}
+
+static void
+find_fronts(struct pass *p)
+{
+    for (struct tree_node *n = tree_first(&p->q->segments); n != NULL; n = tree_next(n)) {
+        struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        struct backlog_segment **front = &p->fronts[g->stream.priority];
+        g->leader.is_trimmed = false;
+        if (g->stream.kind != BACKLOG_DEAD &&
+            (*front == NULL || waiting_place_precedes(front_place(g), front_place(*front))))
+            *front = g;
+    }
+}
+
+/* Asks the pager for the first messages of g. Returns false if they cannot be read. */
+static bool
+await_page_in(struct pass *p, struct backlog_segment *g)
+{
+    g->leader.is_trimmed = p->lq->pager.is_trimming = true;
+    repeat_at(p, p->now_ms + (g->leader.is_unreadable ? UNREADABLE_MS : CHECK_MS));
+    return !g->leader.is_unreadable;
+}
+
+/* Handles a head that is the first message of g. The manifest has only a bound for the message's
+ * own time to live, so the message may be paged in before it expires. */
+static void
+expire_front(struct pass *p, struct backlog_segment *g)
+{
+    bool forwards = queue_forwards(p->q);
+    uint64_t at_ms = queue_ttl_end_ms(p->q, g->front.ready_ms);
+    /* The periodic search deletes other expired messages more cheaply. */
+    if (g->left.with_ttl > 0 && (g->has_wait_ttl || forwards))
+        at_ms = min_u64(at_ms, max_u64(g->min_ttl_end_ms, g->front.ready_ms));
+    uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms), g->max_ttl_end_ms);
+    if (at_ms > p->now_ms) {
+        repeat_at(p, at_ms);
+    } else if (forwards || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms) {
+        (void)await_page_in(p, g);
+    } else if (may_remove(p)) {
+        p->fronts[g->stream.priority] = NULL;
+        (void)pager_drop_segments(p->b, p->lq, &(uint64_t){g->id}, 1, REMOVED_EXPIRED);
+        notifications_schedule(p->b, p->lq);
+        repeat_at(p, p->now_ms);
+    }
+}
+
+/* Returns true if a paged-out message may come before m among the messages of its priority. */
+static bool
+is_behind_front(const struct pass *p, const struct message *m)
+{
+    return backlog_precedes(p->fronts[0], m) || backlog_precedes(p->fronts[m->fields.priority], m);
+}
+
+static void
+expire_heads(struct pass *p)
+{
+    uint32_t resident = 0; /* The indexes of p->fronts that follow a resident message. */
+    for (struct message *m = waiting_first(p->q), *next; m != NULL; m = next) {
+        uint8_t priority = m->fields.priority;
+        bool is_head = !is_behind_front(p, m);
+        uint64_t end_ms = message_ttl_end_ms(m);
+        if (is_head && end_ms <= p->now_ms && !trim_spares(m) && may_remove(p)) {
+            next = waiting_next(m);
+            expiry_remove(p->b, p->lq, m);
+            continue;
+        }
+        if (is_head) {
+            resident |= 1u | 1u << priority;
+            repeat_at(p, end_ms);
+        }
+        next = waiting_first_of(p->q, priority + 1);
+    }
+    for (unsigned i = 0; i <= MESSAGE_PRIORITIES; i++)
+        if (p->fronts[i] != NULL && (resident >> i & 1) == 0)
+            expire_front(p, p->fronts[i]);
+}
+
+/* Returns true if a surplus remains that a later pass will drop. */
+static bool
+drop_surplus(struct pass *p)
+{
+    /* Unfinished expiry may remove the surplus, and may have left p->fronts incomplete. */
+    bool is_expiring = p->next_ms <= p->now_ms || p->lq->pager.is_trimming;
+    struct queue_length ready = ready_length(p->b, p->lq, &p->next_ms);
+    struct backlog_segment *g = NULL;
+    for (unsigned i = 0; i <= MESSAGE_PRIORITIES && g == NULL; i++)
+        if (p->fronts[i] != NULL && p->fronts[i]->front.ready_ms <= p->now_ms)
+            g = p->fronts[i];
+    while (exceeds_limit(p->q, ready)) {
+        struct message *m = waiting_due(p->q, NULL, p->now_ms);
+        if (m == NULL || backlog_precedes(g, m))
+            return g != NULL && await_page_in(p, g);
+        /* An unreadable segment of another priority must not stop the deliveries. */
+        if (is_expiring || !may_remove(p))
+            return p->next_ms <= p->now_ms + CHECK_MS;
+        ready.messages = excess_u64(ready.messages, 1);
+        ready.bytes = excess_u64(ready.bytes, message_length_bytes(m));
+        expiry_drop(p->b, p->lq, m);
+    }
+    return false;
+}
+
+static void
+trim(struct broker *b, struct leader_queue *lq, bool may_drop)
+{
+    struct queue *q = lq->queue;
+    struct pass p = {.b = b, .lq = lq, .q = q, .now_ms = b->clock.time_ms, .next_ms = UINT64_MAX};
+    bool had_surplus = lq->has_surplus;
+    lq->has_surplus = lq->pager.is_trimming = false;
+    if (queue_is_fenced(q)) {
+        repeat_at(&p, p.now_ms + CHECK_MS);
+    } else {
+        find_fronts(&p);
+        if (trim_has_ttl(q))
+            expire_heads(&p);
+        lq->has_surplus = may_drop && may_have_surplus(q) && drop_surplus(&p);
+        /* This charge comes last, because it must not use up the turn of the removals. */
+        work_charge(b, WORK_VISIT_STEPS * q->segments.count);
+    }
+    if (had_surplus && !lq->has_surplus)
+        dispatch_soon(b, lq);
+    if (lq->pager.is_trimming)
+        page_in_on_demand(b, lq);
+    if (p.next_ms <= p.now_ms && !work_may_continue(b))
+        timer_set_due(b, queue_timer(lq, TIMER_TRIM));
+    else if (p.next_ms != UINT64_MAX)
+        timer_advance(b, queue_timer(lq, TIMER_TRIM), p.next_ms);
+}
+
+bool
+trim_step(struct broker *b, struct leader_queue *lq)
+{
+    bool awaits_dispatch =
+        list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]);
+    trim(b, lq, lq->has_surplus || !awaits_dispatch);
+    return !lq->has_surplus;
+}
+
+bool
+trim_is_pending(const struct leader_queue *lq)
+{
+    return lq->has_surplus || lq->pager.is_trimming;
+}
+
+/* --- Dispatch --- */
+
+static void
+end_offer(const struct broker *b, struct leader_queue *lq)
+{
+    lq->offered = (struct waiting_place){b->clock.time_ms, lq->queue->next_order};
+}
+
+bool
+trim_spares(const struct message *m)
+{
+    if (m->queue->settings[SETTING_MESSAGE_TTL_MS] != 0 && message_fields_ttl_ms(&m->fields) != 0)
+        return false;
+    const struct leader_queue *lq = leader_queue_of(m->queue);
+    return message_own_deliveries(m) == 0 &&
+           (m->order >= lq->offered.order || m->ready_ms > lq->offered.ready_ms);
+}
+
+void
+trim_begin(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    end_offer(b, lq);
+    lq->has_surplus = lq->has_surplus || may_have_surplus(q);
+    if (lq->has_surplus || (trim_has_ttl(q) && waiting_length(q).messages > 0))
+        timer_advance(b, queue_timer(lq, TIMER_TRIM), 0);
+}
+
+void
+trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete)
+{
+    const struct queue *q = lq->queue;
+    const struct message *first = waiting_first(q);
+    if (is_complete)
+        end_offer(b, lq);
+    if (lq->has_surplus)
+        return; /* dispatch() has just called trim_step(). */
+    if (is_complete && (lq->pager.is_trimming || may_have_surplus(q) ||
+                        (first != NULL && message_ttl_end_ms(first) <= b->clock.time_ms)))
+        trim(b, lq, true);
+    else if (trim_has_ttl(q) && waiting_length(q).messages > 0)
+        timer_advance(b, queue_timer(lq, TIMER_TRIM), b->clock.time_ms + CHECK_MS);
+}

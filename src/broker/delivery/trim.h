@@ -1,0 +1,65 @@
+/* Removes messages from the head of a queue when their time to live ends, or when the queue
+ * exceeds max-length or max-length-bytes (decision 216).
+ *
+ * Trimming follows each dispatch, so a ready consumer gets a message before it is removed. A timer
+ * covers the first waiting message of each priority. If that message is paged out, the pager reads
+ * it as it would for a consumer, so messages always leave in delivery order. A queue that could not
+ * yet drop its surplus delivers nothing until it has done so.
+ *
+ * The messages become dead letters if queue_forwards(), and are otherwise deleted. Leader only. */
+#ifndef HF_BROKER_TRIM_H
+#define HF_BROKER_TRIM_H
+
+#include "queue/state.h"
+
+struct broker;
+struct leader_queue;
+
+/* A number of messages and the sum of their message_length_bytes(). */
+struct queue_length {
+    uint64_t messages;
+    uint64_t bytes;
+};
+
+static inline bool
+trim_has_length_limit(const struct queue *q)
+{
+    return (q->settings[SETTING_MAX_LENGTH] & q->settings[SETTING_MAX_LENGTH_BYTES]) !=
+           SETTING_NO_LIMIT;
+}
+
+static inline bool
+trim_has_ttl(const struct queue *q)
+{
+    return q->counts.with_ttl > 0 || q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT;
+}
+
+/* Schedules a step if the queue needs one. Call it when the queue starts or its settings change. */
+void trim_begin(struct broker *b, struct leader_queue *lq);
+
+/* Trims the queue or schedules that. is_complete is true if the consumers have taken all the
+ * messages that they can. */
+void trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete);
+
+/* Continues to trim for the current turn (broker/work.h). Returns false if lq->has_surplus is still
+ * set, so that the queue must not deliver. */
+bool trim_step(struct broker *b, struct leader_queue *lq);
+
+/* Returns true if m has a time to live of 0, and has not yet been offered to the consumers. */
+bool trim_spares(const struct message *m);
+
+/* Returns true if the queue's counters include messages that are about to be trimmed. */
+bool trim_is_pending(const struct leader_queue *lq);
+
+/* Returns the number of ready messages, without those that max-length is about to drop. */
+uint64_t trim_ready_count(const struct broker *b, const struct leader_queue *lq);
+
+/* Returns how much the queue accepts before it rejects publishes because of a length limit. */
+struct queue_length trim_capacity(const struct broker *b, const struct leader_queue *lq);
+
+/* Returns FAILURE_LENGTH_LIMIT if the queue rejects a ready message of body_bytes in addition to
+ * lq->admitted. Otherwise returns 0. */
+unsigned
+trim_check_length(const struct broker *b, const struct leader_queue *lq, uint64_t body_bytes);
+
+#endif
