@@ -56,7 +56,7 @@ bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_API_REQUEST)
         return api_request_received_bytes(CONTAINER_OF(rpc, const struct api_request, rpc));
-    if (rpc->kind != RPC_DELIVERY || c->listener->protocol->keeps_deliveries)
+    if (rpc->kind != RPC_DELIVERY || c->stream.protocol->keeps_deliveries)
         return 0;
     return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc),
                                   c->stream.wants_raw_bodies);
@@ -133,7 +133,7 @@ must_wait(struct conn *c, const struct rpc_msg *rpc)
         /* Probes and closes never wait, because they must also take effect for a client
          * that does not read. */
         return false;
-    if (c->listener->protocol->keeps_deliveries)
+    if (c->stream.protocol->keeps_deliveries)
         return false;
     return c->backlog.rpcs.first != NULL || (conn_is_congested(c) && has_body(rpc)) ||
            (is_long(rpc) && (deliver_is_over_budget(c->worker) || waits_for_copy(c, rpc)));

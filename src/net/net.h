@@ -156,6 +156,8 @@ struct net_connection {
     uint32_t key;         /* See login_token.key. For HTTP, the key of the latest request. */
     bool is_plaintext;
     char address[IDENTITY_ADDRESS_BYTES + 1];
+    /* May be NULL. In a copy, it is valid until the next call of net_next_connection(). */
+    struct connection_details *details;
 };
 
 /* Copies the connection with the lowest id above `after`. Returns false if there is none. */

@@ -42,6 +42,7 @@ enum ending {
     ENDING_NO_MEMORY = ENDING_COUNT,
 };
 
+struct protocol;
 struct stream;
 
 /* The services that src/net provides to a protocol. Ordinary requests and deliveries
@@ -80,6 +81,8 @@ struct stream_ops {
     void (*set_client)(struct stream *s, const struct ip_address *client);
     /* Returns true if the node is ready for clients. */
     bool (*is_ready)(struct stream *s);
+    /* Copies what "client list" shows about the connection. Call it after admit(). */
+    void (*describe)(struct stream *s, const struct connection_details *details);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */
@@ -90,6 +93,8 @@ struct stream_tick {
 
 struct stream {
     /* --- Written by the protocol, read by src/net --- */
+    /* Initially the listener's protocol. parse() may replace it, together with `state`. */
+    const struct protocol *protocol;
     void *state;
     enum ending ending;
     /* A static text for the log that explains the ending, or NULL. */

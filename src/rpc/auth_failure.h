@@ -11,6 +11,7 @@ enum auth_protocol {
     AUTH_SQS,
     AUTH_SMQ,
     AUTH_AMQP,
+    AUTH_AMQP091,
     AUTH_ADMIN,
     AUTH_PROTOCOLS
 };
@@ -30,8 +31,8 @@ struct auth_failure {
 static inline const char *
 auth_protocol_name(enum auth_protocol protocol)
 {
-    static const char *const names[AUTH_PROTOCOLS] = {"websocket", "control", "sqs",
-                                                      "smq",       "amqp",    "admin"};
+    static const char *const names[AUTH_PROTOCOLS] = {"websocket", "control", "sqs",  "smq",
+                                                      "amqp",      "amqp091", "admin"};
     return names[protocol];
 }
 

@@ -229,6 +229,7 @@ code_transaction(struct codec *c, struct transaction *t)
     CODE(c, t->credential.generation);
     code_actor(c, &t->actor);
     CODE(c, t->is_plain_publish);
+    CODE(c, t->is_chained);
     CODE(c, t->has_send_results);
     CODE_COUNT(c, t->targets, t->target_count, LIMIT_TRANSACTION_TARGETS);
     for (uint32_t i = 0; i < t->target_count; i++)

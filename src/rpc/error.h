@@ -110,6 +110,8 @@ enum failure_kind {
     X(FAILURE_NO_JOB, 226, ABSENT, "The queue has no pending job with this id.")       \
     X(FAILURE_JOB_IN_FLIGHT, 227, CONFLICT,                                            \
       "The job is already in flight, so it was not changed.")                          \
+    X(FAILURE_CHAIN_BROKEN, 228, SERVER,                                               \
+      "The publish was not tried, because an earlier one may have failed.")            \
     X(FAILURE_IS_EXCHANGE, 238, CONFLICT,                                              \
       "This topic is an exchange. It has only AMQP 0-9-1 bindings, and no archive.")   \
     X(FAILURE_NOT_EXCHANGE, 239, CONFLICT,                                             \

@@ -24,6 +24,17 @@ struct client_identity {
     char access_key[LIMIT_ACCESS_ID_BYTES + 1]; /* The access key's id. */
 };
 
+/* What a protocol with channels and virtual hosts reports about a connection. The strings are as in
+ * struct client_identity. */
+struct connection_details {
+    const char *protocol; /* Static. */
+    char host[IDENTITY_NAME_BYTES + 1];
+    char name[IDENTITY_NAME_BYTES + 1];
+    char library[IDENTITY_LIBRARY_BYTES + 1];
+    uint32_t channels;
+    bool is_blocked; /* True while the connection's publishes wait for a resource. */
+};
+
 /* Stores a client's text in `field`, which has capacity bytes including the NUL. Truncates the text
  * at a character boundary. Replaces each unsafe character (base/text/printable.h) with '?'. */
 void identity_set_text(char *field, size_t capacity, struct slice text);

@@ -118,15 +118,21 @@ put_row(const struct command *command, struct json_writer *w, const struct net_c
     const struct tenant *t = tenant_of_key(s, c->key, NULL);
     const struct queue *q = state_queue(s, c->queue);
     const char *prefix = command->options.prefix != NULL ? command->options.prefix : "";
+    static const struct connection_details none;
+    const struct connection_details *d = c->details != NULL ? c->details : &none;
     const struct {
         const char *key;
         struct slice value;
     } texts[] = {
         /* The name of a listener is its protocol and a suffix such as "-tls". */
-        {"protocol", slice_of(c->listener, strcspn(c->listener, "-"))},
+        {"protocol", d != &none ? slice_from_text(d->protocol)
+                                : slice_of(c->listener, strcspn(c->listener, "-"))},
         {"address", shown_address(c->address)},
         {"access_key", slice_from_text(t != NULL ? t->id : "")},
         {"queue", slice_from_text(q != NULL ? q->name : "")},
+        {"vhost", slice_from_text(d->host)},
+        {"name", slice_from_text(d->name)},
+        {"library", slice_from_text(d->library)},
     };
     bool matches = false;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
@@ -139,6 +145,10 @@ put_row(const struct command *command, struct json_writer *w, const struct net_c
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         if (texts[i].value.size > 0)
             json_put_text(w, texts[i].key, texts[i].value);
+    if (d != &none) {
+        json_put_u64(w, "channels", d->channels);
+        json_put_bool(w, "blocked", d->is_blocked);
+    }
     json_put_bool(w, "tls", !c->is_plaintext);
     json_put_u64(w, "age_ms", excess_u64(now_monotonic_ms(), c->accepted_ms));
     json_object_end(w);

@@ -20,6 +20,7 @@ struct connection {
     struct request *login; /* The login while it waits for its client id, or NULL. */
     uint64_t deadline_ms;  /* The monotonic time at which that wait ends. */
     struct timer retry;
+    bool is_chain_intact; /* False after a reattach, because the last result is unknown. */
 };
 
 static int
@@ -83,6 +84,21 @@ connection_container(const struct broker *b, uint64_t id)
 {
     const struct connection *c = find(b, id);
     return c == NULL ? NULL : &c->container;
+}
+
+bool
+connection_is_chain_intact(const struct broker *b, const struct rpc_msg *request)
+{
+    const struct connection *c = find(b, connection_id(b, request->origin, request->conn));
+    return c != NULL && c->is_chain_intact;
+}
+
+void
+connection_set_chain(struct broker *b, const struct rpc_msg *request, bool is_intact)
+{
+    struct connection *c = find(b, connection_id(b, request->origin, request->conn));
+    if (c != NULL)
+        c->is_chain_intact = is_intact;
 }
 
 static void

@@ -1,6 +1,7 @@
 /* Tracks the AMQP connections that have registered with the leader. A connection registers if it
  * wants a unique client id, uses the no-local filter, or has a temporary queue that can outlive the
- * link that created it. The registration is a login without a queue (NODE_CONNECTION).
+ * link that created it. Every AMQP 0-9-1 connection registers.
+ * The registration is a login without a queue (NODE_CONNECTION).
  *
  * Registrations are not replicated. After a failover, each gateway reattaches those of its
  * connections, so the client ids of a dead node are free at once.
@@ -33,6 +34,12 @@ uint64_t connection_id(const struct broker *b, uint16_t origin, uint64_t conn);
  * with this id, or NULL if the leader does not track that connection. The result is
  * borrowed. */
 const struct uuid *connection_container(const struct broker *b, uint64_t id);
+
+/* Returns true if the sender of a request is registered, and this leader has recorded that its
+ * latest publish request succeeded. See transaction.is_chained. */
+bool connection_is_chain_intact(const struct broker *b, const struct rpc_msg *request);
+/* Records whether a publish request has succeeded, if its sender is registered. */
+void connection_set_chain(struct broker *b, const struct rpc_msg *request, bool is_intact);
 
 /* Registers a connection. Takes ownership of login, and replies to it now or after a wait. The
  * reply has the error FAILURE_CLIENT_ID if another connection keeps the client id. */

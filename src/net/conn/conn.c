@@ -146,6 +146,7 @@ create_conn(struct arrival *a)
     list_init(&c->logins);
     init_stream(c);
     c->listener = &w->shared->listeners[a->listener];
+    c->stream.protocol = c->listener->protocol;
     c->stream.thread_context = w->context[a->listener];
     c->stream.is_plaintext = c->listener->is_plain;
     c->tenant = &w->budget.unauthenticated;

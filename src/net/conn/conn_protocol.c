@@ -67,7 +67,7 @@ act_on(struct conn *c, uint64_t start)
 bool
 conn_open_protocol(struct conn *c)
 {
-    c->stream.state = c->listener->protocol->open(stream_of(c));
+    c->stream.state = c->stream.protocol->open(stream_of(c));
     if (c->stream.state == NULL)
         conn_drop(c, "out of memory");
     return c->stream.state != NULL;
@@ -81,7 +81,7 @@ conn_parse(struct conn *c, uint8_t *data, size_t size)
     uint64_t since_ms = s->partial.since_ms;
     uint32_t pending = s->pending_requests;
     bool wanted_pings = s->wants_pings;
-    size_t used = c->listener->protocol->parse(s, data, size);
+    size_t used = c->stream.protocol->parse(s, data, size);
     bool is_another = s->pending_requests != pending || s->partial.max_bytes > c->reserved_bytes;
     if (s->partial.max_bytes == 0 || (is_another && !s->partial.continues))
         /* The long message was discarded or now counts as a pending request. */
@@ -103,7 +103,7 @@ conn_deliver(struct conn *c, struct rpc_msg *rpc)
     size_t charge = rpc->kind == RPC_DELIVERY
                         ? CONTAINER_OF(rpc, struct delivery, rpc)->charge_bytes
                         : SIZE_MAX;
-    c->listener->protocol->deliver(s, rpc);
+    c->stream.protocol->deliver(s, rpc);
     if (output_end(&s->out) - start > charge)
         c->grown_bytes = output_end(&s->out) - start - charge;
     act_on(c, start);
@@ -116,7 +116,7 @@ conn_tick(struct conn *c)
     if (s->state == NULL || s->due_ms > s->tick->now_ms)
         return;
     uint64_t start = output_end(&s->out);
-    c->listener->protocol->tick(s);
+    c->stream.protocol->tick(s);
     act_on(c, start);
 }
 
@@ -124,7 +124,7 @@ void
 conn_send_heartbeat(struct conn *c)
 {
     uint64_t start = output_end(&c->stream.out);
-    c->listener->protocol->heartbeat(stream_of(c));
+    c->stream.protocol->heartbeat(stream_of(c));
     act_on(c, start);
 }
 
@@ -132,7 +132,7 @@ void
 conn_send_ping(struct conn *c)
 {
     uint64_t start = output_end(&c->stream.out);
-    c->listener->protocol->ping(stream_of(c));
+    c->stream.protocol->ping(stream_of(c));
     act_on(c, start);
 }
 
@@ -141,10 +141,10 @@ conn_check_all_access(struct worker *w)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (c->stream.state == NULL || c->listener->protocol->check_access == NULL)
+        if (c->stream.state == NULL || c->stream.protocol->check_access == NULL)
             continue;
         uint64_t start = output_end(&c->stream.out);
-        c->listener->protocol->check_access(stream_of(c));
+        c->stream.protocol->check_access(stream_of(c));
         act_on(c, start);
     }
 }
@@ -152,7 +152,7 @@ conn_check_all_access(struct worker *w)
 void
 conn_send_close(struct conn *c, enum close_reason reason)
 {
-    c->listener->protocol->end(stream_of(c), reason);
+    c->stream.protocol->end(stream_of(c), reason);
     enum ending ending = c->stream.ending;
     conn_finish(c, ending == ENDING_NONE ? ENDING_SILENT : ending);
 }
@@ -309,11 +309,17 @@ is_ready(struct stream *s)
            s->tick->now_ms < atomic_load(&shared->core_alive_ms) + WATCHDOG_OVERDUE_MS;
 }
 
+static void
+describe(struct stream *s, const struct connection_details *details)
+{
+    registry_describe(CONTAINER_OF(s, struct conn, stream), details);
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
         find_queue,           log_in,      log_out,    peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed, set_client, is_ready};
+        tenant_pending_bytes, auth_failed, set_client, is_ready,  describe};
     return &calls;
 }

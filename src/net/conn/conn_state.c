@@ -444,7 +444,7 @@ static void
 close_protocol(struct conn *c)
 {
     if (c->stream.state != NULL)
-        c->listener->protocol->close(&c->stream);
+        c->stream.protocol->close(&c->stream);
     c->stream.state = NULL;
 }
 

@@ -2,6 +2,7 @@
  * continue after a connection that has closed. */
 #include "net/conn/registry.h"
 
+#include "base/mem.h"
 #include "net/conn/conn.h"
 
 #include <string.h>
@@ -64,6 +65,19 @@ registry_put(struct conn *c, uint32_t key, uint64_t queue)
 }
 
 void
+registry_describe(struct conn *c, const struct connection_details *details)
+{
+    struct registry *r = &c->worker->shared->registry;
+    struct connection_details *copy = c->entry.info.details;
+    if (c->entry.info.id == 0 || (copy == NULL && (copy = mem_try_calloc(1, sizeof *copy)) == NULL))
+        return;
+    (void)pthread_mutex_lock(&r->lock);
+    *copy = *details;
+    c->entry.info.details = copy;
+    (void)pthread_mutex_unlock(&r->lock);
+}
+
+void
 registry_remove(struct conn *c)
 {
     struct registry *r = &c->worker->shared->registry;
@@ -73,6 +87,8 @@ registry_remove(struct conn *c)
     tree_remove(&r->by_id, &c->entry.in_registry);
     c->entry.info.id = 0;
     (void)pthread_mutex_unlock(&r->lock);
+    mem_free(c->entry.info.details);
+    c->entry.info.details = NULL;
 }
 
 bool
@@ -82,6 +98,10 @@ registry_next(struct registry *r, uint64_t after, struct net_connection *ret_con
     const struct tree_node *node = tree_lower(&r->by_id, &after, true, compare_id_cb);
     if (node != NULL)
         *ret_connection = *info_of(node);
+    if (node != NULL && ret_connection->details != NULL) {
+        r->copied = *ret_connection->details;
+        ret_connection->details = &r->copied;
+    }
     (void)pthread_mutex_unlock(&r->lock);
     return node != NULL;
 }

@@ -22,6 +22,7 @@ struct registry {
     pthread_mutex_t lock; /* Protects all fields and entries. */
     struct tree by_id;
     uint64_t last_id;
+    struct connection_details copied; /* The details that registry_next() has last returned. */
 };
 
 /* Initializes an empty registry. */
@@ -33,6 +34,9 @@ void registry_fini(struct registry *r);
 /* Adds a connection that has authenticated, or updates its entry. Takes no lock if nothing has
  * changed. See struct net_connection for `key` and `queue`. */
 void registry_put(struct conn *c, uint32_t key, uint64_t queue);
+
+/* Stores a copy of the details of a listed connection, unless memory is exhausted. */
+void registry_describe(struct conn *c, const struct connection_details *details);
 
 /* Removes the connection if it is listed. */
 void registry_remove(struct conn *c);

@@ -138,11 +138,10 @@ on_header(struct amqp *a, const uint8_t *header)
     send_header(a->stream, ours);
     if (memcmp(header, ours, AMQP_FRAME_HEADER_BYTES) != 0) {
         bool is_amqp = memcmp(header, HEADER_AMQP, AMQP_FRAME_HEADER_BYTES) == 0;
-        amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("not-allowed", is_amqp
-                                                    ? "This listener requires SASL authentication."
-                                                    : "The client does not use AMQP 1.0. AMQP "
-                                                      "0-9-1 is not supported."));
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_ERROR_OF("not-allowed", is_amqp ? "This listener requires SASL authentication."
+                                                 : "The client uses neither AMQP 1.0 nor 0-9-1."));
         return;
     }
     a->phase = is_sasl ? AMQP_PHASE_SASL : AMQP_PHASE_OPENING;
@@ -231,12 +230,37 @@ report_partial(struct amqp *a, struct slice rest, bool consumed_any)
         s->partial.since_ms = s->tick->now_ms;
 }
 
+/* Returns true if the connection begins with the header of a version before 1.0. */
+static bool
+is_older_version(const struct amqp *a, struct slice data)
+{
+    return a->phase == AMQP_PHASE_HEADER && !a->is_logged_in &&
+           data.size >= AMQP_FRAME_HEADER_BYTES && a->context->options.older_version != NULL &&
+           (memcmp(data.data, "AMQP\0\0", 6) == 0 || memcmp(data.data, "AMQP\1\1", 6) == 0);
+}
+
+/* Passes the connection and its input to the protocol of that version, and frees a. */
+static size_t
+change_version(struct amqp *a, uint8_t *data, size_t size)
+{
+    struct stream *s = a->stream;
+    s->protocol = a->context->options.older_version;
+    mem_free(a);
+    s->state = s->protocol->open(s);
+    if (s->state != NULL)
+        return s->protocol->parse(s, data, size);
+    s->ending = ENDING_NO_MEMORY;
+    return 0;
+}
+
 static size_t
 parse(struct stream *s, uint8_t *data, size_t size)
 {
     struct amqp *a = s->state;
     size_t at = 0;
     size_t used;
+    if (is_older_version(a, slice_of(data, size)))
+        return change_version(a, data, size);
     a->received_ms = s->tick->now_ms;
     s->partial.continues = a->partial != NULL;
     while (stream_may_request(s) && (used = parse_one(a, slice_of(data + at, size - at))) > 0)
@@ -380,6 +404,7 @@ open_state(struct stream *s)
         return NULL;
     a->stream = s;
     a->context = s->thread_context;
+    amqp_user_init(&a->user, s);
     amqp_index_init(&a->sessions);
     amqp_index_init(&a->links);
     list_init(&a->due);
@@ -417,13 +442,10 @@ end(struct stream *s, enum close_reason reason)
     switch (reason) {
     case CLOSE_REASON_STOPPING:
         amqp_close_for_node(a, ENDING_SILENT,
-                            AMQP_ERROR_OF("connection:forced",
-                                          "This node is shutting down. Reconnect to any node."));
+                            AMQP_ERROR_OF("connection:forced", AMQP_STOPPING_TEXT));
         break;
     case CLOSE_REASON_TOO_SLOW:
-        amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("resource-limit-exceeded",
-                                 "A frame or message was not received completely in time."));
+        amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("resource-limit-exceeded", AMQP_TOO_SLOW_TEXT));
         break;
     case CLOSE_REASON_NO_MEMORY:
         amqp_close(a, ENDING_FAILED, amqp_error_of(FAILURE_NO_MEMORY));

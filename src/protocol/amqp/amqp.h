@@ -20,6 +20,8 @@ struct amqp_options {
     /* Returns a reference to the current access keys. */
     struct access_keys *(*keys_cb)(void *context);
     void *context;
+    /* The protocol for clients that send the header of a version before 1.0, or NULL. */
+    const struct protocol *older_version;
 };
 
 /* Returns the AMQP protocol table. Its thread_new() expects a struct amqp_options. */

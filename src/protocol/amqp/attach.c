@@ -239,7 +239,8 @@ is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
                                                        : ACCESS_CONSUME;
     /* A link that looks up a durable subscriber names no topic. Only the broker knows
      * that topic, so the permission cannot be checked here. */
-    return link->node_request == NODE_LOOK_UP || amqp_is_permitted(a, name, needed, &link->verdict);
+    return link->node_request == NODE_LOOK_UP ||
+           amqp_user_may(&a->user, name, needed, &link->verdict);
 }
 
 static void
@@ -255,18 +256,10 @@ send_broker_login(struct amqp *a,
     if (r == NULL)
         return;
     struct link_fields *fields = &r->login->link;
-    struct client_identity *identity = &r->login->identity;
     r->login->role = link->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     fields->name_size = (uint16_t)name.size;
     memcpy(fields->name, name.data, name.size);
-    actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
-              slice_of(a->identity.id, a->identity.id_size));
-    fields->actor.address = actor_address_of(stream_peer_host(a->stream));
-    IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
-    IDENTITY_SET(identity->name, slice_from_text(a->client_name));
-    IDENTITY_SET(identity->library, slice_from_text(a->client_library));
-    fields->key = a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS;
-    fields->generation = a->identity.credential.generation;
+    amqp_user_fill_login(&a->user, r->login);
     fields->verdict = link->verdict;
     fields->may_create = a->context->options.may_create;
     fields->may_share_topic_name = (attach->ours.capabilities & AMQP_CAP_QUEUE) &&

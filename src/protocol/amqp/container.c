@@ -17,7 +17,7 @@ amqp_digest(const struct amqp *a, const struct uuid *scope, struct slice text)
     struct bytes input = {0};
     uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
     struct uuid digest = {{0}};
-    bytes_put_u64(&input, a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS);
+    bytes_put_u64(&input, a->user.credential.key);
     bytes_put(&input, scope != NULL ? scope : &digest, sizeof digest);
     bytes_put_slice(&input, text);
     (void)SHA256(input.data, input.size, hash);

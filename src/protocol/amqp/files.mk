@@ -11,6 +11,7 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/error.c src/protocol/amqp/error.h \
 	src/protocol/amqp/filters.c src/protocol/amqp/filters.h \
 	src/protocol/amqp/frames.c src/protocol/amqp/frames.h \
+	src/protocol/amqp/index.c src/protocol/amqp/index.h \
 	src/protocol/amqp/internal.h \
 	src/protocol/amqp/link.c src/protocol/amqp/link.h \
 	src/protocol/amqp/login.c \
@@ -21,4 +22,5 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/relay.c \
 	src/protocol/amqp/session.c \
 	src/protocol/amqp/terminus.c src/protocol/amqp/terminus.h \
-	src/protocol/amqp/transaction.c src/protocol/amqp/transaction.h
+	src/protocol/amqp/transaction.c src/protocol/amqp/transaction.h \
+	src/protocol/amqp/user.c src/protocol/amqp/user.h

@@ -31,6 +31,7 @@
 #include "protocol/amqp/frames.h"
 #include "protocol/amqp/link.h"
 #include "protocol/amqp/terminus.h"
+#include "protocol/amqp/user.h"
 
 #define AMQP_FRAME_HEADER_BYTES 8 /* Also the size of a protocol header. */
 #define AMQP_MIN_FRAME_BYTES    512
@@ -57,12 +58,6 @@ enum amqp_phase {
     AMQP_PHASE_SASL,
     AMQP_PHASE_OPENING,
     AMQP_PHASE_OPEN,
-};
-
-/* A node in a tree that is keyed by number. See amqp_index_init(). */
-struct amqp_entry {
-    struct tree_node node;
-    uint64_t number;
 };
 
 /* A delivery that was sent to a consumer and whose outcome has not taken effect. */
@@ -228,23 +223,12 @@ struct amqp_session {
     uint32_t remote_window;
 };
 
-/* The identity with which the client authenticated. */
-struct amqp_identity {
-    /* The length of the access key id, or 0 for an anonymous client. */
-    uint8_t id_size;
-    char id[ACCESS_ID_BYTES];
-    struct credential credential; /* Valid if id_size is not 0. */
-};
-
 struct amqp {
     struct stream *stream;
     struct amqp_thread_context *context;
     enum amqp_phase phase;
     bool is_logged_in;
-    struct amqp_identity identity;
-    /* The client's container id, and the product and version from its open frame. */
-    char client_name[IDENTITY_NAME_BYTES + 1];
-    char client_library[IDENTITY_LIBRARY_BYTES + 1];
+    struct amqp_user user;         /* Its name is the container id. */
     uint32_t desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
     struct uuid container;         /* See node_fields.container. */
     /* True once this connection has asked the leader to track it, for example to
@@ -292,13 +276,6 @@ struct amqp {
     uint64_t credit_due_ms;
 };
 
-/* The state that all connections of a network thread share. */
-struct amqp_thread_context {
-    struct amqp_options options;
-    struct access_keys *keys;         /* The most recently fetched access keys, or NULL. */
-    struct filter_error filter_error; /* Why the latest invalid selector was rejected. */
-};
-
 /* --- login.c --- */
 
 /* Sends the sasl-mechanisms frame with the mechanisms that this client may use. */
@@ -309,15 +286,6 @@ void amqp_offer_mechanisms(struct amqp *a);
 void amqp_on_sasl(struct amqp *a, const struct amqp_value *performative);
 /* Closes the connection if its access key or secret is no longer valid. */
 void amqp_check_access(struct amqp *a);
-/* Replaces t->keys with the node's current access keys. */
-void amqp_renew_keys(struct amqp_thread_context *t);
-/* Returns true if the connection is anonymous, or if its access key may have a permission in
- * `needed` on the named queue or topic. For an access key, sets *ret_verdict as access_check()
- * does. */
-bool amqp_is_permitted(const struct amqp *a,
-                       struct slice name,
-                       uint8_t needed,
-                       struct access_verdict *ret_verdict);
 /* Returns true if the client may create the queue `name` even if a topic has the same
  * name. The client must have asked explicitly for a queue. Its access key must also be
  * allowed to manage the topic, because SQS and SMQ clients that use the name will reach

@@ -4,24 +4,15 @@
 #ifndef HF_PROTOCOL_AMQP_LINK_H
 #define HF_PROTOCOL_AMQP_LINK_H
 
-#include "base/container/tree.h"
 #include "protocol/amqp/error.h"
+#include "protocol/amqp/index.h"
 #include "rpc/rpc.h"
 
 struct amqp;
-struct amqp_entry;
 struct amqp_link;
 struct amqp_sending;
 struct amqp_session;
 struct amqp_unsettled;
-
-/* Initializes an empty tree of struct amqp_entry, ordered by number. */
-void amqp_index_init(struct tree *index);
-/* Returns the entry with the given number, or NULL. */
-struct amqp_entry *amqp_index_find(const struct tree *index, uint64_t number);
-
-/* Returns the first entry whose number is at least the given number, or NULL. */
-struct amqp_entry *amqp_index_from(const struct tree *index, uint64_t number);
 
 /* Creates a link in the session. If out of memory, ends the connection and returns
  * NULL. */

@@ -91,7 +91,7 @@ name_subscriber(const struct amqp *a,
     struct uuid digest = amqp_digest(a, is_global ? NULL : &a->container, name);
     put_u32(digest.b, __builtin_bswap32(fields->key));
     char *at = mempcpy(fields->name, prefix, strlen(prefix));
-    at = put_shown(at, slice_from_text(is_global ? "global" : a->client_name), SHOWN_CLIENT_BYTES);
+    at = put_shown(at, slice_from_text(is_global ? "global" : a->user.name), SHOWN_CLIENT_BYTES);
     at = put_shown(at, name, SHOWN_NAME_BYTES);
     uuid_format(&digest, at);
     fields->name_size = (uint16_t)(at + UUID_TEXT_SIZE - fields->name);

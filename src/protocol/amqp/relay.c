@@ -63,7 +63,7 @@ amqp_relay_resolve(const struct amqp *a,
         .options = address.options,
     };
     memcpy(ret_target->name, address.name, address.name_size);
-    if (!amqp_is_permitted(a, amqp_address_name(&address), ACCESS_PUBLISH, &ret_target->verdict))
+    if (!amqp_user_may(&a->user, amqp_address_name(&address), ACCESS_PUBLISH, &ret_target->verdict))
         return AMQP_ERROR_OF("unauthorized-access",
                              "The access key may not publish to the address in the "
                              "message's property 'to'.");

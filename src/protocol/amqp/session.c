@@ -33,7 +33,6 @@ read_library(struct amqp *a, struct amqp_value properties)
     struct amqp_fields f = amqp_fields_of(&properties);
     struct slice product = {NULL, 0};
     struct slice version = {NULL, 0};
-    struct bytes library = {0};
     for (unsigned i = 0; i < PROPERTIES_READ && f.left > 0 && !f.is_bad; i++) {
         struct amqp_value key = amqp_next(&f);
         struct slice text = text_of(amqp_next(&f));
@@ -42,18 +41,14 @@ read_library(struct amqp *a, struct amqp_value properties)
         else if (amqp_is_text(&key, "version"))
             version = text;
     }
-    bytes_put_slice(&library, product);
-    bytes_put_text(&library, product.size > 0 && version.size > 0 ? "/" : "");
-    bytes_put_slice(&library, version);
-    IDENTITY_SET(a->client_library, slice_of(library.data, library.size));
-    bytes_fini(&library);
+    amqp_user_set_library(&a->user, product, version);
 }
 
 static void
 on_open(struct amqp *a, struct amqp_fields *f)
 {
     struct slice container_id = text_of(amqp_next(f));
-    IDENTITY_SET(a->client_name, container_id);
+    IDENTITY_SET(a->user.name, container_id);
     amqp_skip(f, 1); /* hostname */
     uint32_t frame_bytes = amqp_next_uint(f, UINT32_MAX);
     /* channel-max is irrelevant, because the server never initiates a session. */
@@ -74,8 +69,7 @@ on_open(struct amqp *a, struct amqp_fields *f)
     if (idle_ms > 0)
         a->heartbeat_ms =
             idle_ms / 2 > LIMIT_AMQP_HEARTBEAT_MS ? idle_ms / 2 : LIMIT_AMQP_HEARTBEAT_MS;
-    uint32_t key = a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS;
-    if (!a->stream->ops->admit(a->stream, key)) {
+    if (!a->stream->ops->admit(a->stream, a->user.credential.key)) {
         amqp_close(a, ENDING_REFUSED, amqp_error_of(FAILURE_QUOTA_CONNECTIONS));
         return;
     }

@@ -159,12 +159,8 @@ void
 amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transaction *parts)
 {
     struct amqp_origin origin = {(uint32_t)link->in_connection.number, link->transfer};
-    bool has_key = a->identity.id_size > 0;
-    parts->credential =
-        has_key ? a->identity.credential : (struct credential){.key = KEY_ANONYMOUS};
-    actor_set(&parts->actor, has_key ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
-              slice_of(a->identity.id, a->identity.id_size));
-    parts->actor.address = actor_address_of(stream_peer_host(a->stream));
+    parts->credential = a->user.credential;
+    amqp_user_get_actor(&a->user, &parts->actor);
     struct request *r =
         transaction_request_new(parts, a->stream->number, slice_of(&origin, sizeof origin));
     if (r == NULL) {
