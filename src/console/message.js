@@ -150,6 +150,8 @@ function attributes(message) {
         ["Due", message.state === "delayed" ? date(message.ready_ms) : null],
         ["Job id", message.job],
         ["Key", message.key],
+        ["Exchange", message.exchange === "" ? "(default)" : message.exchange],
+        ["Routing key", message.routing_key],
         ["Kind", message.kind],
         ["Subject", message.path],
         ["Sequence number", message.sequence],

@@ -8,6 +8,7 @@
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
+#include "encoding/amqp091_block.h"
 #include "protocol/content/content.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
@@ -356,6 +357,11 @@ browse_put_message(struct json_writer *w,
     put_body(w, &o, BODY_BYTES);
     put_attributes(w, &o.content);
     decoded_fini(&o);
+    if (m->fields.attributes_kind == ATTRIBUTES_AMQP091) {
+        struct amqp091_block block = amqp091_block_read(message_attributes(m));
+        json_put_text(w, "exchange", utf8_prefix(block.exchange, AMQP091_SHORT_BYTES));
+        json_put_text(w, "routing_key", utf8_prefix(block.routing_key, AMQP091_SHORT_BYTES));
+    }
     if (envelope.sequence != 0) {
         json_put_u64(w, "sequence", envelope.sequence);
         json_put_text(w, "kind", envelope.labels.kind);

@@ -122,6 +122,24 @@ amqp091_values_equal(const struct amqp091_field *a, const struct amqp091_field *
     return slice_equal(a->data, b->data) || (a->type == AMQP091_FLOAT && a->real == b->real);
 }
 
+struct amqp_value
+amqp091_as_value(const struct amqp091_field *f)
+{
+    static const enum amqp_type types[] = {
+        [AMQP091_VOID] = AMQP_NULL,      [AMQP091_BOOLEAN] = AMQP_BOOLEAN,
+        [AMQP091_INTEGER] = AMQP_SIGNED, [AMQP091_FLOAT] = AMQP_FLOAT,
+        [AMQP091_DECIMAL] = AMQP_FLOAT,  [AMQP091_TIMESTAMP] = AMQP_SIGNED,
+        [AMQP091_STRING] = AMQP_STRING,  [AMQP091_BYTES] = AMQP_BINARY,
+        [AMQP091_ARRAY] = AMQP_OTHER,    [AMQP091_TABLE] = AMQP_OTHER,
+    };
+    struct amqp_value value = {types[f->type], .number = (uint64_t)f->number, .data = f->data};
+    if (f->type == AMQP091_DECIMAL)
+        memcpy(&value.number, &f->real, sizeof value.number);
+    if (f->letter == 'i')
+        value.type = AMQP_UNSIGNED;
+    return value;
+}
+
 void
 amqp091_put_short(struct bytes *out, struct slice text)
 {
@@ -150,6 +168,12 @@ void
 amqp091_put_integer(struct bytes *out, const char *name, int64_t value)
 {
     put_field(out, name, 'l', (uint64_t)value);
+}
+
+void
+amqp091_put_int32(struct bytes *out, const char *name, int32_t value)
+{
+    put_field(out, name, 'I', (uint32_t)value);
 }
 
 void

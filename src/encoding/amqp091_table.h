@@ -7,7 +7,7 @@
 #ifndef HF_ENCODING_AMQP091_TABLE_H
 #define HF_ENCODING_AMQP091_TABLE_H
 
-#include "base/bytes.h"
+#include "encoding/amqp_value.h"
 
 /* The maximum nesting of tables and arrays, including the outermost table. */
 #define AMQP091_TABLE_DEPTH 64
@@ -82,6 +82,9 @@ bool amqp091_table_is_valid(struct slice table);
  * a number does not matter, and a string equals the same bytes. An integer never equals a float
  * or a string. Tables and arrays are equal if their encodings are. */
 bool amqp091_values_equal(const struct amqp091_field *a, const struct amqp091_field *b);
+/* Returns the nearest value in the type system of AMQP 1.0, so that one function can interpret the
+ * values of both versions. The result has no encoding. A table or array becomes AMQP_OTHER. */
+struct amqp_value amqp091_as_value(const struct amqp091_field *f);
 
 /* Appends a short string, truncated to AMQP091_SHORT_BYTES. */
 void amqp091_put_short(struct bytes *out, struct slice text);
@@ -93,6 +96,8 @@ void amqp091_put_short(struct bytes *out, struct slice text);
 void amqp091_put_bool(struct bytes *out, const char *name, bool value);
 /* Appends a signed 64-bit integer. */
 void amqp091_put_integer(struct bytes *out, const char *name, int64_t value);
+/* Appends a signed 32-bit integer. */
+void amqp091_put_int32(struct bytes *out, const char *name, int32_t value);
 /* Appends a 64-bit float. */
 void amqp091_put_double(struct bytes *out, const char *name, double value);
 /* Appends a timestamp. */

@@ -8,6 +8,7 @@
 #include "base/json/json_walk.h"
 #include "base/mem.h"
 #include "base/text/text.h"
+#include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
@@ -339,6 +340,16 @@ read_amqp_property(const struct amqp_value *v, struct value *ret_value)
 }
 
 static void
+add_amqp_property(struct decoder *d, struct slice name, const struct amqp_value *property)
+{
+    struct value value;
+    uint32_t entry = entry_for(d, FIELDS_NONE, name);
+    (void)view_spend(d->view, name.size + (property->type == AMQP_FLOAT ? FLOAT_STEPS : 0));
+    if (read_amqp_property(property, &value))
+        add_value(d->f, entry, value);
+}
+
+static void
 add_amqp_properties(struct decoder *d, struct slice message)
 {
     struct amqp_sections sections;
@@ -348,13 +359,19 @@ add_amqp_properties(struct decoder *d, struct slice message)
     for (size_t i = 0; i < AMQP_PROPERTIES_MAX && map.left > 0; i++) {
         struct amqp_value name = amqp_next(&map);
         struct amqp_value property = amqp_next(&map);
-        struct value value;
-        if (name.type != AMQP_STRING && name.type != AMQP_SYMBOL)
-            continue;
-        uint32_t entry = entry_for(d, FIELDS_NONE, name.data);
-        (void)view_spend(d->view, name.data.size + (property.type == AMQP_FLOAT ? FLOAT_STEPS : 0));
-        if (read_amqp_property(&property, &value))
-            add_value(d->f, entry, value);
+        if (name.type == AMQP_STRING || name.type == AMQP_SYMBOL)
+            add_amqp_property(d, name.data, &property);
+    }
+}
+
+static void
+add_amqp091_attributes(struct decoder *d, struct slice block)
+{
+    struct amqp091_attributes cursor = amqp091_attributes_of(block);
+    struct amqp091_field f;
+    for (size_t i = 0; i < AMQP_PROPERTIES_MAX && amqp091_attributes_next(&cursor, &f); i++) {
+        struct amqp_value property = amqp091_as_value(&f);
+        add_amqp_property(d, f.name, &property);
     }
 }
 
@@ -383,6 +400,8 @@ fields_of_attributes(struct filter_view *view)
         add_sqs_attributes(&d, source->attributes);
     else if (source->attributes_kind == ATTRIBUTES_SMQ)
         add_smq_properties(&d, source->attributes);
+    else if (source->attributes_kind == ATTRIBUTES_AMQP091)
+        add_amqp091_attributes(&d, source->attributes);
     add_label(&d, "kind", source->kind);
     add_label(&d, "topic", source->subject);
     (void)view_spend(view, source->attributes.size);

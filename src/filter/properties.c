@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/text/text.h"
+#include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
@@ -207,6 +208,17 @@ add_smq(struct properties *p, struct slice block)
 }
 
 static void
+add_amqp091(struct properties *p, struct slice block)
+{
+    struct amqp091_attributes cursor = amqp091_attributes_of(block);
+    struct amqp091_field f;
+    for (size_t i = 0; i < AMQP_PROPERTIES_MAX && amqp091_attributes_next(&cursor, &f); i++) {
+        struct amqp_value value = amqp091_as_value(&f);
+        add(p, f.name, operand_of_amqp(&value));
+    }
+}
+
+static void
 decode_entries(struct filter_view *view, struct properties *p)
 {
     const struct message_source *source = &view->source;
@@ -222,6 +234,8 @@ decode_entries(struct filter_view *view, struct properties *p)
         add_sqs(p, source->attributes);
     else if (source->attributes_kind == ATTRIBUTES_SMQ)
         add_smq(p, source->attributes);
+    else if (source->attributes_kind == ATTRIBUTES_AMQP091)
+        add_amqp091(p, source->attributes);
     /* The labels come last, so an attribute with the same name hides a label. */
     add(p, slice_from_text("kind"), string_or_null(source->kind));
     add(p, slice_from_text("topic"), string_or_null(source->subject));
@@ -333,15 +347,27 @@ read_amqp_headers(struct properties *p)
 static void
 derive_headers(struct properties *p, const struct message_source *source)
 {
-    set_header_section(p, source->durability == 2, amqp_priority_of(source->priority));
-    if (source->id != NULL) {
+    struct amqp091_properties own = {0};
+    if (source->attributes_kind == ATTRIBUTES_AMQP091)
+        own = amqp091_block_properties(source->attributes);
+    const struct slice priority = own.values[AMQP091_PROPERTY_PRIORITY];
+    const struct slice type = own.values[AMQP091_PROPERTY_TYPE];
+    const struct amqp_value id = {AMQP_STRING, .data = own.values[AMQP091_PROPERTY_MESSAGE_ID]};
+    set_header_section(p, source->durability == 2,
+                       priority.size > 0 ? priority.data[0] : amqp_priority_of(source->priority));
+    if (id.data.size > 0) {
+        p->headers[JMS_MESSAGE_ID] = convert_id(&id, true, &p->message_id);
+    } else if (source->id != NULL) {
         bytes_put_text(&p->message_id, "ID:AMQP_NO_PREFIX:");
         put_uuid(&p->message_id, source->id->b);
+        p->headers[JMS_MESSAGE_ID] =
+            operand_string(slice_of(p->message_id.data, p->message_id.size));
     }
-    p->headers[JMS_MESSAGE_ID] = string_or_null(slice_of(p->message_id.data, p->message_id.size));
-    p->headers[JMS_TYPE] = string_or_null(source->kind);
+    p->headers[JMS_USER_ID] = string_or_null(own.values[AMQP091_PROPERTY_USER_ID]);
+    p->headers[JMS_TYPE] = string_or_null(type.size > 0 ? type : source->kind);
     p->headers[JMS_EXPIRATION] = operand_exact(0);
-    p->headers[JMS_TIMESTAMP] = operand_exact((int64_t)source->received_ms);
+    p->headers[JMS_TIMESTAMP] =
+        operand_exact((int64_t)amqp091_created_ms(&own, source->received_ms));
     p->headers[JMS_GROUP_ID] = string_or_null(source->key);
 }
 

@@ -71,6 +71,20 @@ amqp_put_ulong(struct bytes *out, uint64_t value)
 }
 
 void
+amqp_put_int(struct bytes *out, int32_t value)
+{
+    put_fixed(out, 0x71, (uint32_t)value, 4);
+}
+
+void
+amqp_put_double(struct bytes *out, double value)
+{
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof bits);
+    put_fixed(out, 0x82, bits, 8);
+}
+
+void
 amqp_put_long(struct bytes *out, int64_t value)
 {
     put_fixed(out, 0x81, (uint64_t)value, 8);

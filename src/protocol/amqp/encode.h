@@ -23,6 +23,12 @@ void amqp_put_uint(struct bytes *out, uint32_t value);
 /* Appends a ulong. */
 void amqp_put_ulong(struct bytes *out, uint64_t value);
 
+/* Appends an int. */
+void amqp_put_int(struct bytes *out, int32_t value);
+
+/* Appends a double. */
+void amqp_put_double(struct bytes *out, double value);
+
 /* Appends a long. */
 void amqp_put_long(struct bytes *out, int64_t value);
 

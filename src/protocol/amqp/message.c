@@ -4,12 +4,14 @@
 
 #include "base/json/json.h"
 #include "base/text/text.h"
+#include "encoding/amqp091_block.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
 #include "rpc/link_options.h"
 
 #include <openssl/sha.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define SUBJECT_FIELD  3 /* Field indexes in the properties section. */
@@ -268,6 +270,18 @@ amqp_message_split(const struct delivery *d, struct amqp_header *ret_header)
     return all;
 }
 
+/* Writes a null if the id is absent. */
+static void
+put_id(struct bytes *out, struct slice id, bool is_binary)
+{
+    if (id.data == NULL)
+        amqp_put_nulls(out, 1);
+    else if (is_binary || !utf8_is_valid(id))
+        amqp_put_binary(out, id);
+    else
+        amqp_put_string(out, id);
+}
+
 static void
 put_system_attribute(struct bytes *out, const struct system_attribute *attribute)
 {
@@ -309,6 +323,15 @@ put_annotations(struct bytes *out, const struct delivery *d, const struct amqp_v
     size_t map = amqp_begin_map(out);
     for (size_t i = 0; i < count; i++)
         put_system_attribute(out, &attributes[i]);
+    if (d->fields.attributes_kind == ATTRIBUTES_AMQP091) {
+        /* RabbitMQ uses the same two names. */
+        struct amqp091_block block = amqp091_block_read(content_amqp091_block(d->body, &d->fields));
+        amqp_put_symbol(out, "x-exchange");
+        put_id(out, block.exchange, false);
+        amqp_put_symbol(out, "x-routing-key");
+        put_id(out, block.routing_key, false);
+        count += 2;
+    }
     for (struct amqp_fields f = amqp_fields_of(own); f.left > 0;) {
         struct amqp_value key = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
@@ -341,91 +364,100 @@ put_annotated(struct bytes *out, const struct delivery *d)
             bytes_put_slice(out, section.encoded);
 }
 
-/* Returns the attribute with this name, or NULL. */
-static const struct attribute *
+/* Returns the attribute with this name, or one with an empty value. */
+static struct attribute
 find_attribute(const struct content *c, const char *name)
 {
     for (size_t i = 0; i < c->attribute_count; i++)
         if (slice_equal(c->attributes[i].name, slice_from_text(name)))
-            return &c->attributes[i];
-    return NULL;
+            return c->attributes[i];
+    return (struct attribute){.type = ATTRIBUTE_TEXT};
 }
 
 static void
-put_correlation_id(struct bytes *out, const struct attribute *a)
+put_string_or_null(struct bytes *out, struct slice text)
 {
-    if (a == NULL)
-        amqp_put_nulls(out, 1);
-    else if (a->type == ATTRIBUTE_BINARY)
-        amqp_put_binary(out, a->value);
+    if (text.size > 0 && utf8_is_valid(text))
+        amqp_put_string(out, text);
     else
-        amqp_put_string(out, a->value);
+        amqp_put_nulls(out, 1);
 }
 
 /* Writes a null unless the value can be a symbol, which consists of ASCII characters. */
 static void
-put_content_type(struct bytes *out, const struct attribute *a)
+put_symbol_or_null(struct bytes *out, struct slice value)
 {
-    char type[UINT8_MAX + 1];
-    bool is_valid = a != NULL && a->value.size > 0 && a->value.size < sizeof type;
-    for (size_t i = 0; is_valid && i < a->value.size; i++)
-        is_valid = a->value.data[i] >= ' ' && a->value.data[i] <= '~';
+    char symbol[UINT8_MAX + 1];
+    bool is_valid = value.size > 0 && value.size < sizeof symbol;
+    for (size_t i = 0; is_valid && i < value.size; i++)
+        is_valid = value.data[i] >= ' ' && value.data[i] <= '~';
     if (!is_valid) {
         amqp_put_nulls(out, 1);
         return;
     }
-    memcpy(type, a->value.data, a->value.size);
-    type[a->value.size] = '\0';
-    amqp_put_symbol(out, type);
+    memcpy(symbol, value.data, value.size);
+    symbol[value.size] = '\0';
+    amqp_put_symbol(out, symbol);
 }
 
+/* `own` has the properties of an AMQP 0-9-1 message, and is empty for any other message. */
 static void
 put_properties(struct bytes *out,
                const struct delivery *d,
-               struct slice subject,
-               const struct content *c)
+               struct slice kind,
+               const struct content *c,
+               const struct amqp091_properties *own)
 {
-    struct slice key = c->key;
+    const struct attribute correlation_id = find_attribute(c, AMQP_CORRELATION_ID_NAME);
+    const struct slice own_id = own->values[AMQP091_PROPERTY_MESSAGE_ID];
+    const struct slice type = own->values[AMQP091_PROPERTY_TYPE];
     char id[UUID_TEXT_SIZE];
     uuid_format(&d->id, id);
     size_t list = amqp_begin_list(out, AMQP_PROPERTIES);
-    amqp_put_string(out, slice_of(id, sizeof id));
-    amqp_put_nulls(out, SUBJECT_FIELD - 1);
-    if (subject.size > 0)
-        amqp_put_string(out, subject);
-    else
-        amqp_put_nulls(out, 1);
-    amqp_put_nulls(out, 1); /* reply-to */
-    put_correlation_id(out, find_attribute(c, AMQP_CORRELATION_ID_NAME));
-    put_content_type(out, find_attribute(c, AMQP_CONTENT_TYPE_NAME));
-    amqp_put_nulls(out, 2);                         /* content-encoding, absolute-expiry-time */
-    amqp_put_timestamp(out, d->fields.received_ms); /* creation-time */
-    if (key.size > 0)
-        amqp_put_string(out, key);
-    amqp_end(out, list, GROUP_ID_FIELD + (key.size > 0));
+    put_id(out, own_id.size > 0 ? own_id : slice_of(id, sizeof id), false);
+    put_id(out, own->values[AMQP091_PROPERTY_USER_ID], true);
+    amqp_put_nulls(out, 1); /* to */
+    put_string_or_null(out, type.size > 0 ? type : kind);
+    put_string_or_null(out, own->values[AMQP091_PROPERTY_REPLY_TO]);
+    put_id(out, correlation_id.value, correlation_id.type == ATTRIBUTE_BINARY);
+    put_symbol_or_null(out, find_attribute(c, AMQP_CONTENT_TYPE_NAME).value);
+    put_symbol_or_null(out, own->values[AMQP091_PROPERTY_CONTENT_ENCODING]);
+    amqp_put_nulls(out, 1); /* absolute-expiry-time */
+    amqp_put_timestamp(out, amqp091_created_ms(own, d->fields.received_ms));
+    if (c->key.size > 0)
+        amqp_put_string(out, c->key);
+    amqp_end(out, list, GROUP_ID_FIELD + (c->key.size > 0));
 }
 
-/* Writes the attributes as application properties. A number that is not a 64-bit
+/* Writes the attributes as application properties. A decimal number that is not a 64-bit
  * integer is written as a string, because a double could round it. */
 static void
 put_attributes(struct bytes *out, const struct content *c)
 {
+    uint32_t count = 0;
     amqp_put_descriptor(out, AMQP_APPLICATION_PROPERTIES);
     size_t map = amqp_begin_map(out);
     for (size_t i = 0; i < c->attribute_count; i++) {
         const struct attribute *a = &c->attributes[i];
         int64_t number;
+        if (a->is_property)
+            continue;
+        count++;
         amqp_put_string(out, a->name);
         if (a->type == ATTRIBUTE_BINARY)
             amqp_put_binary(out, a->value);
         else if (a->type == ATTRIBUTE_BOOLEAN)
             amqp_put_bool(out, slice_equal(a->value, slice_from_text("true")));
-        else if (a->type == ATTRIBUTE_NUMBER && json_plain_integer(a->value, &number) == ST_OK)
-            amqp_put_long(out, number);
-        else
+        else if (a->is_float)
+            amqp_put_double(out, strtod((const char *)a->value.data, NULL));
+        else if (a->type != ATTRIBUTE_NUMBER || json_plain_integer(a->value, &number) != ST_OK)
             amqp_put_string(out, a->value);
+        else if (a->is_int32)
+            amqp_put_int(out, (int32_t)number);
+        else
+            amqp_put_long(out, number);
     }
-    amqp_end(out, map, (uint32_t)(2 * c->attribute_count));
+    amqp_end(out, map, 2 * count);
 }
 
 static void
@@ -444,9 +476,14 @@ static void
 put_converted(struct bytes *out, const struct delivery *d)
 {
     const struct message_fields *f = &d->fields;
+    const struct slice block = content_amqp091_block(d->body, f);
+    struct amqp091_properties own = {0};
+    if (block.size > 0 && f->form != FORM_SNS)
+        own = amqp091_block_properties(block);
+    const struct slice priority = own.values[AMQP091_PROPERTY_PRIORITY];
     const struct amqp_header header = {
         .is_durable = f->durability == 2,
-        .priority = amqp_priority_of(f->priority),
+        .priority = priority.size > 0 ? priority.data[0] : amqp_priority_of(f->priority),
         .ttl_ms = f->ttl_kind == TTL_WAIT_SECS ? 0 : f->ttl_ms - (f->ttl_kind == TTL_WAIT),
     };
     const struct labels labels = envelope_of(d->body, f).labels;
@@ -454,9 +491,9 @@ put_converted(struct bytes *out, const struct delivery *d)
     content_init_raw(&content, &d->id, d->body, f, ATTRIBUTES_NONE);
     content_add_labels(&content, &labels);
     amqp_put_header(out, &header, d);
-    if (f->envelope_size > 0)
+    if (f->envelope_size > 0 || block.size > 0)
         put_annotations(out, d, &(struct amqp_value){0});
-    put_properties(out, d, labels.kind, &content);
+    put_properties(out, d, labels.kind, &content, &own);
     if (content.attribute_count > 0)
         put_attributes(out, &content);
     put_body(out, &content);

@@ -63,8 +63,7 @@ amqp091_message_init(struct amqp091_message *m,
     m->properties = (struct bytes){0};
     m->body = slice_of(d->body->data, f->body_size);
     if (f->attributes_kind == ATTRIBUTES_AMQP091) {
-        m->block = amqp091_block_read(
-            slice_of(d->body->data + f->body_size + f->key_size, f->attributes_size));
+        m->block = amqp091_block_read(content_amqp091_block(d->body, f));
         if (new_headers.size == 0 && body_is_raw(f->type) && f->form != FORM_SNS)
             return;
     } else {

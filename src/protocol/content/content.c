@@ -7,6 +7,7 @@
 #include "base/json/json_walk.h"
 #include "base/mem.h"
 #include "base/text/text.h"
+#include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
@@ -19,8 +20,9 @@
 #include <string.h>
 
 #define MEDIA_TYPE_BYTES 255
-#define NUMBER_BYTES     40 /* The maximum size of a number or UUID as text. */
-#define UNESCAPE_BYTES   64 /* The extra space that unescaping may reserve. */
+#define NUMBER_BYTES     40   /* The maximum size of a number or UUID as text. */
+#define SMALL_LONG       0x55 /* The AMQP constructor of a long in one byte. */
+#define UNESCAPE_BYTES   64   /* The extra space that unescaping may reserve. */
 
 static bool
 has_capacity(const struct content *c)
@@ -219,7 +221,7 @@ format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
 }
 
 static void
-add_property(struct content *c, struct slice name, const struct amqp_value *v)
+add_value(struct content *c, struct slice name, const struct amqp_value *v)
 {
     char *text = memset(bytes_extend(&c->text_buffer, NUMBER_BYTES), 0, NUMBER_BYTES);
     enum attribute_type type = ATTRIBUTE_NUMBER;
@@ -260,6 +262,21 @@ add_property(struct content *c, struct slice name, const struct amqp_value *v)
     add(c, name, slice_from_text(text), type);
 }
 
+/* Adds an attribute, and records what the other version of AMQP needs to restore its type. */
+static void
+add_typed(struct content *c, struct slice name, const struct amqp_value *v, bool is_property)
+{
+    size_t index = c->attribute_count;
+    add_value(c, name, v);
+    if (c->attribute_count == index)
+        return;
+    struct attribute *a = &c->attributes[index];
+    a->is_property = is_property;
+    a->is_float = v->type == AMQP_FLOAT;
+    a->is_int32 = v->type == AMQP_SIGNED && v->data.size <= sizeof(int32_t) &&
+                  (v->encoded.size == 0 || v->encoded.data[0] != SMALL_LONG);
+}
+
 static void
 read_amqp_properties(struct content *c, const struct amqp_value *map)
 {
@@ -271,7 +288,7 @@ read_amqp_properties(struct content *c, const struct amqp_value *map)
         struct amqp_value name = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
         if (name.type == AMQP_STRING || name.type == AMQP_SYMBOL)
-            add_property(c, name.data, &value);
+            add_typed(c, name.data, &value, false);
     }
 }
 
@@ -285,7 +302,7 @@ add_field(struct content *c, const char *name, const struct amqp_value *v)
         return;
     if (c->text_buffer.size == 0)
         bytes_reserve(&c->text_buffer, 2 * NUMBER_BYTES);
-    add_property(c, slice_from_text(name), v);
+    add_typed(c, slice_from_text(name), v, true);
 }
 
 static void
@@ -312,6 +329,84 @@ read_amqp(struct content *c, struct slice message)
         set_encoded(c, message);
     }
     use_body_buffer(c);
+}
+
+/* --- AMQP 0-9-1 messages --- */
+
+static void
+put_json_string(struct bytes *out, struct slice text, bool is_binary)
+{
+    bytes_put_u8(out, '"');
+    if (is_binary || !utf8_is_valid(text))
+        base64_encode(text, bytes_extend(out, base64_encoded_size(text.size)));
+    else
+        json_escape(out, text);
+    bytes_put_u8(out, '"');
+}
+
+/* The depth is checked again, because an imported message has not passed through the protocol. */
+static void
+put_json(struct bytes *out, const struct amqp091_field *f, unsigned depth)
+{
+    const struct amqp_value v = amqp091_as_value(f);
+    char number[NUMBER_BYTES];
+    if (v.type == AMQP_OTHER && depth < AMQP091_TABLE_DEPTH) {
+        bool is_table = f->type == AMQP091_TABLE;
+        struct slice rest = f->data;
+        struct amqp091_field item;
+        bytes_put_u8(out, is_table ? '{' : '[');
+        while (is_table ? amqp091_table_next(&rest, &item) : amqp091_array_next(&rest, &item)) {
+            if (item.encoded.data != f->data.data)
+                bytes_put_u8(out, ',');
+            if (is_table) {
+                put_json_string(out, item.name, false);
+                bytes_put_u8(out, ':');
+            }
+            put_json(out, &item, depth + 1);
+        }
+        bytes_put_u8(out, is_table ? '}' : ']');
+    } else if (v.type == AMQP_STRING || v.type == AMQP_BINARY) {
+        put_json_string(out, v.data, v.type == AMQP_BINARY);
+    } else if (v.type == AMQP_SIGNED || v.type == AMQP_UNSIGNED) {
+        bytes_printf(out, "%" PRId64, f->number);
+    } else if (v.type == AMQP_BOOLEAN) {
+        bytes_put_text(out, v.number != 0 ? "true" : "false");
+    } else {
+        bytes_put_text(out, v.type == AMQP_FLOAT && format_float(&v, number) ? number : "null");
+    }
+}
+
+/* A header that is a table or array becomes JSON text. The first pass writes these texts, each
+ * followed by a NUL, because their sizes are not known in advance. */
+static void
+read_amqp091(struct content *c, struct slice block)
+{
+    struct amqp091_attributes first_pass = amqp091_attributes_of(block);
+    struct amqp091_attributes second_pass = first_pass;
+    struct amqp091_field f;
+    size_t count = 0;
+    /* Many publishers set no content type, or only a word such as "json". */
+    struct slice type = first_pass.properties.values[AMQP091_PROPERTY_CONTENT_TYPE];
+    bool may_be_text =
+        type.size == 0 || memchr(type.data, '/', type.size) == NULL || is_textual(type);
+    if (c->type == BODY_RAW_TEXT && !(may_be_text && utf8_is_valid(c->body)))
+        c->type = BODY_RAW_BINARY;
+    for (; count < CONTENT_ATTRIBUTES && amqp091_attributes_next(&first_pass, &f); count++) {
+        if (amqp091_as_value(&f).type == AMQP_OTHER) {
+            put_json(&c->text_buffer, &f, 1);
+            bytes_put_u8(&c->text_buffer, 0);
+        }
+    }
+    bytes_reserve(&c->text_buffer, count * NUMBER_BYTES);
+    const char *json = (const char *)c->text_buffer.data;
+    for (; count > 0 && amqp091_attributes_next(&second_pass, &f); count--) {
+        struct amqp_value v = amqp091_as_value(&f);
+        if (v.type == AMQP_OTHER) {
+            v = (struct amqp_value){AMQP_STRING, .data = slice_from_text(json)};
+            json += v.data.size + 1;
+        }
+        add_typed(c, f.name, &v, f.encoded.size == 0);
+    }
 }
 
 /* --- All messages --- */
@@ -355,6 +450,8 @@ read_published(struct content *c,
         read_sqs(c, block);
     else if (fields->attributes_kind == ATTRIBUTES_SMQ)
         read_smq(c, block);
+    else if (fields->attributes_kind == ATTRIBUTES_AMQP091)
+        read_amqp091(c, block);
     if (c->attribute_count > 1)
         sort_by_name(c);
 }

@@ -25,6 +25,9 @@ struct attribute {
     enum attribute_type type;
     /* True if the publisher sent a binary floating-point number. A NUL then follows the value. */
     bool is_float;
+    /* True if the publisher sent a signed integer of at most 32 bits. Java cannot read a wider one
+     * as an int. */
+    bool is_int32;
     /* True if the attribute stands for a standard property of AMQP, such as the content type. */
     bool is_property;
 };
@@ -71,6 +74,14 @@ void content_init_raw(struct content *c,
  * the name "topic". An existing attribute with that name is not replaced. This is for
  * protocols in which publishers set the labels through these two attributes. */
 void content_add_labels(struct content *c, const struct labels *labels);
+
+/* Returns a message's AMQP 0-9-1 block, or an empty slice if it has none. */
+static inline struct slice
+content_amqp091_block(const struct blob *message, const struct message_fields *f)
+{
+    return slice_of(message->data + f->body_size + f->key_size,
+                    f->attributes_kind == ATTRIBUTES_AMQP091 ? f->attributes_size : 0);
+}
 
 /* Frees the memory that the conversion allocated. */
 void content_fini(struct content *c);

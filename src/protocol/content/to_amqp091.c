@@ -77,10 +77,12 @@ put_header(struct bytes *out, const struct attribute *a)
         amqp091_put_bool(out, NULL, slice_equal_text(a->value, "true"));
     else if (a->is_float)
         amqp091_put_double(out, NULL, strtod((const char *)a->value.data, NULL));
-    else if (a->type == ATTRIBUTE_NUMBER && json_plain_integer(a->value, &number) == ST_OK)
-        amqp091_put_integer(out, NULL, number);
-    else
+    else if (a->type != ATTRIBUTE_NUMBER || json_plain_integer(a->value, &number) != ST_OK)
         amqp091_put_string(out, NULL, a->value);
+    else if (a->is_int32)
+        amqp091_put_int32(out, NULL, (int32_t)number);
+    else
+        amqp091_put_integer(out, NULL, number);
 }
 
 static void
