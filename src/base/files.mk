@@ -47,6 +47,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/text/quantity.c src/base/text/quantity.h \
 	src/base/text/rate.c src/base/text/rate.h \
 	src/base/text/text.c src/base/text/text.h \
+	src/base/text/virtual_host.c src/base/text/virtual_host.h \
 	src/base/text/zone.c src/base/text/zone.h
 
 # built.h is checked on every run of make but rewritten only if the version has changed. A change recompiles one file

@@ -42,13 +42,6 @@ name_is_subscriber(struct slice name)
     return slice_begins_with(name, SUBSCRIBER_PREFIX) || name_is_durable(name);
 }
 
-/* Returns true for a queue or topic that cannot outlive its clients' connections. */
-static inline bool
-name_is_transient(struct slice name)
-{
-    return name_is_temporary(name) || slice_begins_with(name, SUBSCRIBER_PREFIX);
-}
-
 /* Returns a static text that tells operators the purpose of a reserved name, or NULL for any other
  * name. */
 static inline const char *

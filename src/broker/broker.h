@@ -131,6 +131,7 @@ struct queue_spec {
     enum queue_tier tier;
     struct login_secret logins[ROLE_COUNT];
     uint64_t settings[SETTING_COUNT];
+    struct slice metadata; /* The initial map, which the caller has admitted. May be empty. */
     /* Allows a reserved name (base/reserved_name.h). Only the broker itself sets this. */
     bool may_be_reserved;
 };

@@ -42,6 +42,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/api/api_settle.c \
 	src/broker/api/api_subscription.c \
 	src/broker/api/api_topic.c \
+	src/broker/api/declare.c src/broker/api/declare.h \
 	src/broker/api/poller.c src/broker/api/poller.h \
 	src/broker/api/receive_attempts.c src/broker/api/receive_attempts.h \
 	src/broker/backlog/backlog_expiry.c src/broker/backlog/backlog_expiry.h \

@@ -119,8 +119,9 @@ struct leader_queue {
      * consists of the expiry time of a lease and the order number of its message. */
     uint64_t revoke_until_ms;
     uint64_t revoke_order;
-    struct purge *purge; /* The purge in progress, or NULL. */
-    uint64_t purged_ms;  /* When the last purge began, or 0. */
+    struct lifetime *lifetime; /* For a transient queue (broker/client/temporary.h), or NULL. */
+    struct purge *purge;       /* The purge in progress, or NULL. */
+    uint64_t purged_ms;        /* When the last purge began, or 0. */
     /* The last message id that the scan for expired dead letters has examined. */
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */

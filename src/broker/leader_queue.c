@@ -77,6 +77,7 @@ free_memory_cb(void *leader)
     for (enum timer_kind kind = EMBEDDED_TIMERS;
          lq->lazy_timers != NULL && kind < LEADER_QUEUE_TIMERS; kind++)
         mem_free(lq->lazy_timers[kind - EMBEDDED_TIMERS]);
+    temporary_forget(lq);
     mem_free(lq->lazy_timers);
     mem_free(lq->matches);
     mem_free(lq);

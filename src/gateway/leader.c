@@ -550,8 +550,10 @@ depends_on_config(const struct gateway_leader *h, const struct rpc_msg *rpc, boo
 {
     if (rpc->origin == 0 || rpc->kind == RPC_ADMIN)
         return true;
-    if (rpc->kind == RPC_API_REQUEST)
-        return CONTAINER_OF(rpc, const struct api_request, rpc)->operation >= API_QUEUE_CREATE;
+    if (rpc->kind == RPC_API_REQUEST) {
+        const struct api_request *r = CONTAINER_OF(rpc, const struct api_request, rpc);
+        return api_is_declaration(r) ? is_changed : r->operation >= API_QUEUE_CREATE;
+    }
     if (rpc->kind == RPC_LOGIN) /* Attaching a link can create its queue. */
         return is_changed &&
                CONTAINER_OF(rpc, const struct request, rpc)->login->link.name_size != 0;

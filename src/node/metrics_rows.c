@@ -385,7 +385,7 @@ offer_subscription(struct collection *now,
     work_charge(from->broker, WORK_CHANGE_STEPS);
     uint64_t score =
         row->queue_missing << 8 | magnitude(row->lag + row->dead + row->missed + row->paused);
-    if (score > 0 || !name_is_transient(sub->fields.queue))
+    if (score > 0 || sub->queue == NULL || !sub->queue->is_transient)
         x = offer(now, &now->subscriptions, METRICS_SUBSCRIPTIONS, x, score);
     if (x != NULL && now->subscriptions.count == METRICS_SUBSCRIPTIONS) {
         memcpy(other->queue, METRICS_OTHER, sizeof METRICS_OTHER);
@@ -448,7 +448,7 @@ visit(struct metrics_rows *c, const struct metrics_source *from, const struct qu
     uint32_t subscribers = q->topic != NULL ? q->topic->subscription_count : 0;
     /* Omit temporary queues and those of non-durable subscribers. Each would add time series that
      * are never used again. */
-    if (!name_is_transient(name))
+    if (!q->is_transient)
         offer_queue(c, from, q);
     /* A subscription is offered with its topic if possible. Its queue can appear or disappear
      * between two turns. */
@@ -593,7 +593,7 @@ metrics_rows_queue_changed(struct metrics_rows *c, const struct queue *q, enum q
 {
     union counters counters = {.totals = q->totals};
     uint64_t sign = change == QUEUE_REMOVED ? 1 : UINT64_MAX;
-    if (change == QUEUE_CONFIGURED || name_is_transient(slice_from_text(q->name)))
+    if (change == QUEUE_CONFIGURED || q->is_transient)
         return;
     for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++)
         counters.removed[reason] = ledger_removed(q, reason);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
+#include "queue/metadata.h"
 #include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
@@ -43,6 +44,8 @@ queue_create(struct state *s,
         key_mode_for_rate(settings[SETTING_KEY_MODE], settings[SETTING_KEY_DELIVERY_RATE]);
     q->settings = shared_settings_get(s, settings);
     queue_store_logins(q, create->logins);
+    if (create->metadata.size > 0)
+        blob_put(metadata_swap(s, q, blob_copy(create->metadata)));
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_NEW);
     if (undo != NULL) {
         undo->queue.queue = q;

@@ -64,6 +64,7 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
     q->metadata = map;
     if (q->topic != NULL)
         topic_load_routing(q);
+    q->is_transient = metadata_is_transient(metadata_slice(map), slice_from_text(q->name));
     s->metadata_bytes += growth;
     if (growth != 0)
         account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);

@@ -20,6 +20,7 @@
 #define HF_QUEUE_METADATA_FIELDS_H
 
 #include "base/blob.h"
+#include "base/reserved_name.h"
 
 #define METADATA_BYTES            (96u << 10) /* The maximum size of an encoded map. */
 #define METADATA_NAME_BYTES       512
@@ -52,6 +53,19 @@
  * broker sets it, and it may exceed METADATA_BYTES by METADATA_LEFT_IN_BYTES to do so. */
 #define METADATA_LEFT_IN          "deadLettersLeftIn"
 #define METADATA_LEFT_IN_BYTES    1024
+
+/* The attributes of a declaration (rpc/declaration.h). A flag is "true" or absent. Exactly the
+ * declared queues and topics have METADATA_HOST, which is "/" for the default host. */
+#define METADATA_HOST          "vhost"
+#define METADATA_ORIGINAL_NAME "originalName" /* Absent if the stored name contains it. */
+#define METADATA_DURABLE       "durable"
+#define METADATA_EXCLUSIVE     "exclusive"
+/* The attributes that limit a lifetime (broker/client/temporary.h). Numbers are decimal. */
+#define METADATA_AUTO_DELETE   "auto_delete"
+#define METADATA_HAD_CONSUMER  "hadConsumer"
+#define METADATA_EXPIRES_MS    "x-expires"
+#define METADATA_CONNECTION    "connection"     /* The id of the owning connection. */
+#define METADATA_LINK_LIFETIME "lifetimePolicy" /* An enum node_lifetime. */
 
 enum metadata_kind {
     METADATA_ATTRIBUTE,
@@ -164,6 +178,38 @@ metadata_attribute(struct slice map, const char *name)
     struct slice value;
     (void)metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(name), &value);
     return value;
+}
+
+/* Returns true if the map has the attribute with a value that is not empty. */
+static inline bool
+metadata_has(struct slice map, const char *name)
+{
+    return metadata_attribute(map, name).size > 0;
+}
+
+/* Returns the virtual host of a queue or topic, which is empty for the default host. */
+static inline struct slice
+metadata_host(struct slice map)
+{
+    struct slice host = metadata_attribute(map, METADATA_HOST);
+    return host.size == 0 || host.data[0] == '/' ? slice_from_text("") : host;
+}
+
+/* Returns the name that a queue or topic has in its virtual host, borrowed from an argument. */
+static inline struct slice
+metadata_original_name(struct slice map, struct slice stored_name)
+{
+    struct slice name = metadata_attribute(map, METADATA_ORIGINAL_NAME);
+    return name.size > 0 ? name : name_without_host(stored_name, metadata_host(map));
+}
+
+/* Computes queue.is_transient. */
+static inline bool
+metadata_is_transient(struct slice map, struct slice stored_name)
+{
+    return slice_begins_with(stored_name, SUBSCRIBER_PREFIX) ||
+           metadata_has(map, METADATA_CONNECTION) || metadata_has(map, METADATA_AUTO_DELETE) ||
+           metadata_has(map, METADATA_EXPIRES_MS);
 }
 
 /* Precedes a grantor (broker/tenant/grants.h) that acted as the operator. */

@@ -348,6 +348,9 @@ struct queue {
      * that stores or validates the flag reads it. Other code calls queue_owns_dlq(),
      * queue_has_archive_backlog() or queue_is_topic_controlled(). */
     bool is_dedicated;
+    /* True if the queue ends when its clients stop using it (broker/client/temporary.h). The value
+     * follows from the name and the metadata. */
+    bool is_transient;
     struct daily_tasks daily_tasks;
     /* The next value for message.order, which breaks ties in the delivery order. It
      * exceeds every value that this queue has used. */

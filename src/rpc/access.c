@@ -247,13 +247,6 @@ next_chunk(struct slice *text, uint8_t separator)
     return chunk;
 }
 
-static bool
-is_name_char(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_' || c == '.';
-}
-
 /* Parses a rule's pattern and stores its name at rule->pattern_offset in `patterns`. Returns a
  * static error text, or NULL on success. */
 static const char *
@@ -275,7 +268,7 @@ parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
     if (text.size > (rule->scope == ACCESS_ONLY_QUEUES ? LIMIT_QUEUE_NAME_BYTES : TOPIC_NAME_BYTES))
         return "a queue name can have at most 120 characters, and a topic name 256";
     for (size_t i = 0; i < text.size; i++)
-        if (!is_name_char(text.data[i]))
+        if (!name_allows_byte(text.data[i]))
             return "a name can contain only A-Z a-z 0-9 - _ . and a final *, and can "
                    "follow queues/ or topics/";
     rule->pattern_size = (uint16_t)text.size;
@@ -399,7 +392,7 @@ static bool
 is_word(struct slice text, size_t max)
 {
     for (size_t i = 0; i < text.size; i++)
-        if (!is_name_char(text.data[i]))
+        if (!name_allows_byte(text.data[i]))
             return false;
     return text.size > 0 && text.size <= max;
 }

@@ -154,6 +154,7 @@ api_request_clear_reply(struct api_request *api_request)
     api_request->tasks = NULL;
     api_request->message_count = api_request->task_count = 0;
     api_request->listed_count = 0;
+    api_request->ready_count = 0;
     api_request->has_backlog = false;
 }
 

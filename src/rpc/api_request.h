@@ -45,6 +45,9 @@ enum api_operation {
     API_MOVE_START,
     API_MOVE_LIST,
     API_MOVE_CANCEL,
+    /* Operations on a queue or topic, depending on the stored name (rpc/declaration.h): */
+    API_DECLARE,
+    API_UNDECLARE, /* Deletes the queue or topic if it exists. */
     /* Operations on topics. They use the same fields as the operations on queues, and `queue`
      * holds the stored name of the topic (base/topic_name.h). */
     API_TOPIC_CREATE,
@@ -86,6 +89,17 @@ enum api_flag {
     /* For DELETE. If set, the receipt handle of an expired lease or of an earlier
      * delivery also deletes the message. broker/api/api_settle.c lists the exceptions. */
     API_ACCEPTS_OLD_HANDLE = 1 << 5,
+    /* For PURGE. In-flight messages stay, and the purge can be repeated at once. */
+    API_SPARES_IN_FLIGHT = 1 << 6,
+    /* For DECLARE: */
+    API_IS_PASSIVE = 1 << 7, /* Nothing is created or compared. */
+    API_MAY_CREATE = 1 << 8, /* Creation does not need the admin permission. */
+    API_MUST_EXIST = 1 << 9, /* Creation fails with FAILURE_RESERVED_NAME. */
+    /* The broker appends random digits to the name, and returns the original name in `names`. */
+    API_GENERATES_NAME = 1 << 10,
+    /* For UNDECLARE: */
+    API_IF_UNUSED = 1 << 11,
+    API_IF_EMPTY = 1 << 12,
 };
 
 struct api_receipt_handle {
@@ -167,7 +181,7 @@ struct api_request {
      * connection rpc.conn. */
     struct rpc_msg rpc;
     enum api_operation operation;
-    uint8_t flags;   /* A mask of enum api_flag. */
+    uint16_t flags;  /* A mask of enum api_flag. */
     uint8_t entries; /* The number of elements used in send, handles and results. */
     /* The size of the name in `queue`. Every operation except LIST names a queue or topic. */
     uint16_t queue_size;
@@ -234,6 +248,10 @@ struct api_request {
     /* --- The reply --- */
     uint16_t code; /* 0, or the reason why the entire request failed (rpc/error.h). */
     bool is_new;   /* For CREATE, true if the queue did not exist before. */
+    /* For DECLARE, the numbers of ready messages and of consumers. For UNDECLARE and PURGE,
+     * ready_count is the number of deleted messages. */
+    uint64_t ready_count;
+    uint32_t consumer_count;
     /* The outcome for each message or receipt handle. Has API_ENTRIES elements. */
     struct api_result *results;
     /* For RECEIVE and PEEK, the returned messages. The request owns the array, which
@@ -295,6 +313,13 @@ api_has_identity(const struct api_request *api_request)
 {
     return api_request->operation == API_RECEIVE || api_request->operation == API_EXTEND ||
            api_request->operation == API_DELETE;
+}
+
+/* Returns true for API_DECLARE and API_UNDECLARE. */
+static inline bool
+api_is_declaration(const struct api_request *api_request)
+{
+    return api_request->operation == API_DECLARE || api_request->operation == API_UNDECLARE;
 }
 
 /* Returns the credential that signed the request. */

@@ -350,6 +350,8 @@ code_api_reply(struct codec *c, struct api_request *api_request)
         return;
     }
     CODE(c, api_request->is_new);
+    CODE(c, api_request->ready_count);
+    CODE(c, api_request->consumer_count);
     CODE(c, api_request->has_more);
     code_buffer(c, &api_request->names);
     code_blob(c, &api_request->metadata);

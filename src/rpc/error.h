@@ -112,6 +112,17 @@ enum failure_kind {
       "The job is already in flight, so it was not changed.")                          \
     X(FAILURE_CHAIN_BROKEN, 228, SERVER,                                               \
       "The publish was not tried, because an earlier one may have failed.")            \
+    X(FAILURE_EXCLUSIVE_QUEUE, 233, LOGIN,                                             \
+      "The queue is exclusive to another connection, or was declared with another "    \
+      "value of the flag exclusive. Use another name.")                                \
+    X(FAILURE_RESERVED_NAME, 234, LOGIN,                                               \
+      "A new name must not start with \"amq.\". Use another name.")                    \
+    X(FAILURE_HAS_CONSUMERS, 235, CONFLICT,                                            \
+      "The queue has consumers, or the topic has bindings, so it was not deleted.")    \
+    X(FAILURE_NOT_EMPTY, 236, CONFLICT, "The queue has messages, so it was not deleted.")\
+    X(FAILURE_AUTO_CREATE, 237, LOGIN,                                                 \
+      "The queue or topic does not exist, and auto-create is off. Ask an operator "    \
+      "to create it, or use an access key with the admin permission.")                 \
     X(FAILURE_IS_EXCHANGE, 238, CONFLICT,                                              \
       "This topic is an exchange. It has only AMQP 0-9-1 bindings, and no archive.")   \
     X(FAILURE_NOT_EXCHANGE, 239, CONFLICT,                                             \

@@ -83,21 +83,22 @@ begin(const struct broker *b, struct draft *d, enum event_action action, const s
  * queue or topic, which exists only while its clients are connected. Such events are so
  * frequent that they would displace all others from the audit log. */
 static bool
-is_routine(const struct record_event *event)
+is_routine(const struct broker *b, const struct record_event *event)
 {
+    const struct queue *q = state_queue_by_name(b->state, event->name);
     enum event_action action = event->action;
     return (action == EVENT_QUEUE_CREATE || action == EVENT_QUEUE_DELETE ||
             action == EVENT_TOPIC_CREATE || action == EVENT_TOPIC_DELETE ||
             action == EVENT_SUBSCRIPTION_CREATE) &&
-           (event->via == VIA_AMQP || event->actor_kind == ACTOR_CLUSTER) &&
-           name_is_transient(event->name);
+           (event->via == VIA_AMQP || event->actor_kind == ACTOR_CLUSTER) && q != NULL &&
+           q->is_transient;
 }
 
 static void
 finish(struct broker *b, struct draft *d)
 {
     struct record record;
-    if (is_routine(&d->fields)) {
+    if (is_routine(b, &d->fields)) {
         bytes_fini(&d->details);
         return;
     }
@@ -361,7 +362,8 @@ audit_record(struct broker *b, const struct record *record)
         audit_deletion(b, q);
     else if (record->type == RECORD_SETTINGS_SET)
         audit_settings(b, q, &record->settings);
-    else if (record->type == RECORD_METADATA_SET)
+    else if (record->type == RECORD_METADATA_SET &&
+             !(q->is_transient && b->actor.kind == ACTOR_CLUSTER))
         audit_metadata(b, q, record->metadata);
     else if (record->type == RECORD_QUEUE_PAUSE)
         audit_pause(b, q, record->is_paused != 0);

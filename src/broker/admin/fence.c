@@ -96,7 +96,9 @@ add_receivers(const struct state *s, struct fence_group *group, const struct que
 static struct fence_obstacle
 check_member(const struct queue *root, const struct queue *q)
 {
-    if (name_is_reserved(slice_from_text(q->name)))
+    struct slice map = metadata_slice(q->metadata);
+    if (name_is_reserved(slice_from_text(q->name)) || metadata_has(map, METADATA_CONNECTION) ||
+        metadata_has(map, METADATA_HAD_CONSUMER))
         return (struct fence_obstacle){OBSTACLE_RESERVED, q, NULL};
     if (queue_is_fenced(q))
         return (struct fence_obstacle){OBSTACLE_FENCED, q, NULL};

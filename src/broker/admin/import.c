@@ -13,6 +13,7 @@
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
+#include "broker/api/declare.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
@@ -279,6 +280,7 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
                                     .queue = q->number});
     audit_creation(b, q);
     (void)broker_metadata_store(b, q, from->metadata);
+    declare_adapt_import(b, q);
     broker_metadata_set_grant(b, q, metadata_dead_grant(from->metadata));
     grants_enforce_dead_target(b, q);
     if (x->move == NULL && dead_letters_shared_queue(b->state, q) != NULL)

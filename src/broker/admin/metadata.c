@@ -110,6 +110,15 @@ broker_metadata_prepare(const struct broker *b,
     return code != 0 ? code : change_rate_admit(b, q, ret_map->size);
 }
 
+unsigned
+broker_metadata_prepare_declared(const struct broker *b,
+                                 struct slice changes,
+                                 struct bytes *ret_map)
+{
+    unsigned code = apply_changes(metadata_slice(NULL), changes, ret_map);
+    return code != 0 ? code : admit(b, NULL, ret_map->size);
+}
+
 static uint64_t
 store(struct broker *b, const struct queue *q, struct slice map)
 {
@@ -146,12 +155,15 @@ broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
 }
 
 void
-broker_metadata_set_left_in(struct broker *b, const struct queue *q, struct slice list)
+broker_metadata_set_attribute(struct broker *b,
+                              const struct queue *q,
+                              const char *name,
+                              struct slice value)
 {
     struct bytes map = {0};
-    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_LEFT_IN), list};
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(name), value};
     bytes_put_slice(&map, metadata_slice(q->metadata));
-    metadata_edit(&map, &entry, list.size == 0);
+    metadata_edit(&map, &entry, value.size == 0);
     /* Only a forged import stream can have used up the reserve. */
     if (metadata_is_valid(contents(&map)))
         (void)store(b, q, contents(&map));

@@ -29,6 +29,12 @@ unsigned broker_metadata_prepare(const struct broker *b,
                                  struct slice changes,
                                  struct bytes *ret_map) MUST_USE;
 
+/* Works like broker_metadata_prepare() for a declaration that creates a queue. It is not charged to
+ * the change rate, because its map is no larger than the client's request. */
+unsigned broker_metadata_prepare_declared(const struct broker *b,
+                                          struct slice changes,
+                                          struct bytes *ret_map) MUST_USE;
+
 /* Returns 0 or the error of broker_metadata_prepare() for these changes to `map`, without the
  * checks of memory, disk space and the change rate. Has no effect. */
 unsigned broker_metadata_check(struct slice map, struct slice changes) MUST_USE;
@@ -42,8 +48,11 @@ uint64_t broker_metadata_store(struct broker *b, const struct queue *q, struct s
  * revocation must not fail. `grant` may borrow from that metadata. */
 void broker_metadata_set_grant(struct broker *b, const struct queue *q, struct dead_grant grant);
 
-/* Replaces the attribute METADATA_LEFT_IN of q, or removes it if `list` is empty. */
-void broker_metadata_set_left_in(struct broker *b, const struct queue *q, struct slice list);
+/* Replaces an attribute that the broker maintains, without admission. An empty value removes it. */
+void broker_metadata_set_attribute(struct broker *b,
+                                   const struct queue *q,
+                                   const char *name,
+                                   struct slice value);
 
 /* Compares the metadata of an existing queue with the changes of a request to create that queue.
  * Returns true if they differ, and stores the first differing entry, which borrows from `changes`

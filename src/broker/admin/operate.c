@@ -52,12 +52,9 @@ static enum status
 check_name(struct slice stored)
 {
     struct slice name = name_plain(stored);
-    for (size_t i = 0; i < name.size; i++) {
-        uint8_t c = name.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-              c == '-' || c == '_' || c == '.'))
+    for (size_t i = 0; i < name.size; i++)
+        if (!name_allows_byte(name.data[i]))
             return ST_INVALID;
-    }
     if (name.size == 0 ||
         name.size > (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES))
         return ST_INVALID;
@@ -70,14 +67,14 @@ operate_is_queue_name(struct slice name)
     return !name_is_topic(name) && check_name(name) == ST_OK;
 }
 
-/* Returns true if the record concerns a queue that ends with its clients' connections. */
+/* Returns true if the record concerns a transient queue or topic. */
 static bool
 is_transient(const struct broker *b, const struct record *record)
 {
     if (record->type == RECORD_QUEUE_CREATE)
-        return name_is_transient(record->create.name);
+        return metadata_is_transient(record->create.metadata, record->create.name);
     const struct queue *q = state_queue(b->state, record->queue);
-    return q != NULL && name_is_transient(slice_from_text(q->name));
+    return q != NULL && q->is_transient;
 }
 
 uint64_t
@@ -159,6 +156,7 @@ init_create_record(const struct broker *b, const struct queue_spec *spec, struct
     record->create.owner = slice_from_text(owner == NULL ? "" : owner->id);
     record->create.name = spec->name;
     record->create.tier = spec->tier;
+    record->create.metadata = spec->metadata;
     memcpy(record->create.settings, spec->settings, sizeof spec->settings);
     memcpy(record->create.logins, spec->logins, sizeof spec->logins);
 }
@@ -213,6 +211,24 @@ broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *r
     batch_unpin(b);
     *ret_batch = batch_open_number(b);
     return ST_OK;
+}
+
+unsigned
+operate_create(struct broker *b, const struct queue_spec *spec)
+{
+    uint64_t batch;
+    if (name_is_topic(spec->name))
+        return broker_create_topic(b, spec);
+    enum status status = broker_create_queue(b, spec, &batch);
+    if (status == ST_OK)
+        return 0;
+    if (status == ST_RANGE)
+        return FAILURE_QUEUES;
+    if (status == ST_DENIED)
+        return FAILURE_QUOTA_QUEUES;
+    if (status == ST_NOMEM)
+        return FAILURE_NO_MEMORY;
+    return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
 }
 
 #define DELETION_STEPS (128 * WORK_DECISION_STEPS)

@@ -107,6 +107,9 @@ enum status operate_check_queue(const struct broker *b, const struct queue_spec 
  * Private to src/broker. */
 struct queue *operate_create_queue(struct broker *b, const struct queue_spec *spec);
 
+/* Creates a queue or a topic, depending on its stored name. Returns 0 or an error code. */
+unsigned operate_create(struct broker *b, const struct queue_spec *spec) MUST_USE;
+
 /* Returns true if a queue name is a valid host name label. */
 bool broker_is_host_label(struct slice name);
 

@@ -2,6 +2,7 @@
 #include "broker/api/api.h"
 
 #include "broker/admin/fence.h"
+#include "broker/api/declare.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/lease.h"
@@ -52,6 +53,12 @@ may_browse(const struct broker *b, const struct queue *q, const struct api_reque
 unsigned
 api_authorize(struct broker *b, const struct queue *q, struct api_request *request)
 {
+    uint8_t needed = request->operation >= API_PURGE ? declare_permissions(b, q, request) : 0;
+    if (needed != 0) {
+        request->verdict.needed = needed;
+        if (request->key == KEY_ANONYMOUS && !(needed & (ACCESS_PUBLISH | ACCESS_CONSUME)))
+            return FAILURE_DENIED;
+    }
     if (!authz_allow_api(b, q, request))
         return FAILURE_DENIED;
     if (!access_denies(b->state, q, &request->verdict))
@@ -70,6 +77,8 @@ static const struct queue *
 api_target(const struct broker *b, const struct api_request *request)
 {
     struct slice name = slice_of(request->queue, request->queue_size);
+    if (api_is_declaration(request))
+        return state_queue_by_name(b->state, name);
     if (request->operation >= API_QUEUE_CREATE)
         return name_is_topic(name) == (request->operation >= API_TOPIC_CREATE)
                    ? state_queue_by_name(b->state, name)
@@ -98,6 +107,23 @@ is_fenced(const struct broker *b, const struct queue *q, const struct api_reques
             fence_blocks_name(b->state, slice_of(request->target, request->target_size)));
 }
 
+/* Handles a request that needs no existing queue. Returns false for any other request. */
+static bool
+handle_management(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    if (request->operation >= API_QUEUE_CREATE && request->operation <= API_QUEUE_SOURCES)
+        api_queue(b, q, request);
+    else if (api_is_declaration(request))
+        api_declare(b, request);
+    else if (request->operation >= API_SUBSCRIPTION_CREATE)
+        api_subscription(b, q, request);
+    else if (request->operation >= API_TOPIC_CREATE)
+        api_topic(b, q, request);
+    else
+        return false;
+    return true;
+}
+
 void
 api_handle(struct broker *b, struct api_request *request)
 {
@@ -109,17 +135,8 @@ api_handle(struct broker *b, struct api_request *request)
         api_refuse(b, request, code);
         return;
     }
-    if (request->operation >= API_QUEUE_CREATE && request->operation <= API_QUEUE_SOURCES) {
-        api_queue(b, q, request);
+    if (handle_management(b, q, request))
         return;
-    }
-    if (request->operation >= API_TOPIC_CREATE) {
-        if (request->operation >= API_SUBSCRIPTION_CREATE)
-            api_subscription(b, q, request);
-        else
-            api_topic(b, q, request);
-        return;
-    }
     if (q == NULL || (q->topic != NULL && request->operation != API_SEND)) {
         api_refuse(b, request, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
         return;
@@ -155,6 +172,8 @@ api_handle(struct broker *b, struct api_request *request)
     case API_QUEUE_DELETE:
     case API_QUEUE_LIST:
     case API_QUEUE_SOURCES:
+    case API_DECLARE:
+    case API_UNDECLARE:
     case API_TOPIC_CREATE:
     case API_TOPIC_SET:
     case API_TOPIC_GET:

@@ -45,7 +45,8 @@ void api_receive(struct broker *b, struct leader_queue *lq, struct api_request *
 void api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request);
 
 /* Starts a purge and replies when it is complete. Rejects the request with
- * FAILURE_PURGED if a purge is running or started within the last minute. */
+ * FAILURE_PURGED if a purge is running or started within the last minute. With
+ * API_SPARES_IN_FLIGHT, the request instead waits for a running purge. */
 void api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request);
 
 /* Starts, lists or cancels the move tasks of a dead-letter queue. */

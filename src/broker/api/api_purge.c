@@ -1,5 +1,5 @@
 /* Handles purge requests. A purge deletes all messages that the queue had when the
- * request arrived, except dead letters.
+ * request arrived, except dead letters and, with API_SPARES_IN_FLIGHT, in-flight messages.
  *
  * It runs in steps, so that a large queue does not block other clients. After a
  * failover, the new leader restarts an unfinished purge when the request is retried. */
@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "broker/timer.h"
@@ -57,7 +58,8 @@ bulk(struct broker *b, struct leader_queue *lq)
         return;
     }
     struct bulk bulk = {
-        .states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT,
+        .states = BULK_STATE_WAITING |
+                  (purge->request->flags & API_SPARES_IN_FLIGHT ? 0 : BULK_STATE_IN_FLIGHT),
         .has_after = purge->has_seen,
         .after = purge->seen,
         .has_last = true,
@@ -77,6 +79,7 @@ bulk(struct broker *b, struct leader_queue *lq)
         api_refuse(b, end(lq), scan_failure(status));
         return;
     }
+    purge->request->ready_count += result.count;
     purge->has_seen = true;
     purge->seen = result.seen;
     if (result.has_more)
@@ -123,11 +126,18 @@ api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request
 {
     uint64_t now_ms = b->clock.time_ms;
     bool is_soon = lq->purged_ms != 0 && now_ms < lq->purged_ms + PURGE_AGAIN_MS;
-    if (lq->purge != NULL || is_soon) {
-        api_refuse(b, request, FAILURE_PURGED);
+    bool is_repeatable = request->flags & API_SPARES_IN_FLIGHT;
+    if (is_repeatable && temporary_is_locked(b, lq->queue, &request->rpc)) {
+        api_refuse(b, request, FAILURE_EXCLUSIVE_QUEUE);
         return;
     }
-    lq->purged_ms = now_ms;
+    if (lq->purge != NULL || (is_soon && !is_repeatable)) {
+        if (!is_repeatable || !park_api(b, lq, request, PURGE_AGAIN_MS))
+            api_refuse(b, request, FAILURE_PURGED);
+        return;
+    }
+    if (!is_repeatable)
+        lq->purged_ms = now_ms;
     lq->purge = mem_calloc(1, sizeof *lq->purge);
     lq->purge->request = request;
     lq->purge->last = newest_id(lq->queue);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "broker/admin/message_history.h"
 #include "broker/api/receive_attempts.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/lease.h"
 #include "broker/delivery/throttle.h"
@@ -565,6 +566,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     if (wait_secs == 0 && request->operation == API_RECEIVE)
         broker_record_consumer(b, q, b->work.turn.account);
     lq->polled_ms = b->clock.time_ms;
+    temporary_use(b, lq);
     api_catch_up(b, lq);
     /* A repeated request (broker/api/receive_attempts.h) leases no additional messages, so it is
      * served even while deliveries to the client's node are paused. */

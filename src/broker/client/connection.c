@@ -3,6 +3,7 @@
 #include "broker/client/connection.h"
 
 #include "base/mem.h"
+#include "broker/client/temporary.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "rpc/link_options.h"
@@ -21,6 +22,7 @@ struct connection {
     uint64_t deadline_ms;  /* The monotonic time at which that wait ends. */
     struct timer retry;
     bool is_chain_intact; /* False after a reattach, because the last result is unknown. */
+    struct list queues; /* See connection_queues(). */
 };
 
 static int
@@ -101,9 +103,24 @@ connection_set_chain(struct broker *b, const struct rpc_msg *request, bool is_in
         c->is_chain_intact = is_intact;
 }
 
+struct list *
+connection_queues(const struct broker *b, uint64_t id)
+{
+    struct connection *c = find(b, id);
+    return c == NULL ? NULL : &c->queues;
+}
+
+bool
+connection_is_responsive(struct broker *b, uint64_t id)
+{
+    const struct connection *c = find(b, id);
+    return c != NULL && !origin_is_paused(b, c->from.origin);
+}
+
 static void
 connection_free(struct broker *b, struct connection *c)
 {
+    temporary_release(b, &c->queues, false);
     tree_remove(&b->connections.by_id, &c->in_by_id);
     if (tree_is_linked(&c->in_by_container))
         tree_remove(&b->connections.by_container, &c->in_by_container);
@@ -129,6 +146,7 @@ connection_new(struct broker *b, const struct rpc_msg *from, const struct uuid *
         .from = {.conn = from->conn, .origin = from->origin},
         .retry = {.kind = TIMER_CLIENT_ID, .owner = c},
     };
+    list_init(&c->queues);
     tree_insert(&b->connections.by_id, &c->in_by_id);
     return c;
 }
@@ -195,8 +213,10 @@ void
 connection_closed(struct broker *b, const struct rpc_msg *closed)
 {
     struct connection *c = find(b, connection_id(b, closed->origin, closed->conn));
-    if (c != NULL && c->from.conn == closed->conn)
-        connection_free(b, c);
+    if (c == NULL || c->from.conn != closed->conn)
+        return;
+    temporary_release(b, &c->queues, true);
+    connection_free(b, c);
 }
 
 void

@@ -207,7 +207,7 @@ subscriber_prepare(struct broker *b, struct request *login)
     if (code != 0)
         return code;
     if (link->name_size == sizeof SUBSCRIBER_PREFIX - 1)
-        temporary_append_random(b, link);
+        temporary_append_random(b, link->name, &link->name_size);
     struct slice name = slice_of(link->name, link->name_size);
     const struct queue *q = state_queue_by_name(b->state, name);
     if (q == NULL || temporary_has_ended(b, leader_queue_of(q)))

@@ -76,26 +76,14 @@ adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
 }
 
 static unsigned
-create_topic(struct broker *b, const struct queue_spec *spec)
+create(struct broker *b,
+       struct slice name,
+       uint16_t options,
+       const struct queue *topic,
+       struct slice map)
 {
-    struct bytes map = {0};
-    unsigned code = broker_create_topic(b, spec);
-    if (code != 0 || name_is_reserved(spec->name))
-        return code;
-    metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
-                                                slice_from_text(METADATA_AUTO_CREATED),
-                                                slice_from_text("AMQP")});
-    (void)broker_metadata_store(b, state_queue_by_name(b->state, spec->name),
-                                slice_of(map.data, map.size));
-    bytes_fini(&map);
-    return 0;
-}
-
-unsigned
-link_create(struct broker *b, struct slice name, uint16_t options, const struct queue *topic)
-{
-    struct queue_spec spec = {.name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
-    uint64_t batch;
+    struct queue_spec spec = {
+        .name = name, .tier = TIER_STANDARD, .metadata = map, .may_be_reserved = true};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     name_defaults_apply(name, spec.settings);
     adjust_settings(name, options, spec.settings);
@@ -103,18 +91,26 @@ link_create(struct broker *b, struct slice name, uint16_t options, const struct 
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES);
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES_MEMORY);
     }
+    return operate_create(b, &spec);
+}
+
+unsigned
+link_create(struct broker *b, struct slice name, uint16_t options, const struct queue *topic)
+{
+    struct bytes map = {0};
     if (name_is_topic(name))
-        return create_topic(b, &spec);
-    enum status status = broker_create_queue(b, &spec, &batch);
-    if (status == ST_OK)
-        return 0;
-    if (status == ST_RANGE)
-        return FAILURE_QUEUES;
-    if (status == ST_DENIED)
-        return FAILURE_QUOTA_QUEUES;
-    if (status == ST_NOMEM)
-        return FAILURE_NO_MEMORY;
-    return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
+        metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
+                                                    slice_from_text(METADATA_AUTO_CREATED),
+                                                    slice_from_text("AMQP")});
+    unsigned code = create(b, name, options, topic, slice_of(map.data, map.size));
+    bytes_fini(&map);
+    return code;
+}
+
+unsigned
+link_create_temporary(struct broker *b, struct slice name, uint16_t options, struct slice map)
+{
+    return create(b, name, options, NULL, map);
 }
 
 /* Repeats the protocol's permission check, because the access key may have changed since. */
@@ -221,7 +217,7 @@ capacity_of(const struct client *c)
 
 /* Creates or finds the queue for a link that asks for a temporary queue or a topic
  * subscriber, and stores the queue's name in link.name of the login. For a link that
- * names its queue, only checks that the link may consume from a reserved name. Returns
+ * names its queue, only checks that the link may consume from a private queue. Returns
  * 0 or an error code. */
 static unsigned
 prepare_node(struct broker *b, struct request *login)
@@ -231,8 +227,12 @@ prepare_node(struct broker *b, struct request *login)
     if (fields->node.request == NODE_LOOK_UP)
         return subscriber_look_up(b, fields);
     if (fields->node.request == NODE_NAMED) {
-        bool is_foreign = fields->role == ROLE_SUBSCRIBER && name_is_reserved(name) &&
-                          !temporary_is_owner(b, name, &login->rpc);
+        const struct queue *q = state_queue_by_name(b->state, name);
+        if (fields->role != ROLE_SUBSCRIBER || q == NULL)
+            return 0;
+        if (temporary_is_locked(b, q, &login->rpc))
+            return FAILURE_EXCLUSIVE_QUEUE;
+        bool is_foreign = name_is_reserved(name) && !temporary_is_owner(b, name, &login->rpc);
         return is_foreign ? FAILURE_NOT_OWNER : 0;
     }
     /* A link that is rejected must not create its queue. */

@@ -41,6 +41,11 @@ unsigned link_create(struct broker *b,
                      struct slice name,
                      uint16_t options,
                      const struct queue *topic) MUST_USE;
+/* Works like link_create() for a temporary queue or topic, whose metadata is `map`. */
+unsigned link_create_temporary(struct broker *b,
+                               struct slice name,
+                               uint16_t options,
+                               struct slice map) MUST_USE;
 
 /* Attaches a link, and creates its queue if that is allowed and necessary. Takes
  * ownership of login and replies to it. */

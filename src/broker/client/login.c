@@ -11,6 +11,7 @@
 
 #include "broker/client/client.h"
 #include "broker/client/link.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
@@ -112,6 +113,8 @@ check(struct broker *b, struct client *c, struct request *r)
         return FAILURE_DENIED;
     if (c->role == ROLE_SUBSCRIBER && name_is_reserved(slice_from_text(c->lq->queue->name)))
         return FAILURE_NOT_OWNER;
+    if (c->role == ROLE_SUBSCRIBER && temporary_is_locked(b, c->lq->queue, &r->rpc))
+        return FAILURE_EXCLUSIVE_QUEUE;
     unsigned code = check_session(b, c, login);
     if (code != 0)
         return code;

@@ -1,69 +1,103 @@
 /* Names and creates temporary queues and topics, and decides when their lifetimes end. */
 #include "broker/client/temporary.h"
 
+#include "base/mem.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/metadata.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/link.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
+#include "queue/metadata.h"
 #include "queue/topic/topic.h"
 #include "rpc/link_options.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#define ID_DIGITS     16
-#define RANDOM_DIGITS 32
-#define SUFFIX_BYTES  (ID_DIGITS + 2 + RANDOM_DIGITS) /* The name after its prefix. */
-#define CHECK_MS      1000
+#define WORD_DIGITS 16
+#define CHECK_MS    1000
+#define NEVER       UINT64_MAX
 
-/* --- Names --- */
+struct lifetime {
+    struct leader_queue *lq;
+    struct list_node in_owner; /* The node in connection_queues(). */
+    uint64_t used_mono_ms;
+    bool is_owner_closed;
+};
 
-static void
-append_hex(struct link_fields *link, uint64_t value)
-{
-    char digits[ID_DIGITS + 1];
-    (void)snprintf(digits, sizeof digits, "%016" PRIx64, value);
-    memcpy(link->name + link->name_size, digits, ID_DIGITS);
-    link->name_size += ID_DIGITS;
-}
+/* --- Names and owners --- */
 
 /* clock_session_id() serves as the random source here. The second half of its result
  * has 62 cryptographically secure random bits. */
 void
-temporary_append_random(struct broker *b, struct link_fields *link)
+temporary_append_random(struct broker *b, char *name, uint16_t *size)
 {
-    for (int i = 0; i < RANDOM_DIGITS / ID_DIGITS; i++) {
+    for (int i = 0; i < 2; i++) {
+        char digits[WORD_DIGITS + 1];
         struct uuid id = clock_session_id(&b->clock);
-        append_hex(link, get_u64(id.b + UUID_SIZE / 2));
+        (void)snprintf(digits, sizeof digits, "%016" PRIx64, get_u64(id.b + UUID_SIZE / 2));
+        memcpy(name + *size, digits, WORD_DIGITS);
+        *size += WORD_DIGITS;
     }
 }
 
-/* Reads the connection id and the lifetime policy from the name of a temporary queue or topic.
- * Returns false for any other name. */
-static bool
-parse_name(struct slice name, uint64_t *ret_connection, enum node_lifetime *ret_lifetime)
+static void
+put_number(struct bytes *map, const char *name, uint64_t value)
 {
-    char digits[ID_DIGITS + 1] = "";
-    if (!name_is_temporary(name) || name.size < SUFFIX_BYTES)
-        return false;
-    const uint8_t *suffix = slice_end(name) - SUFFIX_BYTES;
-    memcpy(digits, suffix, ID_DIGITS);
-    *ret_connection = strtoull(digits, NULL, 16);
-    *ret_lifetime = (enum node_lifetime)(suffix[ID_DIGITS + 1] & 3);
-    return true;
+    char text[24];
+    (void)snprintf(text, sizeof text, "%" PRIu64, value);
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(name),
+                                   slice_from_text(text)};
+    metadata_edit(map, &entry, false);
+}
+
+/* Returns false, and stores 0, if the queue does not have the attribute. */
+static bool
+get_number(const struct queue *q, const char *name, uint64_t *ret_value)
+{
+    struct slice text = metadata_attribute(metadata_slice(q->metadata), name);
+    *ret_value = 0;
+    for (size_t i = 0; i < text.size; i++)
+        *ret_value = 10 * *ret_value + (text.data[i] & 15u);
+    return text.size > 0;
+}
+
+static bool
+has_flag(const struct queue *q, const char *name)
+{
+    return q->is_transient && metadata_has(metadata_slice(q->metadata), name);
+}
+
+void
+temporary_put_owner(const struct broker *b, struct bytes *map, const struct rpc_msg *from)
+{
+    put_number(map, METADATA_CONNECTION, connection_id(b, from->origin, from->conn));
 }
 
 bool
 temporary_is_owner(struct broker *b, struct slice name, const struct rpc_msg *from)
 {
+    const struct queue *q = state_queue_by_name(b->state, name);
     uint64_t owner;
-    enum node_lifetime lifetime;
-    return parse_name(name, &owner, &lifetime) &&
+    return q != NULL && get_number(q, METADATA_CONNECTION, &owner) &&
            owner == connection_id(b, from->origin, from->conn);
+}
+
+bool
+temporary_is_locked(struct broker *b, const struct queue *q, const struct rpc_msg *from)
+{
+    return q != NULL && has_flag(q, METADATA_EXCLUSIVE) &&
+           !temporary_is_owner(b, slice_from_text(q->name), from);
+}
+
+bool
+temporary_is_owner_silent(struct broker *b, const struct queue *q)
+{
+    uint64_t owner;
+    return get_number(q, METADATA_CONNECTION, &owner) && !connection_is_responsive(b, owner);
 }
 
 unsigned
@@ -79,14 +113,16 @@ temporary_create(struct broker *b, struct request *login)
         return FAILURE_DENIED;
     link->name_size = (uint16_t)strlen(prefix);
     memcpy(link->name, prefix, link->name_size);
-    append_hex(link, connection_id(b, login->rpc.origin, login->rpc.conn));
-    link->name[link->name_size++] = '.';
-    link->name[link->name_size++] = (char)('0' + node->lifetime);
-    temporary_append_random(b, link);
+    temporary_append_random(b, link->name, &link->name_size);
     struct slice name = slice_of(link->name, link->name_size);
     node->address_size = (uint16_t)name_plain(name).size;
     memcpy(node->address, name_plain(name).data, node->address_size);
-    return link_create(b, name, link->options, NULL);
+    struct bytes map = {0};
+    temporary_put_owner(b, &map, &login->rpc);
+    put_number(&map, METADATA_LINK_LIFETIME, node->lifetime);
+    unsigned code = link_create_temporary(b, name, link->options, slice_of(map.data, map.size));
+    bytes_fini(&map);
+    return code;
 }
 
 /* --- Lifetimes --- */
@@ -117,66 +153,168 @@ links_of(struct broker *b, const struct leader_queue *lq, uint64_t owner)
     return links;
 }
 
-bool
-temporary_has_ended(struct broker *b, const struct leader_queue *lq)
+/* The following functions return the time in ms after which one kind of lifetime must be checked
+ * again. They return 0 if it has ended, and NEVER if it cannot end before an event that calls
+ * temporary_check_soon(). */
+
+/* If a subscriber's topic was deleted, its queue remains until it is empty. The queue of a
+ * non-durable subscriber also ends with its last link. */
+static uint64_t
+subscriber_left_ms(struct broker *b, const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    struct slice name = slice_from_text(q->name);
-    bool is_empty = q->counts.messages == q->counts.dead;
-    uint64_t owner = 0;
-    enum node_lifetime lifetime;
-    if (b->is_awaiting_gateways || queue_is_importing(q))
-        return false;
-    if (name_is_subscriber(name))
-        /* If a subscriber's topic was deleted, its queue remains until it is empty. The
-         * queue of a non-durable subscriber also ends with its last link. */
-        return (q->subscription_count == 0 && q->counts.messages == 0) ||
-               (!name_is_durable(name) && !links_of(b, lq, owner).has_any);
-    if (!parse_name(name, &owner, &lifetime))
-        return false;
+    if ((q->subscription_count == 0 && q->counts.messages == 0) ||
+        (!name_is_durable(slice_from_text(q->name)) && !links_of(b, lq, 0).has_any))
+        return b->is_awaiting_gateways ? CHECK_MS : 0;
+    return q->subscription_count > 0 ? NEVER : CHECK_MS;
+}
+
+static uint64_t
+links_left_ms(struct broker *b, const struct leader_queue *lq, uint64_t owner, uint64_t policy)
+{
+    const struct queue *q = lq->queue;
     struct links links = links_of(b, lq, owner);
     if (links.has_creator)
-        return false;
-    if (lifetime == LIFETIME_ON_CLOSE ||
-        (!links.has_owners && connection_container(b, owner) == NULL))
-        return true;
+        return NEVER;
+    if (b->is_awaiting_gateways)
+        return CHECK_MS;
+    if (policy == LIFETIME_ON_CLOSE || (!links.has_owners && connection_queues(b, owner) == NULL))
+        return 0;
     /* A subscriber's link is attached to the subscriber's queue and not to the topic,
      * so each subscription counts as a link to the topic. */
     bool has_links = links.has_any || (q->topic != NULL && q->topic->subscription_count > 0);
-    return (lifetime == LIFETIME_ON_NO_MESSAGES || !has_links) &&
-           (lifetime == LIFETIME_ON_NO_LINKS || is_empty);
+    bool has_ended = (policy == LIFETIME_ON_NO_MESSAGES || !has_links) &&
+                     (policy == LIFETIME_ON_NO_LINKS || q->counts.messages == q->counts.dead);
+    return has_ended ? 0 : CHECK_MS;
 }
 
-void
-temporary_check_soon(struct broker *b, struct leader_queue *lq)
+static uint64_t
+owner_left_ms(struct broker *b, const struct leader_queue *lq)
 {
-    if (name_is_reserved(slice_from_text(lq->queue->name)))
-        timer_advance(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms);
+    uint64_t owner, policy;
+    if (!get_number(lq->queue, METADATA_CONNECTION, &owner))
+        return NEVER;
+    if (get_number(lq->queue, METADATA_LINK_LIFETIME, &policy))
+        return links_left_ms(b, lq, owner, policy);
+    if (connection_queues(b, owner) != NULL)
+        return NEVER;
+    return b->is_awaiting_gateways && !lq->lifetime->is_owner_closed ? CHECK_MS : 0;
 }
 
-/* Returns true if the queue cannot end before a link is detached, a subscription is removed or an
- * access key is deleted. Each of these calls temporary_check_soon(). */
-static bool
-is_stable(struct broker *b, const struct leader_queue *lq)
+/* The consumers that await a reattach are counted, so these lifetimes need not wait for it. */
+static uint64_t
+unused_left_ms(const struct broker *b, const struct leader_queue *lq)
 {
-    struct slice name = slice_from_text(lq->queue->name);
-    if (!name_is_subscriber(name))
-        return links_of(b, lq, 0).has_creator;
-    return lq->queue->subscription_count > 0 &&
-           (name_is_durable(name) || links_of(b, lq, 0).has_any);
+    uint64_t expires_ms;
+    if (lq->queue->session_order.count > 0)
+        return NEVER;
+    if (has_flag(lq->queue, METADATA_HAD_CONSUMER))
+        return 0;
+    if (!get_number(lq->queue, METADATA_EXPIRES_MS, &expires_ms))
+        return NEVER;
+    return min_u64(excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms), DAY_MS);
+}
+
+static uint64_t
+left_ms(struct broker *b, const struct leader_queue *lq)
+{
+    if (queue_is_fenced(lq->queue))
+        return CHECK_MS;
+    if (name_is_subscriber(slice_from_text(lq->queue->name)))
+        return subscriber_left_ms(b, lq);
+    uint64_t unused_ms = unused_left_ms(b, lq);
+    return min_u64(owner_left_ms(b, lq),
+                   unused_ms == 0 && lq->poll_count > 0 ? CHECK_MS : unused_ms);
+}
+
+bool
+temporary_has_ended(struct broker *b, const struct leader_queue *lq)
+{
+    return lq->lifetime != NULL && left_ms(b, lq) == 0;
+}
+
+bool
+temporary_delete_if_ended(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t batch;
+    return temporary_has_ended(b, lq) &&
+           broker_delete_queue(b, slice_from_text(lq->queue->name), &batch) == ST_OK;
+}
+
+/* Makes the end of the owning connection schedule a check. */
+static void
+watch_owner(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t owner;
+    if (list_is_linked(&lq->lifetime->in_owner) ||
+        !get_number(lq->queue, METADATA_CONNECTION, &owner))
+        return;
+    struct list *queues = connection_queues(b, owner);
+    if (queues != NULL)
+        list_push_back(queues, &lq->lifetime->in_owner);
 }
 
 void
 temporary_check(struct broker *b, struct leader_queue *lq)
 {
-    uint64_t batch;
     (void)subscriber_unbind_orphan(b, lq->queue);
-    bool has_ended = temporary_has_ended(b, lq);
-    if (has_ended || !is_stable(b, lq))
-        timer_set(b, queue_timer(lq, TIMER_LIFETIME),
-                  b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
-    if (has_ended)
-        (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
+    watch_owner(b, lq);
+    if (queue_is_fenced(lq->queue) || lq->poll_count > 0)
+        lq->lifetime->used_mono_ms = b->clock.mono_ms;
+    uint64_t wait_ms = left_ms(b, lq);
+    if (wait_ms == 0)
+        (void)temporary_delete_if_ended(b, lq);
+    else if (wait_ms != NEVER)
+        timer_set(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms + wait_ms);
+}
+
+/* --- Events --- */
+
+void
+temporary_check_soon(struct broker *b, struct leader_queue *lq)
+{
+    if (!lq->queue->is_transient && !name_is_durable(slice_from_text(lq->queue->name)))
+        return;
+    if (lq->lifetime == NULL) {
+        lq->lifetime = mem_alloc(sizeof *lq->lifetime);
+        *lq->lifetime = (struct lifetime){.lq = lq, .used_mono_ms = b->clock.mono_ms};
+    }
+    timer_advance(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms);
+}
+
+void
+temporary_add_consumer(struct broker *b, struct leader_queue *lq)
+{
+    if (has_flag(lq->queue, METADATA_AUTO_DELETE) && !has_flag(lq->queue, METADATA_HAD_CONSUMER))
+        broker_metadata_set_attribute(b, lq->queue, METADATA_HAD_CONSUMER, slice_from_text("true"));
+}
+
+void
+temporary_use(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->lifetime == NULL)
+        return;
+    lq->lifetime->used_mono_ms = b->clock.mono_ms;
+    temporary_check_soon(b, lq);
+}
+
+void
+temporary_release(struct broker *b, struct list *queues, bool is_final)
+{
+    for (struct list_node *node; (node = list_pop_front(queues)) != NULL;) {
+        struct lifetime *lifetime = CONTAINER_OF(node, struct lifetime, in_owner);
+        lifetime->is_owner_closed = is_final;
+        work_charge(b, WORK_VISIT_STEPS);
+        temporary_check_soon(b, lifetime->lq);
+    }
+}
+
+void
+temporary_forget(struct leader_queue *lq)
+{
+    if (lq->lifetime != NULL && list_is_linked(&lq->lifetime->in_owner))
+        list_remove(&lq->lifetime->in_owner);
+    mem_free(lq->lifetime);
 }
 
 void
@@ -184,16 +322,14 @@ temporary_close_link(struct broker *b, struct client *c, struct request *r)
 {
     struct slice name = slice_from_text(c->lq->queue->name);
     bool is_unsubscribe = name_is_durable(name) && c->role == ROLE_SUBSCRIBER;
-    uint64_t owner;
-    uint64_t batch;
-    enum node_lifetime lifetime;
+    uint64_t batch, lifetime;
     if (is_unsubscribe && subscriber_has_consumers(c->lq, c)) {
         reply_refuse(b, c, r, FAILURE_SUBSCRIBER_ACTIVE, batch_required_for_read(b));
         return;
     }
-    if (!is_unsubscribe &&
-        !((c->link_options & LINK_CREATES_NODE) && parse_name(name, &owner, &lifetime) &&
-          lifetime == LIFETIME_ON_CLOSE)) {
+    if (!is_unsubscribe && !((c->link_options & LINK_CREATES_NODE) &&
+                             get_number(c->lq->queue, METADATA_LINK_LIFETIME, &lifetime) &&
+                             lifetime == LIFETIME_ON_CLOSE)) {
         reply_ok(b, c, r, REPLY_STATUS, batch_required_for_read(b));
         return;
     }

@@ -131,7 +131,7 @@ dead_letters_leave(struct broker *b, const struct queue *q, const struct queue *
         if (left.dlq != dlq && left.dlq != queue_dead_target(b->state, q))
             put_leftover(&list, &left);
     if (q->metadata != NULL || list.size > 0)
-        broker_metadata_set_left_in(b, q, slice_of(list.data, list.size));
+        broker_metadata_set_attribute(b, q, METADATA_LEFT_IN, slice_of(list.data, list.size));
     bytes_fini(&list);
 }
 

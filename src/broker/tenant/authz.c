@@ -215,6 +215,8 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
     if (is_consumer && q != NULL && name_is_reserved(slice_from_text(q->name)) &&
         !temporary_is_owner(b, slice_from_text(q->name), &request->rpc))
         return false;
+    if (is_consumer && temporary_is_locked(b, q, &request->rpc))
+        return false;
     if (request->key < KEY_FIRST)
         return true;
     const struct access_key *key = access_key_of(keys_of(b), api_credential(request));

@@ -126,6 +126,7 @@ code_create(struct record_codec c, struct record_queue_create *create)
     }
     for (int i = 0; i < ROLE_COUNT; i++)
         CODE_WITH(c, login_secret_encode, login_secret_decode, &create->logins[i]);
+    CODE_SLICE(c, create->metadata, CODE_VARINT);
     code_rest(c, &create->owner);
     return ST_OK;
 }

@@ -182,8 +182,8 @@ create_is_valid(const struct record_queue_create *create)
         if (create->logins[i].username_size > LIMIT_USERNAME_BYTES)
             return false;
     return (create->owner.size == 0 || record_is_access_id(create->owner)) &&
-           create->tier <= TIER_DEV && create->name.size > 0 &&
-           create->name.size <= STORED_NAME_BYTES &&
+           metadata_is_valid(create->metadata) && create->tier <= TIER_DEV &&
+           create->name.size > 0 && create->name.size <= STORED_NAME_BYTES &&
            memchr(create->name.data, '\0', create->name.size) == NULL;
 }
 

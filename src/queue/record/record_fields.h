@@ -101,6 +101,7 @@ struct record_queue_create {
     /* The id of the tenant that owns the queue (queue/tenant/tenant.h), or empty if it has no
      * owner. */
     struct slice owner;
+    struct slice metadata; /* The initial map (queue/metadata_fields.h). */
 };
 
 /* In an encoded LOGIN_SET record, this bit of the role byte is set if the record

@@ -158,7 +158,8 @@ START_TEST(bookmarks_do_not_use_the_reserve_for_former_dead_letter_queues)
         (void)broker_metadata_store(w.b, q, slice_of(map.data, map.size));
         bytes_fini(&map);
     }
-    broker_metadata_set_left_in(w.b, q, slice_of(large, METADATA_LEFT_IN_BYTES));
+    broker_metadata_set_attribute(w.b, q, METADATA_LEFT_IN,
+                                  slice_of(large, METADATA_LEFT_IN_BYTES));
     world_commit(&w);
     struct slice replicated = metadata_slice(state_queue(w.other, q->number)->metadata);
     ck_assert_uint_eq(metadata_attribute(replicated, METADATA_LEFT_IN).size,

@@ -478,6 +478,8 @@ core_reply(struct core *core, struct api_request *api_request)
     case API_MOVE_CANCEL:
         handle_task(core, q, api_request);
         break;
+    case API_DECLARE:
+    case API_UNDECLARE:
     case API_TOPIC_CREATE:
     case API_TOPIC_SET:
     case API_TOPIC_GET:

@@ -1,0 +1,247 @@
+/* Implements declarations and conditional deletions. */
+#include "broker/api/declare.h"
+
+#include "base/text/virtual_host.h"
+#include "broker/admin/metadata.h"
+#include "broker/admin/operate.h"
+#include "broker/api/api.h"
+#include "broker/client/temporary.h"
+#include "broker/delivery/delay.h"
+#include "broker/internal.h"
+#include "broker/tenant/authz.h"
+#include "broker/topic/topics.h"
+#include "queue/metadata.h"
+#include "queue/topic/topic.h"
+
+#include <string.h>
+
+/* How long a declaration waits to learn whether the owner of an exclusive queue has survived. */
+#define OWNER_WAIT_MS (LIMIT_FAILOVER_WAIT_MS + LIMIT_CLIENT_ID_WAIT_MS)
+
+static struct slice
+name_of(const struct api_request *r)
+{
+    return slice_of(r->queue, r->queue_size);
+}
+
+static struct slice
+changes_of(const struct api_request *r)
+{
+    return slice_of(r->changes.data, r->changes.size);
+}
+
+static bool
+wants_exclusive(const struct api_request *r)
+{
+    struct reader changes = reader_of(changes_of(r));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&changes, &change, &entry))
+        if (slice_equal(entry.name, slice_from_text(METADATA_EXCLUSIVE)))
+            return change == METADATA_SET;
+    return false;
+}
+
+/* --- Permissions --- */
+
+/* The queues that an operator's key creates have no owner (operate_creator()). */
+static bool
+is_declarer(const struct broker *b, const struct queue *q, uint32_t key)
+{
+    const struct tenant *t = tenant_of_key(b->state, key, NULL);
+    return t != NULL && metadata_has(metadata_slice(q->metadata), METADATA_HOST) &&
+           (t == q->tenant || (t->quotas.is_exempt && q->tenant->queue != 0));
+}
+
+uint8_t
+declare_permissions(const struct broker *b, const struct queue *q, const struct api_request *r)
+{
+    if (r->operation == API_DECLARE && (r->flags & API_IS_PASSIVE))
+        return name_is_temporary(name_of(r)) ? ACCESS_PUBLISH : ACCESS_ANY;
+    if (r->operation == API_DECLARE)
+        return ACCESS_PUBLISH | ACCESS_CONSUME;
+    if (r->operation != API_UNDECLARE && !(r->flags & API_SPARES_IN_FLIGHT))
+        return 0;
+    uint8_t needed = r->operation == API_UNDECLARE ? ACCESS_ADMIN : ACCESS_MANAGE;
+    if (q == NULL || is_declarer(b, q, r->key))
+        needed |= ACCESS_CONSUME | ACCESS_MANAGE;
+    return needed;
+}
+
+static bool
+may_create(struct broker *b, const struct api_request *r)
+{
+    char name[STORED_NAME_BYTES + 1] = "";
+    memcpy(name, r->queue, r->queue_size);
+    return (r->flags & API_MAY_CREATE) ||
+           (b->actor.kind == ACTOR_KEY &&
+            authz_key_allows(b, slice_of(b->actor.name, b->actor.name_size), name, ACCESS_ADMIN));
+}
+
+/* --- Declaration --- */
+
+static unsigned
+create_with(struct broker *b, const struct api_request *r, struct slice map)
+{
+    struct queue_spec spec = {.name = name_of(r), .tier = TIER_STANDARD, .metadata = map};
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    spec.settings[SETTING_DELETE_UNUSED_SECS] = 0;
+    if (name_is_topic(spec.name))
+        spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    for (unsigned i = 0; i < r->setting_count; i++) {
+        const struct setting_info *info = setting_info(r->settings[i].id);
+        spec.settings[r->settings[i].id] =
+            max_u64(info->min, min_u64(r->settings[i].value, info->max));
+    }
+    unsigned code = topics_check_queue(b, &spec, 1);
+    if (code != 0)
+        return code;
+    batch_pin(b);
+    code = operate_create(b, &spec);
+    batch_unpin(b);
+    return code;
+}
+
+static unsigned
+create(struct broker *b, struct api_request *r)
+{
+    struct bytes map = {0};
+    if (r->flags & API_IS_PASSIVE)
+        return name_is_topic(name_of(r)) ? FAILURE_NO_TOPIC : FAILURE_NO_QUEUE;
+    if (r->flags & API_MUST_EXIST)
+        return FAILURE_RESERVED_NAME;
+    if (!may_create(b, r))
+        return FAILURE_AUTO_CREATE;
+    unsigned code = broker_metadata_prepare_declared(b, changes_of(r), &map);
+    if (code == 0 && wants_exclusive(r))
+        temporary_put_owner(b, &map, &r->rpc);
+    if (code == 0)
+        code = create_with(b, r, slice_of(map.data, map.size));
+    if (code == 0 && (r->flags & API_GENERATES_NAME))
+        bytes_put_slice(&r->names,
+                        metadata_original_name(slice_of(map.data, map.size), name_of(r)));
+    r->is_new = code == 0;
+    bytes_fini(&map);
+    return code;
+}
+
+/* After FAILURE_QUEUE_DIFFERS, r->metadata has the current value of the differing attribute. */
+static unsigned
+compare(struct broker *b, const struct queue *q, struct api_request *r)
+{
+    struct slice map = metadata_slice(q->metadata);
+    struct metadata_entry entry;
+    struct bytes current = {0};
+    if (temporary_is_locked(b, q, &r->rpc))
+        return FAILURE_EXCLUSIVE_QUEUE;
+    if (r->flags & API_IS_PASSIVE)
+        return 0;
+    if (wants_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
+        return FAILURE_EXCLUSIVE_QUEUE;
+    if (!metadata_has(map, METADATA_HOST) || !broker_metadata_differs(q, changes_of(r), &entry))
+        return 0;
+    (void)metadata_find(map, entry.kind, entry.name, &entry.value);
+    metadata_put(&current, &entry);
+    r->metadata = blob_copy(slice_of(current.data, current.size));
+    bytes_fini(&current);
+    return FAILURE_QUEUE_DIFFERS;
+}
+
+static void
+count(struct broker *b, const struct queue *q, struct api_request *r)
+{
+    if (q->topic != NULL) {
+        r->consumer_count = q->topic->subscription_count;
+        return;
+    }
+    struct leader_queue *lq = leader_queue_of(q);
+    api_catch_up(b, lq);
+    r->ready_count =
+        q->counts.messages - q->counts.in_flight - q->counts.dead - delays_count(b, lq);
+    r->consumer_count = (uint32_t)lq->queue->session_order.count;
+}
+
+unsigned
+declare_execute(struct broker *b, struct api_request *r)
+{
+    if ((r->flags & API_GENERATES_NAME) && r->queue_size <= LIMIT_QUEUE_NAME_BYTES)
+        temporary_append_random(b, r->queue, &r->queue_size);
+    const struct queue *q = state_queue_by_name(b->state, name_of(r));
+    if (q == NULL)
+        return create(b, r);
+    unsigned code = queue_is_fenced(q) ? FAILURE_MOVING : compare(b, q, r);
+    if (code != 0)
+        return code;
+    leader_queue_of(q)->used_ms = b->clock.time_ms;
+    temporary_use(b, leader_queue_of(q));
+    count(b, q, r);
+    return 0;
+}
+
+void
+declare_adapt_import(struct broker *b, const struct queue *q)
+{
+    char stored[STORED_NAME_BYTES + 1] = "";
+    struct slice host = metadata_host(metadata_slice(q->metadata));
+    struct slice name =
+        metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
+    if (host.size <= VIRTUAL_HOST_BYTES && name.size <= ORIGINAL_NAME_BYTES)
+        (void)virtual_host_store_name(host, name, q->topic != NULL, stored);
+    if (strcmp(stored, q->name) != 0) {
+        broker_metadata_set_attribute(b, q, METADATA_ORIGINAL_NAME, slice_of(NULL, 0));
+        if (metadata_has(metadata_slice(q->metadata), METADATA_HOST))
+            broker_metadata_set_attribute(b, q, METADATA_HOST, slice_from_text("/"));
+    }
+    /* The restored messages of an auto-delete queue wait for a new consumer. */
+    broker_metadata_set_attribute(b, q, METADATA_HAD_CONSUMER, slice_of(NULL, 0));
+    temporary_check_soon(b, leader_queue_of(q));
+}
+
+/* --- Deletion --- */
+
+static unsigned
+undeclare(struct broker *b, struct api_request *r)
+{
+    const struct queue *q = state_queue_by_name(b->state, name_of(r));
+    uint64_t batch;
+    if (q == NULL)
+        return 0;
+    if (temporary_is_locked(b, q, &r->rpc))
+        return FAILURE_EXCLUSIVE_QUEUE;
+    if (q->topic != NULL && api_topic_has_archive_policy(q))
+        return FAILURE_IN_USE;
+    count(b, q, r);
+    if ((r->flags & API_IF_EMPTY) && q->counts.messages > q->counts.in_flight)
+        return FAILURE_NOT_EMPTY;
+    if ((r->flags & API_IF_UNUSED) && r->consumer_count > 0)
+        return FAILURE_HAS_CONSUMERS;
+    return api_code_of(broker_delete_queue(b, name_of(r), &batch));
+}
+
+/* Parks a declaration whose result is about to change, and returns true in that case. A client
+ * that has lost its node declares its exclusive queue again, often before the leader has given up
+ * the old connection. */
+static bool
+postpone(struct broker *b, struct leader_queue *lq, struct api_request *r)
+{
+    if (temporary_has_ended(b, lq)) {
+        temporary_check_soon(b, lq); /* A parked request must not delete a queue itself. */
+        return park_api(b, lq, r, OWNER_WAIT_MS);
+    }
+    if (temporary_is_locked(b, lq->queue, &r->rpc))
+        return wants_exclusive(r) && temporary_is_owner_silent(b, lq->queue) &&
+               park_api(b, lq, r, OWNER_WAIT_MS);
+    return false;
+}
+
+void
+api_declare(struct broker *b, struct api_request *r)
+{
+    const struct queue *q = state_queue_by_name(b->state, name_of(r));
+    if (q != NULL && b->parking.current == NULL && temporary_delete_if_ended(b, leader_queue_of(q)))
+        q = NULL;
+    if (q != NULL && r->operation == API_DECLARE && postpone(b, leader_queue_of(q), r))
+        return;
+    unsigned code = r->operation == API_DECLARE ? declare_execute(b, r) : undeclare(b, r);
+    api_finish(b, r, code, batch_required_for_read(b));
+}

@@ -1,0 +1,30 @@
+/* Declares and deletes the queues and topics that clients manage themselves (rpc/declaration.h,
+ * decision 213).
+ *
+ * A declaration creates a missing object with one record. If the object exists, the declaration
+ * only compares its attributes and writes no record. An object that was created in another way
+ * matches every declaration that is not exclusive. Core thread of the leader only. */
+#ifndef HF_BROKER_DECLARE_H
+#define HF_BROKER_DECLARE_H
+
+#include "rpc/api_request.h"
+
+struct broker;
+struct queue;
+
+/* Handles API_DECLARE and API_UNDECLARE. Takes ownership of the request and replies to it. */
+void api_declare(struct broker *b, struct api_request *r);
+
+/* Executes a borrowed API_DECLARE request for the broker's current actor, and fills in its reply
+ * fields. The caller has checked the permissions on the name. Returns 0 or an error code. */
+unsigned declare_execute(struct broker *b, struct api_request *r) MUST_USE;
+
+/* Returns the permissions of which a request from declaration_new() needs one. q is the queue or
+ * topic that it names, or NULL. Returns 0 for any other request. */
+uint8_t
+declare_permissions(const struct broker *b, const struct queue *q, const struct api_request *r);
+
+/* Adapts the declaration of a queue that an import has just created, possibly under a new name. */
+void declare_adapt_import(struct broker *b, const struct queue *q);
+
+#endif

@@ -1,0 +1,69 @@
+/* Builds the API requests that declare, delete and purge queues and topics under their original
+ * names (broker/api/declare.h). Protocols and admin commands share this module. Any thread.
+ *
+ * A declaration consists of attributes and initial settings. The attributes are stored in the
+ * metadata, and a later declaration must repeat them. The settings are not compared, so an
+ * operator can change them without breaking the clients. */
+#ifndef HF_RPC_DECLARATION_H
+#define HF_RPC_DECLARATION_H
+
+#include "base/text/virtual_host.h"
+#include "rpc/api_request.h"
+
+/* Clients cannot create a name with this prefix. */
+#define STANDARD_NAME_PREFIX  "amq."
+#define GENERATED_NAME_PREFIX STANDARD_NAME_PREFIX "gen-"
+
+/* Returns a new API_DECLARE, API_UNDECLARE or API_PURGE request, or NULL if memory is exhausted.
+ * `name` is an original name in the virtual host. If it is empty in the declaration of a queue, the
+ * broker generates one. Sets API_MUST_EXIST for a name with STANDARD_NAME_PREFIX. */
+struct api_request *declaration_new(enum api_operation operation,
+                                    uint64_t conn,
+                                    struct slice host,
+                                    struct slice name,
+                                    bool is_topic) MUST_USE;
+/* Adds an attribute to a declaration. If `value` is NULL, the attribute must be absent. */
+void declaration_put(struct api_request *r, const char *attribute, const struct slice *value);
+/* Works like declaration_put() for an attribute that is "true" or absent. */
+void declaration_put_flag(struct api_request *r, const char *attribute, bool is_set);
+/* Sets the initial value of a setting. */
+void declaration_set(struct api_request *r, enum setting_id id, uint64_t value);
+
+/* The value of a queue argument, from a field table or from JSON. */
+struct argument {
+    enum argument_type {
+        ARGUMENT_ABSENT,
+        ARGUMENT_INTEGER,
+        ARGUMENT_BOOLEAN,
+        ARGUMENT_TEXT,
+        ARGUMENT_OTHER,
+    } type;
+    int64_t number;    /* For an integer or a boolean. */
+    struct slice text; /* Borrowed. */
+};
+
+#define QUEUE_ARGUMENTS 11
+
+struct queue_declaration {
+    struct slice host;
+    bool is_durable;
+    bool is_exclusive;
+    bool is_auto_delete;
+    struct argument arguments[QUEUE_ARGUMENTS];
+};
+
+/* Stores an argument in d. Returns false, and ignores the argument, if its name is unknown. */
+bool
+declaration_add_argument(struct queue_declaration *d, struct slice name, struct argument value);
+
+/* An invalid argument and the rule that it breaks, as static texts. */
+struct argument_error {
+    const char *name; /* NULL if there is no error. */
+    const char *rule;
+};
+
+/* Adds the attributes and settings of a queue to a declaration, unless an argument is invalid. */
+struct argument_error declaration_put_queue(struct api_request *r,
+                                            const struct queue_declaration *d) MUST_USE;
+
+#endif
