@@ -41,6 +41,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/timer.h"
+#include "broker/topic/route.h"
 #include "broker/topic/subscription_budget.h"
 #include "queue/message/outcomes.h"
 #include "queue/topic/subscription.h"
@@ -68,6 +69,7 @@ broker_new(struct state *state, const struct broker_options *options)
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
     settings_defaults(TIER_STANDARD, 0, b->queue_settings);
     batches_init(&b->batches);
+    b->router = router_new(b);
     map_init(&b->clients);
     connections_init(&b->connections);
     map_init(&b->polls);
@@ -96,6 +98,7 @@ broker_free(struct broker *b)
         return;
     broker_stop_leading(b);
     batches_fini(&b->batches);
+    router_free(b->router);
     map_fini(&b->clients);
     map_fini(&b->polls);
     zone_cache_fini(&b->zones);

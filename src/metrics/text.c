@@ -28,6 +28,8 @@ struct family {
 static const struct family OF_TOPICS[] = {
     {"holdfast_topic_published_total", PROM_COUNTER, FIELD(totals.received),
      "Messages published to the topic."},
+    {"holdfast_topic_unroutable_total", PROM_COUNTER, FIELD(totals.unroutable),
+     "Messages of an exchange that reached no queue, or that a suspended binding has lost."},
     {"holdfast_topic_subscriptions", PROM_GAUGE, FIELD(topic.subscriptions),
      "Number of subscriptions to the topic."},
     {"holdfast_topic_archive_bytes", PROM_GAUGE, FIELD(topic.archive_bytes),
@@ -231,6 +233,27 @@ put_refusals(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_unroutable_row(struct prom *p, const char *topic, uint64_t messages)
+{
+    prom_begin(p);
+    prom_label(p, "topic", topic);
+    prom_u64(p, messages);
+}
+
+static void
+put_unroutable(struct prom *p, const struct unroutable_totals *totals)
+{
+    prom_family(p, "holdfast_builtin_unroutable_total", PROM_COUNTER,
+                "Unroutable messages of the default exchange, and of standard exchanges that have "
+                "never had a binding.");
+    put_unroutable_row(p, "amq.default", totals->without_queue);
+    for (uint32_t i = 0; i < totals->row_count; i++)
+        put_unroutable_row(p, name_plain_text(totals->rows[i].topic), totals->rows[i].messages);
+    if (totals->unlisted > 0)
+        put_unroutable_row(p, "(other)", totals->unlisted);
+}
+
+static void
 put_transactions(struct prom *p, const struct transaction_totals *totals)
 {
     prom_family(p, "holdfast_transactions_total", PROM_COUNTER,
@@ -351,6 +374,7 @@ put_net(struct prom *p, const struct metrics *m)
     put_auth_failures(p, net);
     put_refusals(p, m);
     put_transactions(p, &m->transactions);
+    put_unroutable(p, &m->unroutable);
 }
 
 static void

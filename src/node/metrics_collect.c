@@ -122,6 +122,7 @@ metrics_collect(struct node *n, struct metrics *m)
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)
         m->refusals[code - FAILURE_FIRST] = broker_refusals(b, code);
     m->transactions = broker_transaction_totals(b);
+    m->unroutable = *broker_unroutable(b);
     m->events = *broker_event_totals(b);
     monitor_count(&n->diagnostics.monitor, m->problems);
     m->queues_total = s->queue_count;

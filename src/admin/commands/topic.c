@@ -33,6 +33,8 @@ put_topic(const struct command *command, struct json_writer *w, const struct que
     json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "subscriptions", q->topic->subscription_count);
     json_put_u64(w, "published", q->topic->end.sequence - 1);
+    if (topic_is_exchange(q))
+        json_put_u64(w, "unroutable", q->totals.unroutable);
     json_put_u64(w, "archive_messages", archived(q->topic));
     json_put_u64(w, "archive_bytes", topic_archive_bytes(q->topic));
     json_put_u64(w, "archive_since_ms", topic_replayable_since_ms(q, now_ms(command)));
@@ -51,6 +53,8 @@ command_show_topic(struct command *command, struct json_writer *w, const struct 
                  (unsigned long long)t->end.sequence - 1, t->subscription_count,
                  (unsigned long long)archived(t), plural(archived(t)),
                  (unsigned long long)topic_archive_bytes(t), since);
+    if (topic_is_exchange(q))
+        bytes_printf(&command->text, "\nunroutable %llu", (unsigned long long)q->totals.unroutable);
     command_show_subscribers(command, w, q);
 }
 

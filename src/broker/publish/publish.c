@@ -20,10 +20,12 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
+#include "broker/topic/route.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
+#include "queue/topic/topic.h"
 
 #include <assert.h>
 
@@ -171,6 +173,13 @@ publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_f
     } else if (publish->uses_default_delay) {
         publish->fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
     }
+    if (topic_is_exchange(q)) {
+        /* The copies are logged, so their queues must be checked for disk space. */
+        if (publish->fields.durability == 0)
+ publish->fields.durability = 1;
+        if (q->topic->routing.is_delayed)
+            route_apply_delay(b, publish);
+    }
     if (publish->uses_default_durability)
         apply_default_durability(q, publish);
     if (q->settings[SETTING_CONTENT_DEDUP] != 0)
@@ -274,7 +283,67 @@ check_disk(const struct broker *b,
     return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
 }
 
+/* Returns the memory of the message, and of the queue's other messages that its counters omit. */
+static inline uint64_t
+added_bytes(const struct leader_queue *lq, const struct publish_fields *publish)
+{
+    return lq->presettled_bytes + lq->admitted.memory_bytes + publish->body->size +
+           MESSAGE_COST_BYTES;
+}
+
+static inline unsigned
+check_length(const struct broker *b,
+             const struct leader_queue *lq,
+             const struct publish_fields *publish,
+             struct replaced replaced)
+{
+    const struct queue *q = lq->queue;
+    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
+        replaced.memory_bytes == 0)
+        return FAILURE_QUEUE_FULL;
+    if (trim_has_length_limit(q) && replaced.memory_bytes == 0 &&
+        trim_check_length(b, lq, publish_length_bytes(publish)) != 0)
+        return FAILURE_LENGTH_LIMIT;
+    uint64_t bytes = queue_memory_bytes(q) - replaced.memory_bytes + added_bytes(lq, publish);
+    return bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY] ? FAILURE_QUEUE_MEMORY : 0;
+}
+
+unsigned
+publish_check_length(const struct broker *b,
+                     const struct leader_queue *lq,
+                     const struct publish_fields *publish)
+{
+    return check_length(b, lq, publish, (struct replaced){0, 0});
+}
+
 /* The disk is checked before the memory, because a full disk also fills the memory. */
+static inline unsigned
+check_space(const struct broker *b,
+            const struct leader_queue *lq,
+            struct tenant *tenant,
+            const struct publish_fields *publish,
+            struct replaced replaced)
+{
+    const struct queue *q = lq->queue;
+    uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
+    unsigned code =
+        publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
+    if (code != 0)
+        return code;
+    uint64_t bytes =
+        memory_queue_used_bytes(q) - replaced.resident_bytes + added_bytes(lq, publish);
+    return bytes > memory_queue_max_bytes(b, q) ? FAILURE_QUEUE_MEMORY : 0;
+}
+
+unsigned
+publish_check_space(const struct broker *b,
+                    const struct leader_queue *lq,
+                    struct tenant *tenant,
+                    const struct publish_fields *publish)
+{
+    return check_space(b, lq, tenant, publish, (struct replaced){0, 0});
+}
+
 unsigned
 publish_check_capacity(const struct broker *b,
                        const struct leader_queue *lq,
@@ -288,30 +357,18 @@ publish_check_capacity(const struct broker *b,
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
     struct replaced replaced = replaced_by(b, q, publish);
-    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
-        replaced.memory_bytes == 0)
-        return FAILURE_QUEUE_FULL;
-    if (trim_has_length_limit(q) && replaced.memory_bytes == 0 &&
-        trim_check_length(b, lq, publish_length_bytes(publish)) != 0)
-        return FAILURE_LENGTH_LIMIT;
-    uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
-    if (queue_memory_bytes(q) - replaced.memory_bytes + added_bytes >
-        q->settings[SETTING_MAX_MESSAGES_MEMORY])
-        return FAILURE_QUEUE_MEMORY;
+    unsigned code = check_length(b, lq, publish, replaced);
+    if (code != 0)
+        return code;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
     if (q->topic != NULL && publish->has_bad_labels)
         return FAILURE_LABELS;
     if (q->topic != NULL && publish->fields.job_size > 0)
         return FAILURE_JOB_ID;
-    unsigned code =
-        publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
+    code = check_space(b, lq, tenant, publish, replaced);
     if (code != 0)
         return code;
-    if (memory_queue_used_bytes(q) - replaced.resident_bytes + added_bytes >
-        memory_queue_max_bytes(b, q))
-        return FAILURE_QUEUE_MEMORY;
     struct memory_charge charge = publish_charge(publish);
     code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
                             : memory_admit(b, tenant, charge);

@@ -49,6 +49,11 @@ struct memory_charge publish_charge(const struct publish_fields *publish);
 unsigned publish_check_length(const struct broker *b,
                               const struct leader_queue *lq,
                               const struct publish_fields *publish);
+/* Works like publish_check_length() for the queue's shares of the disk and the memory. */
+unsigned publish_check_space(const struct broker *b,
+                             const struct leader_queue *lq,
+                             struct tenant *tenant,
+                             const struct publish_fields *publish);
 /* Returns 0 if the queue can accept the tenant's message now, or else an error code. A message is
  * rejected if it has invalid fields, if the queue is full, if the tenant has reached
  * max-stored-bytes, if memory is low, if it needs a record and the disks are full, or if it would

@@ -2,7 +2,10 @@
  * queues are created only after every check that does not need them has passed.
  *
  * The sends get no credit for the space that the transaction's own acks will free. A transaction
- * is thus admitted only if its sends would also be admitted one after another. */
+ * is thus admitted only if its sends would also be admitted one after another.
+ *
+ * The sends of a plain publish with has_send_results are independent. Each is checked and stored
+ * before the next. */
 #include "broker/publish/transaction.h"
 
 #include "base/mem.h"
@@ -16,6 +19,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/topic/fanout.h"
+#include "broker/topic/route.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/transaction.h"
@@ -37,8 +41,11 @@ struct commit {
     struct credential credential;
     struct actor actor;
     struct tenant *tenant;
-    /* The queue or topic of each target, or NULL if it does not exist yet. */
+    /* The queue or topic of each target, or NULL if it does not exist. */
     struct leader_queue **queues;
+    struct route *routes; /* The route of each send. NULL unless one goes to an exchange. */
+    uint64_t size_bytes;  /* Upper bounds on the records and the copies of topic messages. */
+    uint64_t copies;
     bool is_sync;
 };
 
@@ -169,21 +176,37 @@ find_target(const struct commit *x, uint32_t i)
     return q == NULL ? NULL : leader_queue_of(q);
 }
 
-/* Checks the permission for each target and looks it up. Returns 0 or an error code. */
+static bool
+is_optional(const struct commit *x, uint32_t target)
+{
+    return x->t->has_send_results && x->t->targets[target].is_optional;
+}
+
+/* Checks the permission for target i and looks it up. Returns 0 or an error code. */
+static unsigned
+check_target(struct commit *x, uint32_t i)
+{
+    struct link_fields link = link_of(x, i);
+    struct leader_queue *lq = find_target(x, i);
+    /* x->tenant is NULL if the sender is a consumer that logged in with a queue
+     * password. Such a password does not allow publishing. */
+    unsigned code = x->tenant == NULL ? FAILURE_DENIED
+                                      : link_check_target(x->b, &link, ROLE_PUBLISHER,
+                                                          lq == NULL ? NULL : lq->queue);
+    if (code == 0)
+        x->queues[i] = lq;
+    bool is_missing =
+        code == FAILURE_NO_QUEUE || code == FAILURE_NO_TOPIC || code == FAILURE_TOPIC_ADDRESS;
+    return is_missing && is_optional(x, i) ? 0 : code;
+}
+
 static unsigned
 check_targets(struct commit *x)
 {
     for (uint32_t i = 0; i < x->t->target_count; i++) {
-        struct link_fields link = link_of(x, i);
-        struct leader_queue *lq = find_target(x, i);
-        /* x->tenant is NULL if the sender is a consumer that logged in with a queue
-         * password. Such a password does not allow publishing. */
-        unsigned code = x->tenant == NULL ? FAILURE_DENIED
-                                          : link_check_target(x->b, &link, ROLE_PUBLISHER,
-                                                              lq == NULL ? NULL : lq->queue);
+        unsigned code = check_target(x, i);
         if (code != 0)
             return fail_target(x, i, code);
-        x->queues[i] = lq;
     }
     return 0;
 }
@@ -192,7 +215,7 @@ static unsigned
 create_targets(struct commit *x)
 {
     for (uint32_t i = 0; i < x->t->target_count; i++) {
-        if (x->queues[i] != NULL)
+        if (x->queues[i] != NULL || is_optional(x, i))
             continue;
         struct link_fields link = link_of(x, i);
         unsigned code = find_target(x, i) != NULL ? 0 : link_create_target(x->b, &link);
@@ -203,10 +226,16 @@ create_targets(struct commit *x)
     return 0;
 }
 
-/* Returns true if the transaction's records fit in one log entry, and its topics have few enough
- * subscriptions. A target that does not exist yet counts as a topic without subscriptions. */
 static bool
-is_small_enough(const struct commit *x)
+is_within_limits(const struct commit *x)
+{
+    return x->size_bytes <= BATCH_GROUP_MAX_BYTES && x->copies <= LIMIT_TRANSACTION_COPIES;
+}
+
+/* Returns true if the transaction's records fit in one log entry, and its topics have few enough
+ * subscriptions. A target that does not exist yet counts as a topic without subscriptions. So does an exchange, until keep_route() adds its copies. */
+static bool
+is_small_enough(struct commit *x)
 {
     const struct transaction *t = x->t;
     uint64_t size_bytes = 0;
@@ -224,14 +253,16 @@ is_small_enough(const struct commit *x)
             continue;
         /* A topic message also has an envelope, and may cause a TOPIC_TRIM record. */
         size_bytes += ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + BATCH_RECORD_FIXED_BYTES;
-        if (lq == NULL)
+        if (lq == NULL || topic_is_exchange(lq->queue))
             continue;
         size_bytes += fanout_max_bytes(lq->queue, 1) - fanout_max_bytes(lq->queue, 0);
         copies += lq->queue->topic->subscription_count;
     }
     for (uint32_t i = 0; i < t->settlement_count; i++)
         size_bytes += transaction_settlement_bytes(&t->settlements[i].settle);
-    return size_bytes <= BATCH_GROUP_MAX_BYTES && copies <= LIMIT_TRANSACTION_COPIES;
+    x->size_bytes = size_bytes;
+    x->copies = copies;
+    return is_within_limits(x);
 }
 
 /* --- Sends --- */
@@ -254,13 +285,14 @@ apply_defaults(const struct commit *x, const struct queue *q, struct publish_fie
 /* Applies the settings of the targets to the sends. Returns 0, or an error code if the ids that
  * content-dedup has added make the transaction too large. */
 static unsigned
-complete_sends(const struct commit *x)
+complete_sends(struct commit *x)
 {
     bool has_grown = false;
     for (uint32_t i = 0; i < x->t->send_count; i++) {
         struct publish_fields *publish = &x->t->sends[i].publish;
         uint8_t dedup_size = publish->dedup_size;
-        apply_defaults(x, queue_of(x, i)->queue, publish);
+        if (queue_of(x, i) != NULL)
+            apply_defaults(x, queue_of(x, i)->queue, publish);
         has_grown = has_grown || publish->dedup_size > dedup_size;
     }
     return has_grown && !is_small_enough(x) ? FAILURE_TRANSACTION_SIZE : 0;
@@ -271,7 +303,7 @@ complete_sends(const struct commit *x)
 static bool
 may_overdraw(const struct transaction *t)
 {
-    return t->is_plain_publish && t->send_count == 1 && t->sends[0].publish.may_overdraw;
+    return t->is_plain_publish && t->send_count > 0 && t->sends[0].publish.may_overdraw;
 }
 
 /* If send i repeats a message that its queue or topic has already stored, sets the send's id to
@@ -281,7 +313,8 @@ resolve_duplicate(const struct commit *x, uint32_t i)
 {
     struct transaction_send *send = &x->t->sends[i];
     const struct dedup *original =
-        publish_find_original(x->b, queue_of(x, i)->queue, &send->publish);
+        queue_of(x, i) == NULL ? NULL
+                               : publish_find_original(x->b, queue_of(x, i)->queue, &send->publish);
     send->id = original != NULL ? original->id : (struct uuid){{0}};
     return original != NULL;
 }
@@ -296,7 +329,8 @@ admit_rate(struct commit *x)
     uint64_t size_bytes = 0;
     for (uint32_t i = 0; i < x->t->send_count; i++) {
         struct publish_fields *publish = &x->t->sends[i].publish;
-        queue_of(x, i)->used_ms = x->b->clock.time_ms;
+        if (queue_of(x, i) != NULL)
+            queue_of(x, i)->used_ms = x->b->clock.time_ms;
         x->is_sync = x->is_sync || publish->fields.durability == 2;
         if (resolve_duplicate(x, i))
             continue;
@@ -320,7 +354,7 @@ admit_message(struct leader_queue *lq, const struct publish_fields *publish, uin
 }
 
 /* Counts a send that has just passed publish_check_capacity() as stored. For a topic, that check
- * has left the results of the filters in lq->matches. */
+ * has left the results of the filters in lq->matches or in the latest route. */
 static void
 admit_send(struct broker *b, struct leader_queue *lq, const struct publish_fields *publish)
 {
@@ -338,6 +372,12 @@ admit_send(struct broker *b, struct leader_queue *lq, const struct publish_field
         return;
     }
     lq->admitted.disk_bytes += cost_bytes;
+    if (topic_is_exchange(lq->queue)) {
+        for (uint32_t i = 0; i < route_latest(b)->count; i++)
+            if (route_queue(b, i) != NULL)
+                admit_message(leader_queue_of(route_queue(b, i)), publish, cost_bytes);
+        return;
+    }
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct queue *q = t->subscriptions[i]->queue;
         if (q != NULL && subscription_is_selected(t, i, lq->matches))
@@ -350,19 +390,76 @@ static void
 clear_admitted(const struct commit *x)
 {
     x->b->memory.pending = (struct memory_charge){0};
+    for (uint32_t i = 0; x->routes != NULL && i < x->t->send_count; i++) {
+        route_restore(x->b, &x->routes[i]);
+        for (uint32_t k = 0; k < x->routes[i].count; k++)
+            if (route_queue(x->b, k) != NULL)
+                leader_queue_of(route_queue(x->b, k))->admitted = (struct admitted){0};
+    }
     for (uint32_t i = 0; i < x->t->target_count; i++) {
+        if (x->queues[i] == NULL)
+            continue;
         const struct topic *t = x->queues[i]->queue->topic;
         x->queues[i]->admitted = (struct admitted){0};
+        if (topic_is_exchange(x->queues[i]->queue))
+            continue;
         for (uint32_t k = 0; t != NULL && k < t->subscription_count; k++)
             if (t->subscriptions[k]->queue != NULL)
                 leader_queue_of(t->subscriptions[k]->queue)->admitted = (struct admitted){0};
     }
 }
 
+/* Checks that the target of send i can accept it, and sets the send's result. Returns 0, or the
+ * error code of SEND_FAILED. */
+static unsigned
+check_send(const struct commit *x, uint32_t i)
+{
+    struct transaction_send *send = &x->t->sends[i];
+    const struct leader_queue *lq = queue_of(x, i);
+    const struct route_options options = {.allows_partial = x->t->has_send_results};
+    struct route_result admission = {.result = SEND_UNROUTABLE};
+    if (lq != NULL && (admission.code = publish_check_size(lq->queue, &send->publish)) != 0)
+        admission.result = SEND_FAILED;
+    else if (lq != NULL)
+        admission = route_admit(x->b, lq, x->tenant, &send->publish, &options);
+    send->result = (uint8_t)admission.result;
+    send->code = (uint16_t)admission.code;
+    return admission.result == SEND_FAILED ? admission.code : 0;
+}
+
+/* Keeps the route of send i, which has just passed check_send(), for apply(). Returns 0 or
+ * FAILURE_TRANSACTION_SIZE. */
+static unsigned
+keep_route(struct commit *x, uint32_t i)
+{
+    if (x->routes == NULL)
+        x->routes = mem_calloc(x->t->send_count, sizeof *x->routes);
+    x->routes[i] = route_keep(x->b);
+    x->copies += x->routes[i].count;
+    x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
+    return is_within_limits(x) ? 0 : FAILURE_TRANSACTION_SIZE;
+}
+
+/* Stores a send that has passed check_send(), or counts the reason why no queue gets it. */
+static void
+store_send(const struct commit *x, uint32_t i)
+{
+    struct transaction_send *send = &x->t->sends[i];
+    const struct transaction_target *target = &x->t->targets[send->target];
+    struct leader_queue *lq = queue_of(x, i);
+    uint64_t required_batch;
+    if (lq == NULL)
+        route_count_missing(x->b, slice_of(target->name, target->name_size));
+    else if (send->result == SEND_STORED || topic_is_exchange(lq->queue))
+        send->id = publish_message(x->b, lq, x->tenant, &send->publish, &required_batch);
+    else
+        rejections_add(x->b, lq->queue, send->code, 1);
+}
+
 /* Checks that the queues and topics can accept all sends together. A send that repeats an earlier
  * send of the same transaction is counted like a new message. Returns 0 or an error code. */
 static unsigned
-check_capacity(const struct commit *x)
+check_capacity(struct commit *x)
 {
     unsigned code = 0;
     for (uint32_t i = 0; i < x->t->send_count && code == 0; i++) {
@@ -370,17 +467,80 @@ check_capacity(const struct commit *x)
         struct leader_queue *lq = queue_of(x, i);
         if (!uuid_is_zero(&x->t->sends[i].id))
             continue; /* A duplicate needs no capacity. */
-        code = publish_check_size(lq->queue, publish);
-        if (code == 0)
-            code = publish_check_capacity(x->b, lq, x->tenant, publish);
+        bool is_exchange = lq != NULL && topic_is_exchange(lq->queue);
+        code = check_send(x, i);
         publish_explain(x->b, lq, publish, code, &x->r->reply.late);
-        if (code == 0)
-            admit_send(x->b, lq, publish);
-        else
+        if (code == 0 && is_exchange)
+            code = keep_route(x, i);
+        if (code != 0)
             (void)fail_send(x, i, code);
+        else if (is_exchange || x->t->sends[i].result == SEND_STORED)
+            admit_send(x->b, lq, publish);
     }
     clear_admitted(x);
     return code;
+}
+
+/* --- Independent sends --- */
+
+static bool
+has_independent_sends(const struct transaction *t)
+{
+    return t->is_plain_publish && t->has_send_results;
+}
+
+/* Checks and stores send i. used_bytes is the size of the request's earlier records. Returns 0 or
+ * an error code. */
+static unsigned
+publish_send(struct commit *x, uint32_t i, size_t used_bytes)
+{
+    struct transaction_send *send = &x->t->sends[i];
+    struct publish_fields *publish = &send->publish;
+    unsigned code = queue_of(x, i) != NULL ? 0 : check_target(x, send->target);
+    struct leader_queue *lq = queue_of(x, i);
+    if (code != 0 || (lq == NULL && !is_optional(x, send->target)))
+        return code != 0 ? code : FAILURE_NO_QUEUE;
+    if (lq != NULL) {
+        lq->used_ms = x->b->clock.time_ms;
+        apply_defaults(x, lq->queue, publish);
+        if (!publish_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
+            return FAILURE_TRANSACTION_SIZE;
+    }
+    if (resolve_duplicate(x, i))
+        return 0;
+    code = publish_rate_admit(x->b, x->tenant, 1, publish->body->size, may_overdraw(x->t));
+    if (code == 0)
+        code = check_send(x, i);
+    /* A length limit must not count the earlier sends for which a consumer is ready. */
+    if (code == 0 && send->code == FAILURE_LENGTH_LIMIT && !list_is_empty(&x->b->dirty)) {
+        dispatch_dirty(x->b);
+        code = check_send(x, i);
+    }
+    if (code != 0)
+        return code;
+    store_send(x, i);
+    if (lq != NULL && lq->queue->topic == NULL && send->result == SEND_STORED)
+        dispatch_soon(x->b, lq);
+    return 0;
+}
+
+static void
+publish_each(struct commit *x)
+{
+    size_t start_bytes = x->b->batches.bytes.size;
+    unsigned code = 0;
+    for (uint32_t i = 0; i < x->t->send_count; i++) {
+        struct transaction_send *send = &x->t->sends[i];
+        send->result = code == 0 ? SEND_STORED : SEND_SKIPPED;
+        send->code = (uint16_t)code;
+        if (code != 0 || (code = publish_send(x, i, x->b->batches.bytes.size - start_bytes)) == 0)
+            continue;
+        send->result = SEND_FAILED;
+        send->code = (uint16_t)code;
+        x->b->refusals[code - FAILURE_FIRST]++;
+        if (queue_of(x, i) != NULL)
+            rejections_add(x->b, queue_of(x, i)->queue, code, 1);
+    }
 }
 
 /* --- The request --- */
@@ -390,6 +550,13 @@ static unsigned
 check(struct commit *x)
 {
     unsigned code = x->r->code;
+    if (code == 0 && has_independent_sends(x->t)) {
+        for (uint32_t i = 0; i < x->t->send_count; i++)
+            x->is_sync = x->is_sync || x->t->sends[i].publish.fields.durability == 2;
+        return x->t->send_count > LIMIT_PLAIN_SENDS || x->t->settlement_count > 0
+                   ? FAILURE_TRANSACTION_SIZE
+                   : 0;
+    }
     if (code == 0)
         code = check_targets(x);
     if (code == 0)
@@ -409,12 +576,11 @@ static void
 apply(const struct commit *x)
 {
     struct transaction *t = x->t;
-    uint64_t required_batch;
     for (uint32_t i = 0; i < t->send_count; i++) {
-        struct transaction_send *send = &t->sends[i];
-        if (uuid_is_zero(&send->id) && !resolve_duplicate(x, i))
-            send->id =
-                publish_message(x->b, queue_of(x, i), x->tenant, &send->publish, &required_batch);
+        if (x->routes != NULL)
+            route_restore(x->b, &x->routes[i]);
+        if (uuid_is_zero(&t->sends[i].id) && !resolve_duplicate(x, i))
+            store_send(x, i);
     }
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         const struct settle_fields *settle = &t->settlements[i].settle;
@@ -443,6 +609,8 @@ dispatch_all(const struct commit *x, bool is_committed)
         dispatch_soon(x->b, c->lq);
     }
     for (uint32_t i = 0; is_committed && i < t->target_count; i++) {
+        if (x->queues[i] == NULL)
+            continue;
         contention_record(&x->b->contention, x->queues[i]->queue->number, x->b->work.turn.account,
                           true, x->b->clock.mono_ms);
         if (x->queues[i]->queue->topic == NULL)
@@ -479,11 +647,14 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     }
     unsigned code = check(&x);
     batch_tie(b, code == 0 && x.is_sync);
-    if (code == 0)
+    if (code == 0 && has_independent_sends(t))
+        publish_each(&x);
+    else if (code == 0)
         apply(&x);
     else
         mark_awaiting_target(&x, code);
-    if (code == 0 && may_overdraw(t))
+    route_release(b);
+    if (code == 0 && may_overdraw(t) && x.tenant != NULL)
         r->reply.number = publish_rate_wait_ms(b, x.tenant);
     uint64_t batch = batch_barrier(b);
     if (code == 0)
@@ -495,6 +666,7 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     b->transactions.rejected += code != 0 && !t->is_plain_publish;
     dispatch_all(&x, code == 0);
     mem_free(x.queues);
+    mem_free(x.routes);
 }
 
 struct transaction_totals

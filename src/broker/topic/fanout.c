@@ -5,7 +5,8 @@
  * - A SUBSCRIPTION_SEEK record marks a subscription whose queue is full as behind, so that it
  *   skips the message and later catches up from the archive.
  * - A MATCHES record lists the subscriptions whose filters match. Followers never evaluate a
- *   filter, so nodes with different versions of the matcher still have the same state. */
+ *   filter, so nodes with different versions of the matcher still have the same state.
+ * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). */
 #include "broker/topic/fanout.h"
 
 #include "base/mem.h"
@@ -18,6 +19,7 @@
 #include "broker/topic/archive.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/overflow.h"
+#include "broker/topic/route.h"
 #include "queue/import.h"
 #include "queue/message/message_source.h"
 #include "queue/tenant/tenant.h"
@@ -179,6 +181,26 @@ check_filters(const struct broker *b,
     return is_exhausted ? FAILURE_FILTER_WORK : 0;
 }
 
+/* Returns the number of places to which the message that was just checked may go. */
+static inline uint32_t
+receiver_count(const struct broker *b, const struct leader_queue *lq)
+{
+    return topic_is_exchange(lq->queue) ? route_latest(b)->count
+                                        : lq->queue->topic->subscription_count;
+}
+
+/* Returns the queue that gets a copy at one of these places, or NULL. */
+static inline const struct queue *
+receiver_at(const struct broker *b, const struct leader_queue *lq, uint32_t i)
+{
+    const struct topic *t = lq->queue->topic;
+    if (t->routing.type != ROUTING_NONE)
+        return route_queue(b, i);
+    return subscription_is_selected(t, i, lq->matches)
+               ? subscription_destination(b->state, t->subscriptions[i])
+               : NULL;
+}
+
 /* The copies share their memory, but each needs its full size on disk if its queue pages it out.
  * Dedicated queues never page out. A topic with subscriptions in the SNS form adds its name to the
  * envelope. */
@@ -188,13 +210,10 @@ fanout_charge(const struct broker *b,
               const struct publish_fields *publish,
               struct memory_charge charge)
 {
-    const struct topic *t = lq->queue->topic;
     uint64_t copies = 0;
     uint64_t pageable = 0;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        if (!subscription_is_selected(t, i, lq->matches))
-            continue;
-        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
+    for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++) {
+        const struct queue *q = receiver_at(b, lq, i);
         copies += q != NULL;
         pageable += q != NULL && !queue_has_archive_backlog(q);
     }
@@ -206,7 +225,7 @@ fanout_charge(const struct broker *b,
 }
 
 /* Checks that the tenant has memory and disk space for all copies of a message. `one` is the
- * charge for a single copy. The caller must have set lq->matches. Returns 0 or an error code. */
+ * charge for a single copy. The caller must have evaluated the filters. Returns 0 or an error code. */
 static unsigned
 check_copies(const struct broker *b,
              const struct leader_queue *lq,
@@ -214,16 +233,14 @@ check_copies(const struct broker *b,
              const struct publish_fields *publish,
              struct memory_charge one)
 {
-    const struct topic *t = lq->queue->topic;
     struct memory_charge all = fanout_charge(b, lq, publish, one);
     unsigned code = memory_admit(b, tenant, all);
     if (code != 0 || all.stored_bytes == one.stored_bytes)
         return code;
     /* All backlogs are on the same disk, so any queue that can page out stands for them. */
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
-        if (q != NULL && !queue_has_archive_backlog(q) &&
-            subscription_is_selected(t, i, lq->matches))
+    for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++) {
+        const struct queue *q = receiver_at(b, lq, i);
+        if (q != NULL && !queue_has_archive_backlog(q))
             return storage_quota_check_disk(b, tenant, q,
                                             b->memory.pending.stored_bytes + all.stored_bytes);
     }
@@ -242,10 +259,12 @@ fanout_check(const struct broker *b,
              struct memory_charge charge)
 {
     const struct topic *t = lq->queue->topic;
-    unsigned code = check_filters(b, lq, tenant, publish);
+    bool is_exchange = topic_is_exchange(lq->queue);
+    unsigned code =
+        is_exchange ? route_check(b, lq, tenant, publish) : check_filters(b, lq, tenant, publish);
     if (code == 0)
         code = check_copies(b, lq, tenant, publish, charge);
-    if (code != 0 || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+    if (code != 0 || is_exchange || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return code;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
@@ -254,6 +273,18 @@ fanout_check(const struct broker *b,
             return subscription_full_code(b, sub);
     }
     return 0;
+}
+
+static uint64_t
+route_retention_secs(const struct broker *b)
+{
+    uint64_t shortest_secs = UINT64_MAX;
+    for (uint32_t i = 0; i < route_latest(b)->count; i++) {
+        const struct queue *q = route_queue(b, i);
+        if (q != NULL && q->settings[SETTING_RETENTION_SECS] != 0)
+            shortest_secs = min_u64(shortest_secs, q->settings[SETTING_RETENTION_SECS]);
+    }
+    return shortest_secs == UINT64_MAX ? 0 : shortest_secs;
 }
 
 /* A subscription that is behind counts only if it has no filter, because its filter is evaluated
@@ -268,6 +299,8 @@ fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
     const struct topic *t = lq->queue->topic;
     uint64_t shortest_secs = UINT64_MAX;
     uint64_t longest_secs = 0;
+    if (topic_is_exchange(lq->queue))
+        return route_retention_secs(b);
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         bool is_receiver =
@@ -293,10 +326,13 @@ uint64_t
 fanout_max_bytes(const struct queue *topic, unsigned count)
 {
     uint64_t subscriptions = topic->topic->subscription_count;
-    if (subscriptions == 0)
+    uint64_t list_bytes = MATCHES_BYTES;
+    if (topic_is_exchange(topic))
+        list_bytes = ROUTE_ENTRY_BYTES * min_u64(topic->state->queue_count, LIMIT_ROUTE_QUEUES);
+    else if (subscriptions == 0)
         return 0;
     return subscriptions * (BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) +
-           (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
+           (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + list_bytes);
 }
 
 static void
@@ -317,7 +353,8 @@ leave_revoked_ones_behind(struct broker *b, const struct leader_queue *lq)
     work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (!sub->fields.position.is_behind && grants_await_suspension(b, sub))
+        if (!sub->fields.position.is_behind && sub->next_topic == NULL &&
+            grants_await_suspension(b, sub))
             leave_behind(b, sub);
     }
 }
@@ -386,6 +423,13 @@ fanout_publish(struct broker *b,
     uint8_t envelope[ENVELOPE_BYTES];
     struct record record;
     struct record_publish *p = &record.publish;
+    bool is_exchange = topic_is_exchange(q);
+    /* A message without a queue needs a record only so that a retry is recognized. */
+    if (is_exchange && !route_count(b, q) && publish->dedup.size == 0 &&
+        publish->producer.seq == 0) {
+        (void)batch_barrier(b);
+        return;
+    }
     record.type = RECORD_PUBLISH;
     record.queue = q->number;
     *p = *publish;
@@ -396,12 +440,13 @@ fanout_publish(struct broker *b,
      * ahead. */
     if (p->fields.received_ms < t->last_ms)
         p->fields.received_ms = t->last_ms;
-    if (lq->matched_body != body)
+    if (!is_exchange && lq->matched_body != body)
         (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
     if (grants_may_be_stale(b, q))
         leave_revoked_ones_behind(b, lq);
-    p->order = leave_full_ones_behind(b, lq, &p->fields);
+    if (!is_exchange)
+        p->order = leave_full_ones_behind(b, lq, &p->fields);
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
                                  subscriber_container_to_archive(b, q), slice_from_text(""));
     p->fields.envelope_size = (uint16_t)p->envelope.size;
@@ -409,12 +454,15 @@ fanout_publish(struct broker *b,
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
 
     batch_begin(b, p->fields.durability == 2);
-    add_matches(b, lq);
+    if (is_exchange)
+        p->order = route_log(b, lq);
+    else
+        add_matches(b, lq);
     p->encoded = batch_add(b, lq, &record);
     reply_log_add_body_ref(b, requested, p->encoded, p->fields.body_size);
     topic_publish(b->state, q, p, subscription_enqueued_cb, b);
     backfills_on_publish(b, q, p);
-    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    work_charge(b, WORK_VISIT_STEPS * receiver_count(b, lq));
     if (p->location.is_archived)
         disk_space_archived(b, q, p->encoded.size);
     if (topic_archive_bytes(t) > max_bytes)

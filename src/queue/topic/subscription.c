@@ -297,6 +297,13 @@ resize_subscriptions(struct topic *t)
     t->key_masks = mem_realloc(t->key_masks, t->subscription_capacity * sizeof *t->key_masks);
 }
 
+static uint64_t
+key_mask_of(const struct subscription *sub)
+{
+    const struct subscription_options *options = &sub->fields.options;
+    return options->language == FILTER_BINDINGS ? bindings_mask(options->filter) : UINT64_MAX;
+}
+
 static void
 link_subscription(struct state *s, struct subscription *sub)
 {
@@ -310,9 +317,7 @@ link_subscription(struct state *s, struct subscription *sub)
         sub->fields.options.language == FILTER_NONE ? TOPIC_UNFILTERED : sub->fields.slot;
     memmove(t->key_masks + at + 1, t->key_masks + at,
             (t->subscription_count - at) * sizeof *t->key_masks);
-    t->key_masks[at] = sub->fields.options.language == FILTER_BINDINGS
-                           ? bindings_mask(sub->fields.options.filter)
-                           : UINT64_MAX;
+    t->key_masks[at] = key_mask_of(sub);
     t->may_have_lag |= sub->fields.position.is_behind;
     memmove(t->subscriptions + at + 1, t->subscriptions + at,
             (t->subscription_count++ - at) * sizeof(struct subscription *));
@@ -429,6 +434,8 @@ splice_filter(struct state *s, struct subscription *sub, const struct subscripti
     predicate_free(sub->predicate);
     sub->predicate = NULL;
     sub->is_compiled = false;
+    struct topic *t = sub->topic->topic;
+    t->key_masks[topic_subscription_from(t, sub->fields.queue, false)] = key_mask_of(sub);
     add_counts(s, sub, UINT64_MAX);
     sub->fields.account = edit->account;
     sub->fields.cost_bytes = edit->cost_bytes;

@@ -57,6 +57,17 @@ add_origin(struct record_publish *publish,
     publish->fields.envelope_size = (uint16_t)publish->envelope.size;
 }
 
+/* Gives a copy the longer of the publish delay and the delay-secs of its queue. */
+static void
+set_delay(struct record_publish *copy, const struct record_publish *publish, const struct queue *q)
+{
+    uint64_t delay_secs = q->settings[SETTING_DELAY_SECS];
+    copy->fields.delay_secs = publish->fields.delay_secs;
+    copy->fields.delay_rest_ms = publish->fields.delay_rest_ms;
+    if (delay_secs > publish->fields.delay_secs && delay_secs <= LIMIT_SCHEDULE_SECS)
+        copy->fields.delay_secs = (uint32_t)delay_secs;
+}
+
 /* Sets the id, form and delay of the subscription's copy of `publish` for the queue q. */
 static void
 prepare_copy(struct record_publish *copy,
@@ -64,12 +75,9 @@ prepare_copy(struct record_publish *copy,
              const struct subscription *sub,
              const struct queue *q)
 {
-    uint64_t delay_secs = q->settings[SETTING_DELAY_SECS];
     copy->id = subscription_copy_id(sub, &publish->id);
     copy->fields.form = sub->fields.options.form & LATE_MASK(FORM_COUNT - 1);
-    copy->fields.delay_secs = publish->fields.delay_secs;
-    if (delay_secs > publish->fields.delay_secs && delay_secs <= LIMIT_SCHEDULE_SECS)
-        copy->fields.delay_secs = (uint32_t)delay_secs;
+    set_delay(copy, publish, q);
 }
 
 static bool
@@ -119,6 +127,31 @@ route_is_valid(struct slice route)
     return count > 0 && reader_done(&r);
 }
 
+/* A listed queue can be missing only after an operator has skipped records. */
+static void
+deliver_route(struct state *s,
+              struct slice route,
+              const struct record_publish *publish,
+              void (*waits_cb)(void *ctx, struct message *m),
+              void *ctx)
+{
+    struct reader r = reader_of(route);
+    struct route_entry entry;
+    struct record_publish copy = *publish;
+    struct blob *blob = NULL;
+    while (route_entry_next(&r, &entry)) {
+        struct queue *q = state_queue(s, entry.queue);
+        if (q == NULL || q->topic != NULL)
+            continue;
+        blob = blob == NULL ? message_blob_new(&copy, false) : blob_get(blob);
+        set_delay(&copy, publish, q);
+        message_fields_raise_delay(&copy.fields, entry.delay_ms);
+        struct message *m = queue_publish(s, q, &copy, blob);
+        if (waits_cb != NULL)
+            waits_cb(ctx, m);
+    }
+}
+
 void
 subscriptions_deliver(struct state *s,
                       const struct queue *topic,
@@ -127,6 +160,10 @@ subscriptions_deliver(struct state *s,
                       void *ctx)
 {
     const struct topic *t = topic->topic;
+    if (t->route != NULL) {
+        deliver_route(s, blob_slice(t->route), publish, waits_cb, ctx);
+        return;
+    }
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = *publish;
     struct blob *blob = NULL;

@@ -1,0 +1,368 @@
+/* Walks the bindings of exchanges. The buffers are reused, so a walk normally allocates nothing. */
+#include "broker/topic/route.h"
+
+#include "base/mem.h"
+#include "broker/internal.h"
+#include "broker/publish/publish.h"
+#include "broker/tenant/filter_pace.h"
+#include "broker/tenant/grants.h"
+#include "broker/topic/exchanges.h"
+#include "filter/bindings.h"
+#include "queue/message/message_source.h"
+
+/* Costs in the steps of filter/view.h. */
+#define BINDING_STEPS  16
+#define MASKS_PER_STEP 4
+/* The work of a walk that is not charged to the publisher's rate limit (broker/tenant/filter_pace.h),
+ * in addition to WORK_VISIT_STEPS for each destination. */
+#define FREE_STEPS     8192
+
+struct router {
+    struct broker *b;
+    const struct route_options *options;
+    uint64_t walks;
+    struct bytes topics; /* The topics that the walk has reached, as struct route_destination. */
+    struct bytes destinations; /* Those of the kept routes, and then those of the latest route. */
+    uint32_t kept;             /* The number of destinations of the kept routes. */
+    struct route latest;
+    struct bytes encoded;
+    struct unroutable_totals unroutable;
+};
+
+struct walk {
+    struct router *r;
+    const struct queue *start;
+    struct tenant *tenant;
+    const struct publish_fields *publish;
+    struct filter_view view;
+    uint64_t masks[2]; /* The message's mask without and with patterns, or 0 if not yet known. */
+    unsigned code;     /* The error that has ended the walk, or 0. */
+};
+
+static const struct route_options DEFAULT_OPTIONS;
+
+struct router *
+router_new(struct broker *b)
+{
+    struct router *r = mem_calloc(1, sizeof *r);
+    r->b = b;
+    r->options = &DEFAULT_OPTIONS;
+    return r;
+}
+
+void
+router_free(struct router *r)
+{
+    bytes_fini(&r->topics);
+    bytes_fini(&r->destinations);
+    bytes_fini(&r->encoded);
+    mem_free(r);
+}
+
+static void
+view_init(struct filter_view *view, const struct publish_fields *publish)
+{
+    struct message_fields f = publish->fields;
+    struct labels labels = publish_labels(publish);
+    f.body_size = publish->body->size - f.key_size - f.attributes_size - f.job_size;
+    filter_view_init(view, message_source_of(publish->body->data, &f, &labels));
+}
+
+void
+route_apply_delay(const struct broker *b, struct publish_fields *publish)
+{
+    struct filter_view view;
+    view_init(&view, publish);
+    message_fields_raise_delay(&publish->fields, bindings_delay_ms(&view));
+    work_charge(b, view.steps);
+    filter_view_fini(&view);
+}
+
+/* --- The walk --- */
+
+static bool
+is_excluded(const struct route_options *options, const struct queue *q)
+{
+    return options->excludes_cb != NULL && options->excludes_cb(options->ctx, q);
+}
+
+/* Marks a queue or topic. Returns false if this walk has already done so. */
+static bool
+reach(struct walk *w, const struct queue *q)
+{
+    struct leader_queue *lq = leader_queue_of(q);
+    bool is_first = lq->last_walk != w->r->walks;
+    lq->last_walk = w->r->walks;
+    return is_first;
+}
+
+static void
+add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
+{
+    if (topic == NULL || !reach(w, topic))
+        return;
+    if (queue_is_fenced(topic))
+        w->code = FAILURE_MOVING;
+    if (topic->topic->routing.is_delayed && topic != w->start)
+        delay_ms = bindings_delay_ms(&w->view);
+    struct route_destination next = {topic, delay_ms, 0};
+    bytes_put(&w->r->topics, &next, sizeof next);
+}
+
+static void
+add_destination(struct walk *w, struct route_destination destination)
+{
+    bytes_put(&w->r->destinations, &destination, sizeof destination);
+    w->r->latest.copies += destination.code == 0;
+    if (++w->r->latest.count > LIMIT_ROUTE_QUEUES)
+        w->code = FAILURE_ROUTE_SIZE;
+}
+
+static void
+add_queue(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
+{
+    struct router *r = w->r;
+    struct queue *q = sub->queue;
+    if (!reach(w, q) || is_excluded(r->options, q))
+        return;
+    unsigned code = publish_check_length(r->b, leader_queue_of(q), w->publish);
+    /* Such a queue cannot page out, so its share of the memory is a length limit. */
+    if (code == 0 && queue_has_archive_backlog(q) && !subscription_has_capacity(r->b, sub))
+        code = FAILURE_QUEUE_MEMORY;
+    if (queue_is_fenced(q))
+        w->code = FAILURE_MOVING;
+    else if (code == 0)
+        w->code = publish_check_space(r->b, leader_queue_of(q), w->tenant, w->publish);
+    else if (!r->options->allows_partial)
+        w->code = code;
+    /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
+    if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
+        r->latest.full_code = code;
+    add_destination(w, (struct route_destination){q, delay_ms, code});
+}
+
+/* Follows a matching binding. Returns false if it is paused or suspended, and cannot get the
+ * message later. Only the first topic logs the message, so only its overflow can keep it. */
+static bool
+follow(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
+{
+    const struct subscription_position *position = &sub->fields.position;
+    bool is_stopped = position->is_paused || grants_await_suspension(w->r->b, sub);
+    if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind))
+        w->r->latest.is_awaited |= reach(w, sub->queue) && !is_excluded(w->r->options, sub->queue);
+    else if (is_stopped)
+        return false;
+    else if (sub->queue != NULL)
+        add_queue(w, sub, delay_ms);
+    else
+        add_topic(w, sub->next_topic, delay_ms);
+    return true;
+}
+
+/* Charges work to the walk. Returns false if the walk must end. */
+static bool
+spend(struct walk *w, uint64_t steps)
+{
+    w->view.steps += steps;
+    if (w->view.steps > FILTER_STEPS_MAX)
+        w->code = FAILURE_FILTER_WORK;
+    return w->code == 0;
+}
+
+static void
+visit(struct walk *w, struct route_destination at)
+{
+    const struct topic *t = at.queue->topic;
+    bool has_patterns = t->routing.type == ROUTING_PATTERN;
+    bool has_match = false;
+    bool has_loss = false;
+    if (w->masks[has_patterns] == 0)
+        w->masks[has_patterns] = bindings_message_mask(&w->view, has_patterns);
+    const uint64_t mask = w->masks[has_patterns];
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        if ((t->key_masks[i] & mask) == 0)
+            continue;
+        struct subscription *sub = t->subscriptions[i];
+        if (!sub->is_compiled)
+            work_charge(w->r->b, sub->fields.options.filter.size);
+        bool is_match = predicate_matches(subscription_predicate(sub), &w->view);
+        if (!spend(w, BINDING_STEPS))
+            return;
+        if (is_match && follow(w, sub, at.delay_ms))
+            has_match = true;
+        else
+            has_loss |= is_match;
+    }
+    if (has_loss)
+        add_destination(w, (struct route_destination){at.queue, 0, FAILURE_DENIED});
+    if (!has_match && t->routing.alternate.size > 0)
+        add_topic(w, exchange_alternate(w->r->b, at.queue), at.delay_ms);
+    (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
+}
+
+unsigned
+route_check(const struct broker *b,
+            const struct leader_queue *lq,
+            struct tenant *tenant,
+            const struct publish_fields *publish)
+{
+    struct router *r = b->router;
+    struct walk w = {.r = r, .start = lq->queue, .tenant = tenant, .publish = publish};
+    if (lq->queue->topic->routing.is_internal && !r->options->allows_internal)
+        return FAILURE_TOPIC_INTERNAL;
+    if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, b->clock.mono_ms) > 0)
+        return FAILURE_FILTER_RATE;
+    r->walks++;
+    r->latest = (struct route){.first = r->kept};
+    r->destinations.size = r->kept * sizeof(struct route_destination);
+    bytes_clear(&r->topics);
+    view_init(&w.view, publish);
+    add_topic(&w, lq->queue, 0);
+    for (size_t at = 0; at < r->topics.size && w.code == 0; at += sizeof(struct route_destination))
+        visit(&w, *(const struct route_destination *)(void *)(r->topics.data + at));
+    uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
+    work_charge(b, w.view.steps + visit_steps);
+    filter_pace_charge(&tenant->publish_filter_pace_ns, b->clock.mono_ms,
+                       excess_u64(w.view.steps, FREE_STEPS + visit_steps));
+    filter_view_fini(&w.view);
+    return w.code;
+}
+
+struct route_result
+route_admit(const struct broker *b,
+            const struct leader_queue *lq,
+            struct tenant *tenant,
+            const struct publish_fields *publish,
+            const struct route_options *options)
+{
+    struct router *r = b->router;
+    if (lq->queue->topic == NULL && is_excluded(options, lq->queue))
+        return (struct route_result){.result = SEND_UNROUTABLE};
+    r->options = options;
+    unsigned code = publish_check_capacity(b, lq, tenant, publish);
+    r->options = &DEFAULT_OPTIONS;
+    bool is_exchange = topic_is_exchange(lq->queue);
+    if (code != 0) {
+        bool is_full = options->allows_partial && !is_exchange &&
+                       (code == FAILURE_QUEUE_FULL || code == FAILURE_LENGTH_LIMIT ||
+                        code == publish_check_length(b, lq, publish));
+        return (struct route_result){is_full ? SEND_OVERFLOWED : SEND_FAILED, code, false};
+    }
+    bool has_copies = !is_exchange || r->latest.copies > 0 || r->latest.is_awaited;
+    if (is_exchange && r->latest.full_code != 0)
+        return (struct route_result){SEND_OVERFLOWED, r->latest.full_code, has_copies};
+    return (struct route_result){has_copies ? SEND_STORED : SEND_UNROUTABLE, 0, has_copies};
+}
+
+/* --- The latest route --- */
+
+static const struct route_destination *
+destination_at(const struct router *r, uint32_t i)
+{
+    return (const struct route_destination *)(void *)r->destinations.data + r->latest.first + i;
+}
+
+const struct route *
+route_latest(const struct broker *b)
+{
+    return &b->router->latest;
+}
+
+struct queue *
+route_queue(const struct broker *b, uint32_t i)
+{
+    const struct route_destination *d = destination_at(b->router, i);
+    return d->code == 0 ? d->queue : NULL;
+}
+
+bool
+route_count(struct broker *b, struct queue *topic)
+{
+    const struct route *route = &b->router->latest;
+    bool has_copies = route->copies > 0 || route->is_awaited;
+    bool is_unroutable = !has_copies && route->full_code == 0;
+    for (uint32_t i = 0; i < route->count && route->copies < route->count; i++) {
+        const struct route_destination *d = destination_at(b->router, i);
+        if (d->queue == topic)
+            is_unroutable = true;
+        else if (d->code == FAILURE_DENIED)
+            d->queue->totals.unroutable++;
+        else if (d->code != 0)
+            rejections_add(b, d->queue, d->code, 1);
+    }
+    topic->totals.unroutable += is_unroutable;
+    return has_copies;
+}
+
+uint64_t
+route_log(struct broker *b, struct leader_queue *lq)
+{
+    struct router *r = b->router;
+    uint64_t order = 1;
+    bytes_clear(&r->encoded);
+    for (uint32_t i = 0; i < r->latest.count; i++) {
+        const struct route_destination *d = destination_at(r, i);
+        if (d->code != 0)
+            continue;
+        route_entry_put(&r->encoded, (struct route_entry){d->queue->number, d->delay_ms});
+        order = max_u64(order, d->queue->next_order);
+    }
+    if (r->encoded.size == 0)
+        return order;
+    struct record record;
+    record.type = RECORD_ROUTE;
+    record.queue = lq->queue->number;
+    record.route = slice_of(r->encoded.data, r->encoded.size);
+    topic_set_route(lq->queue->topic, record.route);
+    batch_add(b, lq, &record);
+    return order;
+}
+
+struct route
+route_keep(struct broker *b)
+{
+    b->router->kept += b->router->latest.count;
+    return b->router->latest;
+}
+
+void
+route_restore(struct broker *b, const struct route *route)
+{
+    b->router->latest = *route;
+}
+
+void
+route_release(struct broker *b)
+{
+    if (b->router->kept > LIMIT_ROUTE_QUEUES)
+        bytes_fini(&b->router->destinations);
+    b->router->kept = 0;
+}
+
+/* --- Missing targets --- */
+
+void
+route_count_missing(struct broker *b, struct slice name)
+{
+    struct unroutable_totals *totals = &b->router->unroutable;
+    uint32_t i = 0;
+    if (!name_is_topic(name)) {
+        totals->without_queue++;
+        return;
+    }
+    while (i < totals->row_count && !slice_equal(name, slice_from_text(totals->rows[i].topic)))
+        i++;
+    if (i == UNROUTABLE_ROWS) {
+        totals->unlisted++;
+        return;
+    }
+    if (i == totals->row_count)
+        memcpy(totals->rows[totals->row_count++].topic, name.data, name.size);
+    totals->rows[i].messages++;
+}
+
+const struct unroutable_totals *
+broker_unroutable(const struct broker *b)
+{
+    return &b->router->unroutable;
+}
