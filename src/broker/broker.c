@@ -359,8 +359,13 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
             c->consumer->link_end = signal->is_orderly     ? LINK_END_DETACHED
                                     : signal->is_node_loss ? LINK_END_NODE_LOST
                                                            : LINK_END_CLIENT_LOST;
+        /* Links often end together. Their messages keep their order only if all have returned. */
+        bool keeps_order = c->policy->on_close == CLOSE_RESTORES;
         client_gone(b, c, signal->frames_sent);
-        dispatch(b, lq);
+        if (keeps_order)
+            dispatch_soon(b, lq);
+        else
+            dispatch(b, lq);
     } else {
         connection_closed(b, &signal->rpc);
         poll_forget(b, &signal->rpc);
@@ -378,8 +383,9 @@ is_for_role(const struct client *c, const struct request *r)
 {
     enum rpc_kind kind = r->rpc.kind;
     if (kind == RPC_BATCH)
-        return c->type == QUEUE_DISTRIBUTE && !c->is_link &&
-               c->role == (r->batch->publishes != NULL ? ROLE_PUBLISHER : ROLE_SUBSCRIBER);
+        return c->type == QUEUE_DISTRIBUTE &&
+               (r->batch->publishes != NULL ? c->role == ROLE_PUBLISHER && !c->is_link
+                                            : c->consumer != NULL);
     if (kind == RPC_REFUSED || (kind == RPC_LOGOUT && c->is_link))
         return true;
     if (c->browser != NULL)

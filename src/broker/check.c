@@ -5,6 +5,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "queue/message/leased.h"
 #include "queue/message/waiting.h"
@@ -170,6 +171,8 @@ check_leader_queue(const struct broker *b, const struct leader_queue *lq)
         fault = check_leases(b, lq);
     if (fault == NULL)
         fault = check_clients(lq);
+    if (fault == NULL)
+        fault = standby_check(lq);
     if (fault == NULL)
         fault = selective_check(b, lq);
     return fault != NULL ? fault : check_idle(b, lq);

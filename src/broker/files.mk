@@ -84,6 +84,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/selective_internal.h src/broker/delivery/selective_rules.c \
 	src/broker/delivery/session.c src/broker/delivery/session.h \
 	src/broker/delivery/settle.c src/broker/delivery/settle.h \
+	src/broker/delivery/standby.c src/broker/delivery/standby.h \
 	src/broker/delivery/throttle.c src/broker/delivery/throttle.h \
 	src/broker/delivery/trim.c src/broker/delivery/trim.h \
 	src/broker/jobs/pending.c src/broker/jobs/pending.h \

@@ -70,12 +70,14 @@ struct leader_queue {
     struct queue *queue;
     struct list_node in_active; /* The node in leader_queues.active. Not linked if idle. */
     uint64_t lead_count;        /* state.lead_count when the queue was started. */
-    uint64_t expiry_ms;        /* The time of a periodic expiry step, which fixes the later ones. */
-    uint64_t skipped_ms;       /* leader_queues.skipped_ms when the queue became idle. */
-    bool had_messages;         /* True if the queue had messages when it became idle. */
-    struct list clients;       /* All clients of this queue, in any phase. */
-    struct list client_shares; /* See broker/tenant/client_share.h. */
-    struct list copy_subscribers; /* Logged-in copy subscribers. */
+    uint64_t expiry_ms;     /* The time of a periodic expiry step, which fixes the later ones. */
+    uint64_t skipped_ms;    /* leader_queues.skipped_ms when the queue became idle. */
+    bool had_messages;      /* True if the queue had messages when it became idle. */
+    uint32_t passive_links; /* The sessions that do not count as consumers. */
+    struct consumer *oldest_consumer; /* See broker/delivery/standby.h. May be NULL. */
+    struct list clients;              /* All clients of this queue, in any phase. */
+    struct list client_shares;        /* See broker/tenant/client_share.h. */
+    struct list copy_subscribers;     /* Logged-in copy subscribers. */
     /* The consumers that can accept a message, in the order in which they are served:
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
@@ -249,6 +251,7 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
+    bool is_standby; /* See broker/delivery/standby.h. */
     /* How often the consumer has stalled since it last responded
      * (broker/delivery/ack_timeout.h). */
     uint8_t stalls;
@@ -265,6 +268,7 @@ struct consumer {
     enum link_end link_end;
     struct credit_fields credit;
     struct list_node in_draining;
+    uint64_t drain_ms;           /* The monotonic time at which the drain began. */
     struct selective *selective; /* NULL unless the link is selective. */
 };
 
@@ -456,6 +460,12 @@ static inline struct credential
 client_credential(const struct client *c)
 {
     return (struct credential){c->key, c->generation};
+}
+
+static inline bool
+consumer_is_passive(const struct consumer *consumer)
+{
+    return consumer->link_options & LINK_IS_PASSIVE;
 }
 
 /* Returns the leader state of a session, or NULL on a follower. */

@@ -461,6 +461,8 @@ record_reply(struct gateway *g,
         remove_acked(client, replied->batch);
     } else if (kind == RPC_CAPACITY && client->reattach_state.is_link && reply->code == 0) {
         client->reattach_state.credit = pending->credit;
+        if (pending->credit.cancels)
+            client->reattach_state.link_options |= LINK_IS_PASSIVE;
     } else if (kind == RPC_TRANSACTION && reply->code == 0) {
         remove_settled(g, client->conn, pending->transaction);
     } else if (kind == RPC_ADMIN) {
@@ -510,7 +512,7 @@ record_push(struct gateway_client *client, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_REVOCATION && client->sent != NULL) {
         remove_sent(client, &((const struct revocation *)complete)->id);
     } else if (rpc->kind == RPC_DRAINED) {
-        s->credit = (struct credit_fields){0, 0};
+        s->credit = (struct credit_fields){0};
     } else if (rpc->kind == RPC_PUSH && ((const struct push *)complete)->event.size > 0) {
         s->last_event = ((const struct push *)complete)->event_number;
     } else if (rpc->kind == RPC_CLOSE) {

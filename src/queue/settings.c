@@ -256,11 +256,13 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The maximum time that a message may be in flight to a WebSocket or AMQP "
         "consumer before it is requeued. 0 means no limit."},
     [SETTING_DISPATCH] = {"dispatch", SETTING_GROUP_DELIVERY, false,
-        OF_QUEUES, IN_WEBSOCKETS, GUARD_MANAGE,
-        DISPATCH_FIRST_AVAILABLE, DISPATCH_AUTO, DISPATCH_AUTO, DISPATCH_AUTO,
+        OF_QUEUES, IN_SESSIONS, GUARD_MANAGE,
+        DISPATCH_FIRST_AVAILABLE, DISPATCH_SINGLE_ACTIVE, DISPATCH_AUTO, DISPATCH_AUTO,
         "How consumers are selected. first-available fills the longest-connected "
         "consumer first, and round-robin lets the consumers take turns. auto is "
-        "first-available in the base protocol, and round-robin for the client libraries."},
+        "first-available in the base protocol, and round-robin for the client libraries. "
+        "single-active serves only the oldest consumer. With any other value, AMQP "
+        "consumers take turns."},
     [SETTING_DEDUP_SCOPE] = {"dedup-scope", SETTING_GROUP_PUBLISHING, false,
         OF_QUEUES, IN_ALL, GUARD_MANAGE,
         DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
@@ -390,7 +392,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_ON_REJECT] = {"dead", "discard"},
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair", "auto"},
-    [SETTING_DISPATCH] = {"first-available", "round-robin", "auto"},
+    [SETTING_DISPATCH] = {"first-available", "round-robin", "auto", "single-active"},
     [SETTING_EXHAUST_ON] = {"failure", "delivery", "auto"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},
     [SETTING_ON_OVERFLOW] = {"reject-publish", "drop-head"},

@@ -35,6 +35,7 @@ client_batch_new(bool has_publishes, uint32_t count)
     if (batch == NULL)
         return NULL;
     batch->count = count;
+    batch->outcome = OUTCOME_ACK;
     if (has_publishes)
         locate_publishes(batch);
     return batch;

@@ -71,6 +71,8 @@ code_identity(struct codec *c, struct client_identity *identity)
     code_string(c, identity->name, sizeof identity->name);
     code_string(c, identity->library, sizeof identity->library);
     code_string(c, identity->access_key, sizeof identity->access_key);
+    if (CODE(c, identity->channel) != 0)
+        code_string(c, identity->tag, sizeof identity->tag);
 }
 
 static void
@@ -87,6 +89,8 @@ code_credit(struct codec *c, struct credit_fields *credit)
 {
     CODE(c, credit->limit);
     CODE(c, credit->drain);
+    CODE(c, credit->window);
+    CODE(c, credit->cancels);
 }
 
 /* --- Requests --- */
@@ -244,6 +248,7 @@ code_transaction(struct codec *c, struct transaction *t)
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         CODE_UP_TO(c, t->settlements[i].client, RPC_CLIENTS - 1);
         code_settle(c, &t->settlements[i].settle);
+        CODE(c, t->settlements[i].settle.may_have_ended);
     }
 }
 
@@ -258,6 +263,8 @@ code_batch(struct codec *c, struct request *r)
     if (codec_reads(c))
         r->batch = client_batch_new(has_publishes, count);
     c->in.bad |= r->batch == NULL || count == 0;
+    if (r->batch != NULL && !has_publishes)
+        CODE_UP_TO(c, r->batch->outcome, OUTCOME_UNSEEN);
     for (uint32_t i = 0; r->batch != NULL && i < count; i++) {
         struct client_batch_entry *entry = &r->batch->entries[i];
         if (!has_publishes) {

@@ -378,7 +378,8 @@ code_delivery(struct codec *c, struct delivery *d)
     if (CODE(c, d->is_presettled))
         code_rpc_seq(c, &d->rpc);
     CODE(c, d->deliveries);
-    CODE(c, d->was_acquired);
+    if (CODE(c, d->was_acquired))
+        CODE(c, d->has_delivery_limit);
     if (CODE(c, d->is_browsed))
         CODE_ID(c, d->position);
     if (d->has_dead_letter)
@@ -420,6 +421,7 @@ code_down(struct codec *c, struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DRAINED) {
         CODE(c, ((struct drained *)complete)->drain);
         CODE(c, ((struct drained *)complete)->code);
+        CODE(c, ((struct drained *)complete)->ready_count);
     } else if (rpc->kind == RPC_CLOSE) {
         rpc->is_revoked = code_number(c, rpc->is_revoked, 1);
         rpc->is_fenced = code_number(c, rpc->is_fenced, 1);

@@ -112,6 +112,12 @@ enum failure_kind {
       "The job is already in flight, so it was not changed.")                          \
     X(FAILURE_CHAIN_BROKEN, 228, SERVER,                                               \
       "The publish was not tried, because an earlier one may have failed.")            \
+    X(FAILURE_EXCLUSIVE_CONSUMER, 230, CONFLICT,                                       \
+      "The queue is in exclusive use. An exclusive consumer must be its only "         \
+      "consumer, and is not allowed with dispatch=single-active.")                     \
+    X(FAILURE_PAGE_IN, 231, SERVER,                                                    \
+      "The queue's next message is on disk, and the leader lacks the memory for it "   \
+      "or cannot read it. Acknowledge other messages, or try again later.")            \
     X(FAILURE_EXCLUSIVE_QUEUE, 233, LOGIN,                                             \
       "The queue is exclusive to another connection, or was declared with another "    \
       "value of the flag exclusive. Use another name.")                                \

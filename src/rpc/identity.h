@@ -12,6 +12,7 @@
 #define IDENTITY_ADDRESS_BYTES 63
 #define IDENTITY_NAME_BYTES    128
 #define IDENTITY_LIBRARY_BYTES 64
+#define IDENTITY_TAG_BYTES     63
 
 /* Each string is printable UTF-8, and is empty if it is unknown. Unused bytes are zero, so
  * identities can be compared and hashed as memory. */
@@ -22,6 +23,9 @@ struct client_identity {
     char name[IDENTITY_NAME_BYTES + 1];
     char library[IDENTITY_LIBRARY_BYTES + 1];   /* For example "holdfast-python/0.1.0". */
     char access_key[LIMIT_ACCESS_ID_BYTES + 1]; /* The access key's id. */
+    /* The consumer tag and the channel number in AMQP 0-9-1. The channel is otherwise 0. */
+    char tag[IDENTITY_TAG_BYTES + 1];
+    uint16_t channel;
 };
 
 /* What a protocol with channels and virtual hosts reports about a connection. The strings are as in

@@ -31,6 +31,13 @@ enum link_option {
     /* The prefix of an AMQP address, such as "/queues/", selects the options above. The
      * options below describe what the client has requested, and are not part of
      * LINK_OPTIONS_ALL. */
+    /* Unsettled messages return to their old positions without a delay. The option selects the
+     * policy CONSUMER_AMQP_091. */
+    LINK_KEEPS_ORDER = 1 << 9,
+    /* The link only polls with drains, or was cancelled. It does not count as a consumer. */
+    LINK_IS_PASSIVE = 1 << 10,
+    /* The link is its queue's only consumer (broker/delivery/standby.h). */
+    LINK_IS_EXCLUSIVE = 1 << 11,
     /* The link is a browser, which receives copies of messages (broker/delivery/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
     /* The link has created its temporary queue or topic (broker/client/temporary.h). */

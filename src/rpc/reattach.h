@@ -18,6 +18,7 @@ enum consumer_kind {
     CONSUMER_WEBSOCKET_EXTENDED,
     CONSUMER_AMQP_RESTRICTED, /* A link with the address queues/NAME. */
     CONSUMER_AMQP_PLAIN,
+    CONSUMER_AMQP_091,
     CONSUMER_KIND_COUNT
 };
 
@@ -27,6 +28,8 @@ consumer_kind_of(const struct login_fields *login)
 {
     if (login->link.name_size == 0)
         return login->is_extended ? CONSUMER_WEBSOCKET_EXTENDED : CONSUMER_WEBSOCKET_BASE;
+    if (login->link.options & LINK_KEEPS_ORDER)
+        return CONSUMER_AMQP_091;
     return login->link.options & LINK_STANDARD_OUTCOMES ? CONSUMER_AMQP_PLAIN
                                                         : CONSUMER_AMQP_RESTRICTED;
 }

@@ -255,6 +255,8 @@ struct settle_fields {
     bool has_retry;
     /* If set, the message is not delivered to this AMQP link again. */
     bool is_undeliverable_here;
+    /* If set, a transaction skips this settlement if the delivery is no longer in flight. */
+    bool may_have_ended;
     enum outcome outcome;
     uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */
@@ -277,6 +279,10 @@ struct credit_fields {
      * discarded. The broker confirms it with an RPC_DRAINED message that has this
      * value. */
     uint64_t drain;
+    /* If not 0, the maximum number of unsettled deliveries. Each settlement then allows another
+     * delivery, so a link without a `limit` never has to renew its credit. */
+    uint32_t window;
+    bool cancels; /* If set, the link gets the option LINK_IS_PASSIVE for the rest of its life. */
 };
 
 enum admin_command {
@@ -428,7 +434,8 @@ struct login_token {
     uint64_t producer_generation;
 };
 
-/* The queue settings that the reply to a login in extended mode reports. */
+/* The queue settings that the reply to a login in extended mode reports. The reply to a consuming
+ * link has only max_capacity. */
 struct login_settings {
     uint32_t max_message_bytes;
     uint32_t consumer_timeout_secs;
@@ -650,9 +657,11 @@ struct delivery {
     /* True if the message has already been removed from its queue, so that no ack is
      * expected. */
     bool is_presettled;
-    /* True if the message has returned to the queue from an earlier delivery, even from one
-     * that did not count. Set only for links with the option LINK_STANDARD_OUTCOMES. */
+    /* True if the message has returned to the queue from an earlier delivery, as the
+     * consumer's policy defines it (broker/delivery/consumer_policy.h). */
     bool was_acquired;
+    bool
+        has_delivery_limit; /* If was_acquired, true if the queue has an explicit max-deliveries. */
     /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h).
      * is_presettled is then also set, although the message stays in its queue. `position` records
      * how far the browser has read. */
@@ -713,9 +722,10 @@ struct drained {
     struct rpc_msg rpc;
     /* The credit_fields.drain value of the drain request that has completed. */
     uint64_t drain;
-    /* If not 0, the error code with which a browser must be detached because its queue cannot be
+    /* If not 0, the error code that tells a browser or a passive link why its queue cannot be
      * read. */
     uint16_t code;
+    uint64_t ready_count; /* For a passive link, the ready messages that remain in the queue. */
 };
 
 struct push {

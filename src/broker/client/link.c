@@ -14,6 +14,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/access.h"
@@ -247,6 +248,17 @@ prepare_node(struct broker *b, struct request *login)
 }
 
 void
+link_set_credit(struct broker *b, struct consumer *consumer, struct credit_fields credit)
+{
+    consumer->credit = credit;
+    consumer->drain_ms = b->clock.mono_ms;
+    if (list_is_linked(&consumer->in_draining))
+        list_remove(&consumer->in_draining);
+    if (credit.drain != 0)
+        list_push_back(&consumer->lq->draining, &consumer->in_draining);
+}
+
+void
 link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
@@ -258,6 +270,8 @@ link_attach(struct broker *b, struct request *login)
         code = find_lq(b, &login->login->link, login->login->role, &lq);
     if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
         code = FAILURE_IS_TOPIC;
+    if (code == 0 && login->login->role == ROLE_SUBSCRIBER)
+        code = standby_admit(b, lq, link->options);
     if (code != 0) {
         reply_refuse(b, NULL, login, code, batch_required_for_read(b));
         return;
@@ -268,10 +282,11 @@ link_attach(struct broker *b, struct request *login)
     } else if (c->role == ROLE_SUBSCRIBER) {
         session_begin(b, c, identity_name(&login->login->identity), capacity_of(c));
         c->consumer->is_presettled = login->login->link.is_presettled;
-        c->consumer->link_options = c->link_options;
+        standby_add_options(b, c->consumer, c->link_options);
         c->consumer->round_robin_seq = ++lq->round_robin_seq;
         selective_set_selector(b, c->consumer, login->login->link.selector);
         login->reply.id = c->consumer->session->id;
+        login->login->settings.max_capacity = c->consumer->session->capacity;
         session_set_identity(b, c, &login->login->identity);
     }
     login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES];
@@ -290,11 +305,11 @@ link_credit(struct broker *b, struct client *c, struct request *r)
         browser_set_credit(b, c, credit);
         return;
     }
-    consumer->credit = r->credit;
-    if (list_is_linked(&consumer->in_draining))
-        list_remove(&consumer->in_draining);
-    if (consumer->credit.drain != 0)
-        list_push_back(&c->lq->draining, &consumer->in_draining);
+    link_set_credit(b, consumer, r->credit);
+    if (r->credit.cancels) {
+        c->link_options |= LINK_IS_PASSIVE;
+        standby_add_options(b, consumer, LINK_IS_PASSIVE);
+    }
     reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
     consumer_update(b, consumer);
     dispatch(b, c->lq);

@@ -5,7 +5,7 @@
  * session, with these differences:
  *
  * - It receives messages while it has credit. Settling a message does not restore
- *   credit.
+ *   credit, but it frees a place in the link's window (struct credit_fields).
  * - Links are served round-robin, after the consumers that are served in login order.
  * - Its session cannot be resumed. Its unacked messages are requeued when it
  *   detaches, its connection ends, or it is not reattached to the next leader.
@@ -19,6 +19,7 @@
 
 struct broker;
 struct client;
+struct consumer;
 struct queue;
 
 /* Checks that the link may use the queue or topic that it names in this role. `found` is that queue
@@ -51,6 +52,8 @@ unsigned link_create_temporary(struct broker *b,
  * ownership of login and replies to it. */
 void link_attach(struct broker *b, struct request *login);
 
+/* Stores a link's credit and drain request. The caller must call consumer_update(). */
+void link_set_credit(struct broker *b, struct consumer *consumer, struct credit_fields credit);
 /* Sets the link's credit and drain request, and dispatches. Takes ownership of r and
  * replies to it. */
 void link_credit(struct broker *b, struct client *c, struct request *r);

@@ -14,11 +14,13 @@
 #include "broker/admin/admin.h"
 #include "broker/api/api.h"
 #include "broker/client/client.h"
+#include "broker/client/link.h"
 #include "broker/delivery/browser.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
@@ -125,11 +127,9 @@ attach_session(struct broker *b,
     session_set_identity(b, c, &a->identity);
     if (c->is_link) {
         consumer->is_presettled = a->state.is_presettled;
-        consumer->link_options = c->link_options;
+        standby_add_options(b, consumer, c->link_options);
         consumer->round_robin_seq = ++c->lq->round_robin_seq;
-        consumer->credit = a->state.credit;
-        if (consumer->credit.drain != 0)
-            list_push_back(&c->lq->draining, &consumer->in_draining);
+        link_set_credit(b, consumer, a->state.credit);
         selective_restore_groups(b, consumer);
         selective_set_selector(b, consumer, a->selector);
         for (uint32_t i = 0; i < a->exclusions.count; i++)

@@ -180,7 +180,7 @@ static void
 stop(struct broker *b, struct client *c, unsigned code)
 {
     client_report_drained(b, c, c->browser->credit.drain, code);
-    c->browser->credit = (struct credit_fields){0, 0};
+    c->browser->credit = (struct credit_fields){0};
 }
 
 /* Runs the scans of one call, and returns the time in ms until the next call is due. */

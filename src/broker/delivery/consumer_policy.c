@@ -55,6 +55,18 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .isolation_periods = 1,
         .always_counts_losses = true,
     },
+    [CONSUMER_AMQP_091] = {
+        .uses_credit = true,
+        .takes_turns = true,
+        .shows_delivery_count = true,
+        .shows_acquired = true,
+        .acquires_if_counted = true,
+        .ignores_defaults = true,
+        .failed_keeps_position = true,
+        .unseen_keeps_position = true,
+        .may_reject_volatile = true,
+        .on_close = CLOSE_RESTORES,
+    },
 };
 /* clang-format on */
 

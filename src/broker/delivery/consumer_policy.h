@@ -14,6 +14,9 @@ enum close_effect {
     CLOSE_REQUEUES,     /* The deliveries count, but none of them has failed. */
     CLOSE_FAILS_OLDEST, /* The deliveries count, and the oldest one may have failed. */
     CLOSE_RELEASES,     /* The deliveries do not count. */
+    /* The deliveries count, and the messages return to their old positions. The same applies if
+     * the consumer is lost, so its messages are never isolated. */
+    CLOSE_RESTORES,
 };
 
 struct consumer_policy {
@@ -28,6 +31,8 @@ struct consumer_policy {
     bool shows_delivery_count;
     /* A delivery shows whether an earlier consumer has received the message. */
     bool shows_acquired;
+    /* Only an earlier delivery that counts makes a message acquired. */
+    bool acquires_if_counted;
 
     /* A retry is delayed even if the queue has no retry-delay-secs. */
     bool has_default_backoff;
@@ -35,6 +40,8 @@ struct consumer_policy {
     uint8_t immediate_retries;
     /* A retry that the consumer asks for counts towards max-failures. */
     bool counts_retries;
+    /* Only a max-deliveries or retry-delay-secs that somebody has set limits or delays a retry. */
+    bool ignores_defaults;
     /* An ack timeout counts towards max-failures. */
     bool counts_timeouts;
     /* A failed message keeps its position unless it is delayed. */

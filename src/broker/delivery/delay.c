@@ -94,6 +94,13 @@ delays_count(const struct broker *b, const struct leader_queue *lq)
 }
 
 uint64_t
+delays_count_ready(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue_counts *counts = &lq->queue->counts;
+    return excess_u64(counts->messages, counts->in_flight + counts->dead + delays_count(b, lq));
+}
+
+uint64_t
 delays_count_retrying(const struct broker *b, const struct leader_queue *lq)
 {
     return lq->retrying + backlog_count_retrying(lq->queue, b->clock.time_ms);

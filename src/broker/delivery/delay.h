@@ -21,6 +21,8 @@ void delays_expire(struct broker *b, struct leader_queue *lq);
 /* Returns the number of delayed messages, including an estimate for those that are paged
  * out. O(segments). */
 uint64_t delays_count(const struct broker *b, const struct leader_queue *lq);
+/* Returns the number of waiting messages that delays_count() does not count. */
+uint64_t delays_count_ready(const struct broker *b, const struct leader_queue *lq);
 /* Returns how many of the messages that delays_count() counts are waiting for a retry, which
  * means that the queue has delivered them before. O(segments). */
 uint64_t delays_count_retrying(const struct broker *b, const struct leader_queue *lq);

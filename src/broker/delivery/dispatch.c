@@ -13,7 +13,9 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/isolation.h"
+#include "broker/delivery/retry.h"
 #include "broker/delivery/settle.h"
+#include "broker/delivery/standby.h"
 #include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -22,6 +24,9 @@
 #include "queue/message/waiting.h"
 
 #include <assert.h>
+
+/* How long the drain of a passive link waits for a page-in that makes no progress. */
+#define DRAIN_WAIT_MS 10000
 
 struct delivery *
 delivery_new(const struct client *c, struct blob *body, const struct message_fields *fields)
@@ -91,7 +96,11 @@ delivery_of(const struct client *c, const struct message *m)
         d->deliveries = m->deliveries;
     /* m->history is allocated when m first returns to the queue, so it shows that an
      * earlier consumer has received m. */
-    d->was_acquired = m->history != NULL && c->policy->shows_acquired;
+    if (m->history != NULL && c->policy->shows_acquired) {
+        d->was_acquired = !c->policy->acquires_if_counted ||
+                          message_own_deliveries(m) > (m->state == MESSAGE_UNACKED);
+        d->has_delivery_limit = d->was_acquired && retry_has_explicit_limit(m->queue);
+    }
     if (m->delivery.source_queue == 0)
         return d;
     struct dead_delivery *dead = mem_realloc(d, sizeof *dead);
@@ -142,10 +151,13 @@ static bool
 wants_more(const struct consumer *consumer)
 {
     const struct session *x = consumer->session;
-    if (consumer->restriction != RESTRICTION_NONE || (consumer->stalls > 0 && x->unacked_count > 0))
+    if (consumer->restriction != RESTRICTION_NONE || consumer->is_standby ||
+        (consumer->stalls > 0 && x->unacked_count > 0))
         return false;
     return x->unacked_count < x->capacity &&
-           (!consumer->policy->uses_credit || consumer->client->delivered < consumer->credit.limit);
+           (!consumer->policy->uses_credit ||
+            (consumer->client->delivered < consumer->credit.limit &&
+             (consumer->credit.window == 0 || x->unacked_count < consumer->credit.window)));
 }
 
 bool
@@ -160,16 +172,18 @@ void
 client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsigned code)
 {
     struct drained *drained = mem_alloc(sizeof *drained);
-    *drained = (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code};
+    *drained = (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code, 0};
+    if (c->link_options & LINK_IS_PASSIVE)
+        drained->ready_count = delays_count_ready(b, c->lq);
     outbox_post(b, c, &drained->rpc, batch_required_for_read(b));
 }
 
 /* Completes an AMQP drain and discards the remaining credit. */
 static void
-end_drain(struct broker *b, struct consumer *consumer)
+end_drain(struct broker *b, struct consumer *consumer, unsigned code)
 {
-    client_report_drained(b, consumer->client, consumer->credit.drain, 0);
-    consumer->credit = (struct credit_fields){0, 0};
+    client_report_drained(b, consumer->client, consumer->credit.drain, code);
+    consumer->credit = (struct credit_fields){0};
     list_remove(&consumer->in_draining);
 }
 
@@ -181,7 +195,7 @@ consumer_update(struct broker *b, struct consumer *consumer)
     if (consumer->client != NULL)
         emit_all(b, consumer);
     if (list_is_linked(&consumer->in_draining) && !wants_more(consumer))
-        end_drain(b, consumer);
+        end_drain(b, consumer, 0);
     bool has_capacity = consumer_is_ready(consumer);
     if (consumer->selective != NULL) {
         selective_update(b, consumer, has_capacity);
@@ -280,6 +294,7 @@ takes_turns(const struct consumer *consumer)
 void
 dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
 {
+    standby_update_all(b, lq);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN)
         return;
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
@@ -450,6 +465,20 @@ has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
            (waiting_ready(lq->queue, b->clock.time_ms) == NULL && !page_in_is_expected(b, lq));
 }
 
+/* Returns true if the queue could deliver a message that is paged out. A passive link must not
+ * conclude that such a queue is empty, even if the pager has stopped reading. */
+static bool
+has_paged_out_message(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (!queue_delivers(q) || !throttle_allows(lq))
+        return false;
+    /* The messages on disk may be waiting for a message key that is in flight. */
+    if (keys_are_active(q))
+        return page_in_may_look_further(b, lq);
+    return backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL;
+}
+
 /* Completes the drain request of each AMQP link for which the queue has no more
  * messages. */
 static void
@@ -463,8 +492,11 @@ end_drains(struct broker *b, struct leader_queue *lq)
         work_charge(b, WORK_VISIT_STEPS);
         if (!is_empty && (consumer->selective == NULL || !selective_is_idle(consumer)))
             continue;
+        bool is_early = consumer_is_passive(consumer) && has_paged_out_message(b, lq);
+        if (is_early && b->clock.mono_ms < consumer->drain_ms + DRAIN_WAIT_MS)
+            continue;
         throttle_note_demand(b, lq);
-        end_drain(b, consumer);
+        end_drain(b, consumer, is_early ? FAILURE_PAGE_IN : 0);
         consumer_update(b, consumer);
     }
 }

@@ -25,6 +25,8 @@
 bool
 isolation_applies_to(const struct consumer *consumer)
 {
+    if (consumer->policy->on_close == CLOSE_RESTORES)
+        return false;
     return consumer->policy->always_counts_losses ||
            consumer->lq->queue->settings[SETTING_MAX_DELIVERIES] > 0;
 }

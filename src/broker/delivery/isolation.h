@@ -31,7 +31,7 @@ struct leader_queue;
 /* Returns true if the queue counts the deliveries that are lost with this consumer.
  * That is the case if the queue has max-deliveries, or the consumer's
  * policy has always_counts_losses. Otherwise a lost delivery never dead-letters a message,
- * so isolation is unnecessary. */
+ * so isolation is unnecessary. The policy CLOSE_RESTORES never isolates. */
 bool isolation_applies_to(const struct consumer *consumer);
 
 /* Requeues an unacked message whose delivery is lost, or dead-letters it. is_alone is true if

@@ -98,34 +98,33 @@ requeue_unseen(struct broker *b, struct message *m, uint64_t order)
 }
 
 uint64_t
+requeue_at_position(struct broker *b, struct message *m, enum return_cause cause, uint8_t kind)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = (uint8_t)cause,
+                                 .history_kind = kind};
+    return return_one(b, m, &back);
+}
+
+uint64_t
 requeue_in_place(struct broker *b, struct message *m)
 {
-    struct record_return back = {
-        .id = m->id, .ready_ms = m->ready_ms, .order = m->order, .cause = RETURN_UNSEEN};
-    return return_one(b, m, &back);
+    return requeue_at_position(b, m, RETURN_UNSEEN, 0);
 }
 
 uint64_t
 requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
 {
-    struct record_return back = {.id = m->id,
-                                 .ready_ms = m->ready_ms,
-                                 .order = m->order,
-                                 .cause = RETURN_INTERRUPTED,
-                                 .history_kind = kind};
     m->was_retried = true;
-    return return_one(b, m, &back);
+    return requeue_at_position(b, m, RETURN_INTERRUPTED, kind);
 }
 
 void
 requeue_after_node_loss(struct broker *b, struct message *m)
 {
-    struct record_return back = {.id = m->id,
-                                 .ready_ms = m->ready_ms,
-                                 .order = m->order,
-                                 .cause = RETURN_NODE_LOSS,
-                                 .history_kind = MSG_HISTORY_NODE_LOST};
-    return_one(b, m, &back);
+    (void)requeue_at_position(b, m, RETURN_NODE_LOSS, MSG_HISTORY_NODE_LOST);
 }
 
 uint64_t

@@ -13,6 +13,11 @@ struct requeue requeue_begin(struct broker *b, const struct queue *q, uint64_t t
 /* Requeues an in-flight message that was never sent. `order` is its new place in the
  * delivery order. The delivery is not counted. */
 void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
+/* Requeues an in-flight message at its old position, or dead-letters it if `cause` is a failure that
+ * exhausts it. `kind` is the enum msg_history_kind to record. Returns the batch that output about m
+ * must wait for. */
+uint64_t
+requeue_at_position(struct broker *b, struct message *m, enum return_cause cause, uint8_t kind);
 /* Requeues an in-flight message at its old position, without counting the delivery.
  * Returns the batch that the reply must wait for. */
 uint64_t requeue_in_place(struct broker *b, struct message *m);

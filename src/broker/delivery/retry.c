@@ -26,6 +26,13 @@ retry_set_default_limit(uint64_t *settings)
         settings[SETTING_EXHAUST_ON] = EXHAUST_ON_AUTO;
 }
 
+bool
+retry_has_explicit_limit(const struct queue *q)
+{
+    return q->settings[SETTING_MAX_DELIVERIES] > 0 &&
+           q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_AUTO;
+}
+
 static const uint64_t *
 find_value(const struct record_settings_set *set, enum setting_id id)
 {
@@ -94,7 +101,12 @@ retry_message(struct broker *b, struct message *m, const struct settle_fields *s
         return requeue_released(b, m, cause, now_ms + settle->retry_ms);
     /* A message that is undeliverable here goes to another consumer, which need not wait. */
     uint64_t delay_ms = settle->is_undeliverable_here ? 0 : backoff_ms(m, policy);
-    if (m->awaits_target) {
+    if (policy->ignores_defaults) {
+        if (!retry_has_explicit_limit(m->queue)) {
+            cause = RETURN_INTERRUPTED;
+            failures_add(m, MSG_HISTORY_RELEASED, now_ms);
+        }
+    } else if (m->awaits_target) {
         cause = RETURN_NODE_LOSS;
         delay_ms =
             min_u64(message_backoff_ms(m, m->delivery.node_losses + 1u), TARGET_BACKOFF_MAX_MS);

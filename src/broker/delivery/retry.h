@@ -28,4 +28,7 @@ retry_complete_settings(struct record_settings_set *set, const uint64_t *setting
  * Returns the batch that the reply must wait for. m may be freed. */
 uint64_t retry_message(struct broker *b, struct message *m, const struct settle_fields *settle);
 
+/* Returns true if the queue has a max-deliveries that is not merely a default. */
+bool retry_has_explicit_limit(const struct queue *q);
+
 #endif

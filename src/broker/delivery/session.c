@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
+#include "broker/delivery/retry.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
@@ -30,6 +32,7 @@ consumer_new(struct leader_queue *lq, struct session *x)
     consumer->restriction_end =
         (struct timer){.kind = TIMER_RESTRICTION, .owner = consumer, .tenant = lq->queue->tenant};
     x->leader = consumer;
+    standby_add(consumer);
     return consumer;
 }
 
@@ -341,6 +344,19 @@ return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
+/* Requeues the messages that a consumer with CLOSE_RESTORES may have received. */
+static void
+return_all_restored(struct broker *b, const struct session *x, uint8_t kind)
+{
+    enum return_cause cause =
+        retry_has_explicit_limit(x->queue) ? RETURN_RELEASED : RETURN_INTERRUPTED;
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            (void)requeue_at_position(b, m, cause, kind);
+    }
+}
+
 enum session_ending {
     ENDING_LOGOUT,
     /* The client has disappeared, or has ended its AMQP link. */
@@ -374,6 +390,8 @@ return_all_sent(struct broker *b, const struct consumer *consumer, enum session_
         return_all_detached(b, consumer);
     else if (x->is_link && ending == ENDING_LOST && consumer->link_end == LINK_END_NODE_LOST)
         return_all_of_lost_node(b, x);
+    else if (on_close == CLOSE_RESTORES)
+        return_all_restored(b, x, history_kind_of(x, ending));
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
         return_all_lost(b, x, history_kind_of(x, ending));
 }
@@ -404,6 +422,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
     selective_end(b, consumer);
+    standby_remove(b, consumer);
     x->leader = NULL;
     mem_free(consumer);
     if (ending == ENDING_BY_OPERATOR)

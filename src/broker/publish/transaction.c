@@ -114,16 +114,19 @@ check_settlements(struct commit *x)
     if (count == 0)
         return 0;
     uintptr_t *messages = mem_calloc(count, sizeof *messages);
+    uint32_t found = 0;
     unsigned code = 0;
     for (uint32_t i = 0; i < count && code == 0; i++) {
         const struct settle_fields *settle = &x->t->settlements[i].settle;
         const struct client *c = consumer_client(x, i);
         const struct message *m = c == NULL ? NULL : settle_find_delivery(c, settle);
+        if (m == NULL && settle->may_have_ended)
+            continue;
         code = m == NULL ? FAILURE_DELIVERY_ENDED : settle_check_outcome(c, m, settle);
         x->is_sync = x->is_sync || (m != NULL && m->fields.durability == 2);
-        messages[i] = (uintptr_t)m;
+        messages[found++] = (uintptr_t)m;
     }
-    if (code == 0 && has_repetition(messages, count))
+    if (code == 0 && has_repetition(messages, found))
         code = FAILURE_DELIVERY_ENDED;
     mem_free(messages);
     return code;
@@ -585,7 +588,10 @@ apply(const struct commit *x)
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         const struct settle_fields *settle = &t->settlements[i].settle;
         struct client *c = consumer_client(x, i);
-        (void)settle_apply(x->b, c, settle_find_delivery(c, settle), settle);
+        struct message *m = c == NULL ? NULL : settle_find_delivery(c, settle);
+        if (m == NULL)
+            continue;
+        (void)settle_apply(x->b, c, m, settle);
         /* The consumer's gateway must see the reply before a redelivery of the message. */
         c->last_required_batch = batch_open_number(x->b);
     }

@@ -99,7 +99,8 @@ update(struct amqp *a, struct amqp_link *link)
 void
 amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is_drain)
 {
-    struct credit_fields now = {link->handled + credit, is_drain ? ++a->last_drain : 0};
+    struct credit_fields now = {.limit = link->handled + credit,
+                                .drain = is_drain ? ++a->last_drain : 0};
     link->credit = credit;
     link->is_draining = is_drain;
     link->is_drained = false;

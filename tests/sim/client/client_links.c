@@ -106,7 +106,7 @@ consume(struct sim *s, struct sim_client *c)
     uint64_t limit = c->conn->received + sim_range(s, 0, (LINKS_HELD - l->held_count) / 2);
     struct request *r = request_about(c, RPC_CAPACITY, 0);
     l->limit = limit > l->limit ? limit : l->limit;
-    r->credit = (struct credit_fields){l->limit, sim_chance(s, 200)};
+    r->credit = (struct credit_fields){.limit = l->limit, .drain = sim_chance(s, 200)};
     client_send(s, c, r);
 }
 

@@ -279,7 +279,7 @@ struct request *
 rig_credit(uint64_t conn, uint64_t limit, uint64_t drain)
 {
     struct request *r = rig_request(RPC_CAPACITY, conn);
-    r->credit = (struct credit_fields){limit, drain};
+    r->credit = (struct credit_fields){.limit = limit, .drain = drain};
     return r;
 }
 

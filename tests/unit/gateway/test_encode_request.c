@@ -152,8 +152,8 @@ END_TEST
 
 START_TEST(a_settle_round_trips)
 {
-    static const struct settle_fields sample = {ID(1),          true,       true, true,
-                                                OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
+    static const struct settle_fields sample = {
+        ID(1), true, true, true, false, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
     struct request *r = request_of(RPC_SETTLE);
     memcpy(&r->settle, &sample, sizeof sample);
     r->settle.reason = reason_new(slice_from_text("why"));
@@ -217,7 +217,7 @@ END_TEST
 START_TEST(a_credit_round_trips)
 {
     struct request *r = request_of(RPC_CAPACITY);
-    r->credit = (struct credit_fields){UINT64_MAX - 1, UINT64_MAX - 2};
+    r->credit = (struct credit_fields){.limit = UINT64_MAX - 1, .drain = UINT64_MAX - 2};
     struct request *decoded = round_trip(&r->rpc);
     ck_assert_mem_eq(&decoded->credit, &r->credit, sizeof r->credit);
     ck_assert_uint_eq(decoded->capacity, r->capacity);
@@ -402,7 +402,7 @@ START_TEST(a_reattach_round_trips)
                                                  30,
                                                  2,
                                                  ID(5),
-                                                 {3, 4},
+                                                 {3, 4, 5, true},
                                                  {{9, 8}},
                                                  50,
                                                  6,
@@ -414,6 +414,8 @@ START_TEST(a_reattach_round_trips)
     a->rpc.kind = RPC_REATTACH;
     memcpy(&a->state, &sample, sizeof sample);
     memset(a->identity.name, 'n', IDENTITY_NAME_BYTES);
+    memset(a->identity.tag, 't', IDENTITY_TAG_BYTES);
+    a->identity.channel = 2047;
     a->sent[a->sent_count++] = (struct sent_message){ID(6), 49};
     a->sent[a->sent_count++] = (struct sent_message){ID(7), 50};
     a->selector = blob_copy(slice_from_text("a = 1"));

@@ -388,6 +388,7 @@ delivery_of(bool is_presettled)
                                    true,
                                    is_presettled,
                                    true,
+                                   true,
                                    is_presettled,
                                    is_presettled ? id : (struct uuid){{0}},
                                    body,
@@ -454,7 +455,7 @@ END_TEST
 START_TEST(all_other_pushes_round_trip)
 {
     struct revocation revocation = {{.kind = RPC_REVOCATION}, id, REVOKED_TIMED_OUT};
-    struct drained drained = {{.kind = RPC_DRAINED}, UINT64_MAX, 0};
+    struct drained drained = {{.kind = RPC_DRAINED}, UINT64_MAX, 0, 7};
     struct push push = {{.kind = RPC_PUSH}, .live = {1, [STATS_COLUMNS - 1] = 2}};
     struct revocation *n = push_round_trip(&revocation.rpc);
     struct drained *d = push_round_trip(&drained.rpc);

@@ -124,7 +124,7 @@ static void
 grant(uint32_t credit, bool is_drain)
 {
     struct request *r = world_request(RPC_CAPACITY, BROWSER);
-    r->credit = (struct credit_fields){browser.delivered + credit, is_drain};
+    r->credit = (struct credit_fields){.limit = browser.delivered + credit, .drain = is_drain};
     rpc_free(&round_trip(r)->rpc);
 }
 
@@ -201,7 +201,7 @@ START_TEST(a_browser_sees_the_delivery_order_of_resident_and_paged_messages)
     struct reattach *a = mem_calloc(1, sizeof *a);
     a->rpc = (struct rpc_msg){.conn = BROWSER, .kind = RPC_REATTACH};
     a->state = browser;
-    a->state.credit = (struct credit_fields){browser.delivered + 7, 1};
+    a->state.credit = (struct credit_fields){.limit = browser.delivered + 7, .drain = 1};
     a->selector = selector_of(selector);
     broker_reattach(w.b, a);
     ck_assert_uint_eq(await_drained(), 0);

@@ -76,7 +76,7 @@ static void
 credit(uint32_t link, uint64_t limit, uint64_t drain)
 {
     struct request *r = world_request(RPC_CAPACITY, link_conn(link));
-    r->credit = (struct credit_fields){limit, drain};
+    r->credit = (struct credit_fields){.limit = limit, .drain = drain};
     world_send(&w, r);
 }
 

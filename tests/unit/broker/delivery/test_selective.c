@@ -83,7 +83,7 @@ static void
 credit(uint32_t link, uint64_t limit, uint64_t drain)
 {
     struct request *r = world_request(RPC_CAPACITY, link_conn(link));
-    states[link].credit = r->credit = (struct credit_fields){limit, drain};
+    states[link].credit = r->credit = (struct credit_fields){.limit = limit, .drain = drain};
     world_send(&w, r);
 }
 

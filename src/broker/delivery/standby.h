@@ -1,0 +1,39 @@
+/* Decides which of a queue's consumers may receive messages (decision 212).
+ *
+ * A passive link (LINK_IS_PASSIVE) has a session but does not count as a consumer, and these rules
+ * do not apply to it. The oldest consumer is always active. Another consumer is on standby, and
+ * gets no messages, if the queue has dispatch=single-active, or if it or the oldest consumer is
+ * exclusive.
+ *
+ * Age is the replicated session number, so every leader selects the same consumer. A saved session
+ * keeps its place until it ends, because it may have messages in flight. Core thread of the leader
+ * only. */
+#ifndef HF_BROKER_STANDBY_H
+#define HF_BROKER_STANDBY_H
+
+#include <stdint.h>
+
+struct broker;
+struct consumer;
+struct leader_queue;
+
+/* Returns the number of the queue's consumers, including saved sessions and those on standby. */
+uint64_t consumers_count(const struct leader_queue *lq);
+
+/* Returns FAILURE_EXCLUSIVE_CONSUMER if a new consuming link with these options conflicts with a
+ * connected consumer or with dispatch=single-active, and otherwise 0. */
+unsigned standby_admit(struct broker *b, const struct leader_queue *lq, uint16_t options);
+/* Adds a new consumer, which must be younger than the others. */
+void standby_add(struct consumer *consumer);
+/* Adds link options to the consumer, and updates the queue's other consumers. The caller must
+ * call consumer_update() and dispatch(). */
+void standby_add_options(struct broker *b, struct consumer *consumer, uint16_t options);
+/* Removes a consumer whose session is about to end. The caller must call dispatch(). */
+void standby_remove(struct broker *b, struct consumer *consumer);
+/* Updates all consumers after a change of the queue's settings, and schedules a dispatch if
+ * necessary. */
+void standby_update_all(struct broker *b, struct leader_queue *lq);
+/* Returns a static description of an inconsistency, or NULL. For tests. */
+const char *standby_check(const struct leader_queue *lq);
+
+#endif
