@@ -176,7 +176,7 @@ publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_f
     if (topic_is_exchange(q)) {
         /* The copies are logged, so their queues must be checked for disk space. */
         if (publish->fields.durability == 0)
- publish->fields.durability = 1;
+            publish->fields.durability = 1;
         if (q->topic->routing.is_delayed)
             route_apply_delay(b, publish);
     }
