@@ -448,6 +448,9 @@ set_key(struct reading *r, const struct key *key, const char *value)
 static bool
 is_configurable(enum setting_id id)
 {
+    /* As defaults, these would also apply to topics, subscriptions and dead-letter queues. */
+    if (id >= SETTING_MESSAGE_TTL_MS && id <= SETTING_MAX_PRIORITY)
+        return false;
     return id != SETTING_COUNT && id != SETTING_LOG_LEVEL && id != SETTING_DEAD_LETTER_QUEUE;
 }
 

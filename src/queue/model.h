@@ -571,7 +571,9 @@ static inline uint64_t
 message_waiting_since_ms(const struct message *m)
 {
     uint64_t since_ms = max_u64(message_retained_since_ms(m), message_fields_ready_ms(&m->fields));
-    return m->delivery.source_queue != 0 ? m->ready_ms : min_u64(since_ms, m->ready_ms);
+    return m->delivery.first_ms == 0 || m->delivery.source_queue != 0
+               ? m->ready_ms
+               : min_u64(since_ms, m->ready_ms);
 }
 
 /* Returns when the message's own time to live ends in its current state, or UINT64_MAX. */

@@ -242,6 +242,10 @@ enum broken {
     BROKEN_WORK_TURN,
     BROKEN_IDLE_EXPIRY,
 
+    /* The mutants of tests/sim/checker/checker_order.c. */
+    BROKEN_DROP_HEAD,
+    BROKEN_QUEUE_TTL,
+
     /* The mutants of tests/sim/client/client_move.c. */
     BROKEN_FENCE_SEND,
     BROKEN_FENCE_TIMERS,

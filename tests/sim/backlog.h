@@ -67,6 +67,9 @@ struct deep {
     bool has_dead_queue; /* If set, dead letters go to DEEP_DEAD_QUEUE. */
     bool has_spare_queue;
     uint32_t retention_secs;
+    uint32_t ttl_ms; /* The queue's message-ttl-ms, or 0 if it has none. */
+    /* The queue's max-length, or 0 if it has none. It then also has a max-priority. */
+    uint32_t max_length;
     uint32_t variety;  /* The share of priorities, delays and so on, in per mille. */
     uint32_t failures; /* The share of deliveries that fail, in per mille. */
     uint64_t purge_us; /* When the queue is purged, or 0. */
