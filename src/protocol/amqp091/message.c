@@ -2,12 +2,9 @@
 #include "protocol/amqp091/message.h"
 
 #include "base/text/text.h"
-#include "encoding/amqp_sections.h"
 #include "protocol/content/to_amqp091.h"
 
 #include <string.h>
-
-#define EXPIRATION_MAX_MS UINT64_C(315360000000) /* Ten years, as in RabbitMQ. */
 
 /* Sets the time to live. Returns false if the expiration is invalid. */
 static bool
@@ -16,10 +13,9 @@ read_expiration(struct slice expiration, struct message_fields *fields)
     uint64_t ttl_ms;
     if (expiration.data == NULL)
         return true;
-    if (!decimal_parse(expiration, EXPIRATION_MAX_MS, &ttl_ms))
+    if (!decimal_parse(expiration, WAIT_TTL_MAX_MS, &ttl_ms))
         return false;
-    if (ttl_ms <= UINT32_MAX)
-        fields->ttl_ms = ttl_ms == 0 ? 1 : (uint32_t)ttl_ms;
+    message_fields_set_wait_ttl(fields, ttl_ms);
     return true;
 }
 
@@ -38,7 +34,7 @@ amqp091_message_publish(const struct amqp091_block *block,
     fields->type = BODY_RAW_TEXT;
     fields->durability = amqp091_property_number(p, AMQP091_PROPERTY_DELIVERY_MODE) == 2 ? 2 : 1;
     if (priority.size > 0)
-        fields->priority = amqp_queue_priority(priority.data[0]);
+        message_fields_set_rank(fields, priority.data[0]);
     fields->attributes_kind = ATTRIBUTES_AMQP091;
     fields->attributes_size = (uint32_t)amqp091_block_size(block);
     ret_publish->uses_default_delay = true;
