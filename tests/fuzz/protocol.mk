@@ -36,6 +36,11 @@ tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c tests/fuzz/fuzz.
 tests_fuzz_fuzz_websocket_LDADD = $(FUZZ_LIBS) $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_websocket_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
+check_PROGRAMS += tests/fuzz/fuzz-methods
+tests_fuzz_fuzz_methods_SOURCES = tests/fuzz/fuzz_methods.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_methods_LDADD = $(FUZZ_LIBS) $(AMQP091_LIBS)
+tests_fuzz_fuzz_methods_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+
 check_PROGRAMS += tests/fuzz/fuzz-amqp
 tests_fuzz_fuzz_amqp_SOURCES = tests/fuzz/fuzz_amqp.c tests/fuzz/fuzz.h $(AMQP_RIG)
 tests_fuzz_fuzz_amqp_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(AMQP_LIBS)

@@ -1,5 +1,8 @@
 # Unit tests of src/protocol/amqp, which run against a real broker, and of src/protocol/content.
 AMQP_RIG = tests/unit/protocol/amqp/rig.c tests/unit/protocol/amqp/rig.h tests/unit/broker/support/world.c tests/unit/protocol/sockets.c
+check_PROGRAMS += tests/unit/test-amqp091-codec
+tests_unit_test_amqp091_codec_SOURCES = tests/unit/protocol/amqp091/test_codec.c
+tests_unit_test_amqp091_codec_LDADD = $(AMQP091_LIBS) $(UNIT_LIBS)
 check_PROGRAMS += tests/unit/test-amqp
 tests_unit_test_amqp_SOURCES = $(AMQP_RIG) \
 	tests/unit/protocol/amqp/main.c \

@@ -36,7 +36,8 @@ export const publish = (channel, exchange, routingKey, body, options = {}) =>
   });
 
 /** Repeats basic.get until the queue has a message. */
-export const get = (channel, queue, options = { noAck: true }) => until(() => channel.get(queue, options), REPLY_MS, 10);
+export const get = (channel, queue, options = { noAck: true }) =>
+  until(() => channel.get(queue, options), REPLY_MS, 10);
 
 /** Starts a consumer. Its take(count) waits for the next messages. A null among them is a basic.cancel. */
 export async function consume(channel, queue, options) {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import rhea from "rhea";
+import * as amqp091 from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import * as batch from "../lib/batch.mjs";
 import { Cluster } from "../lib/harness.mjs";
@@ -29,12 +30,14 @@ const text = (body) => ({
   sqs: { Body: body, BodyEncoding: undefined },
   smq: { MessageBody: body, MessageBodyEncoding: undefined },
   amqp: { body },
+  amqp091: { body: Buffer.from(body) },
 });
 const binary = (bytes) => ({
   websocket: { type: 2, body: base64(bytes) },
   sqs: { Body: base64(bytes), BodyEncoding: "base64" },
   smq: { MessageBody: base64(bytes), MessageBodyEncoding: "base64" },
   amqp: { body: data(bytes) },
+  amqp091: { body: bytes },
 });
 const controls = (body) => ({ ...text(body), smq: binary(Buffer.from(body)).smq });
 const sentText = (body) => ({
@@ -42,8 +45,13 @@ const sentText = (body) => ({
   sqs: { MessageBody: body },
   smq: { MessageBody: body },
   amqp: { body },
+  amqp091: { body },
 });
-const sentBinary = (bytes) => ({ websocket: { type: 2, body: base64(bytes) }, amqp: { body: data(bytes) } });
+const sentBinary = (bytes) => ({
+  websocket: { type: 2, body: base64(bytes) },
+  amqp: { body: data(bytes) },
+  amqp091: { body: bytes },
+});
 const key = (id) => ({ websocket: { publisherkey: id }, sqs: { MessageGroupId: id }, amqp: { group_id: id } });
 const string = (StringValue) => ({ DataType: "String", StringValue });
 const number = (StringValue) => ({ DataType: "Number", StringValue });
@@ -53,13 +61,26 @@ const attributes = (MessageAttributes, application_properties) => ({
   websocket: { attributes: mapValues(MessageAttributes, (a) => a.StringValue ?? a.BinaryValue) },
   sqs: { MessageAttributes },
   amqp: { application_properties },
+  ...(application_properties && { amqp091: { headers: application_properties } }),
 });
 
-const typed = (content_type, bytes) => ({ amqp: { content_type, body: data(Buffer.from(bytes)) } });
+const typed = (content_type, bytes) => ({
+  amqp: { content_type, body: data(Buffer.from(bytes)) },
+  amqp091: { contentType: content_type, body: bytes },
+});
 const CORRELATED = {
   ...attributes({ "content-type": string("text/csv"), "correlation-id": string("c1") }),
   amqp: { content_type: "text/csv", correlation_id: "c1" },
+  amqp091: { contentType: "text/csv", correlationId: "c1" },
 };
+const REQUEST = {
+  amqp: { message_id: "m", reply_to: "r", subject: "t", content_encoding: "utf-8", creation_time: new Date(7000) },
+  amqp091: { messageId: "m", replyTo: "r", type: "t", contentEncoding: "utf-8", timestamp: 7 },
+};
+const TRACE = "\tat Shop.pay(Shop.java:1)\n".repeat(2000);
+const TRACED = attributes({ trace: string(TRACE) }, { trace: TRACE });
+const NUMBERS = attributes({ a: number("-7"), b: number("2.5"), c: string("true") }, { a: -7, b: 2.5, c: true });
+const NESTED = { headers: { a: [{ b: 1 }, "c"], none: null } };
 const TEXTS = attributes({ a: string(TEXT), b: string("7") }, { a: TEXT, b: "7" });
 const OF_SQS = attributes(
   { whole: number("-12"), part: number("0.1"), bytes: blob("00ff"), own: { ...string("x"), DataType: "String.own" } },
@@ -144,14 +165,36 @@ const TABLE = [
     { amqp: { application_properties: { nothing: null, ...mapValues(OF_AMQP, (a) => a[0]) } } },
     attributes(mapValues(OF_AMQP, (a) => a[1])),
   ],
+  ["an empty body", { amqp091: { body: "" } }, text("")],
+  ["the properties of a request", REQUEST, REQUEST],
+  [
+    "the route and properties of 0-9-1",
+    { amqp091: REQUEST.amqp091 },
+    {
+      ...attributes({ "content-encoding": string("utf-8"), "message-id": string("m"), "reply-to": string("r") }),
+      amqp: { message_annotations: { "x-exchange": "", "x-routing-key": "demo" } },
+    },
+  ],
+  ["a stack trace in a header", { amqp091: TRACED.amqp091, sqs: TRACED.sqs }, TRACED],
+  [
+    "an attribute that fits in no frame",
+    { sqs: { MessageAttributes: { a: string(LARGE), b: string("b") } } },
+    { amqp091: { headers: { b: "b" } } },
+  ],
+  ["typed headers", { amqp: NUMBERS.amqp, amqp091: NUMBERS.amqp091 }, NUMBERS],
+  [
+    "nested headers",
+    { amqp091: NESTED },
+    { ...attributes({ a: string('[{"b":1},"c"]') }, { a: '[{"b":1},"c"]' }), amqp091: NESTED },
+  ],
   ["a key", key("k1"), key("k1")],
   ["a key that needs escaping", { sqs: key(KEY).sqs, amqp: key(KEY).amqp }, key(KEY)],
   ["a key of the extended mode", { websocket: key(WIDE_KEY).websocket }, key(WIDE_KEY)],
   ["no priority", sentText("x"), { smq: { Priority: "8" }, amqp: { priority: 4 } }],
   [
     "a priority",
-    { websocket: { priority: 3 }, smq: { Priority: 3 }, amqp: { priority: 9 } },
-    { smq: { Priority: "3" }, amqp: { priority: 9 } },
+    { websocket: { priority: 3 }, smq: { Priority: 3 }, amqp: { priority: 9 }, amqp091: { priority: 9 } },
+    { smq: { Priority: "3" }, amqp: { priority: 9 }, amqp091: { priority: 9 } },
   ],
   [
     "the last priority",
@@ -161,15 +204,19 @@ const TABLE = [
   ["the first priority", { amqp: { priority: 255 } }, { smq: { Priority: "1" }, amqp: { priority: 255 } }],
   [
     "durability 1",
-    { websocket: { durability: 1 }, amqp: {} },
+    { websocket: { durability: 1 }, amqp: {}, amqp091: {} },
     { websocket: { durability: 1 }, amqp: { durable: false } },
   ],
   [
     "durability 2",
-    { websocket: { durability: 2 }, sqs: {}, smq: {}, amqp: { durable: true } },
-    { websocket: { durability: 2 }, amqp: { durable: true } },
+    { websocket: { durability: 2 }, sqs: {}, smq: {}, amqp: { durable: true }, amqp091: { deliveryMode: 2 } },
+    { websocket: { durability: 2 }, amqp: { durable: true }, amqp091: { deliveryMode: 2 } },
   ],
-  ["a time to live", { websocket: { ttl: 600 }, amqp: { ttl: 600000 } }, { amqp: { ttl: 600000 } }],
+  [
+    "a time to live",
+    { websocket: { ttl: 600 }, amqp: { ttl: 600000 }, amqp091: { expiration: "600000" } },
+    { amqp: { ttl: 600000 }, amqp091: { expiration: "600000" } },
+  ],
 ];
 
 let cluster,
@@ -181,6 +228,7 @@ let cluster,
   admin,
   http,
   connection,
+  channel,
   sender,
   receiver;
 before(async () => {
@@ -194,6 +242,7 @@ before(async () => {
   http = await HttpConnection.open(cluster.info.nodes[1].sqs);
   connection = await Connection.open(cluster.info.nodes[2].amqp);
   [sender, receiver] = [await connection.sender("demo"), await connection.receiver("demo")];
+  channel = await amqp091.openChannel(await amqp091.connect(cluster.info.nodes[1].amqp));
 });
 after(() => cluster?.down());
 
@@ -287,6 +336,14 @@ const PROTOCOLS = {
       const message = await receiver.receive();
       await receiver.settle(message, requeues ? "released" : "accepted");
       return { ...message, id: rhea.uuid_to_string(message.delivery.tag), deliveries: message.delivery_count + 1 };
+    },
+  },
+  amqp091: {
+    send: ({ body = "x", ...properties }) => amqp091.publish(channel, "", "demo", body, properties),
+    async receive() {
+      const { fields, properties, content } = await amqp091.get(channel, "demo");
+      assert.deepEqual([fields.exchange, fields.routingKey], ["", "demo"]);
+      return { ...properties, body: content };
     },
   },
 };
