@@ -310,6 +310,12 @@ link_credit(struct broker *b, struct client *c, struct request *r)
         c->link_options |= LINK_IS_PASSIVE;
         standby_add_options(b, consumer, LINK_IS_PASSIVE);
     }
+    if (consumer_is_passive(consumer))
+        temporary_use(b, c->lq);
+    if (r->credit.cancels && temporary_delete_if_ended(b, c->lq)) {
+        reply_ok(b, NULL, r, REPLY_STATUS, batch_open_number(b));
+        return;
+    }
     reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
     consumer_update(b, consumer);
     dispatch(b, c->lq);

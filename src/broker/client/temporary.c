@@ -6,6 +6,7 @@
 #include "broker/admin/metadata.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/link.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
@@ -206,7 +207,7 @@ static uint64_t
 unused_left_ms(const struct broker *b, const struct leader_queue *lq)
 {
     uint64_t expires_ms;
-    if (lq->queue->session_order.count > 0)
+    if (consumers_count(lq) > 0)
         return NEVER;
     if (has_flag(lq->queue, METADATA_HAD_CONSUMER))
         return 0;

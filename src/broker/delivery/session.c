@@ -7,6 +7,7 @@
 #include "broker/delivery/session.h"
 
 #include "base/mem.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/retry.h"
@@ -82,6 +83,8 @@ session_begin(struct broker *b, struct client *c, struct slice name, uint32_t ca
     consumer->policy = c->policy;
     consumer->assign_batch = batch_open_number(b);
     c->consumer = consumer;
+    if (!(c->link_options & LINK_IS_PASSIVE))
+        temporary_add_consumer(b, lq);
 }
 
 void
@@ -422,6 +425,8 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
     selective_end(b, consumer);
+    if (!consumer_is_passive(consumer))
+        temporary_use(b, lq);
     standby_remove(b, consumer);
     x->leader = NULL;
     mem_free(consumer);
