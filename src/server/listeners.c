@@ -6,6 +6,7 @@
 #include "admin/http_dispatch.h"
 #include "admin/sign_in.h"
 #include "protocol/amqp/amqp.h"
+#include "protocol/amqp091/amqp091.h"
 #include "protocol/http/http.h"
 #include "protocol/websocket/websocket.h"
 
@@ -114,6 +115,7 @@ configure_amqp(struct node *n, struct listener *l)
         .may_create = n->config->auto_create,
         .idle_ms = (uint32_t)(1000 * n->config->amqp_idle_secs),
         .transaction_ms = (uint32_t)(1000 * n->config->amqp_transaction_secs),
+        .older_version = amqp091_protocol(),
         .wall_ms_cb = wall_ms_cb,
         .keys_cb = keyring_get,
         .context = &n->keyring,

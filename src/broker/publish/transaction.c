@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "broker/client/client.h"
+#include "broker/client/connection.h"
 #include "broker/client/link.h"
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
@@ -651,7 +652,8 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
             grants_refresh_dead_target(b, consumer->lq->queue);
         batch_untie(b);
     }
-    unsigned code = check(&x);
+    bool is_skipped = t->is_chained && !connection_is_chain_intact(b, &r->rpc);
+    unsigned code = is_skipped ? FAILURE_CHAIN_BROKEN : check(&x);
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0 && has_independent_sends(t))
         publish_each(&x);
@@ -660,6 +662,8 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     else
         mark_awaiting_target(&x, code);
     route_release(b);
+    if (t->has_send_results && t->send_count + t->settlement_count > 0)
+        connection_set_chain(b, &r->rpc, code == 0 && transaction_failure(t) == 0);
     if (code == 0 && may_overdraw(t) && x.tenant != NULL)
         r->reply.number = publish_rate_wait_ms(b, x.tenant);
     uint64_t batch = batch_barrier(b);

@@ -1,0 +1,341 @@
+/* Splits the input into frames, routes the broker's RPC messages, and runs the connection's timers.
+ *
+ * connection.close stays in the input buffer until every channel is idle. A client that receives
+ * close-ok therefore knows that its publishes and settlements are committed. src/net detects a
+ * silent client, because it knows when the node has paused reading. */
+#include "protocol/amqp091/amqp091.h"
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "protocol/amqp091/connection.h"
+
+#define HEADER       "AMQP\0\0\11\1"
+#define HEADER_0_9   "AMQP\1\1\0\11" /* Some clients of 0-9-1 send this header. */
+#define HEADER_BYTES 8
+#define FREE_BYTES   16384 /* Memory up to this size is not reported to src/net. */
+
+/* --- Timers --- */
+
+static uint64_t
+heartbeat_deadline_ms(const struct amqp091 *a)
+{
+    return a->heartbeat_ms == 0 ? UINT64_MAX : a->sent_ms + a->heartbeat_ms / 2;
+}
+
+/* The broker's limit on links covers one channel for each link, as in amqp_account(). */
+static void
+report_memory(const struct amqp091 *a)
+{
+    struct stream *s = a->stream;
+    s->partial.held_bytes = a->partial == NULL ? 0 : a->partial->content.size;
+    size_t size = a->accounted_bytes + a->parts_bytes - s->partial.held_bytes +
+                  excess_u64(a->channels.count, a->clients.count) * AMQP091_CHANNEL_BYTES;
+    s->stored_bytes = size > FREE_BYTES ? size : 0;
+}
+
+/* Updates the fields that src/net acts on. Must run after every parse, deliver and tick. */
+static void
+report(struct amqp091 *a)
+{
+    struct stream *s = a->stream;
+    if (a->awaited != NULL && amqp091_channel_is_idle(a->awaited))
+        a->awaited = NULL;
+    s->is_busy = a->awaited != NULL || a->publisher.window > 0 || a->phase == AMQP091_PHASE_CLOSING;
+    report_memory(a);
+    if (a->sent_position != output_end(&s->out)) {
+        a->sent_position = output_end(&s->out);
+        a->sent_ms = s->tick->now_ms;
+    }
+    s->due_ms = a->is_due ? s->tick->now_ms : heartbeat_deadline_ms(a);
+    if (a->publisher.retry_ms != 0)
+        s->due_ms = min_u64(s->due_ms, a->publisher.retry_ms);
+}
+
+/* Continues the closing channels, and sends deliveries. Channels share the output space
+ * round-robin. */
+static void
+serve_due(struct amqp091 *a)
+{
+    struct list_node *last = a->due.head.prev;
+    struct list_node *node = list_first(&a->due);
+    while (node != NULL && a->stream->ending == ENDING_NONE) {
+        struct amqp091_channel *ch = CONTAINER_OF(node, struct amqp091_channel, in_due);
+        node = node == last ? NULL : node->next;
+        if (ch->phase == AMQP091_CHANNEL_ACTIVE && amqp091_is_output_full(a))
+            continue;
+        bool has_more = ch->phase == AMQP091_CHANNEL_ACTIVE && ch->consumers != NULL &&
+                        !amqp091_consumers_send(ch);
+        list_remove(&ch->in_due);
+        if (ch->phase == AMQP091_CHANNEL_CLOSING)
+            amqp091_channel_finish(ch);
+        else if (has_more)
+            list_push_back(&a->due, &ch->in_due);
+    }
+    a->stream->wants_output_space = !list_is_empty(&a->due);
+    a->is_due = false;
+}
+
+static void
+tick(struct stream *s)
+{
+    struct amqp091 *a = s->state;
+    amqp091_publisher_flush(a);
+    serve_due(a);
+    if (s->tick->now_ms >= heartbeat_deadline_ms(a)) {
+        if (output_unsent_bytes(&s->out) == 0)
+            amqp091_put_frame(output_begin(&s->out), AMQP091_FRAME_HEARTBEAT, 0, slice_of(NULL, 0));
+        a->sent_ms = s->tick->now_ms;
+    }
+    report(a);
+}
+
+/* --- From the client --- */
+
+static void
+free_channels(struct amqp091 *a)
+{
+    struct tree_node *node;
+    while ((node = tree_first(&a->channels)) != NULL)
+        amqp091_channel_free(CONTAINER_OF(node, struct amqp091_channel, in_connection.node));
+}
+
+static void
+confirm_close(struct amqp091 *a)
+{
+    amqp091_send_connection(a, &(struct amqp091_method){.id = AMQP091_CONNECTION_CLOSE_OK});
+    a->stream->ending = ENDING_CLOSE_HANDSHAKE;
+}
+
+static void
+on_close(struct amqp091 *a)
+{
+    amqp091_consumers_flush(a);
+    for (struct tree_node *n = tree_first(&a->channels); n != NULL; n = tree_next(n)) {
+        struct amqp091_channel *ch = CONTAINER_OF(n, struct amqp091_channel, in_connection.node);
+        if (!amqp091_channel_is_idle(ch)) {
+            a->awaited = ch;
+            return;
+        }
+    }
+    if (a->clients.count == 0 && !a->owns_queues) {
+        confirm_close(a);
+        return;
+    }
+    free_channels(a);
+    a->stream->ops->log_out(a->stream, a->registration);
+    a->registration = NULL;
+    amqp091_send_barrier(a, 0);
+    a->phase = AMQP091_PHASE_CLOSING;
+    a->stream->is_busy = true;
+}
+
+static void
+on_frame(struct amqp091 *a, const struct amqp091_frame *f)
+{
+    struct amqp091_method m;
+    bool is_method = f->type == AMQP091_FRAME_METHOD;
+    bool is_heartbeat = f->type == AMQP091_FRAME_HEARTBEAT;
+    if (is_heartbeat && f->channel == 0)
+        return;
+    if (!is_heartbeat && (f->type < AMQP091_FRAME_METHOD || f->type > AMQP091_FRAME_BODY))
+        amqp091_close(a, AMQP091_NO_METHOD, AMQP091_FRAME_ERROR, "unknown frame type %u", f->type);
+    else if (is_method && !amqp091_method_read(f->payload, &m))
+        amqp091_close(a, m.id, AMQP091_FRAME_ERROR,
+                      "a method is unknown, malformed or nested too deeply");
+    else if (f->channel != 0 && a->phase == AMQP091_PHASE_OPEN && !is_heartbeat)
+        amqp091_on_channel_frame(a, f, is_method ? &m : NULL);
+    else if (f->channel != 0 || !is_method)
+        amqp091_close(a, AMQP091_NO_METHOD, AMQP091_UNEXPECTED_FRAME,
+                      "unexpected frame of type %u on channel %u", f->type, f->channel);
+    else if (m.id == AMQP091_CONNECTION_CLOSE)
+        on_close(a);
+    else
+        amqp091_on_handshake(a, &m);
+}
+
+static void
+on_header(struct amqp091 *a, const uint8_t *header)
+{
+    if (memcmp(header, HEADER, HEADER_BYTES) == 0 ||
+        memcmp(header, HEADER_0_9, HEADER_BYTES) == 0) {
+        amqp091_start(a);
+        return;
+    }
+    bytes_put(output_begin(&a->stream->out), HEADER, HEADER_BYTES);
+    a->stream->ending = ENDING_REFUSED;
+    a->stream->close_detail = "The client uses neither AMQP 1.0 nor 0-9-1.";
+}
+
+/* Decodes the next frame into *f and handles it. Returns false if the frame is incomplete, is
+ * invalid or must wait. */
+static bool
+parse_frame(struct amqp091 *a, struct slice input, struct amqp091_frame *f)
+{
+    uint32_t max = a->phase == AMQP091_PHASE_OPEN ? a->frame_max : LIMIT_AMQP_FIRST_FRAME_BYTES;
+    enum amqp091_frame_result result = amqp091_frame_read(input, max, f);
+    if (result == AMQP091_FRAME_COMPLETE)
+        on_frame(a, f);
+    else if (result == AMQP091_FRAME_TOO_LARGE)
+        amqp091_close(a, AMQP091_NO_METHOD, AMQP091_FRAME_ERROR,
+                      "a frame of %zu bytes exceeds the limit of %u", f->size, max);
+    else if (result == AMQP091_FRAME_BAD_END)
+        amqp091_close(a, AMQP091_NO_METHOD, AMQP091_FRAME_ERROR, "a frame has no end marker");
+    return result == AMQP091_FRAME_COMPLETE && a->awaited == NULL;
+}
+
+static size_t
+parse(struct stream *s, uint8_t *data, size_t size)
+{
+    struct amqp091 *a = s->state;
+    struct amqp091_frame f = {0};
+    size_t at = 0;
+    if (a->phase == AMQP091_PHASE_HEADER) {
+        assert(size >= HEADER_BYTES); /* These bytes have selected the protocol. */
+        on_header(a, data);
+        at = HEADER_BYTES;
+    }
+    s->partial.continues = a->partial != NULL;
+    for (; stream_may_request(s) && parse_frame(a, slice_of(data + at, size - at), &f); f.size = 0)
+        at += f.size;
+    amqp091_publisher_flush(a);
+    amqp091_consumers_flush(a);
+    bool is_long = f.size > OUTPUT_RECORD_BYTES ||
+                   (a->partial != NULL &&
+                    a->partial->content.size + a->partial->body_bytes > OUTPUT_RECORD_BYTES);
+    s->partial.max_bytes = is_long ? LIMIT_MESSAGE_BYTES + 2 * AMQP091_FRAME_MAX_BYTES : 0;
+    if (a->partial == NULL && at == size)
+        s->partial.since_ms = 0;
+    else if (s->partial.since_ms == 0 || (at > 0 && !s->partial.continues))
+        s->partial.since_ms = s->tick->now_ms;
+    report(a);
+    return at;
+}
+
+/* --- From the broker --- */
+
+static void
+on_transaction(struct amqp091 *a, const struct request *r)
+{
+    uint16_t channel;
+    if (r->context_size == 0) {
+        amqp091_publisher_replied(a, r);
+        return;
+    }
+    memcpy(&channel, r->context, sizeof channel);
+    if (channel == 0)
+        confirm_close(a);
+    else
+        amqp091_call_replied(amqp091_channel_find(a, channel), &r->rpc);
+}
+
+/* Takes ownership of rpc. */
+static void
+on_link_rpc(struct amqp091_client *c, struct rpc_msg *rpc)
+{
+    const struct request *r =
+        rpc->kind <= RPC_REFUSED ? CONTAINER_OF(rpc, struct request, rpc) : NULL;
+    if (r != NULL ? r->reply.code == FAILURE_MOVING : rpc->kind == RPC_CLOSE && rpc->is_fenced) {
+        /* Clients recover from a closed connection, but not from a cancelled consumer. */
+        amqp091_close_for_node(c->channel->connection, failure_text(FAILURE_MOVING));
+        rpc_free(rpc);
+        return;
+    }
+    if (r != NULL && rpc->kind == RPC_LOGIN)
+        c->queue = (uint32_t)r->login->login_token.queue;
+    if (r != NULL && rpc->kind != RPC_CAPACITY) {
+        c->pending_requests--;
+        amqp091_count_replies(c->channel, 1);
+    }
+    amqp091_consumers_deliver(c, rpc);
+}
+
+static void
+deliver(struct stream *s, struct rpc_msg *rpc)
+{
+    struct amqp091 *a = s->state;
+    uint32_t index = rpc_client(rpc->conn);
+    struct amqp_entry *link = amqp_index_find(&a->clients, index);
+    if (link != NULL) {
+        on_link_rpc(CONTAINER_OF(link, struct amqp091_client, in_connection), rpc);
+        rpc = NULL;
+    } else if (rpc->kind == RPC_TRANSACTION) {
+        on_transaction(a, CONTAINER_OF(rpc, struct request, rpc));
+    } else if (rpc->kind == RPC_API_REQUEST) {
+        amqp091_call_replied(amqp091_channel_find(a, index), rpc);
+    } else if (rpc->kind == RPC_CLOSE &&
+               (index <= AMQP091_CHANNEL_MAX || index == AMQP091_REGISTRATION)) {
+        amqp091_close_for_node(
+            a, "This node has lost the connection's state at the leader. Reconnect.");
+    }
+    rpc_free(rpc);
+    report(a);
+}
+
+/* --- Protocol table --- */
+
+static void *
+open_state(struct stream *s)
+{
+    struct amqp091 *a = mem_try_calloc(1, sizeof *a);
+    if (a == NULL)
+        return NULL;
+    a->stream = s;
+    a->options = &((const struct amqp_thread_context *)s->thread_context)->options;
+    amqp_user_init(&a->user, s);
+    amqp_index_init(&a->channels);
+    amqp_index_init(&a->clients);
+    list_init(&a->due);
+    amqp091_publisher_init(&a->publisher);
+    return a;
+}
+
+static void
+close_state(struct stream *s)
+{
+    struct amqp091 *a = s->state;
+    if (s->ending == ENDING_NONE)
+        s->ending = ENDING_SILENT;
+    amqp091_publisher_fini(&a->publisher);
+    free_channels(a);
+    mem_free(a);
+}
+
+static void
+check_access(struct stream *s)
+{
+    struct amqp091 *a = s->state;
+    enum amqp_access access = amqp_user_recheck(&a->user);
+    amqp091_publisher_forget_access(&a->publisher);
+    if (access == AMQP_ACCESS_SUSPENDED)
+        amqp091_close_for_node(a, AMQP_SUSPENDED_TEXT);
+    else if (access == AMQP_ACCESS_REFUSED)
+        amqp091_close(a, AMQP091_NO_METHOD, AMQP091_CONNECTION_FORCED, AMQP_REVOKED_TEXT);
+}
+
+static void
+end(struct stream *s, enum close_reason reason)
+{
+    if (reason == CLOSE_REASON_STOPPING)
+        amqp091_close_for_node(s->state, AMQP_STOPPING_TEXT);
+    else if (reason == CLOSE_REASON_TOO_SLOW)
+        amqp091_close(s->state, AMQP091_NO_METHOD, AMQP091_RESOURCE_ERROR, AMQP_TOO_SLOW_TEXT);
+    else
+        amqp091_close(s->state, AMQP091_NO_METHOD, AMQP091_RESOURCE_ERROR, "Out of memory.");
+}
+
+const struct protocol *
+amqp091_protocol(void)
+{
+    static const struct protocol protocol = {
+        .name = "amqp091",
+        .keeps_deliveries = true,
+        .open = open_state,
+        .close = close_state,
+        .parse = parse,
+        .deliver = deliver,
+        .tick = tick,
+        .check_access = check_access,
+        .end = end,
+    };
+    return &protocol;
+}

@@ -1,0 +1,208 @@
+/* Opens and closes channels, and passes their methods to the handlers in order.
+ *
+ *   ACTIVE ──channel.close──► CLOSING ──► close-ok is sent, and the channel is freed
+ *      └───────error────────► CLOSING ──► CLOSED ──channel.close-ok──► freed
+ *
+ * A closing channel waits for its pending requests, ends its links, and waits until their end is
+ * committed. A client that sees the close therefore finds its unacked messages requeued. */
+#include "protocol/amqp091/connection.h"
+
+#include "base/mem.h"
+
+struct amqp091_channel *
+amqp091_channel_find(const struct amqp091 *a, uint32_t number)
+{
+    struct amqp_entry *entry = amqp_index_find(&a->channels, number);
+    return entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp091_channel, in_connection);
+}
+
+bool
+amqp091_channel_is_idle(const struct amqp091_channel *ch)
+{
+    return ch->phase == AMQP091_CHANNEL_CLOSED ||
+           (ch->phase == AMQP091_CHANNEL_ACTIVE && ch->pending_requests == 0 && !ch->is_suspended);
+}
+
+static void
+open_channel(struct amqp091 *a, uint16_t number)
+{
+    if (number > a->channel_max) {
+        amqp091_close(a, AMQP091_CHANNEL_OPEN, AMQP091_NOT_ALLOWED,
+                      "channel %u exceeds the negotiated channel_max (%u)", number, a->channel_max);
+        return;
+    }
+    struct amqp091_channel *ch = mem_try_calloc(1, sizeof *ch);
+    if (ch == NULL) {
+        a->stream->ending = ENDING_NO_MEMORY;
+        return;
+    }
+    ch->connection = a;
+    ch->in_connection.number = ch->number = number;
+    ch->expected_frame = AMQP091_FRAME_METHOD;
+    list_init(&ch->uncommitted);
+    tree_insert(&a->channels, &ch->in_connection.node);
+    amqp091_describe(a);
+    amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_OPEN_OK});
+}
+
+/* Ends the channel's links, its transaction and its incoming message. */
+static void
+stop(struct amqp091_channel *ch)
+{
+    amqp091_content_clear(ch);
+    amqp091_discard_uncommitted(ch);
+    if (ch->consumers != NULL)
+        amqp091_consumers_free(ch);
+}
+
+void
+amqp091_channel_free(struct amqp091_channel *ch)
+{
+    struct amqp091 *a = ch->connection;
+    stop(ch);
+    if (list_is_linked(&ch->in_due))
+        list_remove(&ch->in_due);
+    if (a->awaited == ch)
+        a->awaited = NULL;
+    tree_remove(&a->channels, &ch->in_connection.node);
+    bytes_fini(&ch->content);
+    bytes_fini(&ch->method);
+    bytes_fini(&ch->close_frame);
+    mem_free(ch);
+    if (a->stream->ending == ENDING_NONE)
+        amqp091_describe(a);
+}
+
+void
+amqp091_channel_finish(struct amqp091_channel *ch)
+{
+    bool had_links = ch->consumers != NULL;
+    if (ch->pending_requests > 0)
+        return;
+    stop(ch);
+    if (had_links) {
+        amqp091_sync(ch, NULL);
+    } else if (ch->has_failed) {
+        bytes_put(output_begin(&ch->connection->stream->out), ch->close_frame.data,
+                  ch->close_frame.size);
+        bytes_fini(&ch->close_frame);
+        ch->phase = AMQP091_CHANNEL_CLOSED;
+    } else {
+        amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_CLOSE_OK});
+        amqp091_channel_free(ch);
+    }
+}
+
+/* --- Methods --- */
+
+static void
+on_second_open(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    (void)m;
+    amqp091_fail(ch, AMQP091_CHANNEL_ERROR, "second 'channel.open' seen");
+}
+
+static void
+on_close(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    (void)m;
+    ch->phase = AMQP091_CHANNEL_CLOSING;
+    amqp091_schedule(ch);
+}
+
+static void
+on_flow(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    if (m->active)
+        amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_FLOW_OK, .active = true});
+    else
+        amqp091_fail(ch, AMQP091_NOT_IMPLEMENTED, "active=false");
+}
+
+static void
+on_access_request(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    (void)m;
+    amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_ACCESS_REQUEST_OK, .ticket = 1});
+}
+
+static amqp091_method_cb *const HANDLERS[AMQP091_METHOD_COUNT] = {
+    [AMQP091_CHANNEL_OPEN] = on_second_open,
+    [AMQP091_CHANNEL_CLOSE] = on_close,
+    [AMQP091_CHANNEL_FLOW] = on_flow,
+    [AMQP091_ACCESS_REQUEST] = on_access_request,
+
+    [AMQP091_BASIC_PUBLISH] = amqp091_on_publish,
+    [AMQP091_CONFIRM_SELECT] = amqp091_on_select,
+    [AMQP091_TX_SELECT] = amqp091_on_select,
+    [AMQP091_TX_COMMIT] = amqp091_on_transaction_end,
+    [AMQP091_TX_ROLLBACK] = amqp091_on_transaction_end,
+};
+
+static bool
+is_pipelined(enum amqp091_method_id id)
+{
+    return id == AMQP091_BASIC_PUBLISH || id == AMQP091_BASIC_ACK || id == AMQP091_BASIC_NACK ||
+           id == AMQP091_BASIC_REJECT;
+}
+
+static void
+on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct slice payload)
+{
+    struct amqp091 *a = ch->connection;
+    bool runs_alone = !is_pipelined(m->id);
+    if (runs_alone) {
+        /* The method also follows what the other channels have received. */
+        amqp091_publisher_flush(a);
+        amqp091_consumers_flush(a);
+    }
+    if (ch->is_suspended || ((runs_alone || ch->runs_alone) && ch->pending_requests > 0)) {
+        a->awaited = ch;
+        return;
+    }
+    ch->runs_alone = runs_alone;
+    ch->method_id = m->id;
+    a->payload = payload;
+    if (HANDLERS[m->id] != NULL)
+        HANDLERS[m->id](ch, m);
+    else
+        amqp091_fail(ch, AMQP091_COMMAND_INVALID, "unexpected method '%s'",
+                     amqp091_method_info(m->id)->name);
+    a->payload = slice_of(NULL, 0);
+}
+
+void
+amqp091_on_channel_frame(struct amqp091 *a,
+                         const struct amqp091_frame *f,
+                         const struct amqp091_method *m)
+{
+    static const char *const names[] = {[AMQP091_FRAME_METHOD] = "method",
+                                        [AMQP091_FRAME_HEADER] = "content header",
+                                        [AMQP091_FRAME_BODY] = "content body"};
+    struct amqp091_channel *ch = amqp091_channel_find(a, f->channel);
+    enum amqp091_method_id id = m != NULL ? m->id : AMQP091_NO_METHOD;
+    if (ch == NULL) {
+        /* If both sides have closed the channel at once, the client's close-ok comes last. */
+        if (id == AMQP091_CHANNEL_OPEN)
+            open_channel(a, f->channel);
+        else if (id != AMQP091_CHANNEL_CLOSE_OK)
+            amqp091_close(a, id, m != NULL ? AMQP091_CHANNEL_ERROR : AMQP091_UNEXPECTED_FRAME,
+                          "expected 'channel.open'");
+    } else if (ch->phase == AMQP091_CHANNEL_CLOSING) {
+        a->awaited = ch;
+    } else if (ch->phase == AMQP091_CHANNEL_CLOSED) {
+        if (id == AMQP091_CHANNEL_CLOSE)
+            amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_CLOSE_OK});
+        if (id == AMQP091_CHANNEL_CLOSE || id == AMQP091_CHANNEL_CLOSE_OK)
+            amqp091_channel_free(ch);
+    } else if (f->type != ch->expected_frame) {
+        amqp091_close(
+            a, ch->expected_frame == AMQP091_FRAME_METHOD ? AMQP091_NO_METHOD : ch->method_id,
+            AMQP091_UNEXPECTED_FRAME, "expected a %s frame, got a %s frame",
+            names[ch->expected_frame], names[f->type]);
+    } else if (m != NULL) {
+        on_method(ch, m, f->payload);
+    } else {
+        amqp091_on_content(ch, f);
+    }
+}

@@ -1,0 +1,87 @@
+/* Declares the functions that the connection, its channels and its publisher share. internal.h
+ * defines the types. All functions run on the connection's network thread. */
+#ifndef HF_PROTOCOL_AMQP091_CONNECTION_H
+#define HF_PROTOCOL_AMQP091_CONNECTION_H
+
+#include "protocol/amqp091/internal.h"
+
+/* The user name and the password that clients send by default. */
+#define AMQP091_GUEST         "guest"
+/* A channel keeps a content buffer of up to this size for its next message. */
+#define AMQP091_CONTENT_BYTES 512
+#define AMQP091_CHANNEL_BYTES (sizeof(struct amqp091_channel) + AMQP091_CONTENT_BYTES)
+
+/* --- handshake.c --- */
+
+/* Sends connection.start. */
+void amqp091_start(struct amqp091 *a);
+/* Handles a method on channel 0 other than connection.close. */
+void amqp091_on_handshake(struct amqp091 *a, const struct amqp091_method *m);
+
+/* --- channel.c --- */
+
+/* Returns the channel with this number, or NULL. */
+struct amqp091_channel *amqp091_channel_find(const struct amqp091 *a, uint32_t number);
+/* Returns true if the channel has finished all that it has received. */
+bool amqp091_channel_is_idle(const struct amqp091_channel *ch);
+/* Handles a frame for a channel other than 0. m is its method, or NULL for content. Sets a->awaited
+ * if the frame must be parsed again later. */
+void amqp091_on_channel_frame(struct amqp091 *a,
+                              const struct amqp091_frame *f,
+                              const struct amqp091_method *m);
+/* Takes the next step in closing a channel, unless requests are pending. May free ch. */
+void amqp091_channel_finish(struct amqp091_channel *ch);
+/* Ends the channel's links and frees it. */
+void amqp091_channel_free(struct amqp091_channel *ch);
+
+/* --- content.c --- */
+
+/* Handles basic.publish. */
+amqp091_method_cb amqp091_on_publish;
+/* Handles the content frame that the channel expects, and publishes a complete message. */
+void amqp091_on_content(struct amqp091_channel *ch, const struct amqp091_frame *f);
+/* Discards the incoming message, if there is one. */
+void amqp091_content_clear(struct amqp091_channel *ch);
+
+/* --- publisher.c --- */
+
+/* Initializes the lists of a zeroed publisher. */
+void amqp091_publisher_init(struct amqp091_publisher *p);
+/* Frees the publishes that have no result. */
+void amqp091_publisher_fini(struct amqp091_publisher *p);
+/* Makes the next publish check its permission again. */
+void amqp091_publisher_forget_access(struct amqp091_publisher *p);
+/* Queues a message for the broker or adds it to the transaction. Takes ownership of fields->body. */
+void amqp091_publish(struct amqp091_channel *ch,
+                     const struct amqp091_block *block,
+                     const struct publish_fields *fields);
+/* Sends the queued publishes, unless they must wait for a retry. */
+void amqp091_publisher_flush(struct amqp091 *a);
+/* Handles the reply to the oldest request of amqp091_publisher_flush(). */
+void amqp091_publisher_replied(struct amqp091 *a, const struct request *r);
+/* Handles confirm.select and tx.select. */
+amqp091_method_cb amqp091_on_select;
+/* Handles tx.commit and tx.rollback. */
+amqp091_method_cb amqp091_on_transaction_end;
+/* Discards the publishes of the channel's open transaction. */
+void amqp091_discard_uncommitted(struct amqp091_channel *ch);
+
+/* --- request.c --- */
+
+/* Sends a method on channel 0. */
+void amqp091_send_connection(struct amqp091 *a, const struct amqp091_method *m);
+/* Closes the connection for a reason that is not the client's fault, with a static text. The client
+ * is expected to reconnect. */
+void amqp091_close_for_node(struct amqp091 *a, const char *text);
+/* Updates the connection's entry in "client list". */
+void amqp091_describe(const struct amqp091 *a);
+/* Sends a transaction and takes ownership of it. t is NULL if memory is exhausted. */
+void amqp091_submit(struct amqp091 *a, struct transaction *t, struct slice context);
+/* Sends an empty transaction whose context is a channel number, or 0 for the connection. */
+void amqp091_send_barrier(struct amqp091 *a, uint16_t channel);
+/* Subtracts from the channel's pending requests, and lets a closing channel continue. */
+void amqp091_count_replies(struct amqp091_channel *ch, uint32_t count);
+/* Handles the reply to amqp091_call() or amqp091_sync(). */
+void amqp091_call_replied(struct amqp091_channel *ch, const struct rpc_msg *reply);
+
+#endif

@@ -1,0 +1,142 @@
+/* Assembles a message from basic.publish, a content header and body frames, and checks it.
+ *
+ * A body in one frame is copied only once, from the input into the blob that the queue stores. A
+ * longer body is buffered as it arrives, so announcing a size allocates nothing. */
+#include "protocol/amqp091/connection.h"
+
+#include "protocol/amqp091/message.h"
+
+#include <inttypes.h>
+
+void
+amqp091_content_clear(struct amqp091_channel *ch)
+{
+    struct amqp091 *a = ch->connection;
+    if (a->partial == ch) {
+        a->partial = NULL;
+        a->stream->partial.continues = false;
+    }
+    a->parts_bytes -= ch->content.size;
+    if (ch->content.capacity > AMQP091_CONTENT_BYTES)
+        bytes_fini(&ch->content);
+    ch->content.size = ch->body_bytes = 0;
+    ch->expected_frame = AMQP091_FRAME_METHOD;
+}
+
+void
+amqp091_on_publish(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    if (m->immediate) {
+        amqp091_fail(ch, AMQP091_NOT_IMPLEMENTED, "immediate=true");
+        return;
+    }
+    amqp091_block_put(&ch->content, &(struct amqp091_block){.exchange = m->exchange,
+                                                            .routing_key = m->routing_key});
+    ch->connection->parts_bytes += ch->content.size;
+    ch->is_mandatory = m->mandatory;
+    ch->expected_frame = AMQP091_FRAME_HEADER;
+    if (ch->connection->partial == NULL)
+        ch->connection->partial = ch;
+}
+
+static void
+complete(struct amqp091_channel *ch, struct slice body)
+{
+    struct amqp091_block block = amqp091_block_read(slice_of(ch->content.data, ch->block_bytes));
+    struct amqp091_properties properties;
+    struct publish_fields fields = {0};
+    (void)amqp091_properties_read(block.properties, &properties);
+    enum status status = amqp091_message_publish(&block, &properties, body, &fields);
+    if (status == ST_OK)
+        amqp091_publish(ch, &block, &fields);
+    else if (status == ST_INVALID)
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                     "invalid expiration '%.*s': use a number of milliseconds",
+                     AMQP091_TEXT(properties.values[AMQP091_PROPERTY_EXPIRATION]));
+    else
+        ch->connection->stream->ending = ENDING_NO_MEMORY;
+    amqp091_content_clear(ch);
+}
+
+/* Fails the channel and returns false if the message is not acceptable. */
+static bool
+check_header(struct amqp091_channel *ch, const struct amqp091_header *h)
+{
+    const struct amqp_user *u = &ch->connection->user;
+    struct slice user =
+        u->id_size > 0 ? slice_of(u->id, u->id_size) : slice_from_text(AMQP091_GUEST);
+    struct slice user_id = h->properties.values[AMQP091_PROPERTY_USER_ID];
+    if (h->class_id != amqp091_method_info(AMQP091_BASIC_PUBLISH)->class_id)
+        amqp091_fail(ch, AMQP091_UNEXPECTED_FRAME,
+                     "expected a content header for class 60, got one for class %u", h->class_id);
+    else if (h->body_size > LIMIT_MESSAGE_BYTES)
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                     "message size %" PRIu64 " is larger than max size %u", h->body_size,
+                     (unsigned)LIMIT_MESSAGE_BYTES);
+    else if (user_id.data != NULL && !slice_equal(user_id, user))
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                     "user_id property set to '%.*s' but authenticated user was '%.*s'",
+                     AMQP091_TEXT(user_id), AMQP091_TEXT(user));
+    else
+        return true;
+    return false;
+}
+
+static void
+on_header(struct amqp091_channel *ch, struct slice payload)
+{
+    struct amqp091_header h;
+    struct slice *reply_to = &h.properties.values[AMQP091_PROPERTY_REPLY_TO];
+    size_t old_bytes = ch->content.size;
+    if (!amqp091_header_read(payload, &h)) {
+        amqp091_fail(ch, AMQP091_FRAME_ERROR, "a content header is malformed or nested too deeply");
+        return;
+    }
+    if (!check_header(ch, &h))
+        return;
+    if (reply_to->size == 0 || !slice_equal_text(*reply_to, DIRECT_REPLY_NAME)) {
+        bytes_put_slice(&ch->content, h.encoded);
+    } else if (ch->consumers != NULL && (*reply_to = amqp091_reply_address(ch)).size > 0) {
+        amqp091_properties_put(&ch->content, &h.properties, slice_of(NULL, 0));
+    } else {
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "fast reply consumer does not exist");
+        return;
+    }
+    ch->connection->parts_bytes += ch->content.size - old_bytes;
+    ch->block_bytes = (uint32_t)ch->content.size;
+    ch->body_bytes = (uint32_t)h.body_size;
+    ch->expected_frame = AMQP091_FRAME_BODY;
+    if (h.body_size == 0)
+        complete(ch, slice_from_text(""));
+}
+
+static void
+on_body(struct amqp091_channel *ch, struct slice part)
+{
+    size_t missing_bytes = (size_t)ch->block_bytes + ch->body_bytes - ch->content.size;
+    if (part.size > missing_bytes) {
+        amqp091_fail(ch, AMQP091_FRAME_ERROR, "a body is longer than its content header states");
+    } else if (part.size == ch->body_bytes) {
+        complete(ch, part);
+    } else {
+        bytes_put_slice(&ch->content, part);
+        ch->connection->parts_bytes += part.size;
+        if (part.size == missing_bytes)
+            complete(ch, slice_of(ch->content.data + ch->block_bytes, ch->body_bytes));
+    }
+}
+
+void
+amqp091_on_content(struct amqp091_channel *ch, const struct amqp091_frame *f)
+{
+    if (ch->connection->parts_bytes + f->payload.size > LIMIT_AMQP_PARTS_BYTES)
+        amqp091_fail(ch, AMQP091_RESOURCE_ERROR,
+                     "the incomplete and uncommitted messages of this connection exceed %u MiB",
+                     LIMIT_AMQP_PARTS_BYTES >> 20);
+    else if (f->type == AMQP091_FRAME_HEADER)
+        on_header(ch, f->payload);
+    else
+        on_body(ch, f->payload);
+    if (ch->has_failed)
+        amqp091_content_clear(ch);
+}

@@ -1,0 +1,495 @@
+/* Sends the publishes and commits of a connection to the broker, and reports their results
+ * (decision 211).
+ *
+ * The publishes of one parse() call leave in requests of up to LIMIT_PLAIN_SENDS, without waiting
+ * for earlier replies. Each reply becomes one basic.ack for each run of a channel's messages.
+ *
+ * Invariants:
+ * - P1: A publish is kept until it has a final result, so it can be returned or sent again.
+ * - P2: A request that follows a pending one has transaction.is_chained. After a failure or a
+ *   failover, the leader thus skips all later requests, and they are sent again in order.
+ * - P3: The publishes of a channel get their final results in order, so `multiple` is safe.
+ * - P4: A publish always counts in stream.pending_bytes, either by itself or through its request.
+ *   In an open transaction, it counts in amqp091.parts_bytes instead. */
+#include "protocol/amqp091/connection.h"
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "queue/topic/topic_fields.h"
+
+#define REQUEST_BYTES  (256u << 10) /* A request of this size takes no further publish. */
+#define BACKOFF_MIN_MS 20
+#define BACKOFF_MAX_MS 640
+
+/* An exchange, or a queue of the default exchange, to which the client may publish. Consecutive
+ * publishes share it, which saves mapping the name and checking the permission. */
+struct amqp091_destination {
+    uint32_t refs;
+    bool is_exchange;
+    struct transaction_target target;
+    uint8_t name_size;
+    char name[]; /* The original name. */
+};
+
+/* A message, or a commit of the channel's uncommitted messages if `destination` is NULL. */
+struct publish {
+    struct list_node in_list;
+    struct amqp091_channel *channel;
+    struct amqp091_destination *destination;
+    uint64_t tag; /* The number in its confirm, or 0 if it gets none. */
+    bool is_mandatory;
+    struct publish_fields fields;
+};
+
+/* Consecutive messages of one channel that are yet to be confirmed. */
+struct run {
+    struct amqp091_channel *channel;
+    uint64_t last_tag;
+    uint32_t count;
+};
+
+static struct publish *
+publish_of(struct list_node *node)
+{
+    return CONTAINER_OF(node, struct publish, in_list);
+}
+
+static size_t
+memory_of(const struct publish *p)
+{
+    return sizeof *p + STREAM_REQUEST_BYTES + (p->destination != NULL ? p->fields.body->size : 0);
+}
+
+static void
+destination_put(struct amqp091_destination *d)
+{
+    if (d != NULL && --d->refs == 0)
+        mem_free(d);
+}
+
+static void
+publish_free(struct publish *p)
+{
+    list_remove(&p->in_list);
+    destination_put(p->destination);
+    blob_put(p->fields.body);
+    mem_free(p);
+}
+
+static void
+conclude(struct publish *p)
+{
+    amqp091_count_replies(p->channel, 1);
+    publish_free(p);
+}
+
+void
+amqp091_publisher_init(struct amqp091_publisher *p)
+{
+    list_init(&p->sent);
+    list_init(&p->failed);
+    list_init(&p->unsent);
+}
+
+void
+amqp091_publisher_forget_access(struct amqp091_publisher *p)
+{
+    destination_put(p->destination);
+    p->destination = NULL;
+}
+
+void
+amqp091_publisher_fini(struct amqp091_publisher *p)
+{
+    struct list *lists[] = {&p->sent, &p->failed, &p->unsent};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        LIST_FOREACH_SAFE (node, lists[i])
+            publish_free(publish_of(node));
+    amqp091_publisher_forget_access(p);
+}
+
+/* --- From the client --- */
+
+static void
+refuse(struct amqp091_channel *ch, unsigned code, const struct amqp091_destination *d)
+{
+    amqp091_refuse(ch, code, d->is_exchange ? "exchange" : "queue",
+                   slice_of(d->name, d->name_size));
+}
+
+/* Returns the borrowed destination of a message. Fails the channel and returns NULL on an error. */
+static struct amqp091_destination *
+find_destination(struct amqp091_channel *ch, const struct amqp091_block *block)
+{
+    struct amqp091 *a = ch->connection;
+    struct amqp091_destination *d = a->publisher.destination;
+    bool is_exchange = block->exchange.size > 0;
+    struct slice name = is_exchange ? block->exchange : block->routing_key;
+    char buffer[STORED_NAME_BYTES + 1];
+    if (d != NULL && d->is_exchange == is_exchange &&
+        slice_equal(name, slice_of(d->name, d->name_size)))
+        return d;
+    amqp091_publisher_forget_access(&a->publisher);
+    if ((d = mem_try_calloc(1, sizeof *d + name.size)) == NULL) {
+        a->stream->ending = ENDING_NO_MEMORY;
+        return NULL;
+    }
+    struct slice host = slice_from_text(a->host);
+    struct slice stored = is_exchange ? virtual_host_store_name(host, name, true, buffer)
+                                      : virtual_host_store_target(host, name, buffer);
+    d->refs = 1;
+    d->is_exchange = is_exchange;
+    d->name_size = (uint8_t)name.size;
+    memcpy(d->name, name.data, name.size);
+    d->target.name_size = (uint16_t)stored.size;
+    memcpy(d->target.name, stored.data, stored.size);
+    d->target.is_optional = !is_exchange || routing_standard_type(name) != ROUTING_NONE;
+    if (amqp_user_may(&a->user, stored, ACCESS_PUBLISH, &d->target.verdict))
+        return a->publisher.destination = d;
+    refuse(ch, FAILURE_DENIED, d);
+    destination_put(d);
+    return NULL;
+}
+
+static struct publish *
+publish_new(struct amqp091_channel *ch)
+{
+    struct publish *p = mem_try_calloc(1, sizeof *p);
+    if (p == NULL)
+        ch->connection->stream->ending = ENDING_NO_MEMORY;
+    else
+        p->channel = ch;
+    return p;
+}
+
+static void
+enqueue(struct publish *p)
+{
+    struct amqp091 *a = p->channel->connection;
+    list_push_back(&a->publisher.unsent, &p->in_list);
+    a->stream->pending_bytes += memory_of(p);
+    p->channel->pending_requests++;
+}
+
+void
+amqp091_publish(struct amqp091_channel *ch,
+                const struct amqp091_block *block,
+                const struct publish_fields *fields)
+{
+    struct amqp091_destination *d = find_destination(ch, block);
+    struct publish *p = d == NULL ? NULL : publish_new(ch);
+    if (p == NULL) {
+        blob_put(fields->body);
+        return;
+    }
+    d->refs++;
+    p->destination = d;
+    p->fields = *fields;
+    p->is_mandatory = ch->is_mandatory;
+    p->tag = ch->is_confirming ? ++ch->published : 0;
+    if (ch->is_transacted) {
+        list_push_back(&ch->uncommitted, &p->in_list);
+        ch->connection->parts_bytes += memory_of(p);
+    } else {
+        enqueue(p);
+    }
+}
+
+void
+amqp091_on_select(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    bool is_tx = m->id == AMQP091_TX_SELECT;
+    if (is_tx ? ch->is_confirming : ch->is_transacted) {
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "cannot switch from %s mode",
+                     is_tx ? "confirm to tx" : "tx to confirm");
+        return;
+    }
+    ch->is_transacted = is_tx;
+    ch->is_confirming = !is_tx;
+    amqp091_send_ok(ch, m, is_tx ? AMQP091_TX_SELECT_OK : AMQP091_CONFIRM_SELECT_OK);
+}
+
+void
+amqp091_discard_uncommitted(struct amqp091_channel *ch)
+{
+    LIST_FOREACH_SAFE (node, &ch->uncommitted) {
+        ch->connection->parts_bytes -= memory_of(publish_of(node));
+        publish_free(publish_of(node));
+    }
+}
+
+static void
+end_transaction(struct amqp091_channel *ch, bool is_committed)
+{
+    amqp091_discard_uncommitted(ch);
+    if (ch->consumers != NULL)
+        amqp091_consumers_conclude(ch, is_committed);
+    if (ch->phase == AMQP091_CHANNEL_ACTIVE)
+        amqp091_send(ch, &(struct amqp091_method){.id = is_committed ? AMQP091_TX_COMMIT_OK
+                                                                     : AMQP091_TX_ROLLBACK_OK});
+}
+
+void
+amqp091_on_transaction_end(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    struct publish *commit;
+    if (!ch->is_transacted)
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "channel is not transactional");
+    else if (m->id == AMQP091_TX_ROLLBACK)
+        end_transaction(ch, false);
+    else if ((commit = publish_new(ch)) != NULL)
+        enqueue(commit);
+    amqp091_publisher_flush(ch->connection);
+}
+
+/* --- To the broker --- */
+
+static unsigned
+add_send(struct transaction *t, const struct publish *p)
+{
+    (void)blob_get(p->fields.body);
+    return transaction_add_send(t, &p->destination->target, &p->fields);
+}
+
+/* Adds the parts of the channel's transaction to t. Returns false if the commit needs no request,
+ * because it is empty or has failed. */
+static bool
+add_commit(struct transaction *t, struct amqp091_channel *ch)
+{
+    unsigned code = ch->consumers != NULL ? amqp091_consumers_prepare(ch, t) : 0;
+    LIST_FOREACH (node, &ch->uncommitted)
+        if (code == 0)
+            code = add_send(t, publish_of(node));
+    if (code != 0)
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "%s", failure_text(code));
+    else if (t->size_bytes == 0)
+        end_transaction(ch, true);
+    return code == 0 && t->size_bytes > 0;
+}
+
+static bool
+may_send(const struct amqp091_publisher *publisher)
+{
+    return !list_is_empty(&publisher->unsent) && list_is_empty(&publisher->failed) &&
+           publisher->retry_ms == 0 &&
+           (publisher->window == 0 || publisher->sent_count < publisher->window);
+}
+
+/* Moves one commit, or messages up to the next commit, from `unsent` into t. Returns true if t is
+ * then to be sent. */
+static bool
+fill_request(struct amqp091 *a, struct transaction *t)
+{
+    struct amqp091_publisher *publisher = &a->publisher;
+    uint32_t old_count = publisher->sent_count;
+    t->has_send_results = true;
+    t->is_chained = old_count > 0;
+    do {
+        struct publish *p = publish_of(list_first(&publisher->unsent));
+        if (p->destination == NULL && t->send_count > 0)
+            break;
+        t->is_plain_publish = p->destination != NULL;
+        a->stream->pending_bytes -= memory_of(p);
+        if (t->is_plain_publish ? p->channel->drops_publishes : !add_commit(t, p->channel)) {
+            conclude(p);
+            continue;
+        }
+        if (t->is_plain_publish && add_send(t, p) != 0) {
+            a->stream->ending = ENDING_NO_MEMORY;
+            return false;
+        }
+        list_remove(&p->in_list);
+        list_push_back(&publisher->sent, &p->in_list);
+        publisher->sent_count++;
+    } while (t->is_plain_publish && t->send_count < LIMIT_PLAIN_SENDS &&
+             t->size_bytes < REQUEST_BYTES && may_send(publisher));
+    return publisher->sent_count > old_count;
+}
+
+/* `code` is the error that blocks the connection, or 0 to unblock it. */
+static void
+set_blocked(struct amqp091 *a, unsigned code)
+{
+    if (a->publisher.is_blocked == (code != 0))
+        return;
+    a->publisher.is_blocked = code != 0;
+    amqp091_describe(a);
+    if (a->wants_blocked)
+        amqp091_send_connection(
+            a, &(struct amqp091_method){.id = code != 0 ? AMQP091_CONNECTION_BLOCKED
+                                                        : AMQP091_CONNECTION_UNBLOCKED,
+                                        .reply_text = slice_from_text(failure_text(code))});
+}
+
+void
+amqp091_publisher_flush(struct amqp091 *a)
+{
+    struct amqp091_publisher *publisher = &a->publisher;
+    if (publisher->retry_ms <= a->stream->tick->now_ms)
+        publisher->retry_ms = 0;
+    while (publisher->sent_count == 0 && !list_is_empty(&publisher->failed)) {
+        struct list_node *last = publisher->failed.head.prev;
+        list_remove(last);
+        list_push_front(&publisher->unsent, last);
+    }
+    while (may_send(publisher) && a->stream->ending != ENDING_NO_MEMORY) {
+        struct transaction *t = transaction_new();
+        if (t == NULL || fill_request(a, t))
+            amqp091_submit(a, t, slice_of(NULL, 0));
+        else
+            transaction_free(t);
+    }
+    if (publisher->sent_count == 0 && list_is_empty(&publisher->unsent)) {
+        publisher->window = 0;
+        set_blocked(a, 0);
+    }
+}
+
+/* --- From the broker --- */
+
+/* Returns true if an error means that memory, disk space or a quota is exhausted for now. */
+static bool
+is_shortage(unsigned code)
+{
+    return failure_is_rate(code) || code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
+           code == FAILURE_QUEUE_MEMORY || code == FAILURE_NO_DISK_SPACE ||
+           code == FAILURE_QUOTA_STORED_BYTES;
+}
+
+/* Keeps p for a retry and returns true if `code`, with which it has failed, is temporary. */
+static bool
+retry(struct amqp091 *a, struct publish *p, unsigned code)
+{
+    struct amqp091_publisher *publisher = &a->publisher;
+    if (is_shortage(code)) {
+        publisher->backoff_ms = (uint32_t)min_u64(
+            max_u64(2 * (uint64_t)publisher->backoff_ms, BACKOFF_MIN_MS), BACKOFF_MAX_MS);
+        publisher->retry_ms = a->stream->tick->now_ms + publisher->backoff_ms;
+        set_blocked(a, code);
+    } else if (code != FAILURE_CHAIN_BROKEN) {
+        return false;
+    }
+    publisher->window = 1;
+    list_remove(&p->in_list);
+    list_push_back(&publisher->failed, &p->in_list);
+    a->stream->pending_bytes += memory_of(p);
+    return true;
+}
+
+static void
+send_confirms(struct run *run)
+{
+    if (run->count > 0)
+        amqp091_send(run->channel, &(struct amqp091_method){.id = AMQP091_BASIC_ACK,
+                                                            .delivery_tag = run->last_tag,
+                                                            .multiple = run->count > 1});
+    run->count = 0;
+}
+
+static void
+send_return(const struct publish *p)
+{
+    struct amqp091 *a = p->channel->connection;
+    struct slice stored = blob_slice(p->fields.body);
+    size_t body_bytes = stored.size - p->fields.fields.attributes_size;
+    struct amqp091_block block = amqp091_block_read(slice_after(stored, body_bytes));
+    amqp091_send(p->channel, &(struct amqp091_method){.id = AMQP091_BASIC_RETURN,
+                                                      .reply_code = AMQP091_NO_ROUTE,
+                                                      .reply_text = slice_from_text("NO_ROUTE"),
+                                                      .exchange = block.exchange,
+                                                      .routing_key = block.routing_key});
+    amqp091_put_content(output_begin(&a->stream->out), p->channel->number, a->frame_max,
+                        block.properties, slice_of(stored.data, body_bytes));
+}
+
+/* Reports a final rejection. It is silent only if the queue's x-overflow has asked for it. */
+static void
+reject(const struct publish *p, unsigned code)
+{
+    struct amqp091_channel *ch = p->channel;
+    const struct amqp091_destination *d = p->destination;
+    enum failure_kind kind = failure_kind(code);
+    if (kind == FAILURE_KIND_ABSENT || kind == FAILURE_KIND_LOGIN ||
+        code == FAILURE_TOPIC_INTERNAL || code == FAILURE_BODY_SIZE || code == FAILURE_MOVING) {
+        ch->method_id = AMQP091_BASIC_PUBLISH;
+        ch->drops_publishes = true;
+        refuse(ch, code, d);
+    } else if (p->tag != 0) {
+        amqp091_send(ch,
+                     &(struct amqp091_method){.id = AMQP091_BASIC_NACK, .delivery_tag = p->tag});
+    } else if (code != FAILURE_LENGTH_LIMIT) {
+        amqp091_close(ch->connection, AMQP091_BASIC_PUBLISH, AMQP091_RESOURCE_ERROR,
+                      "a message for '%.*s' was rejected: %s", d->name_size, d->name,
+                      failure_text(code));
+        ch->connection->stream->close_detail = failure_text(code);
+    }
+}
+
+static void
+on_result(struct publish *p, enum send_result result, unsigned code, struct run *run)
+{
+    struct amqp091 *a = p->channel->connection;
+    bool is_returned = result == SEND_UNROUTABLE && p->is_mandatory;
+    if (run->channel != p->channel || code != 0 || is_returned)
+        send_confirms(run);
+    if (result >= SEND_FAILED && retry(a, p, result == SEND_SKIPPED ? FAILURE_CHAIN_BROKEN : code))
+        return;
+    a->publisher.window += a->publisher.window > 0;
+    a->publisher.backoff_ms = 0;
+    if (is_returned)
+        send_return(p);
+    if (code != 0)
+        reject(p, code);
+    else if (p->tag != 0)
+        *run = (struct run){p->channel, p->tag, run->count + 1};
+    conclude(p);
+}
+
+static void
+on_commit_result(struct publish *commit, const struct request *r)
+{
+    struct amqp091_channel *ch = commit->channel;
+    unsigned code = r->reply.code;
+    uint32_t i = 0;
+    if (retry(ch->connection, commit, code))
+        return;
+    ch->connection->publisher.backoff_ms = 0;
+    LIST_FOREACH (node, &ch->uncommitted) {
+        const struct publish *p = publish_of(node);
+        const struct transaction_send *send = &r->transaction->sends[i++];
+        if (code != 0 && r->reply.number == i)
+            refuse(ch, code, p->destination);
+        else if (code == 0 && send->result == SEND_UNROUTABLE && p->is_mandatory)
+            send_return(p);
+        else if (code == 0 && send->result == SEND_OVERFLOWED)
+            amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "partial tx completion: %s",
+                         failure_text(send->code));
+    }
+    if (code != 0)
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "%s", failure_text(code));
+    end_transaction(ch, code == 0);
+    conclude(commit);
+}
+
+void
+amqp091_publisher_replied(struct amqp091 *a, const struct request *r)
+{
+    struct amqp091_publisher *publisher = &a->publisher;
+    const struct transaction *t = r->transaction;
+    uint32_t count = t->is_plain_publish ? t->send_count : 1;
+    struct run run = {0};
+    assert(count <= publisher->sent_count);
+    publisher->sent_count -= count;
+    for (uint32_t i = 0; i < count && a->stream->ending == ENDING_NONE; i++) {
+        struct publish *p = publish_of(list_first(&publisher->sent));
+        if (!t->is_plain_publish)
+            on_commit_result(p, r);
+        else if (r->reply.code != 0)
+            on_result(p, i == 0 ? SEND_FAILED : SEND_SKIPPED, r->reply.code, &run);
+        else
+            on_result(p, t->sends[i].result, t->sends[i].code, &run);
+    }
+    send_confirms(&run);
+    if (a->stream->ending == ENDING_NONE)
+        amqp091_publisher_flush(a);
+}
