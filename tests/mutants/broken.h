@@ -109,6 +109,9 @@ enum broken {
     BROKEN_CANCEL,          /* A cancelled task loses its count of moved messages. */
     BROKEN_RESUME,          /* A new leader does not resume tasks. */
     BROKEN_CREDIT,          /* An AMQP link has one credit too many. */
+    BROKEN_LINK_WINDOW,     /* A reattached link has no window. */
+    BROKEN_LINK_CANCEL,     /* A reattached link is no longer cancelled. */
+    BROKEN_LINK_STANDBY,    /* A reattached link is never on standby. */
     BROKEN_UNSEEN,          /* The last delivery of an AMQP link is not counted. */
     BROKEN_TAKE,            /* A presettled delivery is sent before the commit. */
     BROKEN_TEMPORARY_LEAK,  /* A new leader never deletes an inherited temporary queue. */

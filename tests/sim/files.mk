@@ -50,6 +50,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/disk.c tests/sim/disk.h \
 	tests/sim/disk_faults.c \
 	tests/sim/disk_snapshot.c \
+	tests/sim/client/client_windows.c \
 	tests/sim/client/importer.c \
 	tests/sim/client/scheduler.c \
 	tests/sim/link.c \
@@ -110,7 +111,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
 	-Wl,--wrap=broker_close_origin,--wrap=fence_postpones,--wrap=api_handle \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
-	-Wl,--wrap=waiting_report_all,--wrap=sessions_await \
+	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=standby_add_options \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before \
 	-Wl,--wrap=key_plan_touch,--wrap=pending_job_change \

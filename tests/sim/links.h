@@ -19,6 +19,14 @@ struct link_delivery {
     uint32_t seq;    /* See settle_fields.delivery_seq. */
 };
 
+/* The state of client_windows.c. */
+struct window_link {
+    uint32_t size;
+    uint16_t options;  /* LINK_IS_PASSIVE, LINK_IS_EXCLUSIVE or 0. */
+    bool is_waiting;   /* True during a drain, and from a cancel request on. */
+    bool is_cancelled; /* True from the reply to that request on. */
+};
+
 /* A client's view of its single link. */
 struct link_client {
     bool is_producer;
@@ -34,6 +42,7 @@ struct link_client {
     uint64_t hangs_until_us; /* The consumer settles no message before this time. */
     struct link_delivery held[LINKS_HELD];
     uint32_t held_count;
+    struct window_link window;
 };
 
 /* A message sent on a link. Its number, which starts at 1, is also its body, its
@@ -142,6 +151,23 @@ void selective_check_assignment(struct sim *s, const struct message *m, const st
 
 /* Checks a delivery of the message with this number that a broker sends to a client. */
 void selective_check_delivery(struct sim *s, const struct sim_conn *conn, uint64_t number);
+
+/* client_windows.c */
+
+struct reattach_state;
+
+/* Returns true if the consuming links behave like those of AMQP 0-9-1 with this seed. */
+bool windows_are_simulated(const struct sim *s);
+/* Chooses the behavior of a new link, and returns its options. */
+uint16_t windows_begin(struct sim *s, struct link_client *l);
+/* Takes the next step of a connected consumer. */
+void windows_consume(struct sim *s, struct sim_client *c);
+/* Checks an RPC message before links_got() handles it. */
+void windows_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
+/* Checks that the leader may assign a message to this session. */
+void windows_check_assignment(struct sim *s, const struct session *to);
+/* Applies the mutants that lose a part of a link's state in a failover. */
+void windows_mutate(struct reattach_state *state);
 
 /* checker_throttle.c */
 

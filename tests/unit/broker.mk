@@ -24,6 +24,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_ids.c \
 	tests/unit/broker/admin/test_import.c \
 	tests/unit/broker/delivery/test_keys.c \
+	tests/unit/broker/delivery/test_standby.c \
 	tests/unit/broker/delivery/test_throttle.c \
 	tests/unit/broker/delivery/test_late_delete.c \
 	tests/unit/broker/delivery/test_lease.c \

@@ -35,6 +35,8 @@ dispatch_has_ack_timeout(const struct sim *s)
 static uint64_t
 max_deliveries(const struct sim *s)
 {
+    if (windows_are_simulated(s))
+        return 0;
     return s->options.world % 7 < 3 ? 1 + s->options.world % 7 : LINKS_DELIVERIES;
 }
 
@@ -69,15 +71,18 @@ dispatch_operate(struct sim *s)
     if (n == NULL || !replica_accepts_commands(n->replica))
         return;
     const struct queue *q = state_queue_by_name(replica_state(n->replica), name);
+    enum dispatch_mode mode = windows_are_simulated(s) && s->options.world % 4 == 3
+                                  ? DISPATCH_SINGLE_ACTIVE
+                                  : DISPATCH_ROUND_ROBIN;
     struct record_settings_set set = {
         has_default_limit(s) ? 5 : 3,
         {{SETTING_MAX_DELIVERIES, max_deliveries(s)},
          {SETTING_ACK_TIMEOUT_SECS, dispatch_has_ack_timeout(s) ? ACK_TIMEOUT_SECS : 0},
-         {SETTING_DISPATCH, DISPATCH_ROUND_ROBIN},
+         {SETTING_DISPATCH, mode},
          {SETTING_EXHAUST_ON, EXHAUST_ON_AUTO},
          {SETTING_MAX_FAILURES, OUTAGE_RETRIES}}};
     uint64_t batch;
-    if (q != NULL && q->settings[SETTING_DISPATCH] != DISPATCH_ROUND_ROBIN &&
+    if (q != NULL && q->settings[SETTING_DISPATCH] != mode &&
         broker_set_settings(replica_broker(n->replica), name, &set, &batch) != ST_OK)
         sim_violation(s, "the settings of the links' queue are rejected");
     if (s->options.world % 4 == 1) {
@@ -99,7 +104,7 @@ dispatch_check_delivery(struct sim *s, const struct message *m)
     if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
     if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && message_attempts(m) >= LINKS_DELIVERIES &&
-        m->delivery.shared_losses == 0)
+        m->delivery.shared_losses == 0 && !windows_are_simulated(s))
         sim_violation(s, "max-deliveries: a message gets delivery %u without a shared loss",
                       m->deliveries + 1);
 }

@@ -72,8 +72,10 @@ __wrap_message_assign(struct state *s, struct message *m, struct session *to, ui
 {
     if (s->undo_log != NULL && m->queue->counts.messages - m->queue->counts.dead <= SCAN_MAX)
         check_order(m, now_ms);
-    if (s->undo_log != NULL)
+    if (s->undo_log != NULL) {
         selective_check_assignment(world, m, to);
+        windows_check_assignment(world, to);
+    }
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
         sim_violation(world, "not-late: a message is delivered after its time to live");
     if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)

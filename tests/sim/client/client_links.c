@@ -32,6 +32,8 @@ attach(struct sim *s, struct sim_client *c)
     r->login->link = (struct link_fields){
         sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true, .is_presettled = l->is_presettled,
         .options = has_standard_outcomes(c) ? LINK_STANDARD_OUTCOMES : 0};
+    if (windows_are_simulated(s) && !l->is_producer)
+        r->login->link.options = windows_begin(s, l);
     if (selective_is_simulated(s))
         r->login->link.options |= LINK_MESSAGE_GROUPS;
     l->has_selector = selective_is_simulated(s) && !l->is_producer && sim_chance(s, 400);
@@ -124,6 +126,8 @@ links_wake(struct sim *s, struct sim_client *c)
         attach(s, c);
     if (c->conn != NULL && c->link.is_producer)
         publish(s, c);
+    else if (c->conn != NULL && windows_are_simulated(s))
+        windows_consume(s, c);
     else if (c->conn != NULL)
         consume(s, c);
     client_wake_in(s, c, sim_range(s, 30000, 300000));
@@ -142,6 +146,8 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
 {
     struct link_client *l = &c->link;
     l->heard_us = s->now_us;
+    if (windows_are_simulated(s))
+        windows_got(s, c, rpc);
     if (rpc->kind <= RPC_REFUSED) {
         const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
         if (rpc->kind == RPC_LOGIN && r->reply.code != 0)

@@ -285,6 +285,21 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_RESUME},
     /* The mutants of AMQP links. */
     {.name = "extra-credit", .what = "a link has one extra credit", .broken = BROKEN_CREDIT},
+    {.name = "lost-window",
+     .what = "a new leader ignores a link's window",
+     .broken = BROKEN_LINK_WINDOW,
+     .plan =
+         "2000 kill leader 500, 4000 kill leader 500, 6000 kill leader 500, 8000 kill leader 500"},
+    {.name = "lost-cancel",
+     .what = "a new leader counts a cancelled link as a consumer",
+     .broken = BROKEN_LINK_CANCEL,
+     .plan =
+         "2000 kill leader 500, 4000 kill leader 500, 6000 kill leader 500, 8000 kill leader 500"},
+    {.name = "lost-standby",
+     .what = "a new leader serves the consumers on standby",
+     .broken = BROKEN_LINK_STANDBY,
+     .plan =
+         "2000 kill leader 500, 4000 kill leader 500, 6000 kill leader 500, 8000 kill leader 500"},
     {.name = "uncounted-delivery",
      .what = "the last delivery on a link is not counted",
      .broken = BROKEN_UNSEEN},

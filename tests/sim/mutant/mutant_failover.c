@@ -8,6 +8,7 @@
 #include "queue/admin.h"
 #include "rpc/api_request.h"
 #include "tests/sim/checker/checker.h"
+#include "tests/sim/links.h"
 #include "tests/sim/outputs.h"
 
 WRAPPED(broker_handle);
@@ -100,6 +101,7 @@ __wrap_broker_reattach(struct broker *b, struct reattach *attach)
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
     if (q != NULL && mutant_breaks(BROKEN_MISSED))
         leader_queue_of(q)->has_copied = false;
+    windows_mutate(&attach->state);
     __real_broker_reattach(b, attach);
 }
 

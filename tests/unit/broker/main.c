@@ -40,6 +40,7 @@ main(void)
     srunner_add_suite(runner, suite_admin_jobs());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_throttle());
+    srunner_add_suite(runner, suite_standby());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_nodes());
     srunner_add_suite(runner, suite_churn());

@@ -20,6 +20,7 @@ Suite *suite_ids(void);
 Suite *suite_import(void);
 Suite *suite_keys(void);
 Suite *suite_throttle(void);
+Suite *suite_standby(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
 Suite *suite_churn(void);
