@@ -7,7 +7,8 @@
  * - If max-failures is set explicitly, the limit takes the same value.
  * - If max-deliveries is set explicitly, the mark is removed.
  * - During the first minutes in which all deliveries fail (broker/delivery/failures.h), the limit
- *   does not apply to the retries that use the queue's back-off. */
+ *   does not apply to the retries that use the queue's back-off.
+ * - The limit does not apply to a consumer whose policy has ignores_defaults. */
 #ifndef HF_BROKER_RETRY_H
 #define HF_BROKER_RETRY_H
 
