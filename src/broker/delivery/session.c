@@ -425,8 +425,6 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
     selective_end(b, consumer);
-    if (!consumer_is_passive(consumer))
-        temporary_use(b, lq);
     standby_remove(b, consumer);
     x->leader = NULL;
     mem_free(consumer);

@@ -2,6 +2,7 @@
  * next consumer passes each session once. */
 #include "broker/delivery/standby.h"
 
+#include "broker/client/temporary.h"
 #include "broker/internal.h"
 
 static bool
@@ -82,7 +83,10 @@ void
 standby_add_options(struct broker *b, struct consumer *consumer, uint16_t options)
 {
     struct leader_queue *lq = consumer->lq;
-    lq->passive_links += (options & LINK_IS_PASSIVE) && !consumer_is_passive(consumer);
+    if ((options & LINK_IS_PASSIVE) && !consumer_is_passive(consumer)) {
+        lq->passive_links++;
+        temporary_use(b, lq);
+    }
     consumer->link_options |= options;
     consumer->is_standby = must_stand_by(consumer);
     if (consumer != lq->oldest_consumer)

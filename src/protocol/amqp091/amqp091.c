@@ -242,7 +242,7 @@ on_link_rpc(struct amqp091_client *c, struct rpc_msg *rpc)
     }
     if (r != NULL && rpc->kind == RPC_LOGIN)
         c->queue = (uint32_t)r->login->login_token.queue;
-    if (r != NULL && rpc->kind != RPC_CAPACITY) {
+    if (r != NULL) {
         c->pending_requests--;
         amqp091_count_replies(c->channel, 1);
     }
@@ -285,6 +285,7 @@ open_state(struct stream *s)
     amqp_index_init(&a->channels);
     amqp_index_init(&a->clients);
     list_init(&a->due);
+    list_init(&a->settling);
     amqp091_publisher_init(&a->publisher);
     return a;
 }

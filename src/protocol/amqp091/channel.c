@@ -8,6 +8,7 @@
 #include "protocol/amqp091/connection.h"
 
 #include "base/mem.h"
+#include "protocol/amqp091/consumer.h"
 
 struct amqp091_channel *
 amqp091_channel_find(const struct amqp091 *a, uint32_t number)
@@ -131,6 +132,16 @@ static amqp091_method_cb *const HANDLERS[AMQP091_METHOD_COUNT] = {
     [AMQP091_CHANNEL_CLOSE] = on_close,
     [AMQP091_CHANNEL_FLOW] = on_flow,
     [AMQP091_ACCESS_REQUEST] = on_access_request,
+
+    [AMQP091_BASIC_QOS] = amqp091_on_qos,
+    [AMQP091_BASIC_CONSUME] = amqp091_on_consume,
+    [AMQP091_BASIC_CANCEL] = amqp091_on_cancel,
+    [AMQP091_BASIC_GET] = amqp091_on_get,
+    [AMQP091_BASIC_ACK] = amqp091_on_settle,
+    [AMQP091_BASIC_NACK] = amqp091_on_settle,
+    [AMQP091_BASIC_REJECT] = amqp091_on_settle,
+    [AMQP091_BASIC_RECOVER] = amqp091_on_recover,
+    [AMQP091_BASIC_RECOVER_ASYNC] = amqp091_on_recover,
 
     [AMQP091_BASIC_PUBLISH] = amqp091_on_publish,
     [AMQP091_CONFIRM_SELECT] = amqp091_on_select,

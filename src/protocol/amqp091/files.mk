@@ -5,11 +5,13 @@ src_protocol_amqp091_libamqp091_a_SOURCES = \
 	src/protocol/amqp091/channel.c \
 	src/protocol/amqp091/codec.c src/protocol/amqp091/codec.h \
 	src/protocol/amqp091/connection.h \
+	src/protocol/amqp091/consumer.c src/protocol/amqp091/consumer.h \
 	src/protocol/amqp091/content.c \
+	src/protocol/amqp091/delivery.c \
 	src/protocol/amqp091/handshake.c \
 	src/protocol/amqp091/internal.h \
 	src/protocol/amqp091/message.c src/protocol/amqp091/message.h \
 	src/protocol/amqp091/methods.def \
-	src/protocol/amqp091/no_consumers.c \
 	src/protocol/amqp091/publisher.c \
-	src/protocol/amqp091/request.c
+	src/protocol/amqp091/request.c \
+	src/protocol/amqp091/settlement.c

@@ -93,7 +93,7 @@ struct amqp091_channel {
     struct amqp091 *connection;
     uint16_t number;
     enum amqp091_channel_phase phase;
-    /* The requests and publishes that await a reply, except for credit. */
+    /* The requests and publishes that await a reply. */
     uint32_t pending_requests;
     /* Set by a method that waits for something other than a reply, such as a delivery. The channel
      * handles no frame until the field is cleared. */
@@ -163,8 +163,9 @@ struct amqp091 {
     struct slice payload; /* Of the method frame that is being handled. */
     /* The channel for which the next frame of the input waits, or NULL. */
     struct amqp091_channel *awaited;
-    struct list due; /* The channels that may have deliveries to send. */
-    bool is_due;     /* True if tick() must run at the end of this event loop iteration. */
+    struct list settling; /* The links that are collecting settlements. */
+    struct list due;      /* The channels that may have deliveries to send. */
+    bool is_due;          /* True if tick() must run at the end of this event loop iteration. */
     struct amqp091_publisher publisher;
     /* The channel for whose incomplete message src/net reserves memory, or NULL. */
     struct amqp091_channel *partial;

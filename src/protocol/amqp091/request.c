@@ -335,8 +335,8 @@ void
 amqp091_client_send(struct amqp091_client *c, struct request *r, size_t size_bytes)
 {
     r->ticket.queue = c->queue;
-    c->pending_requests += r->rpc.kind != RPC_CAPACITY;
-    c->channel->pending_requests += r->rpc.kind != RPC_CAPACITY;
+    c->pending_requests++;
+    c->channel->pending_requests++;
     stream_send_request(c->channel->connection->stream, r, size_bytes, AMQP091_REPLY_BYTES);
 }
 

@@ -1,0 +1,236 @@
+/* Handles the broker's messages for a link, and writes its deliveries.
+ *
+ * A delivery waits at its link as an RPC message that shares the body with the queue. It gets its
+ * tag and its frames at the end of an event loop iteration, as far as the output space and the
+ * shared prefetch limit allow. LIMIT_LINK_UNSENT_BYTES bounds the waiting deliveries. */
+#include "protocol/amqp091/consumer.h"
+
+#include "base/minmax.h"
+#include "protocol/amqp091/message.h"
+
+/* --- To the client --- */
+
+static bool
+is_at_shared_limit(const struct amqp091_consumers *cs)
+{
+    return cs->shared_prefetch != 0 && cs->prefetched >= cs->shared_prefetch;
+}
+
+/* Gives the link the last turn among those with waiting deliveries, if it has any. */
+static void
+queue_turn(struct amqp091_link *link)
+{
+    if (list_is_linked(&link->in_ready))
+        list_remove(&link->in_ready);
+    if (!list_is_empty(&link->waiting))
+        list_push_back(&link->client.channel->consumers->ready, &link->in_ready);
+}
+
+static void
+schedule(struct amqp091_link *link)
+{
+    queue_turn(link);
+    amqp091_schedule(link->client.channel);
+}
+
+void
+amqp091_release_held(struct amqp091_channel *ch)
+{
+    if (is_at_shared_limit(ch->consumers))
+        return;
+    LIST_FOREACH_SAFE (node, &ch->consumers->held)
+        schedule(CONTAINER_OF(node, struct amqp091_link, in_ready));
+}
+
+static void
+requeue_waiting(struct amqp091_link *link)
+{
+    for (struct list_node *node; (node = list_pop_front(&link->waiting)) != NULL;) {
+        struct delivery *d = CONTAINER_OF(node, struct delivery, rpc.in_queue);
+        amqp091_link_settle(link, &d->id, OUTCOME_UNSEEN);
+        rpc_free(&d->rpc);
+    }
+    amqp091_link_flush(link);
+    queue_turn(link);
+}
+
+static void
+put_delivery(struct bytes *out, const struct amqp091_link *link, const struct delivery *d)
+{
+    const struct amqp091_channel *ch = link->client.channel;
+    struct amqp091_message message;
+    struct bytes headers = {0};
+    if (d->has_delivery_limit)
+        amqp091_put_integer(&headers, "x-delivery-count", d->deliveries - 1);
+    amqp091_message_init(&message, d, link->queue, slice_of(headers.data, headers.size));
+    const struct amqp091_method method = {
+        .id = link->is_for_gets ? AMQP091_BASIC_GET_OK : AMQP091_BASIC_DELIVER,
+        .consumer_tag = link->tag,
+        .delivery_tag = ch->consumers->last_tag,
+        .redelivered = d->was_acquired,
+        .exchange = message.block.exchange,
+        .routing_key = message.block.routing_key,
+        .message_count = link->ready_count,
+    };
+    amqp091_put_method(out, ch->number, &method);
+    amqp091_put_content(out, ch->number, ch->connection->frame_max, message.block.properties,
+                        message.body);
+    amqp091_message_fini(&message);
+    bytes_fini(&headers);
+}
+
+/* Writes the link's first waiting delivery. Returns false if output space or memory is short. */
+static bool
+send_first(struct amqp091_link *link)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    struct stream *s = ch->connection->stream;
+    struct delivery *d = CONTAINER_OF(link->waiting.head.next, struct delivery, rpc.in_queue);
+    if (amqp091_is_output_full(ch->connection) ||
+        (d->body->size >= STREAM_LONG_BYTES && !s->ops->may_copy(s)))
+        return false;
+    ch->consumers->last_tag++;
+    struct bytes *out = output_begin_delivery(&s->out);
+    if (out == NULL || (!link->is_presettled && !amqp091_unsettled_add(link, d))) {
+        s->ending = ENDING_NO_MEMORY;
+        return false;
+    }
+    put_delivery(out, link, d);
+    output_end_delivery(&s->out, link->client.login, d->charge_bytes);
+    list_remove(&d->rpc.in_queue);
+    rpc_free(&d->rpc);
+    queue_turn(link);
+    if (link->is_for_gets) {
+        link->phase = AMQP091_LINK_IDLE;
+        ch->is_suspended = false;
+    }
+    return true;
+}
+
+bool
+amqp091_consumers_send(struct amqp091_channel *ch)
+{
+    struct amqp091_consumers *cs = ch->consumers;
+    for (struct list_node *node; (node = list_first(&cs->ready)) != NULL;) {
+        struct amqp091_link *link = CONTAINER_OF(node, struct amqp091_link, in_ready);
+        if (!is_at_shared_limit(cs) || link->is_presettled || link->is_for_gets) {
+            if (!send_first(link))
+                return false;
+        } else if (link->phase == AMQP091_LINK_CANCELLED) {
+            requeue_waiting(link);
+        } else {
+            list_remove(node);
+            list_push_back(&cs->held, node);
+        }
+        amqp091_link_update(link);
+    }
+    return true;
+}
+
+/* --- From the broker --- */
+
+static void
+on_login(struct amqp091_link *link, const struct request *r)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    if (r->reply.code == FAILURE_EXCLUSIVE_CONSUMER) {
+        amqp091_fail(ch, AMQP091_ACCESS_REFUSED, "queue '%.*s' in vhost '%s' in exclusive use",
+                     AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
+        return;
+    }
+    if (r->reply.code != 0) {
+        amqp091_refuse(ch, r->reply.code, "queue", link->queue);
+        return;
+    }
+    const struct node_fields *node = &r->login->node;
+    size_t skipped = strlen(TEMPORARY_QUEUE_PREFIX);
+    if (node->address_size > skipped) {
+        struct bytes *address = &ch->consumers->reply_address;
+        address->size = 0;
+        bytes_put_text(address, DIRECT_REPLY_NAME ".");
+        bytes_put(address, node->address + skipped, node->address_size - skipped);
+    }
+    link->capacity = r->login->settings.max_capacity;
+    if (!link->is_for_gets && !link->no_wait)
+        amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_BASIC_CONSUME_OK,
+                                                  .consumer_tag = link->tag});
+}
+
+static void
+on_drained(struct amqp091_link *link, const struct drained *drained)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    if (!list_is_empty(&link->waiting)) {
+        link->phase = AMQP091_LINK_GOT;
+        link->ready_count = (uint32_t)min_u64(drained->ready_count, UINT32_MAX);
+        schedule(link);
+    } else if (drained->code != 0) {
+        amqp091_refuse(ch, drained->code, "queue", link->queue);
+    } else {
+        amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_BASIC_GET_EMPTY});
+        link->phase = AMQP091_LINK_IDLE;
+        ch->is_suspended = false;
+    }
+}
+
+/* Handles the deletion of the link's queue, or the end of the link by an operator or a revocation.
+ * The link's delivery tags stay valid. */
+static void
+on_close(struct amqp091_link *link, bool is_revoked)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    link->has_ended = true;
+    amqp091_link_set_revoked(link, UINT32_MAX);
+    if (!link->is_presettled && !link->is_for_gets)
+        requeue_waiting(link);
+    if (is_revoked && (link->phase != AMQP091_LINK_IDLE || link->unsettled > 0)) {
+        amqp091_refuse(ch, FAILURE_DENIED, "queue", link->queue);
+    } else if (link->phase == AMQP091_LINK_CONSUMING) {
+        link->phase = AMQP091_LINK_DROPPED;
+    } else if (link->phase == AMQP091_LINK_GETTING && !list_is_empty(&link->waiting)) {
+        on_drained(link, &(struct drained){.ready_count = 0});
+    } else if (link->phase == AMQP091_LINK_GETTING) {
+        /* Another queue may have the name by now. */
+        link->phase = AMQP091_LINK_RETIRED;
+        amqp091_on_get(ch, &(struct amqp091_method){.id = AMQP091_BASIC_GET,
+                                                    .queue = link->queue,
+                                                    .no_ack = link->is_presettled});
+    }
+}
+
+/* A rejected settlement or credit needs no action, because its delivery or link has ended. */
+static void
+on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
+{
+    const void *complete = rpc;
+    if (rpc->kind == RPC_LOGIN) {
+        on_login(link, complete);
+    } else if (rpc->kind == RPC_CAPACITY && ((const struct request *)complete)->credit.cancels) {
+        link->phase = AMQP091_LINK_CANCELLED;
+        schedule(link);
+    } else if (rpc->kind == RPC_DRAINED && link->phase == AMQP091_LINK_GETTING) {
+        on_drained(link, complete);
+    } else if (rpc->kind == RPC_REVOCATION) {
+        amqp091_link_set_revoked(link, link->revoked + 1);
+    } else if (rpc->kind == RPC_CLOSE) {
+        on_close(link, rpc->is_revoked);
+    }
+    amqp091_link_update(link);
+}
+
+void
+amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc)
+{
+    struct amqp091_link *link = CONTAINER_OF(c, struct amqp091_link, client);
+    if (c->channel->phase != AMQP091_CHANNEL_ACTIVE) {
+        rpc_free(rpc);
+    } else if (rpc->kind == RPC_DELIVERY) {
+        rpc->seq = (uint32_t)++link->received;
+        list_push_back(&link->waiting, &rpc->in_queue);
+        if (!link->is_for_gets && !list_is_linked(&link->in_ready))
+            schedule(link);
+    } else {
+        on_event(link, rpc);
+        rpc_free(rpc);
+    }
+}
