@@ -95,6 +95,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/publish/producer.c src/broker/publish/producer.h \
 	src/broker/publish/publish.c src/broker/publish/publish.h \
 	src/broker/publish/rejections.c src/broker/publish/rejections.h \
+	src/broker/publish/successor.c src/broker/publish/successor.h \
 	src/broker/publish/transaction.c src/broker/publish/transaction.h \
 	src/broker/tenant/access.c src/broker/tenant/access.h \
 	src/broker/tenant/admin_jobs.c src/broker/tenant/admin_jobs.h \

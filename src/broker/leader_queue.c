@@ -16,6 +16,7 @@
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/throttle.h"
@@ -130,6 +131,8 @@ leader_queue_new(struct broker *b, struct queue *q)
     catch_ups_begin(b, lq);
     stats_begin(b, lq);
     fence_schedule(b, lq);
+    if (q->counts.dead > 0 || queue_is_fenced(q))
+        forward_all(b, lq);
     return lq;
 }
 
@@ -142,6 +145,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     pollers_drop(b, lq);
     attempts_drop(lq);
     purge_drop(lq);
+    forward_drop(lq);
     backlog_expiry_end(b, lq);
     task_runners_drop(b, lq);
     catch_ups_drop(b, lq);
@@ -267,7 +271,7 @@ leader_queue_may_idle(const struct broker *b, const struct leader_queue *lq)
            lq->pager.compaction == NULL && b->pager.selection.lq != lq && lq->delayed == 0 &&
            lq->failures == NULL && lq->searches == NULL && !list_is_linked(&lq->in_dirty) &&
            lq->import_pending.data == NULL && lq->trim_bytes == 0 &&
-           !lq->pager.has_had_unreadable && lq->throttle == NULL;
+           !lq->pager.has_had_unreadable && lq->throttle == NULL && lq->forwarder == NULL;
 }
 
 void

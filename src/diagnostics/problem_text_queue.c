@@ -323,7 +323,10 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
     if (of->readable != NULL)
         put_dominant_reason(s, of);
     bytes_put_u8(&s->text, '.');
-    bytes_put_text(&s->cause, "Dead letters are retained and do not block other messages.");
+    bytes_put_text(&s->cause, of->queue->forwards
+                                  ? "The dead-letter exchange has no permitted destination for "
+                                    "them, or a destination is full."
+                                  : "Dead letters are retained and do not block other messages.");
     advise(s, of,
            of->queue->dead == 1
                ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "
@@ -466,8 +469,14 @@ suspended(struct problem_text *s, const struct problem_subject *of)
 {
     bool is_binding = of->queue->has_suspended_binding;
     bytes_printf(&s->text, "%s is suspended.",
-                 is_binding ? "A subscription" : "The setting dead-letter-queue");
+                 is_binding            ? "A subscription"
+                 : of->queue->forwards ? "The dead-letter exchange"
+                                       : "The setting dead-letter-queue");
     bytes_put_text(&s->cause, "The access key that set it up has lost its permission.");
+    if (!is_binding && of->queue->forwards) {
+        bytes_put_text(&s->next, "Restore the permission, or declare the queue with another key.");
+        return;
+    }
     bytes_put_text(&s->next, "Restore the permission, or take over with 'holdfastctl ");
     advise(s, of,
            is_binding ? "subscription resume NAME'." : "queue set NAME dead-letter-queue=QUEUE'.");

@@ -259,7 +259,8 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 static enum severity
 dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
 {
-    if (f->dead + f->dead_elsewhere == 0 || !is_recent(f->dead_lettered_ms, now_ms))
+    if (f->dead + f->dead_elsewhere == 0 || f->is_forwarding ||
+        !is_recent(f->dead_lettered_ms, now_ms))
         return SEVERITY_NONE;
     return critical_if(f->dead >= MANY_DEAD_LETTERS &&
                            share_severity(f, now_ms) == SEVERITY_CRITICAL,

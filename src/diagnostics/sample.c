@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/forward.h"
 #include "broker/memory.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
@@ -131,6 +132,8 @@ sample_read_queue(struct queue_sample *f,
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;
     f->has_suspended_target = queue_dead_target_is_suspended(q);
+    f->forwards = queue_forwards(q);
+    f->is_forwarding = forward_is_flowing(q);
     f->has_failing_schedule = schedule_first_failing(q) != NULL;
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += src/encoding/libencoding.a
 src_encoding_libencoding_a_SOURCES = \
 	src/encoding/amqp091_block.c src/encoding/amqp091_block.h \
+	src/encoding/amqp091_death.c src/encoding/amqp091_death.h \
 	src/encoding/amqp091_table.c src/encoding/amqp091_table.h \
 	src/encoding/amqp_sections.c src/encoding/amqp_sections.h \
 	src/encoding/amqp_value.c src/encoding/amqp_value.h \

@@ -6,6 +6,7 @@
 #ifndef HF_QUEUE_FORWARD_FIELDS_H
 #define HF_QUEUE_FORWARD_FIELDS_H
 
+#include "base/text/virtual_host.h"
 #include "queue/metadata_fields.h"
 
 #define METADATA_FORWARD_EXCHANGE "deadLetterExchange"
@@ -45,8 +46,19 @@ forward_target_get(struct slice map, struct forward_target *ret)
     ret->prefix = metadata_attribute(map, METADATA_FORWARD_PREFIX);
     ret->has_key =
         metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(METADATA_FORWARD_KEY), &ret->key);
-    return ret->prefix.size <= UINT8_MAX && ret->exchange.size <= UINT8_MAX &&
+    return ret->prefix.size <= VIRTUAL_HOST_BYTES + 1 && ret->exchange.size <= UINT8_MAX &&
            ret->key.size <= UINT8_MAX;
+}
+
+/* Writes the stored name of the target's topic to `out`, or that of the queue which t->key names if
+ * the exchange is the default one. Returns the name, which is followed by a NUL byte. */
+static inline struct slice
+forward_target_name(const struct forward_target *t, char out[STORED_NAME_BYTES + 1])
+{
+    struct slice host =
+        t->prefix.size == 0 ? slice_from_text("") : slice_of(t->prefix.data, t->prefix.size - 1);
+    bool is_topic = t->exchange.size > 0;
+    return virtual_host_store_name(host, is_topic ? t->exchange : t->key, is_topic, out);
 }
 
 #endif

@@ -373,7 +373,11 @@ apply(struct command *command,
     unsigned code = st == ST_OK && change->sub != NULL
                         ? broker_set_subscription(b, change->sub, &change->options)
                         : 0;
-    if (st != ST_OK)
+    if (st == ST_CONFLICT && queue_forwards(q))
+        command_refuse(command, FAILURE_IN_USE,
+                       "%s has a dead-letter exchange, so it cannot have a dead-letter-queue",
+                       q->name);
+    else if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
     else if (code != 0 && set->count > 0)
         command_refuse(command, code,

@@ -16,6 +16,7 @@
 #include "broker/api/declare.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"
@@ -283,6 +284,7 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
     declare_adapt_import(b, q);
     broker_metadata_set_grant(b, q, metadata_dead_grant(from->metadata));
     grants_enforce_dead_target(b, q);
+    forward_all(b, leader_queue_of(q)); /* The pass waits for the end of the import. */
     if (x->move == NULL && dead_letters_shared_queue(b->state, q) != NULL)
         dead_letters_leave(b, q, queue_dead_target(b->state, q));
     if (from->is_paused)

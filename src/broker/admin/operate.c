@@ -436,7 +436,7 @@ operate_set_settings(struct broker *b,
             !operate_may_set_key_mode(q, set->items[i].value))
             return ST_EXISTS;
         if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
-            (queue_owns_dlq(q) || queue_of_dlq(b->state, q) != NULL) &&
+            (queue_owns_dlq(q) || queue_of_dlq(b->state, q) != NULL || queue_forwards(q)) &&
             set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }
@@ -451,7 +451,7 @@ operate_set_settings(struct broker *b,
     for (uint32_t i = 0; i < set->count; i++)
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS && !keeps_dlq)
             copy_retention_to_dlq(b, q);
-        else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE)
+        else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE && !queue_forwards(q))
             grants_adopt_dead_target(b, q);
     batch_unpin(b);
     admin_settings_changed(b, leader_queue_of(q));

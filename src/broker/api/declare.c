@@ -9,6 +9,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
+#include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "queue/metadata.h"
 #include "queue/topic/topic.h"
@@ -93,7 +94,8 @@ create_with(struct broker *b, const struct api_request *r, struct slice map)
         spec.settings[r->settings[i].id] =
             max_u64(info->min, min_u64(r->settings[i].value, info->max));
     }
-    unsigned code = topics_check_queue(b, &spec, 1);
+    unsigned code =
+        grants_allow_forwarding(b, map) ? topics_check_queue(b, &spec, 1) : FAILURE_DENIED;
     if (code != 0)
         return code;
     batch_pin(b);
@@ -172,6 +174,8 @@ declare_execute(struct broker *b, struct api_request *r)
     unsigned code = queue_is_fenced(q) ? FAILURE_MOVING : compare(b, q, r);
     if (code != 0)
         return code;
+    if (!(r->flags & API_IS_PASSIVE))
+        grants_adopt_forwarding(b, q);
     leader_queue_of(q)->used_ms = b->clock.time_ms;
     temporary_use(b, leader_queue_of(q));
     count(b, q, r);

@@ -12,20 +12,12 @@
 #ifndef HF_BROKER_FORWARD_H
 #define HF_BROKER_FORWARD_H
 
-#include "queue/forward_fields.h"
+#include <stdbool.h>
 
 struct broker;
 struct leader_queue;
 struct message;
 struct queue;
-
-/* Returns false if the metadata has a forwarding target to which the current actor may not
- * publish. */
-bool forward_is_permitted(struct broker *b, struct slice map);
-/* Makes the current actor, who has just declared q, the grantor of its forwarding
- * (broker/tenant/grants.h). Unless the queue is new, that happens only if the actor has the
- * permission and the grantor has lost it. */
-void forward_adopt(struct broker *b, const struct queue *q, bool is_new);
 
 /* Schedules the forwarding of a message that is becoming a dead letter, if its queue forwards. */
 void forward_soon(struct broker *b, const struct message *m);
@@ -37,5 +29,7 @@ void forward_retry(struct broker *b, struct leader_queue *lq);
 void forward_step(struct broker *b, struct leader_queue *lq);
 /* Frees lq->forwarder. */
 void forward_drop(struct leader_queue *lq);
+/* Returns true if the queue's dead letters are about to leave, so that they are no problem. */
+bool forward_is_flowing(const struct queue *q);
 
 #endif

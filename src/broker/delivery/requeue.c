@@ -5,6 +5,7 @@
 #include "broker/admin/audit.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "broker/tenant/grants.h"
 #include "broker/timer.h"
@@ -45,6 +46,7 @@ on_dead_lettered(void *ctx, const struct message *m, enum dead_reason reason)
 {
     struct queue *q = m->queue;
     q->totals.dead_for[reason]++;
+    forward_soon(ctx, m);
     notifications_schedule(ctx, leader_queue_of(q));
 }
 

@@ -328,11 +328,11 @@ check_space(const struct broker *b,
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     unsigned code =
         publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
-    if (code != 0)
-        return code;
     uint64_t bytes =
         memory_queue_used_bytes(q) - replaced.resident_bytes + added_bytes(lq, publish);
-    return bytes > memory_queue_max_bytes(b, q) ? FAILURE_QUEUE_MEMORY : 0;
+    if (code == 0 && bytes > memory_queue_max_bytes(b, q))
+        code = FAILURE_QUEUE_MEMORY;
+    return code != 0 && !b->memory.is_for_progress ? code : 0;
 }
 
 unsigned

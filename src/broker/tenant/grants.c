@@ -5,9 +5,11 @@
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/client/jms_subscriber.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
 #include "broker/topic/topics.h"
+#include "queue/forward_fields.h"
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 
@@ -108,13 +110,54 @@ broker_adopt_binding(struct broker *b, const struct subscription **sub)
     return true;
 }
 
-/* --- Dead-letter queues --- */
+/* --- Dead-letter queues and exchanges --- */
+
+bool
+grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name)
+{
+    struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
+    return !needs_permissions(grantor) || authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
+}
+
+/* Returns false if the metadata has a dead-letter exchange that the grantor may not use. If each
+ * message names its own queue, that is checked later, and the grantor must be able to declare q. */
+static bool
+may_forward(struct broker *b, struct slice grantor, struct slice map, const struct queue *q)
+{
+    struct forward_target target;
+    char name[STORED_NAME_BYTES + 1];
+    if (!needs_permissions(grantor) || !forward_target_get(map, &target))
+        return true;
+    if (target.exchange.size == 0 && !target.has_key)
+        return q == NULL || authz_key_allows(b, grantor, q->name, ACCESS_PUBLISH | ACCESS_CONSUME);
+    (void)forward_target_name(&target, name);
+    return authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
+}
+
+bool
+grants_allow_forwarding(struct broker *b, struct slice map)
+{
+    return may_forward(b, grants_current_grantor(b), map, NULL);
+}
+
+void
+grants_adopt_forwarding(struct broker *b, const struct queue *q)
+{
+    if (!queue_forwards(q))
+        return;
+    grants_refresh_dead_target(b, q);
+    if (!queue_dead_target_is_suspended(q) ||
+        !grants_allow_forwarding(b, metadata_slice(q->metadata)))
+        return;
+    grants_adopt_dead_target(b, q);
+    forward_all(b, leader_queue_of(q));
+}
 
 void
 grants_adopt_dead_target(struct broker *b, const struct queue *q)
 {
     struct dead_grant grant = {.is_suspended = false};
-    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q))
+    if ((q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q)) || queue_forwards(q))
         grant.grantor = grants_current_grantor(b);
     broker_metadata_set_grant(b, q, grant);
     grants_enforce_dead_target(b, q);
@@ -126,8 +169,10 @@ grants_enforce_dead_target(struct broker *b, const struct queue *q)
     struct dead_grant grant = metadata_dead_grant(metadata_slice(q->metadata));
     const struct queue *to = queue_dead_target(b->state, q);
     struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
-    bool is_denied = needs_permissions(grantor) && to != NULL &&
-                     !authz_key_allows(b, grantor, to->name, ACCESS_PUBLISH);
+    bool is_denied = to != NULL ? !grants_allow_publish(b, grant, to->name)
+                                : !may_forward(b, grantor, metadata_slice(q->metadata), q);
+    if (grant.is_suspended && !is_denied)
+        forward_all(b, leader_queue_of(q));
     if (is_denied != grant.is_suspended || grantor.size != grant.grantor.size)
         broker_metadata_set_grant(b, q, (struct dead_grant){grantor, is_denied});
 }
@@ -156,7 +201,8 @@ grants_enforce(struct broker *b, const struct queue *q)
 bool
 grants_exist(const struct queue *q)
 {
-    return q->topic == NULL ? q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && q->metadata != NULL
+    return q->topic == NULL ? q->metadata != NULL &&
+                                  (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 || queue_forwards(q))
                             : q->topic->subscription_count > 0;
 }
 
@@ -180,7 +226,7 @@ grants_await_suspension(struct broker *b, const struct subscription *sub)
 void
 grants_refresh_dead_target(struct broker *b, const struct queue *q)
 {
-    if (q->topic != NULL || !grants_exist(q) || !grants_may_be_stale(b, q))
+    if (q->topic != NULL || q->metadata == NULL || !grants_may_be_stale(b, q) || !grants_exist(q))
         return;
     const struct actor actor = b->actor;
     broker_set_actor(b, NULL); /* The current client has not made this change. */

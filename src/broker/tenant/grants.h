@@ -12,6 +12,7 @@
 #ifndef HF_BROKER_GRANTS_H
 #define HF_BROKER_GRANTS_H
 
+#include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
 
 struct broker;
@@ -38,6 +39,15 @@ void grants_adopt_dead_target(struct broker *b, const struct queue *q);
 /* If the grantor of *sub lacks a permission and the current actor has all of them, makes the actor
  * the grantor, ends a suspension and updates *sub. Returns true if the binding is now permitted. */
 bool broker_adopt_binding(struct broker *b, const struct subscription **sub);
+
+/* Returns true if the grantor may now publish to the queue or topic with this stored name. */
+bool grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name);
+/* Returns false if the metadata of a new queue names a dead-letter exchange to which the current
+ * actor may not publish. Such an exchange takes the place of dead-letter-queue in this module. */
+bool grants_allow_forwarding(struct broker *b, struct slice map);
+/* If the forwarding of q is suspended, and the current actor, who has declared q again, has the
+ * permission, makes that actor the grantor. */
+void grants_adopt_forwarding(struct broker *b, const struct queue *q);
 
 /* Returns true if grants_enforce() may not have seen q since the access keys last changed. */
 bool grants_may_be_stale(const struct broker *b, const struct queue *q);

@@ -284,7 +284,9 @@ message_dead_letter(struct state *s,
         message_remove(s, m, is_dead_already ? REMOVED_MERGED : REMOVED_DISCARDED);
         return;
     }
-    events_count_dead_letter(s, m->queue);
+    /* Delays and retries are built from forwarding, so it causes no notification. */
+    if (reason == DEAD_MOVED || reason == DEAD_DAMAGED || !queue_forwards(q))
+        events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, m, reason);
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards

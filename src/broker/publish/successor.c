@@ -1,0 +1,211 @@
+/* Builds, admits and publishes the successors of dead letters. */
+#include "broker/publish/successor.h"
+
+#include "broker/internal.h"
+#include "broker/publish/publish.h"
+#include "broker/tenant/grants.h"
+#include "broker/topic/route.h"
+#include "encoding/amqp091_death.h"
+#include "protocol/content/to_amqp091.h"
+#include "queue/forward_fields.h"
+
+/* A destination with fewer messages than this may be waiting for the successor. */
+#define STARVED_MESSAGES 16
+/* The properties must fit in one content header frame, together with x-delivery-count. */
+#define BLOCK_MAX_BYTES  131000
+
+/* The values of `reason` in x-death. Dead letters with other reasons are not forwarded. */
+static const char *const REASONS[DEAD_REASONS] = {
+    [DEAD_NACK] = AMQP091_REJECTED,
+    [DEAD_ATTEMPTS] = "delivery_limit",
+    [DEAD_EXPIRED] = "expired",
+    [DEAD_MAX_LENGTH] = "maxlen",
+};
+
+/* What the routing of one successor must avoid, and what it has found. */
+struct survey {
+    const struct publish_fields *publish;
+    struct amqp091_trail trail;
+    uint32_t destinations;
+    uint64_t max_messages; /* The most messages in one destination. */
+    uint64_t last_dead;    /* The number of dead letters in the last destination. */
+    bool is_oversized;     /* True if the message would not fit in a destination that was empty. */
+};
+
+static struct slice
+name_of(const struct queue *q)
+{
+    return metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
+}
+
+static bool
+is_on_trail(const struct amqp091_trail *trail, unsigned from, const struct queue *q)
+{
+    if (from >= trail->count || !queue_forwards(q))
+        return false;
+    struct slice name = name_of(q);
+    for (unsigned i = from; i < trail->count; i++)
+        if (slice_equal(trail->queues[i], name))
+            return true;
+    return false;
+}
+
+static bool
+excludes_cb(void *ctx, const struct queue *q)
+{
+    struct survey *v = ctx;
+    if (is_on_trail(&v->trail, 0, q))
+        return true;
+    v->destinations++;
+    v->max_messages = max_u64(v->max_messages, q->counts.messages);
+    v->last_dead = q->counts.dead;
+    v->is_oversized |=
+        v->publish->body->size + MESSAGE_COST_BYTES > q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
+        (q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_REJECT &&
+         v->publish->counted_bytes > q->settings[SETTING_MAX_LENGTH_BYTES]);
+    return false;
+}
+
+/* A single destination may be full of its own dead letters, for example in a retry loop. With more
+ * destinations those count, because the copies could otherwise multiply beyond every quota. */
+static bool
+is_starved(const struct survey *v)
+{
+    return v->destinations > 0 &&
+           v->max_messages - (v->destinations == 1 ? v->last_dead : 0) < STARVED_MESSAGES;
+}
+
+static enum successor_verdict
+admit(struct broker *b, struct successor *s, struct survey *v)
+{
+    const struct route_options options = {
+        .allows_internal = true, .excludes_cb = excludes_cb, .ctx = v};
+    if (publish_check_size(s->to->queue, &s->publish) != 0 ||
+        s->publish.fields.attributes_size > BLOCK_MAX_BYTES)
+        return SUCCESSOR_UNROUTABLE;
+    publish_apply_defaults(b, s->to->queue, &s->publish);
+    s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
+    struct route_result r = route_admit(b, s->to, s->tenant, &s->publish, &options);
+    if (r.result == SEND_FAILED) {
+        v->destinations = 0;
+        b->memory.is_for_progress = true;
+        r = route_admit(b, s->to, s->tenant, &s->publish, &options);
+        b->memory.is_for_progress = false;
+        if (r.result == SEND_STORED && !is_starved(v))
+            return SUCCESSOR_WAITS;
+    }
+    if (r.result == SEND_STORED)
+        return SUCCESSOR_ADMITTED;
+    bool is_final = r.result == SEND_UNROUTABLE || v->is_oversized ||
+                    r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
+                    r.code == FAILURE_REQUEST_SIZE;
+    return is_final ? SUCCESSOR_UNROUTABLE : SUCCESSOR_WAITS;
+}
+
+/* Copies m with a new address and further headers. Returns false if the allocation fails. */
+static bool
+build(const struct message *m,
+      const struct amqp091_block *address,
+      struct slice headers,
+      struct publish_fields *publish)
+{
+    struct message_fields *f = &publish->fields;
+    struct content content;
+    struct amqp091_properties p;
+    struct bytes old = {0};
+    struct bytes block = {0};
+    content_to_amqp091(&content, &m->id, m->body, &m->fields, headers, &old);
+    (void)amqp091_properties_read(slice_of(old.data, old.size), &p);
+    p.values[AMQP091_PROPERTY_EXPIRATION] = (struct slice){0};
+    amqp091_block_put(&block, address);
+    amqp091_properties_put(&block, &p, (struct slice){0});
+    *f = message_fields_default();
+    f->type = content.type == BODY_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
+    f->durability = m->fields.durability;
+    f->attributes_kind = ATTRIBUTES_AMQP091;
+    if (p.values[AMQP091_PROPERTY_PRIORITY].size > 0)
+        message_fields_set_rank(f, p.values[AMQP091_PROPERTY_PRIORITY].data[0]);
+    publish->uses_default_delay = publish->allows_late_delay = true;
+    publish->counted_bytes = (uint32_t)content.body.size;
+    bool has_memory = publish_set_parts(
+        publish, &(struct publish_parts){.body = content.body,
+                                         .key = message_key(m),
+                                         .attributes = slice_of(block.data, block.size)});
+    content_fini(&content);
+    bytes_fini(&old);
+    bytes_fini(&block);
+    return has_memory;
+}
+
+/* Sets s->to and s->tenant. Returns false if the target is missing or is not permitted. */
+static bool
+find_target(struct broker *b,
+            const struct queue *q,
+            const struct forward_target *target,
+            struct successor *s)
+{
+    char name[STORED_NAME_BYTES + 1];
+    struct dead_grant grant = metadata_dead_grant(metadata_slice(q->metadata));
+    const struct queue *to = state_queue_by_name(b->state, forward_target_name(target, name));
+    if (to == NULL || !grants_allow_publish(b, grant, name))
+        return false;
+    struct tenant *tenant =
+        grant.grantor.size == 0 ? NULL : tenant_find(b->state, grantor_key_id(grant.grantor));
+    *s = (struct successor){.to = leader_queue_of(to), .tenant = tenant != NULL ? tenant : q->tenant};
+    return true;
+}
+
+enum successor_verdict
+successor_admit(struct broker *b, const struct message *m, struct successor *ret)
+{
+    const struct queue *q = m->queue;
+    struct forward_target target;
+    work_charge(b, WORK_DECISION_STEPS);
+    if (m->is_damaged || REASONS[m->dead_reason] == NULL ||
+        !forward_target_get(metadata_slice(q->metadata), &target))
+        return SUCCESSOR_NONE;
+    const struct amqp091_death death = {name_of(q), slice_from_text(REASONS[m->dead_reason]),
+                                        m->dead_ms / 1000};
+    struct amqp091_block old = {.routing_key = death.queue};
+    if (m->fields.attributes_kind == ATTRIBUTES_AMQP091)
+        old = amqp091_block_read(message_attributes(m));
+    if (!target.has_key)
+        target.key = old.routing_key;
+    if (target.key.size > AMQP091_SHORT_BYTES || !find_target(b, q, &target, ret))
+        return SUCCESSOR_UNROUTABLE;
+    if (queue_is_fenced(ret->to->queue))
+        return SUCCESSOR_WAITS;
+    work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
+                       4 * (uint64_t)m->fields.attributes_size);
+    const struct amqp091_block address = {target.exchange, target.key, .is_forwarded = true};
+    struct survey survey = {.publish = &ret->publish};
+    struct bytes headers = {0};
+    enum successor_verdict verdict = SUCCESSOR_WAITS;
+    /* Ordinary topics and bindings that catch up ignore excludes_cb, so their cycles end here. An
+     * operator's redrive is no cycle. */
+    if (!amqp091_put_death(&headers, &old, &death, &survey.trail) ||
+        (m->delivery.renewed_secs == 0 && is_on_trail(&survey.trail, 1, q)))
+        verdict = SUCCESSOR_UNROUTABLE;
+    else if (build(m, &address, slice_of(headers.data, headers.size), &ret->publish))
+        verdict = admit(b, ret, &survey);
+    if (verdict != SUCCESSOR_ADMITTED)
+        blob_put(ret->publish.body);
+    bytes_fini(&headers);
+    return verdict;
+}
+
+void
+successor_publish(struct broker *b, struct message *m, struct successor *s)
+{
+    struct leader_queue *from = leader_queue_of(m->queue);
+    const struct record_message fields = {.id = m->id, .removal = REMOVED_MOVED};
+    uint64_t batch;
+    batch_pin(b);
+    message_remove(b->state, m, REMOVED_MOVED);
+    batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
+    (void)publish_message(b, s->to, s->tenant, &s->publish, &batch);
+    batch_unpin(b);
+    s->to->used_ms = b->clock.time_ms;
+    if (s->to->queue->topic == NULL)
+        dispatch_soon(b, s->to);
+}

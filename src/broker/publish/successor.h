@@ -1,0 +1,36 @@
+/* Replaces one dead letter with its successor, which is the message that is published to the
+ * queue's dead-letter exchange. broker/delivery/forward.h decides when. Leader only.
+ *
+ * The successor is an AMQP 0-9-1 message, whatever the protocol of the original was. It is
+ * published with the permissions of the queue's grantor (broker/tenant/grants.h), and is charged to
+ * that key. It passes the ordinary admission, except for the rate quotas. */
+#ifndef HF_BROKER_SUCCESSOR_H
+#define HF_BROKER_SUCCESSOR_H
+
+#include "rpc/rpc.h"
+
+struct broker;
+struct message;
+
+enum successor_verdict {
+    SUCCESSOR_ADMITTED,
+    SUCCESSOR_WAITS,      /* A destination is full or is moving, or space is short. */
+    SUCCESSOR_UNROUTABLE, /* The message has no permitted destination that can ever accept it. */
+    SUCCESSOR_NONE,       /* The message is corrupt, or an operator has dead-lettered it. */
+};
+
+struct successor {
+    struct leader_queue *to; /* A queue or topic. */
+    struct tenant *tenant;
+    struct publish_fields publish;
+};
+
+/* Builds and routes the successor of m, which may be a copy of a paged-out dead letter. Adds no
+ * record. After SUCCESSOR_ADMITTED, the caller owns ret->publish.body. */
+enum successor_verdict
+successor_admit(struct broker *b, const struct message *m, struct successor *ret) MUST_USE;
+/* Deletes the resident dead letter m and publishes its successor, in one log entry. No other publish
+ * may have been admitted in between. Takes ownership of s->publish.body. */
+void successor_publish(struct broker *b, struct message *m, struct successor *s);
+
+#endif
