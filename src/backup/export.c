@@ -540,6 +540,9 @@ put_references(struct exporter *e)
     bool has_subscriptions = q->topic != NULL && !is_renamed(e);
     for (uint32_t i = 0; has_subscriptions && i < q->topic->subscription_count; i++)
         put_binding(e, q->topic->subscriptions[i]);
+    const struct subscription *sub = subscription_first_of(e->state, slice_from_text(q->name));
+    for (; has_subscriptions && sub != NULL; sub = subscription_next_of(sub))
+        put_binding(e, sub);
     (void)put_readers(e, false);
     LIST_FOREACH (node, &e->state->queues) {
         const struct queue *source = CONTAINER_OF(node, struct queue, in_state);

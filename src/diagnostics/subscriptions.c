@@ -55,7 +55,7 @@ subscription_put(struct json_writer *w, const struct subscription *sub, size_t p
     json_put_u64(w, "lag", subscription_lag(sub));
     json_put_u64(w, "missed", f->position.missed);
     json_put_bool(w, "has_archive", sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] != 0);
-    if (sub->queue == NULL)
+    if (subscription_receiver(sub) == NULL)
         json_put_bool(w, "queue_missing", true);
     if (f->options.fallback.size > 0)
         json_put_text(w, "fallback_queue", f->options.fallback);
@@ -66,6 +66,6 @@ topic_missing_queues(const struct topic *t)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++)
-        count += t->subscriptions[i]->queue == NULL;
+        count += subscription_receiver(t->subscriptions[i]) == NULL;
     return count;
 }

@@ -366,7 +366,7 @@ collect_subscription(const struct state *s,
     to->lag = subscription_lag(sub);
     to->paused = sub->fields.position.is_paused;
     to->missed = sub->fields.position.missed;
-    to->queue_missing = sub->queue == NULL;
+    to->queue_missing = subscription_receiver(sub) == NULL;
     if (sub->queue == NULL)
         return;
     to->dead = queue_dead_letters(s, sub->queue);

@@ -191,7 +191,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (data[0] % 4 == 0) {
         check_up(rest);
     } else if (data[0] % 4 == 1) {
-        check_down(rest, (enum api_operation)(data[0] / 4 % (API_SUBSCRIPTION_LIST + 1)));
+        check_down(rest, (enum api_operation)(data[0] / 4 % (API_UNBIND + 1)));
     } else {
         struct state *state = state_new();
         struct gateway *g = gateway_with_clients(state);

@@ -306,7 +306,7 @@ describe(struct bytes *text, const struct subscription *sub, bool is_of_topic, s
     if (sub->fields.position.is_suspended)
         bytes_printf(text, "; the key %s has lost its permission",
                      (const char *)sub->fields.grantor.data);
-    if (sub->queue == NULL)
+    if (subscription_receiver(sub) == NULL)
         bytes_put_text(text, "; the queue does not exist");
 }
 

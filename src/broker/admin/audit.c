@@ -203,10 +203,21 @@ begin_subscription(const struct broker *b,
         json_put_text(&d->w, "queue", sub->fields.queue);
 }
 
+/* Returns true if a client changes the bindings of a short-lived queue or exchange. */
+static bool
+is_routine_binding(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *to = subscription_receiver(sub);
+    return b->actor.via == VIA_AMQP && sub->fields.options.language == FILTER_BINDINGS &&
+           (sub->topic->is_transient || (to != NULL && to->is_transient));
+}
+
 void
 audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_queue)
 {
     struct draft d;
+    if (is_routine_binding(b, sub))
+        return;
     begin_subscription(b, &d, EVENT_SUBSCRIPTION_CREATE, sub);
     put_options(&d, &sub->fields.options);
     put_unless_zero(&d, "from_ms", sub->fields.position.from_ms);
@@ -219,6 +230,9 @@ void
 audit_subscription(struct broker *b, const struct subscription *sub, enum event_action action)
 {
     struct draft d;
+    if ((action == EVENT_FILTER || action == EVENT_SUBSCRIPTION_DELETE) &&
+        is_routine_binding(b, sub))
+        return;
     begin_subscription(b, &d, action, sub);
     if (action == EVENT_PAUSE && sub->fields.position.is_suspended)
         json_put_text(&d.w, "denied_key", sub->fields.grantor);

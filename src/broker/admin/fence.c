@@ -81,16 +81,36 @@ fallback_of(const struct state *s, const struct subscription *sub)
     return name.size == 0 ? NULL : state_queue_by_name(s, name);
 }
 
+static struct queue *
+alternate_of(const struct state *s, const struct queue *q)
+{
+    struct queue *to =
+        topic_is_exchange(q) ? state_queue_by_name(s, q->topic->routing.alternate) : NULL;
+    return topic_is_exchange(to) ? to : NULL;
+}
+
+/* Adds the exchanges that have a binding to q. Returns false if the group is full. */
+static bool
+add_sources(const struct state *s, struct fence_group *group, const struct queue *q)
+{
+    const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) /* bound: LIMIT_QUEUE_SUBSCRIPTIONS */
+        if (topic_is_exchange(sub->topic) && !add_member(group, sub->topic))
+            return false;
+    return true;
+}
+
 /* Adds the queues that can receive messages from q. Returns false if the group is full. */
 static bool
 add_receivers(const struct state *s, struct fence_group *group, const struct queue *q)
 {
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
-        if (!add_member(group, sub->queue) || !add_member(group, fallback_of(s, sub)))
+        if (!add_member(group, subscription_receiver(sub)) ||
+            !add_member(group, fallback_of(s, sub)))
             return false;
     }
-    return add_member(group, queue_dead_target(s, q));
+    return add_member(group, alternate_of(s, q)) && add_member(group, queue_dead_target(s, q));
 }
 
 static struct fence_obstacle
@@ -98,7 +118,7 @@ check_member(const struct queue *root, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);
     if (name_is_reserved(slice_from_text(q->name)) || metadata_has(map, METADATA_CONNECTION) ||
-        metadata_has(map, METADATA_HAD_CONSUMER))
+        (q->topic == NULL && metadata_has(map, METADATA_HAD_CONSUMER)))
         return (struct fence_obstacle){OBSTACLE_RESERVED, q, NULL};
     if (queue_is_fenced(q))
         return (struct fence_obstacle){OBSTACLE_FENCED, q, NULL};
@@ -110,7 +130,7 @@ check_member(const struct queue *root, const struct queue *q)
             return (struct fence_obstacle){OBSTACLE_TASK, q, q};
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
-        if (sub->queue == NULL)
+        if (subscription_receiver(sub) == NULL)
             return (struct fence_obstacle){OBSTACLE_MISSING_QUEUE, q, NULL};
         if (subscription_lag(sub) > 0)
             return (struct fence_obstacle){OBSTACLE_BEHIND, sub->queue, q};
@@ -130,9 +150,13 @@ check_outsider(const struct state *s, const struct fence_group *sorted, const st
     to = task == NULL ? NULL : state_queue(s, task->target);
     if (is_in_sorted(sorted, to))
         return (struct fence_obstacle){OBSTACLE_TASK, to, q};
+    to = alternate_of(s, q);
+    if (is_in_sorted(sorted, to))
+        return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
-        to = is_in_sorted(sorted, sub->queue) ? sub->queue : fallback_of(s, sub);
+        to = is_in_sorted(sorted, subscription_receiver(sub)) ? subscription_receiver(sub)
+                                                              : fallback_of(s, sub);
         if (is_in_sorted(sorted, to))
             return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
     }
@@ -145,8 +169,10 @@ fence_plan(const struct state *s, const struct queue *root, struct fence_group *
     struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
     ret_group->count = 1;
     ret_group->members[0] = state_queue(s, root->number);
+    /* A queue often has bindings from several exchanges, none of which could move alone. */
     for (uint32_t i = 0; i < ret_group->count; i++)
-        if (!add_receivers(s, ret_group, ret_group->members[i]))
+        if (!add_receivers(s, ret_group, ret_group->members[i]) ||
+            (topic_is_exchange(root) && !add_sources(s, ret_group, ret_group->members[i])))
             return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
     struct fence_group sorted = *ret_group;
     qsort(sorted.members, sorted.count, sizeof(struct queue *), compare_addresses);

@@ -703,8 +703,10 @@ add_binding(struct import *x, const struct import_frame *frame)
     const struct queue *q = x->queues[0];
     struct slice queue = frame->binding.queue;
     struct slice topic = name_plain(frame->name);
-    if (!slice_equal(slice_from_text(q->name), q->topic != NULL ? frame->name : queue) ||
-        !operate_is_queue_name(queue) || !utf8_is_valid(topic))
+    struct slice own = slice_from_text(q->name);
+    if (!(slice_equal(own, queue) || (q->topic != NULL && slice_equal(own, frame->name))) ||
+        !(name_is_topic(queue) ? utf8_is_valid(queue) : operate_is_queue_name(queue)) ||
+        !utf8_is_valid(topic))
         return FAILURE_IMPORT_DATA;
     const struct queue *to = state_queue_by_name(x->b->state, frame->name);
     if (to != q && awaits_archive(to))

@@ -16,6 +16,7 @@
 #include "broker/broker.h"
 #include "broker/client/client.h"
 #include "broker/client/jms_subscriber.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/retry.h"
@@ -251,6 +252,10 @@ delete_queue(struct broker *b, struct queue *q)
         c->consumer = NULL;
         client_free(b, c);
     }
+    const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) /* bound: LIMIT_QUEUE_SUBSCRIPTIONS */
+        if (sub->topic->is_transient)
+            temporary_check_soon(b, leader_queue_of(sub->topic));
     /* The messages are freed when the deletion commits. */
     work_charge(b, DELETION_STEPS + WORK_VISIT_STEPS * (q->counts.messages - q->counts.paged));
     leader_queue_free(b, lq);
@@ -431,6 +436,9 @@ operate_set_settings(struct broker *b,
     for (uint32_t i = 0; i < set->count; i++) {
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->min || set->items[i].value > info->max)
+            return ST_RANGE;
+        if (set->items[i].id == SETTING_ARCHIVE_MAX_BYTES && set->items[i].value > 0 &&
+            topic_is_exchange(q))
             return ST_RANGE;
         if (set->items[i].id == SETTING_KEY_MODE &&
             !operate_may_set_key_mode(q, set->items[i].value))

@@ -20,6 +20,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/grants.h"
+#include "broker/topic/exchanges.h"
 #include "broker/topic/rewind.h"
 #include "broker/topic/topics.h"
 #include "rpc/api_subscription.h"
@@ -190,6 +191,8 @@ create(struct broker *b,
         return FAILURE_DENIED;
     if (topic == NULL)
         return FAILURE_NO_TOPIC;
+    if (topic_is_exchange(topic))
+        return FAILURE_IS_EXCHANGE;
     request->is_new = subscription_find(topic, given->queue) == NULL;
     unsigned code = request->is_new ? store_with_replay(b, topic, NULL, given, request) : 0;
     if (code != 0)
@@ -276,6 +279,8 @@ list_topic(const struct broker *b,
            struct api_request *request)
 {
     const struct topic *t = topic->topic;
+    if (topic_is_exchange(topic))
+        return; /* SNS has no way to describe bindings. */
     bool sees_all = allows_topic(b, request, topic, ACCESS_TO_SEE);
     for (uint32_t i = topic_subscription_from(t, after, true); i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
@@ -331,7 +336,8 @@ execute(struct broker *b, const struct queue *topic, struct api_request *request
         return create(b, topic, &given, request);
     if (request->operation == API_SUBSCRIPTION_LIST)
         return list(b, topic, &given, request);
-    const struct subscription *sub = topic == NULL ? NULL : subscription_find_id(topic, &given.id);
+    const struct subscription *sub =
+        topic_is_exchange(topic) ? NULL : subscription_find_id(topic, &given.id);
     if (sub == NULL)
         return FAILURE_NO_SUBSCRIPTION;
     if (request->operation == API_SUBSCRIPTION_SET)
@@ -344,6 +350,7 @@ execute(struct broker *b, const struct queue *topic, struct api_request *request
 void
 api_subscription(struct broker *b, const struct queue *topic, struct api_request *request)
 {
-    unsigned code = execute(b, topic, request);
+    unsigned code =
+        request->operation >= API_BIND ? exchange_execute(b, request) : execute(b, topic, request);
     api_finish(b, request, code, batch_required_for_read(b));
 }

@@ -118,6 +118,8 @@ check(struct broker *b, const struct request *login, const struct subscription_o
     if (state_queue_by_name(b->state, topic) == NULL &&
         (!link->may_create || name_is_reserved(topic)))
         return FAILURE_NO_TOPIC;
+    if (topic_is_exchange(state_queue_by_name(b->state, topic)))
+        return FAILURE_IS_EXCHANGE;
     if (name_is_reserved(topic) &&
         (name_is_durable(name) || !temporary_is_owner(b, topic, &login->rpc)))
         return FAILURE_NOT_OWNER;

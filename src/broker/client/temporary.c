@@ -209,6 +209,8 @@ unused_left_ms(const struct broker *b, const struct leader_queue *lq)
     uint64_t expires_ms;
     if (consumers_count(lq) > 0)
         return NEVER;
+    if (lq->queue->topic != NULL && lq->queue->topic->subscription_count > 0)
+        return NEVER;
     if (has_flag(lq->queue, METADATA_HAD_CONSUMER))
         return 0;
     if (!get_number(lq->queue, METADATA_EXPIRES_MS, &expires_ms))

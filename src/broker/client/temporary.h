@@ -6,6 +6,7 @@
  * - METADATA_CONNECTION: the queue ends with that connection (broker/client/connection.h). With
  *   METADATA_LINK_LIFETIME, it can end earlier, depending on its links.
  * - METADATA_AUTO_DELETE: the queue ends when it has no consumer, once it has had one.
+ *   The consumers of a topic are its subscriptions.
  * - METADATA_EXPIRES_MS: the queue ends after that time without a consumer or other use. Uses are
  *   not logged, so a new leader restarts the time.
  *

@@ -50,14 +50,26 @@ needs_permissions(struct slice grantor)
 
 /* --- Bindings --- */
 
+bool
+grants_allow_binding(struct broker *b,
+                     struct slice key_id,
+                     const char *topic,
+                     const char *destination)
+{
+    const struct queue *q = state_queue_by_name(b->state, slice_from_text(topic));
+    bool is_ordinary = q != NULL && !topic_is_exchange(q);
+    return authz_key_allows(b, key_id, topic, is_ordinary ? ACCESS_TO_SET : ACCESS_CONSUME) &&
+           authz_key_allows(b, key_id, destination,
+                            is_ordinary ? ACCESS_TO_SET : ACCESS_PUBLISH | ACCESS_CONSUME);
+}
+
 static bool
 may_bind(struct broker *b, struct slice grantor, const struct subscription *sub)
 {
     struct slice fallback = sub->fields.options.fallback;
     grantor = apply_demotion(b, grantor, sub->fields.position.is_suspended);
     return !needs_permissions(grantor) ||
-           (authz_key_allows(b, grantor, sub->topic->name, ACCESS_TO_SET) &&
-            authz_key_allows(b, grantor, subscription_queue_name(sub), ACCESS_TO_SET) &&
+           (grants_allow_binding(b, grantor, sub->topic->name, subscription_queue_name(sub)) &&
             (fallback.size == 0 ||
              authz_key_allows(b, grantor, (const char *)fallback.data, ACCESS_PUBLISH)));
 }
@@ -119,14 +131,27 @@ grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name
     return !needs_permissions(grantor) || authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
 }
 
-/* Returns false if the metadata has a dead-letter exchange that the grantor may not use. If each
+/* Returns true if q has a dead-letter exchange or an alternate exchange. */
+static bool
+names_exchange(const struct queue *q)
+{
+    return q->topic != NULL ? q->topic->routing.alternate.size > 0 : queue_forwards(q);
+}
+
+/* Returns false if the metadata has such an exchange that the grantor may not use. If each
  * message names its own queue, that is checked later, and the grantor must be able to declare q. */
 static bool
 may_forward(struct broker *b, struct slice grantor, struct slice map, const struct queue *q)
 {
     struct forward_target target;
     char name[STORED_NAME_BYTES + 1];
-    if (!needs_permissions(grantor) || !forward_target_get(map, &target))
+    struct slice alternate = metadata_attribute(map, METADATA_ALTERNATE_TOPIC);
+    if (!needs_permissions(grantor))
+        return true;
+    if (alternate.size > 0)
+        return name_of_topic(alternate, name).size > 0 &&
+               authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
+    if (!forward_target_get(map, &target))
         return true;
     if (target.exchange.size == 0 && !target.has_key)
         return q == NULL || authz_key_allows(b, grantor, q->name, ACCESS_PUBLISH | ACCESS_CONSUME);
@@ -143,7 +168,7 @@ grants_allow_forwarding(struct broker *b, struct slice map)
 void
 grants_adopt_forwarding(struct broker *b, const struct queue *q)
 {
-    if (!queue_forwards(q))
+    if (!names_exchange(q))
         return;
     grants_refresh_dead_target(b, q);
     if (!queue_dead_target_is_suspended(q) ||
@@ -157,7 +182,7 @@ void
 grants_adopt_dead_target(struct broker *b, const struct queue *q)
 {
     struct dead_grant grant = {.is_suspended = false};
-    if ((q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q)) || queue_forwards(q))
+    if ((q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q)) || names_exchange(q))
         grant.grantor = grants_current_grantor(b);
     broker_metadata_set_grant(b, q, grant);
     grants_enforce_dead_target(b, q);
@@ -187,10 +212,10 @@ grants_enforce(struct broker *b, const struct queue *q)
         return true;
     if (!work_may_continue(b))
         return false;
-    if (t == NULL) {
+    if (t == NULL || names_exchange(q))
         grants_enforce_dead_target(b, q);
+    if (t == NULL)
         return true;
-    }
     uint32_t i = 0;
     for (; i < t->subscription_count && work_may_continue(b); i++)
         grants_enforce_binding(b, store_demotion(b, t->subscriptions[i]));
@@ -203,7 +228,7 @@ grants_exist(const struct queue *q)
 {
     return q->topic == NULL ? q->metadata != NULL &&
                                   (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 || queue_forwards(q))
-                            : q->topic->subscription_count > 0;
+                            : q->topic->subscription_count > 0 || names_exchange(q);
 }
 
 /* --- Uses that precede the enforcement --- */
@@ -223,10 +248,20 @@ grants_await_suspension(struct broker *b, const struct subscription *sub)
            !may_bind(b, sub->fields.grantor, sub);
 }
 
+bool
+grants_deny_alternate(struct broker *b, const struct queue *q)
+{
+    if (!grants_may_be_stale(b, q))
+        return q->topic->routing.is_alternate_suspended;
+    struct slice map = metadata_slice(q->metadata);
+    struct dead_grant grant = metadata_dead_grant(map);
+    return !may_forward(b, apply_demotion(b, grant.grantor, grant.is_suspended), map, q);
+}
+
 void
 grants_refresh_dead_target(struct broker *b, const struct queue *q)
 {
-    if (q->topic != NULL || q->metadata == NULL || !grants_may_be_stale(b, q) || !grants_exist(q))
+    if (q->metadata == NULL || !grants_may_be_stale(b, q) || !grants_exist(q))
         return;
     const struct actor actor = b->actor;
     broker_set_actor(b, NULL); /* The current client has not made this change. */
@@ -248,8 +283,7 @@ grants_store_demotions(struct broker *b)
         work_charge(b, WORK_VISIT_STEPS * (1 + count));
         for (uint32_t i = 0; i < count; i++)
             (void)store_demotion(b, q->topic->subscriptions[i]);
-        if (q->topic == NULL &&
-            grantor_is_operator(metadata_dead_grant(metadata_slice(q->metadata)).grantor))
+        if (grantor_is_operator(metadata_dead_grant(metadata_slice(q->metadata)).grantor))
             grants_enforce_dead_target(b, q);
     }
 }

@@ -21,6 +21,17 @@ struct broker;
  * result is borrowed from the broker, and is valid until the actor changes. */
 struct slice grants_current_grantor(struct broker *b);
 
+/* Returns true if the access key may bind `destination` to `topic`. Both are stored names, and need
+ * not exist. An exchange needs lower permissions than an ordinary topic, whose publishers a full
+ * queue would block. */
+bool grants_allow_binding(struct broker *b,
+                          struct slice key_id,
+                          const char *topic,
+                          const char *destination);
+/* Returns true if the grantor of the exchange q may no longer publish to its alternate exchange. The
+ * grantor is stored like that of a dead-letter queue. */
+bool grants_deny_alternate(struct broker *b, const struct queue *q);
+
 /* Returns true if the subscription has stopped reading because its access key lacks a permission.
  * That includes one that was paused before the revocation, and a JMS subscriber. */
 bool grants_deny(struct broker *b, const struct subscription *sub);

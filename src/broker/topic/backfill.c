@@ -207,8 +207,12 @@ subscription_move(struct broker *b,
     record.queue = sub->topic->number;
     record.subscription =
         (struct subscription_fields){.queue = sub->fields.queue, .position = *position};
+    /* Only a queue can catch up, so a binding between exchanges resumes with the next message. */
+    if (sub->next_topic != NULL && !position->is_paused)
+        record.subscription.position.is_behind = false;
     batch_begin(b, is_sync);
-    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue), position);
+    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue),
+                      &record.subscription.position);
     batch_add(b, lq, &record);
     if (lq != NULL)
         notifications_schedule(b, lq);

@@ -16,6 +16,7 @@ struct broker;
  * binding exists, only calls broker_adopt_binding(). Returns 0, an error of broker_bind(), or:
  * - FAILURE_NO_TOPIC for a missing source, and FAILURE_NO_QUEUE for a missing destination.
  * - FAILURE_BOUND if the two have a subscription of another kind.
+ * - FAILURE_DENIED if the destination is a dedicated queue or its dead-letter queue.
  * - FAILURE_NOT_EXCHANGE, FAILURE_BINDING, FAILURE_BINDINGS or FAILURE_MOVING. */
 unsigned exchange_bind(struct broker *b, const struct binding_spec *spec) MUST_USE;
 /* Removes a binding if it exists, which can delete the source. Returns 0 or FAILURE_MOVING. */
@@ -28,9 +29,10 @@ unsigned exchange_execute(struct broker *b, const struct api_request *request) M
  * (broker/tenant/grants.h) may no longer publish to it. Adds no record. */
 struct queue *exchange_alternate(struct broker *b, const struct queue *q);
 
-/* Records that `topic` has a subscription, if it is an auto-delete exchange. */
-void exchange_mark_bound(struct broker *b, const struct queue *topic);
-/* Returns true if `topic` is an auto-delete exchange that has lost its last binding. */
-bool exchange_has_ended(const struct queue *topic);
+/* Returns 0 if `topic` can have a subscription with these options to the queue or topic `to`, which
+ * may be NULL. Otherwise returns FAILURE_IS_EXCHANGE, FAILURE_NOT_EXCHANGE or FAILURE_TOPIC_FILTER. */
+unsigned exchange_check_subscription(const struct queue *topic,
+                                     const struct queue *to,
+                                     const struct subscription_options *options) MUST_USE;
 
 #endif

@@ -4,6 +4,7 @@
  * entry, so the operation is atomic on every node. */
 #include "broker/topic/topics.h"
 
+#include "base/crc32c.h"
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
@@ -15,6 +16,7 @@
 #include "broker/tenant/change_rate.h"
 #include "broker/tenant/grants.h"
 #include "broker/tenant/quota.h"
+#include "broker/topic/exchanges.h"
 #include "broker/topic/rewind.h"
 #include "queue/record/record_check.h"
 
@@ -52,6 +54,8 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     record.queue = operate_create_queue(b, &stored)->number;
     operate_apply(b, &record);
     audit_creation(b, state_queue(b->state, record.queue));
+    if (topic_is_exchange(state_queue(b->state, record.queue)))
+        grants_adopt_dead_target(b, state_queue(b->state, record.queue));
     batch_unpin(b);
     return 0;
 }
@@ -92,6 +96,31 @@ is_blocked(const struct queue *q, bool is_import)
     return q != NULL && queue_is_fenced(q) && !(is_import && queue_is_importing(q));
 }
 
+/* Stores the options and their cost in `fields`. If `payer` is NULL, the account stays the same.
+ * Returns 0 or an error code. */
+static unsigned
+charge_options(const struct broker *b,
+               const struct subscription_options *options,
+               const struct tenant *payer,
+               struct subscription_fields *fields)
+{
+    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
+    if (predicate == NULL)
+        return FAILURE_TOPIC_FILTER;
+    uint64_t cost_bytes = SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
+                          (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
+    predicate_free(predicate);
+    uint64_t account = payer != NULL ? payer->account : fields->account;
+    unsigned code =
+        admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
+    if (code != 0)
+        return code;
+    fields->options = *options;
+    fields->account = account;
+    fields->cost_bytes = (uint32_t)cost_bytes;
+    return 0;
+}
+
 /* Stores the options in the SUBSCRIPTION_SET record, and charges their memory to the current actor.
  * The other fields of the record must be set. Returns 0 or an error code. */
 static unsigned
@@ -101,7 +130,6 @@ set_options(const struct broker *b,
             struct record *record)
 {
     struct subscription_fields *fields = &record->subscription;
-    const struct tenant *creator = operate_creator(b);
     unsigned code = check_options(options);
     if (code != 0)
         return code;
@@ -109,26 +137,20 @@ set_options(const struct broker *b,
         is_blocked(state_queue_by_name(b->state, fields->queue), is_import) ||
         is_blocked(state_queue_by_name(b->state, options->fallback), is_import))
         return FAILURE_MOVING;
-    /* JMS clients create subscribers without filters at a high rate, and do not retry. */
-    if (!is_import && options->filter.size + options->notes.size > 0)
+    code = exchange_check_subscription(state_queue(b->state, record->queue),
+                                       state_queue_by_name(b->state, fields->queue), options);
+    /* Clients create first bindings, and JMS subscribers without filters, at a high rate and do not
+     * retry. Those records are no larger than their requests. */
+    bool is_first_binding = options->language == FILTER_BINDINGS && fields->cost_bytes == 0;
+    if (code == 0 && !is_import && !is_first_binding &&
+        options->filter.size + options->notes.size > 0)
         code = change_rate_admit(b, state_queue_by_name(b->state, fields->queue),
                                  options->filter.size + options->notes.size);
     if (code != 0)
         return code;
-    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
-    if (predicate == NULL)
-        return FAILURE_TOPIC_FILTER;
-    uint64_t cost_bytes = SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
-                          (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
-    predicate_free(predicate);
-    uint64_t account = creator != NULL ? creator->account : fields->account;
-    code =
-        admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
+    code = charge_options(b, options, operate_creator(b), fields);
     if (code != 0)
         return code;
-    fields->options = *options;
-    fields->account = account;
-    fields->cost_bytes = (uint32_t)cost_bytes;
     return record_decodes(record) ? 0 : FAILURE_INTERNAL;
 }
 
@@ -160,7 +182,7 @@ uint32_t
 topics_count_subscriptions(const struct state *s, struct slice queue)
 {
     const struct queue *q = state_queue_by_name(s, queue);
-    if (q != NULL)
+    if (q != NULL && q->topic == NULL)
         return q->subscription_count;
     uint32_t count = 0;
     const struct subscription *sub = subscription_first_of(s, queue);
@@ -227,6 +249,7 @@ store_new(struct broker *b, const struct record *record, bool is_dedicated)
 {
     const struct subscription *sub = store(b, record);
     audit_subscribe(b, sub, is_dedicated);
+    temporary_add_consumer(b, leader_queue_of(sub->topic));
     grants_enforce_binding(b, sub);
 }
 
@@ -253,7 +276,7 @@ broker_bind(struct broker *b,
     struct record record;
     struct tenant *creator = operate_creator(b);
     const struct queue *q = state_queue_by_name(b->state, queue);
-    if (!operate_is_queue_name(queue))
+    if (!operate_is_queue_name(queue) && (q == NULL || options->language != FILTER_BINDINGS))
         return FAILURE_NAME;
     unsigned code = plan_subscription(b, topic, queue, options, from_ms, false, &record);
     if (code != 0)
@@ -280,7 +303,8 @@ topics_import_binding(struct broker *b,
     unsigned code = plan_subscription(b, topic, from->queue, &from->options, 0, true, &record);
     if (code != 0)
         return code;
-    if (state_queue_by_name(b->state, from->queue) == NULL && !from->options.outlives_queue)
+    if (state_queue_by_name(b->state, from->queue) == NULL &&
+        (!from->options.outlives_queue || name_is_topic(from->queue)))
         return FAILURE_NO_QUEUE;
     const struct topic *t = topic->topic;
     fields->position = from->position;
@@ -298,6 +322,7 @@ topics_import_binding(struct broker *b,
     fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
     fields->grantor = from->grantor;
     audit_subscribe(b, store(b, &record), false);
+    temporary_add_consumer(b, leader_queue_of(topic));
     return 0;
 }
 
@@ -322,6 +347,48 @@ broker_set_subscription(struct broker *b,
     sub = store(b, &record);
     audit_subscription(b, sub, EVENT_FILTER);
     grants_enforce_binding(b, sub);
+    batch_unpin(b);
+    return 0;
+}
+
+/* Reduces the filter in `fields` to the part in which it differs from `old`. */
+static void
+reduce_to_edit(struct slice old, struct subscription_fields *fields)
+{
+    struct slice text = fields->options.filter;
+    size_t common = min_u64(old.size, text.size);
+    size_t head = 0;
+    size_t tail = 0;
+    while (head < common && old.data[head] == text.data[head])
+        head++;
+    while (head + tail < common && old.data[old.size - 1 - tail] == text.data[text.size - 1 - tail])
+        tail++;
+    fields->edit = (struct filter_edit){(uint32_t)head, (uint32_t)(old.size - head - tail),
+                                        crc32c(0, old.data, old.size)};
+    fields->options.filter = slice_of(text.data + head, text.size - head - tail);
+}
+
+unsigned
+topics_edit_filter(struct broker *b, const struct subscription *sub, struct slice text)
+{
+    struct record record = {
+        .type = RECORD_SUBSCRIPTION_EDIT, .queue = sub->topic->number, .subscription = sub->fields};
+    struct subscription_options options = sub->fields.options;
+    struct slice old = options.filter;
+    if (is_blocked(sub->topic, false) || is_blocked(subscription_receiver(sub), false))
+        return FAILURE_MOVING;
+    options.filter = text;
+    work_charge(b, text.size);
+    unsigned code = charge_options(b, &options, text.size > old.size ? operate_creator(b) : NULL,
+                                   &record.subscription);
+    if (code != 0)
+        return code;
+    reduce_to_edit(old, &record.subscription);
+    batch_pin(b);
+    state_apply_record(b->state, &record, batch_begin(b, true));
+    batch_add(b, NULL, &record);
+    catch_up_update(b, sub);
+    audit_subscription(b, sub, EVENT_FILTER);
     batch_unpin(b);
     return 0;
 }
@@ -359,6 +426,7 @@ broker_unbind(struct broker *b, const struct subscription *sub)
     audit_subscription(b, sub, EVENT_SUBSCRIPTION_DELETE);
     batch_add(b, NULL, &record);
     subscription_delete(b->state, subscription_find(sub->topic, sub->fields.queue));
+    temporary_check_soon(b, leader_queue_of(state_queue(b->state, record.queue)));
     batch_unpin(b);
 }
 

@@ -14,8 +14,6 @@
 /* The original and the stored name of the alternate exchange. */
 #define METADATA_ALTERNATE       "alternate-exchange"
 #define METADATA_ALTERNATE_TOPIC "alternateTopic"
-/* Marks an auto-delete exchange that has had a binding. Only the broker sets it. */
-#define METADATA_WAS_BOUND       "wasBound"
 
 #define ROUTING_DELAYED_NAME "x-delayed-message"
 

@@ -149,7 +149,9 @@ uint64_t
 subscription_lag(const struct subscription *sub)
 {
     const struct subscription_position *position = &sub->fields.position;
-    return position->is_behind ? sub->topic->topic->end.sequence - position->cursor.sequence : 0;
+    return position->is_behind && sub->next_topic == NULL
+               ? sub->topic->topic->end.sequence - position->cursor.sequence
+               : 0;
 }
 
 uint64_t

@@ -501,8 +501,7 @@ encode_request_suite(void)
     tcase_add_test(t, a_credit_round_trips);
     tcase_add_test(t, an_admin_request_round_trips);
     tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN, RPC_REFUSED + 1);
-    tcase_add_loop_test(t, an_api_request_of_any_operation_round_trips, 0,
-                        API_SUBSCRIPTION_LIST + 1);
+    tcase_add_loop_test(t, an_api_request_of_any_operation_round_trips, 0, API_UNBIND + 1);
     tcase_add_test(t, a_reattach_round_trips);
     tcase_add_loop_test(t, a_signal_round_trips, RPC_CLOSED, RPC_PROGRESS + 1);
     tcase_add_test(t, out_of_range_fields_are_rejected);

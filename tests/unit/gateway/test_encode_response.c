@@ -515,7 +515,7 @@ encode_response_suite(void)
     tcase_add_loop_test(t, received_messages_round_trip, API_RECEIVE, API_PEEK + 1);
     tcase_add_test(t, a_received_message_that_the_node_lacks_is_omitted);
     tcase_add_loop_test(t, queue_and_task_descriptions_round_trip, API_QUEUE_CREATE,
-                        API_SUBSCRIPTION_LIST + 1);
+                        API_UNBIND + 1);
     tcase_add_loop_test(t, consecutive_deliveries_carry_a_shared_body_once, 0, 2);
     tcase_add_test(t, a_durable_body_is_sent_by_reference_and_awaited);
     tcase_add_loop_test(t, a_body_that_no_state_has_is_sent_inline, 0, 2);
