@@ -37,7 +37,7 @@ static const char HELP[] =
     "  --key ID:SECRET   use this access key (default: a random one)\n"
     "  --base-port PORT  first port of the range (default 9443; 0: any free ports)\n"
     "  --port NAME=PORT  port of one listener: websocket, sqs, sqs-tls, amqp,\n"
-    "                    amqp-tls, admin, metrics or cluster\n"
+    "                    amqp-tls, amqp-guest, admin, metrics or cluster\n"
     "  --listen IP       listen on this address (default 127.0.0.1; all: 0.0.0.0)\n"
     "  --host NAME       accept requests for this host name or *.DOMAIN\n"
     "  --allow-origin ORIGIN\n"
@@ -182,7 +182,11 @@ parse_arguments(struct dev *d, struct parsing *p, int argc, char **argv)
     d->command = at < argc ? argv + at + 1 : NULL;
     if (d->command != NULL && d->is_json)
         return dev_fail("use either --json or a command");
-    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+    /* The listener needs no key, so by default only this machine may reach it. */
+    d->has_guest_option = p->has_port[DEV_AMQP_GUEST];
+    if (!d->has_guest_option && d->listen_option == NULL && p->base_port == BASE_PORT_DEFAULT)
+        d->ports[DEV_AMQP_GUEST] = DEV_GUEST_PORT;
+    for (size_t id = 0; id < DEV_AMQP_GUEST; id++)
         if (!p->has_port[id] && p->base_port != 0)
             d->ports[id] = (uint16_t)(p->base_port + DEV_PORTS[id].offset);
     return true;

@@ -14,6 +14,7 @@
 /* The buffer size for ID:SECRET. */
 #define DEV_KEY_BYTES  (LIMIT_ACCESS_ID_BYTES + LIMIT_ACCESS_SECRET_BYTES + 2)
 #define DEV_LIST_MAX   24
+#define DEV_GUEST_PORT 5672 /* The port to which AMQP clients connect by default. */
 #define DEV_REGION     "us-east-1"
 
 enum dev_port_id {
@@ -25,6 +26,7 @@ enum dev_port_id {
     DEV_ADMIN,
     DEV_METRICS,
     DEV_CLUSTER,
+    DEV_AMQP_GUEST, /* Must be last, because it yields its port to any other listener. */
     DEV_PORT_COUNT,
 };
 
@@ -54,8 +56,10 @@ struct dev {
     struct dev_list key_options; /* dev_setup() overwrites their secrets. */
     char **command;
     bool is_json;
+    bool has_guest_option; /* True if --port has asked for the listener amqp-guest. */
 
-    uint16_t ports[DEV_PORT_COUNT]; /* A 0 is replaced by a free port. */
+    /* dev_setup() replaces a 0 with a free port. Afterwards, 0 means that the listener is off. */
+    uint16_t ports[DEV_PORT_COUNT];
     /* The sockets that reserve `ports` for the node. Each is bound but does not listen.
      * An element without a socket is -1. */
     int reservations[DEV_PORT_COUNT];

@@ -71,7 +71,7 @@ write_json(const struct dev *d, const struct endpoints_text *t, struct bytes *ou
     json_object_end(&w);
     json_object_begin(&w, "urls");
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
-        if (DEV_PORTS[id].scheme != NULL)
+        if (DEV_PORTS[id].scheme != NULL && d->ports[id] != 0)
             json_put_string(&w, DEV_PORTS[id].name, t->urls[id]);
     json_object_end(&w);
     environment_put_json(&t->environment, &w);
@@ -86,7 +86,7 @@ write_shell(const struct dev *d, const struct endpoints_text *t, struct bytes *o
     bytes_printf(out, "# Holdfast %s is ready for development on %s. Press Ctrl-C to stop it.\n#\n",
                  version_text(), dev_listen_address(d));
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
-        if (DEV_PORTS[id].scheme != NULL)
+        if (DEV_PORTS[id].scheme != NULL && d->ports[id] != 0)
             bytes_printf(out, "#   %-26s %s\n", DEV_PORTS[id].title, t->urls[id]);
     bytes_printf(out, "#   %-26s id %s, secret %s\n", "Access key", t->key_id, t->secret);
     for (size_t i = 1; i < d->key_options.count; i++)

@@ -31,11 +31,12 @@ const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT] = {
     [DEV_WEBSOCKET] = {"websocket", "websocket-listen", 0, "wss", "WebSocket"},
     [DEV_SQS] = {"sqs", "sqs-listen", 60, "http", "SQS, SNS and SMQ"},
     [DEV_SQS_TLS] = {"sqs-tls", "sqs-tls-listen", 70, "https", "SQS, SNS and SMQ over TLS"},
-    [DEV_AMQP] = {"amqp", "amqp-listen", 40, "amqp", "AMQP 1.0"},
-    [DEV_AMQP_TLS] = {"amqp-tls", "amqp-tls-listen", 50, "amqps", "AMQP 1.0 over TLS"},
+    [DEV_AMQP] = {"amqp", "amqp-listen", 40, "amqp", "AMQP 1.0 and 0-9-1"},
+    [DEV_AMQP_TLS] = {"amqp-tls", "amqp-tls-listen", 50, "amqps", "AMQP over TLS"},
     [DEV_ADMIN] = {"admin", "admin-listen", 80, "https", "Console and admin API"},
     [DEV_METRICS] = {"metrics", "metrics-listen", 20, "http", "Metrics and health checks"},
     [DEV_CLUSTER] = {"cluster", "cluster-listen", 10, NULL, NULL},
+    [DEV_AMQP_GUEST] = {"amqp-guest", "amqp-anonymous-listen", 0, "amqp", "AMQP as guest:guest"},
 };
 
 /* --- addresses and ports --- */
@@ -71,6 +72,22 @@ address_of(const struct dev *d, size_t id)
     return id == DEV_CLUSTER ? LOOPBACK : dev_listen_address(d);
 }
 
+/* Returns true if the node runs without the listener when its port is not available. */
+static bool
+is_optional(const struct dev *d, size_t id)
+{
+    return id == DEV_AMQP_GUEST && !d->has_guest_option;
+}
+
+/* Turns an optional listener off and returns true. Returns false for any other listener. */
+static bool
+omit(struct dev *d, size_t id)
+{
+    if (is_optional(d, id))
+        d->ports[id] = 0;
+    return is_optional(d, id);
+}
+
 /* Reserves the port d->ports[id] by binding a socket to it. If that port is 0, the
  * kernel chooses a free one. The socket stays open, so that the kernel does not assign
  * the port to another process before the node listens on it. SO_REUSEADDR lets the node
@@ -86,7 +103,8 @@ reserve_port(struct dev *d, size_t id)
     int on = 1;
     for (size_t other = 0; other < id; other++)
         if (d->ports[id] != 0 && d->ports[id] == d->ports[other])
-            return dev_fail("the listeners %s and %s both have port %u: change one with --port",
+            return omit(d, id) ||
+                   dev_fail("the listeners %s and %s both have port %u: change one with --port",
                             DEV_PORTS[other].name, name, d->ports[id]);
     (void)snprintf(port, sizeof port, "%u", d->ports[id]);
     if (socket_resolve(host, port, true, &at, 1, &count) != ST_OK)
@@ -99,6 +117,8 @@ reserve_port(struct dev *d, size_t id)
         d->ports[id] = socket_port(fd);
         return true;
     }
+    if (omit(d, id))
+        return true;
     if (errno != EADDRINUSE)
         return dev_fail("cannot listen on port %s of %s for %s: %s", port, host, name,
                         strerror(errno));
@@ -115,7 +135,7 @@ reserve_ports(struct dev *d)
         if (d->ports[id] != 0 && !reserve_port(d, id))
             return false;
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
-        if (d->ports[id] == 0 && !reserve_port(d, id))
+        if (d->ports[id] == 0 && !is_optional(d, id) && !reserve_port(d, id))
             return false;
     return true;
 }
@@ -346,7 +366,8 @@ build_config(struct dev *d)
     add(&v, "control-socket", text);
     for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
         dev_format_address(address_of(d, id), d->ports[id], text, sizeof text);
-        add(&v, DEV_PORTS[id].key, text);
+        if (d->ports[id] != 0)
+            add(&v, DEV_PORTS[id].key, text);
     }
     (void)snprintf(text, sizeof text, "1=" LOOPBACK ":%u", d->ports[DEV_CLUSTER]);
     add(&v, "initial-cluster", text);
