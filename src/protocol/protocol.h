@@ -43,6 +43,8 @@ struct protocol {
      * its reply. The protocol must then leave other requests unconsumed while stream.awaits_leader
      * is set. tick() runs when that field is cleared. */
     bool reports_readiness;
+    /* The limit on the unsent output of a connection without a queue, or 0 for the default. */
+    uint32_t max_unsent_bytes;
 
     /* Creates the state that the connections of one network thread share
      * (stream.thread_context), such as parsers and buffers. options is the pointer that

@@ -80,9 +80,9 @@ struct transaction {
      * fails the request. A plain publish then has 0 to LIMIT_PLAIN_SENDS sends, which are stored one
      * by one up to the first that fails. It creates no target. */
     bool has_send_results;
-    /* If set, the request fails with FAILURE_CHAIN_BROKEN unless the connection's previous request
-     * with has_send_results has succeeded on the same leader. A sender can thus pipeline publishes
-     * and still retry them in order. The connection must be registered. */
+    /* If set, the request fails with FAILURE_CHAIN_BROKEN unless the connection's last nonempty
+     * transaction has succeeded on the same leader, without SEND_FAILED. A registered connection can
+     * thus pipeline publishes and still retry them in order. */
     bool is_chained;
     uint32_t target_count;
     uint32_t send_count;

@@ -662,7 +662,7 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     else
         mark_awaiting_target(&x, code);
     route_release(b);
-    if (t->has_send_results && t->send_count + t->settlement_count > 0)
+    if (t->send_count + t->settlement_count > 0)
         connection_set_chain(b, &r->rpc, code == 0 && transaction_failure(t) == 0);
     if (code == 0 && may_overdraw(t) && x.tenant != NULL)
         r->reply.number = publish_rate_wait_ms(b, x.tenant);

@@ -312,7 +312,10 @@ conn_is_congested(const struct conn *c)
 static inline size_t
 conn_max_unsent_bytes(const struct conn *c)
 {
-    return c->queue == NULL ? CONN_NO_QUEUE_BYTES : limit_load(&c->queue->max_write_queue_bytes);
+    if (c->queue != NULL)
+        return limit_load(&c->queue->max_write_queue_bytes);
+    size_t max = c->stream.protocol->max_unsent_bytes;
+    return max != 0 ? max : CONN_NO_QUEUE_BYTES;
 }
 
 #endif

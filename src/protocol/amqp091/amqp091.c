@@ -12,6 +12,7 @@
 #define HEADER       "AMQP\0\0\11\1"
 #define HEADER_0_9   "AMQP\1\1\0\11" /* Some clients of 0-9-1 send this header. */
 #define HEADER_BYTES 8
+#define PROBE_MS     30000
 #define FREE_BYTES   16384 /* Memory up to this size is not reported to src/net. */
 
 /* --- Timers --- */
@@ -19,7 +20,10 @@
 static uint64_t
 heartbeat_deadline_ms(const struct amqp091 *a)
 {
-    return a->heartbeat_ms == 0 ? UINT64_MAX : a->sent_ms + a->heartbeat_ms / 2;
+    if (a->heartbeat_ms != 0)
+        return a->sent_ms + a->heartbeat_ms / 2;
+    /* A blocked connection is not read, so only a write reveals that its client is gone. */
+    return a->publisher.is_blocked ? a->sent_ms + PROBE_MS : UINT64_MAX;
 }
 
 /* The broker's limit on links covers one channel for each link, as in amqp_account(). */
@@ -330,6 +334,8 @@ amqp091_protocol(void)
     static const struct protocol protocol = {
         .name = "amqp091",
         .keeps_deliveries = true,
+        /* Messages are written whole, and all messages of a commit can be returned at once. */
+        .max_unsent_bytes = 2 * LIMIT_TRANSACTION_BYTES,
         .open = open_state,
         .close = close_state,
         .parse = parse,

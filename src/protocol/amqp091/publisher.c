@@ -486,6 +486,9 @@ amqp091_publisher_replied(struct amqp091 *a, const struct request *r)
             on_commit_result(p, r);
         else if (r->reply.code != 0)
             on_result(p, i == 0 ? SEND_FAILED : SEND_SKIPPED, r->reply.code, &run);
+        else if (i > 0 && t->sends[i].code == FAILURE_TRANSACTION_SIZE)
+            on_result(p, SEND_SKIPPED, t->sends[i].code,
+                      &run); /* It may fit in a log entry alone. */
         else
             on_result(p, t->sends[i].result, t->sends[i].code, &run);
     }
