@@ -80,3 +80,8 @@ check_PROGRAMS += tests/fuzz/fuzz-proxy
 tests_fuzz_fuzz_proxy_SOURCES = tests/fuzz/fuzz_proxy.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_proxy_LDADD = $(FUZZ_LIBS) $(HTTP_LIBS)
 tests_fuzz_fuzz_proxy_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+
+check_PROGRAMS += tests/fuzz/fuzz-channels
+tests_fuzz_fuzz_channels_SOURCES = tests/fuzz/fuzz_channels.c tests/fuzz/fuzz.h $(AMQP091_RIG)
+tests_fuzz_fuzz_channels_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(AMQP091_LIBS)
+tests_fuzz_fuzz_channels_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

@@ -70,14 +70,20 @@ auth_failed(struct stream *s, const struct auth_failure *failure)
     (void)failure;
 }
 
+static void
+describe(struct stream *s, const struct connection_details *details)
+{
+    sockets_of(s)->details = *details;
+}
+
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
     static const struct stream_ops ops = {
         find_queue,           log_in,      log_out, peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed, NULL,    NULL};
+        tenant_pending_bytes, auth_failed, NULL,    NULL,      describe};
     memset(s, 0, sizeof(*s));
-    s->protocol = protocol;
+    s->protocol = s->stream.protocol = protocol;
     s->tick.now_ms = 1000;
     s->max_message_bytes = 65536;
     s->stream.due_ms = UINT64_MAX;
@@ -96,7 +102,7 @@ sockets_open(struct sockets *s, const struct protocol *protocol, const void *opt
 void
 sockets_close(struct sockets *s)
 {
-    s->protocol->close(&s->stream);
+    s->stream.protocol->close(&s->stream);
     if (s->protocol->thread_free != NULL)
         s->protocol->thread_free(s->stream.thread_context);
     rpc_list_free(&s->tick.to_core);
@@ -111,7 +117,7 @@ sockets_feed(struct sockets *s, struct slice data)
     bytes_put_slice(&s->rest, data);
     size_t used = 1;
     while (used > 0 && s->rest.size > 0 && stream_may_request(&s->stream)) {
-        used = s->protocol->parse(&s->stream, s->rest.data, s->rest.size);
+        used = s->stream.protocol->parse(&s->stream, s->rest.data, s->rest.size);
         /* Forward the request immediately, because this fixture has no output budget to
          * wait for. */
         if (s->stream.large_request != NULL)
@@ -141,7 +147,7 @@ void
 sockets_deliver(struct sockets *s, struct rpc_msg *rpc)
 {
     if (s->stream.ending == ENDING_NONE)
-        s->protocol->deliver(&s->stream, rpc);
+        s->stream.protocol->deliver(&s->stream, rpc);
     else
         rpc_free(rpc);
 }

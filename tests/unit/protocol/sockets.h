@@ -17,6 +17,7 @@ struct sockets {
     uint32_t logins;
     bool is_full;           /* If set, the protocol gets no memory for copies of messages. */
     struct slice peer_name; /* The name in the client's certificate. */
+    struct connection_details details; /* What the protocol has last reported. */
 };
 
 /* Opens a connection on which the only known queue is "demo", with id 7. */

@@ -48,7 +48,7 @@ sync_keys(struct rig *r)
     access_keys_put(r->keys);
     r->keys = access_keys_of(r->world.state, r->world.wall_ms, 0);
     if (r->sockets.stream.state != NULL && r->sockets.stream.ending == ENDING_NONE)
-        amqp_protocol()->check_access(&r->sockets.stream);
+        r->sockets.stream.protocol->check_access(&r->sockets.stream);
 }
 
 void
@@ -145,7 +145,7 @@ rig_step(struct rig *r)
     has_passed = pass_to_protocol(r) || has_passed;
     if (sockets_feed(&r->sockets, slice_of(NULL, 0)) &&
         (s->due_ms <= s->tick->now_ms || (s->wants_output_space && !r->is_stalled))) {
-        r->sockets.protocol->tick(s);
+        s->protocol->tick(s);
         assert(s->due_ms > s->tick->now_ms || s->ending != ENDING_NONE);
     }
     if (!r->is_stalled)

@@ -1,0 +1,367 @@
+/* Tests the handshake, the channels and the publishes of AMQP 0-9-1 against a real broker. */
+#include "base/mem.h"
+#include "broker/admin/operate.h"
+#include "broker/gateways.h"
+#include "protocol/amqp091/internal.h"
+#include "rpc/reattach.h"
+#include "tests/unit/protocol/amqp091/rig.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+#define EXPECT(text) ck_assert_str_eq(rig091_output(r), text)
+#define RAW(text)                                                                                  \
+    {                                                                                              \
+        (const uint8_t *)(text), sizeof(text) - 1                                                  \
+    }
+#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
+
+static struct rig rig;
+static struct rig *const r = &rig;
+
+/* Channel 1 has confirms, and channel 2 has none. */
+static void
+setup(void)
+{
+    rig091_init(r, true);
+    rig091_open(r, 60);
+    SEND(r, 1, CONFIRM_SELECT);
+    EXPECT("1:confirm.select-ok");
+}
+
+static void
+teardown(void)
+{
+    if (r->sockets.stream.ending == ENDING_NONE)
+        ck_assert_uint_eq(r->sockets.stream.pending_bytes, 0);
+    rig_fini(r);
+}
+
+static void
+parse(void)
+{
+    (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
+}
+
+/* Publishes one message for each letter to "demo", in one request. */
+static void
+publish(uint16_t channel, const char *letters)
+{
+    for (; *letters != '\0'; letters++)
+        rig091_publish(r, channel, "", "demo", (char[]){*letters, '\0'});
+    parse();
+}
+
+/* Returns the first letters of the messages in "demo". */
+static const char *
+stored(void)
+{
+    static char letters[32];
+    size_t count = 0;
+    for (struct tree_node *n = tree_first(&world_queue(&r->world)->messages); n != NULL;
+         n = tree_next(n))
+        letters[count++] = (char)CONTAINER_OF(n, struct message, in_ids)->body->data[0];
+    letters[count] = '\0';
+    return letters;
+}
+
+static void
+set(enum setting_id id, uint64_t value)
+{
+    const struct record_settings_set change = {.count = 1, .items = {{id, value}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(r->world.b, LITERAL("demo"), &change, &batch), ST_OK);
+}
+
+/* Passes only the oldest request to the broker. */
+static void
+pass_one(void)
+{
+    struct mail *mail = r->sockets.tick.to_core.first;
+    ck_assert_ptr_nonnull(r->sockets.tick.to_core.first = mail->next);
+    broker_handle(r->world.b, CONTAINER_OF(mail, struct rpc_msg, mail));
+}
+
+/* --- The handshake --- */
+
+static const struct {
+    const char *mechanism;
+    struct slice response;
+    bool needs_login;
+    bool is_accepted;
+} logins[] = {
+    {"PLAIN", RAW("\0id\0wrong"), false, false},
+    {"AMQPLAIN", RAW("\5LOGINS\0\0\0\2id\10PASSWORDS\0\0\0\6secret"), true, true},
+    {"AMQPLAIN", RAW("\5LOGINS\0\0\0\2id"), true, false},
+    {"EXTERNAL", RAW(""), true, true},
+    {"EXTERNAL", RAW("\0*\0*"), true, true},
+    {"EXTERNAL", RAW("other"), true, false},
+    {"PLAIN", RAW("\0guest\0guest"), false, true},
+    {"PLAIN", RAW("\0guest\0guest"), true, false},
+    {"ANONYMOUS", RAW(""), true, false},
+};
+
+START_TEST(login_needs_valid_credentials)
+{
+    rig091_init(r, logins[_i].needs_login);
+    r->sockets.peer_name = LITERAL("id");
+    EXPECT("0:connection.start");
+    SEND(r, 0, CONNECTION_START_OK, .mechanism = slice_from_text(logins[_i].mechanism),
+         .response = logins[_i].response);
+    EXPECT(logins[_i].is_accepted ? "0:connection.tune" : "0:connection.close(403)");
+    teardown();
+}
+END_TEST
+
+START_TEST(handshake_cannot_be_skipped)
+{
+    rig091_init(r, true);
+    EXPECT("0:connection.start");
+    if (_i == 0)
+        SEND(r, 0, CONNECTION_OPEN, .virtual_host = LITERAL("/"));
+    else
+        SEND(r, 1, CHANNEL_OPEN);
+    EXPECT(_i == 0 ? "0:connection.close(504)" : "0:connection.close(505)");
+    teardown();
+}
+END_TEST
+
+START_TEST(invalid_limit_or_host_is_refused)
+{
+    rig091_init(r, false);
+    SEND(r, 0, CONNECTION_START_OK, .mechanism = LITERAL("ANONYMOUS"));
+    SEND(r, 0, CONNECTION_TUNE_OK, .frame_max = _i == 0 ? 8 : 0, .channel_max = _i == 1 ? 2048 : 0);
+    SEND(r, 0, CONNECTION_OPEN, .virtual_host = slice_from_text(_i == 2 ? "a.b" : "a"));
+    EXPECT("0:connection.start 0:connection.tune 0:connection.close(530)");
+    teardown();
+}
+END_TEST
+
+/* --- Bad input --- */
+
+#define PUBLISH      "\1\0\1\0\0\0\11\0\74\0\50\0\0\0\0\0\316"
+#define HEADER(size) "\2\0\1\0\0\0\16\0\74\0\0\0\0\0\0" size "\0\0\316"
+
+static const struct {
+    struct slice input;
+    const char *output;
+} bad[] = {
+    {RAW("\10\0\0\0\0\0\0\0"), "0:connection.close(501)"}, /* No end marker. */
+    {RAW("\11\0\0\0\0\0\0\316"), "0:connection.close(501)"},
+    {RAW("\3\0\1\0\2\0\1"), "0:connection.close(501)"},
+    {RAW("\1\0\1\0\0\0\4\0\74\0\50\316"), "0:connection.close(501)"},
+    {RAW("\10\0\1\0\0\0\0\316"), "0:connection.close(505)"},
+    {RAW("\1\0\1\0\0\0\5\0\24\0\12\0\316"), "0:connection.close(504)"}, /* channel.open */
+    {RAW("\1\10\0\0\0\0\5\0\24\0\12\0\316"), "0:connection.close(530)"},
+    {RAW("\1\0\3\0\0\0\4\0\132\0\12\316"), "0:connection.close(504)"}, /* tx.select */
+    {RAW("\1\0\1\0\0\0\4\0\132\0\12\316"), "1:channel.close(406)"},
+    {RAW("\1\0\1\0\0\0\4\0\132\0\24\316"), "1:channel.close(406)"},    /* tx.commit */
+    {RAW("\1\0\1\0\0\0\4\0\132\0\13\316"), "0:connection.close(503)"}, /* tx.select-ok */
+    {RAW(HEADER("\0\0\0\0")), "0:connection.close(505)"},
+    {RAW(PUBLISH PUBLISH), "0:connection.close(505)"},
+    {RAW(PUBLISH HEADER("\0\0\0\1") "\3\0\1\0\0\0\2ab\316"), "0:connection.close(501)"},
+    {RAW(PUBLISH HEADER("\0\20\0\1") "\3\0\1\0\0\0\2ab\316"), "1:channel.close(406)"},
+};
+
+START_TEST(bad_input_gets_the_error_of_the_protocol)
+{
+    bytes_put_slice(&r->sockets.rest, bad[_i].input);
+    EXPECT(bad[_i].output);
+}
+END_TEST
+
+START_TEST(incomplete_messages_are_counted_and_bounded)
+{
+    static const uint8_t part[100000];
+    for (uint16_t channel = 3; r->sockets.stream.ending == ENDING_NONE; channel++) {
+        ck_assert_uint_ge(r->sockets.stream.stored_bytes + r->sockets.stream.partial.held_bytes,
+                          (channel - 3u) * sizeof part);
+        ck_assert_uint_le((channel - 3u) * sizeof part, LIMIT_AMQP_PARTS_BYTES);
+        SEND(r, channel, CHANNEL_OPEN);
+        (void)rig091_output(r);
+        SEND(r, channel, BASIC_PUBLISH);
+        amqp091_put_frame(&r->sockets.rest, AMQP091_FRAME_HEADER, channel,
+                          LITERAL("\0\74\0\0\0\0\0\0\0\20\0\0\0\0"));
+        amqp091_put_frame(&r->sockets.rest, AMQP091_FRAME_BODY, channel,
+                          slice_of(part, sizeof part));
+        parse();
+    }
+    EXPECT("0:connection.close(506)");
+}
+END_TEST
+
+/* --- Publishes --- */
+
+START_TEST(confirms_wait_for_the_commit_and_are_coalesced)
+{
+    publish(1, "abc");
+    publish(1, "d");
+    ck_assert_uint_eq(r->sockets.stream.pending_requests, 2);
+    (void)rig_step(r);
+    ck_assert_uint_eq(r->received.size, 0);
+    rig091_publish(r, 1, "", "missing", "e");
+    EXPECT("1:basic.ack(3+) 1:basic.ack(4) 1:basic.return(312) 'e' 1:basic.ack(5)");
+    ck_assert_str_eq(stored(), "abcd");
+}
+END_TEST
+
+START_TEST(channel_error_drops_only_the_later_publishes_of_that_channel)
+{
+    publish(1, "a");
+    rig091_publish(r, 1, "missing", "", "x");
+    publish(2, "b");
+    publish(1, "y");
+    publish(2, "c");
+    SEND(r, 1, CHANNEL_CLOSE);
+    EXPECT("1:basic.ack(1) 1:channel.close(404) 1:channel.close-ok");
+    ck_assert_str_eq(stored(), "abc");
+    SEND(r, 1, CHANNEL_CLOSE_OK);
+    SEND(r, 1, CHANNEL_OPEN);
+    EXPECT("1:channel.open-ok");
+}
+END_TEST
+
+START_TEST(full_queue_is_silent_only_with_a_length_limit)
+{
+    set(_i == 0 ? SETTING_MAX_MESSAGES : SETTING_MAX_LENGTH, 1);
+    publish(1, "ab");
+    EXPECT("1:basic.ack(1) 1:basic.nack(2)");
+    publish(2, "c");
+    EXPECT(_i == 0 ? "0:connection.close(506)" : "");
+}
+END_TEST
+
+START_TEST(blocked_publisher_loses_nothing_before_its_close)
+{
+    void (*set_capacity)(struct broker *, bool) =
+        _i == 0 ? broker_set_memory : broker_set_disk_space;
+    set_capacity(r->world.b, false);
+    publish(2, "ab");
+    EXPECT("0:connection.blocked");
+    ck_assert(r->sockets.details.is_blocked);
+    publish(2, "c");
+    SEND(r, 0, CONNECTION_CLOSE);
+    rig_wait(r, 200000);
+    EXPECT("heartbeat");
+    set_capacity(r->world.b, true);
+    rig_wait(r, 1000);
+    EXPECT("0:connection.unblocked 0:connection.close-ok");
+    ck_assert_str_eq(stored(), "abc");
+}
+END_TEST
+
+static void
+fail_over(void)
+{
+    world_fail_over(&r->world);
+    struct reattach *registration = mem_calloc(1, sizeof *registration);
+    registration->rpc =
+        (struct rpc_msg){.conn = rpc_client_id(r->sockets.stream.number, AMQP091_REGISTRATION),
+                         .kind = RPC_REATTACH};
+    broker_reattach(r->world.b, registration);
+}
+
+/* In the second case, the later request reaches a new leader, which has not seen the rejection. */
+START_TEST(pipelined_publish_does_not_overtake_a_rejected_one)
+{
+    publish(1, "a");
+    publish(1, "b");
+    publish(1, "c");
+    pass_one();
+    broker_set_memory(r->world.b, false);
+    pass_one();
+    broker_set_memory(r->world.b, true);
+    struct mail_list in_transit = {NULL, NULL};
+    rpc_list_move(&in_transit, &r->sockets.tick.to_core);
+    EXPECT("1:basic.ack(1) 0:connection.blocked");
+    if (_i == 1)
+        fail_over();
+    rpc_list_move(&r->sockets.tick.to_core, &in_transit);
+    EXPECT("");
+    rig_wait(r, 1000);
+    EXPECT("1:basic.ack(2) 1:basic.ack(3) 0:connection.unblocked");
+    ck_assert_str_eq(stored(), "abc");
+}
+END_TEST
+
+START_TEST(transaction_takes_effect_at_its_commit)
+{
+    SEND(r, 2, TX_SELECT);
+    publish(2, "x");
+    SEND(r, 2, TX_ROLLBACK);
+    SEND(r, 2, TX_COMMIT);
+    rig091_publish(r, 2, "amq.direct", "", "y");
+    publish(2, "ab");
+    EXPECT("2:tx.select-ok 2:tx.rollback-ok 2:tx.commit-ok");
+    broker_set_memory(r->world.b, false);
+    SEND(r, 2, TX_COMMIT);
+    EXPECT("0:connection.blocked");
+    ck_assert_str_eq(stored(), "");
+    broker_set_memory(r->world.b, true);
+    rig_wait(r, 1000);
+    EXPECT("2:basic.return(312) 'y' 2:tx.commit-ok 0:connection.unblocked");
+    publish(2, "z");
+    rig091_publish(r, 2, "missing", "", "z");
+    SEND(r, 2, TX_COMMIT);
+    EXPECT("2:channel.close(404)");
+    ck_assert_str_eq(stored(), "ab");
+}
+END_TEST
+
+START_TEST(methods_take_effect_in_order_without_waiting_for_replies)
+{
+    SEND(r, 2, QUEUE_DECLARE, .queue = LITERAL("new"), .no_wait = true);
+    rig091_publish(r, 2, "", "new", "a");
+    SEND(r, 2, BASIC_GET, .queue = LITERAL("new"));
+    SEND(r, 2, CHANNEL_CLOSE);
+    SEND(r, 2, CHANNEL_OPEN);
+    SEND(r, 2, BASIC_GET, .queue = LITERAL("new"));
+    SEND(r, 0, CONNECTION_CLOSE);
+    EXPECT("2:basic.get-ok(1) 'a' 2:channel.close-ok 2:channel.open-ok 2:basic.get-ok(1) 'a' "
+           "0:connection.close-ok");
+}
+END_TEST
+
+START_TEST(revocation_applies_to_an_open_connection)
+{
+    publish(1, "a");
+    EXPECT("1:basic.ack(1)");
+    publish(1, "x");
+    rig_set_key(r, "secret", "", "other:publish");
+    EXPECT("1:channel.close(403)");
+    publish(2, "y");
+    EXPECT("2:channel.close(403)");
+    rig_set_key(r, "new", "", "*:publish");
+    EXPECT("0:connection.close(320)");
+    ck_assert_str_eq(stored(), "a");
+}
+END_TEST
+
+int
+main(void)
+{
+    Suite *suite = suite_create("connection");
+    TCase *tc = tcase_create("handshake");
+    tcase_add_loop_test(tc, login_needs_valid_credentials, 0, COUNT(logins));
+    tcase_add_loop_test(tc, handshake_cannot_be_skipped, 0, 2);
+    tcase_add_loop_test(tc, invalid_limit_or_host_is_refused, 0, 3);
+    suite_add_tcase(suite, tc);
+    tc = tcase_create("open");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, bad_input_gets_the_error_of_the_protocol, 0, COUNT(bad));
+    tcase_add_test(tc, incomplete_messages_are_counted_and_bounded);
+    tcase_add_test(tc, confirms_wait_for_the_commit_and_are_coalesced);
+    tcase_add_test(tc, channel_error_drops_only_the_later_publishes_of_that_channel);
+    tcase_add_loop_test(tc, full_queue_is_silent_only_with_a_length_limit, 0, 2);
+    tcase_add_loop_test(tc, blocked_publisher_loses_nothing_before_its_close, 0, 2);
+    tcase_add_loop_test(tc, pipelined_publish_does_not_overtake_a_rejected_one, 0, 2);
+    tcase_add_test(tc, transaction_takes_effect_at_its_commit);
+    tcase_add_test(tc, methods_take_effect_in_order_without_waiting_for_replies);
+    tcase_add_test(tc, revocation_applies_to_an_open_connection);
+    suite_add_tcase(suite, tc);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
