@@ -110,8 +110,6 @@ enum failure_kind {
     X(FAILURE_NO_JOB, 226, ABSENT, "The queue has no pending job with this id.")       \
     X(FAILURE_JOB_IN_FLIGHT, 227, CONFLICT,                                            \
       "The job is already in flight, so it was not changed.")                          \
-    X(FAILURE_CHAIN_BROKEN, 228, SERVER,                                               \
-      "The publish was not tried, because an earlier one may have failed.")            \
     X(FAILURE_EXCLUSIVE_CONSUMER, 230, CONFLICT,                                       \
       "The queue is in exclusive use. An exclusive consumer must be its only "         \
       "consumer, and is not allowed with dispatch=single-active.")                     \
@@ -254,6 +252,8 @@ enum failure_kind {
     X(FAILURE_DELIVERY_ENDED, 617, CONFLICT, \
       "Cannot commit: a message that the transaction settles is no longer in flight " \
       "to this consumer. Nothing was sent or settled.") \
+    X(FAILURE_CHAIN_BROKEN, 618, SERVER,                                               \
+      "The publish was not tried, because an earlier one may have failed.")            \
     /* Links */                                                                        \
     X(FAILURE_MAX_TASKS, 620, FULL,                                                    \
       "The queue has reached its client limit (max-tasks).")                           \
