@@ -88,6 +88,7 @@ metrics_json(const struct metrics *m, struct bytes *out)
         json_put_string(&w, "not_ready", not_ready);
     json_put_bool(&w, "recovering", log->is_recovering);
     json_put_bool(&w, "disk_full", m->disk.is_full || log->is_full);
+    json_put_u64(&w, "default_exchange_unroutable", m->unroutable.without_queue);
     put_cluster(&w, m);
     json_array_begin(&w, "queues");
     for (uint32_t i = 0; i < m->queue_count; i++)

@@ -2,7 +2,7 @@
  *
  * The low two bits of the first byte select the filter language, and the next two bits
  * select the encoding of the message. The fifth bit selects a JMS selector instead of the
- * language of the low bits. The filter follows and ends at the first line
+ * language of the low bits, and the sixth bit selects a list of bindings. The filter follows and ends at the first line
  * feed. The rest is the message. */
 #include "base/mem.h"
 #include "base/text/text.h"
@@ -61,6 +61,8 @@ match(const struct predicate *p, enum encoding encoding, struct slice message)
             .attributes_kind = encoding == SQS_TEXT ? ATTRIBUTES_SQS : ATTRIBUTES_JSON,
         };
     }
+    if (predicate_language(p) == FILTER_BINDINGS && encoding == SQS_TEXT)
+        source.attributes_kind = ATTRIBUTES_AMQP091;
     if (predicate_language(p) == FILTER_LABELS)
         filter_labels_split(message, &source.kind, &source.subject);
     if (predicate_language(p) == FILTER_JMS_SELECTOR)
@@ -91,7 +93,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
      * predicate that still refers to its input. */
     uint8_t *text = mem_copy(data + 1, text_size);
     struct filter_error error = {""};
-    struct predicate *p = predicate_compile(data[0] & 16 ? FILTER_JMS_SELECTOR : data[0] & 3,
+    struct predicate *p = predicate_compile(data[0] & 32   ? FILTER_BINDINGS
+                                            : data[0] & 16 ? FILTER_JMS_SELECTOR
+                                                           : data[0] & 3,
                                             slice_of(text, text_size), &error);
     mem_free(text);
     if (p == NULL) {

@@ -55,6 +55,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/support/tenant_helpers.c tests/unit/broker/support/tenant_helpers.h \
 	tests/unit/broker/admin/test_tasks.c \
 	tests/unit/broker/delivery/test_selective.c \
+	tests/unit/broker/publish/test_route.c \
 	tests/unit/broker/publish/test_send.c \
 	tests/unit/broker/test_bindings.c \
 	tests/unit/broker/test_churn.c \

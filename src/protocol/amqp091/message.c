@@ -2,6 +2,7 @@
 #include "protocol/amqp091/message.h"
 
 #include "base/text/text.h"
+#include "filter/bindings.h"
 #include "protocol/content/to_amqp091.h"
 
 #include <string.h>
@@ -49,6 +50,25 @@ amqp091_message_publish(const struct amqp091_block *block,
     return ST_OK;
 }
 
+/* Returns the key by which a topic has routed a message of another protocol. */
+static struct slice
+routing_key_of(const struct delivery *d)
+{
+    const struct message_fields *f = &d->fields;
+    struct message_source source = {
+        .subject = envelope_of(d->body, f).labels.subject,
+        .body = slice_of(d->body->data, f->body_size),
+        .attributes = slice_of(d->body->data + f->body_size + f->key_size, f->attributes_size),
+        .body_type = f->type,
+        .attributes_kind = f->attributes_kind,
+    };
+    struct filter_view view;
+    filter_view_init(&view, source);
+    struct slice key = bindings_routing_key(&view);
+    filter_view_fini(&view);
+    return utf8_prefix(key, AMQP091_SHORT_BYTES);
+}
+
 void
 amqp091_message_init(struct amqp091_message *m,
                      const struct delivery *d,
@@ -63,7 +83,8 @@ amqp091_message_init(struct amqp091_message *m,
         if (new_headers.size == 0 && body_is_raw(f->type) && f->form != FORM_SNS)
             return;
     } else {
-        m->block = (struct amqp091_block){.routing_key = queue};
+        m->block =
+            (struct amqp091_block){.routing_key = f->envelope_size > 0 ? routing_key_of(d) : queue};
     }
     content_to_amqp091(&m->content, &d->id, d->body, f, new_headers, &m->properties);
     m->body = m->content.body;

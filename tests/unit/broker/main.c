@@ -57,6 +57,7 @@ main(void)
     srunner_add_suite(runner, suite_publish_rate());
     srunner_add_suite(runner, suite_topics());
     srunner_add_suite(runner, suite_bindings());
+    srunner_add_suite(runner, suite_route());
     srunner_add_suite(runner, suite_transaction());
     srunner_add_suite(runner, suite_client_batch());
     srunner_add_suite(runner, suite_replay());

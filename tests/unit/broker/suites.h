@@ -52,6 +52,7 @@ Suite *suite_admin_jobs(void);
 Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_bindings(void);
+Suite *suite_route(void);
 Suite *suite_transaction(void);
 Suite *suite_client_batch(void);
 Suite *suite_replay(void);

@@ -7,6 +7,7 @@ int
 main(void)
 {
     SRunner *runner = srunner_create(compile_suite());
+    srunner_add_suite(runner, bindings_suite());
     srunner_add_suite(runner, match_suite());
     srunner_add_suite(runner, selector_suite());
     srunner_add_suite(runner, work_limit_suite());

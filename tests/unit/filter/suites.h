@@ -4,6 +4,7 @@
 
 #include <check.h>
 
+Suite *bindings_suite(void);
 Suite *compile_suite(void);
 Suite *match_suite(void);
 Suite *selector_suite(void);

@@ -3,6 +3,7 @@
 #include "tests/unit/gateway/rig.h"
 
 #include "base/mem.h"
+#include "rpc/transaction.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -77,6 +78,11 @@ record_output(struct bytes *reported, const struct rpc_msg *rpc)
         (void)snprintf(text, sizeof text, "%s", names[rpc->kind]);
     } else if (r->reply.code != 0) {
         (void)snprintf(text, sizeof text, "refused");
+    } else if (rpc->kind == RPC_TRANSACTION && r->transaction->has_send_results) {
+        const struct transaction_send *sends = r->transaction->sends;
+        (void)snprintf(text, sizeof text, "results(%u,%u,%s)", sends[0].result, sends[1].result,
+                       transaction_failure(r->transaction) == FAILURE_NO_TOPIC ? "no-topic"
+                                                                               : "other");
     } else if (!uuid_is_zero(&r->reply.id)) {
         rig.replied = r->reply.id;
     }

@@ -181,7 +181,8 @@ END_TEST
 START_TEST(a_transaction_round_trips)
 {
     static const struct transaction_target targets[] = {
-        {1, "a", true, true, UINT16_MAX, {1, true, false, true}}, {8, "topics/b", .options = 1}};
+        {1, "a", true, true, true, UINT16_MAX, {1, true, false, true}},
+        {8, "topics/b", .options = 1}};
     struct request *r = request_of(RPC_TRANSACTION);
     struct transaction *t = r->transaction;
     *t = (struct transaction){{7, 8}, ACTOR, .is_plain_publish = true};

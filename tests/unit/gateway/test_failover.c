@@ -137,6 +137,27 @@ START_TEST(each_transaction_has_one_outcome)
 }
 END_TEST
 
+START_TEST(the_result_of_each_send_is_recovered_from_the_log)
+{
+    static const struct transaction_target targets[] = {{4, "demo", .is_optional = true},
+                                                        {8, "topics/x", .is_optional = false}};
+    struct request *r = transaction_of(NULL, 0, "body");
+    struct transaction *t = r->transaction;
+    t->is_plain_publish = t->has_send_results = t->targets[0].is_optional = true;
+    for (size_t i = 0; i < 2; i++) {
+        struct publish_fields publish = t->sends[0].publish;
+        (void)blob_get(publish.body);
+        ck_assert_uint_eq(transaction_add_send(t, &targets[i], &publish), 0);
+    }
+    lose_replies();
+    rig_send(HOME, r);
+    rig_run(20);
+    rig_fail_over(NEXT);
+    expect_reported(HOME, "1:results(1,0,no-topic)");
+    ck_assert(rig_status(HOME)->recovered_total == 1 && rig_queue(NEXT)->counts.messages == 1);
+}
+END_TEST
+
 START_TEST(a_consumer_gets_missed_output_without_duplicates)
 {
     rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
@@ -553,6 +574,7 @@ failover_suite(void)
         uncommitted_publishes_are_retried_in_order,
         a_rejection_is_logged_with_the_next_success,
         each_transaction_has_one_outcome,
+        the_result_of_each_send_is_recovered_from_the_log,
         a_consumer_gets_missed_output_without_duplicates,
         a_login_whose_reply_was_lost_keeps_its_session,
         an_idle_consumer_is_reattached_but_a_closed_one_is_not,

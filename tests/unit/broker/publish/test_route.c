@@ -1,0 +1,379 @@
+/* Tests publishes through exchanges, and the results of their sends. */
+#include "broker/internal.h"
+#include "broker/topic/exchanges.h"
+#include "encoding/amqp091_block.h"
+#include "queue/metadata_fields.h"
+#include "rpc/exchange.h"
+#include "rpc/transaction.h"
+#include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define X "topics/x"
+#define Y "topics/y"
+#define Z "topics/z"
+
+static struct news n;
+static struct world *const w = &n.w;
+static struct transaction *t; /* The request that the test is building. */
+static struct bytes headers;
+static unsigned last_code; /* The error code of the last request, or of its last send. */
+
+static void
+begin(void)
+{
+    t = transaction_new();
+    t->credential.key = KEY_ANONYMOUS;
+    t->is_plain_publish = t->has_send_results = true;
+}
+
+/* `attribute` may be NULL. */
+static void
+declare(const char *name, const char *type, const char *attribute, const char *value)
+{
+    struct queue_spec spec;
+    struct bytes map = {0};
+    struct metadata_entry entries[2] = {
+        {METADATA_ATTRIBUTE, slice_from_text(METADATA_ROUTING_TYPE), slice_from_text(type)}};
+    if (attribute != NULL)
+        entries[1] = (struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text(attribute),
+                                             slice_from_text(value)};
+    bool is_reversed = attribute != NULL && metadata_compare(&entries[0], &entries[1]) > 0;
+    metadata_put(&map, &entries[is_reversed]);
+    if (attribute != NULL)
+        metadata_put(&map, &entries[!is_reversed]);
+    world_spec(&spec, name);
+    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    spec.metadata = slice_of(map.data, map.size);
+    ck_assert_uint_eq(broker_create_topic(w->b, &spec), 0);
+    bytes_fini(&map);
+}
+
+static void
+bind_to(const char *source, const char *destination, const char *key)
+{
+    struct binding_spec spec = {.source = name_plain(slice_from_text(source)),
+                                .destination = name_plain(slice_from_text(destination)),
+                                .is_to_exchange = name_is_topic(slice_from_text(destination)),
+                                .key = slice_from_text(key)};
+    ck_assert_uint_eq(exchange_bind(w->b, &spec), 0);
+}
+
+/* Adds a send whose body is its routing key. */
+static void
+add(const char *name, const char *key)
+{
+    struct bytes block = {0};
+    struct transaction_target target = {.name_size = (uint16_t)strlen(name),
+                                        .is_optional = strcmp(name, Z) != 0};
+    struct publish_fields publish = {.fields = message_fields_default()};
+    memcpy(target.name, name, target.name_size);
+    amqp091_block_put(&block, &(struct amqp091_block){.routing_key = slice_from_text(key)});
+    amqp091_properties_put(&block, &(struct amqp091_properties){0},
+                           slice_of(headers.data, headers.size));
+    publish.fields.attributes_kind = ATTRIBUTES_AMQP091;
+    ck_assert(publish_set_parts(&publish,
+                                &(struct publish_parts){.body = slice_from_text(key),
+                                                        .attributes = {block.data, block.size}}));
+    ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
+    bytes_fini(&block);
+}
+
+static void
+submit(void)
+{
+    world_send(w, transaction_request_new(t, 9, slice_of(NULL, 0)));
+    begin();
+}
+
+/* Returns a letter for the enum send_result of each send, or nothing if the request has failed. */
+static const char *
+commit(void)
+{
+    static char results[LIMIT_PLAIN_SENDS + 1];
+    struct mail_list outgoing = {NULL, NULL};
+    memset(results, 0, sizeof results);
+    submit();
+    world_commit(w);
+    ck_assert_pstr_eq(world_check(w), NULL);
+    for (struct rpc_msg *rpc; (rpc = world_rpc(w, &outgoing)) != NULL; rpc_free(rpc)) {
+        const struct request *r = (const void *)rpc;
+        if (rpc->kind != RPC_TRANSACTION || (last_code = r->reply.code) != 0)
+            continue;
+        for (uint32_t i = 0; i < r->transaction->send_count; i++) {
+            results[i] = "SUOF-"[r->transaction->sends[i].result];
+            last_code = r->transaction->sends[i].code;
+        }
+    }
+    return results;
+}
+
+/* Returns the first byte of each waiting message, in delivery order. */
+static const char *
+bodies(const char *name)
+{
+    static char text[16];
+    size_t count = 0;
+    for (struct tree_node *at = tree_first(&news_queue(&n, name)->waiting); at != NULL;
+         at = tree_next(at))
+        text[count++] = (char)CONTAINER_OF(at, struct message, in_waiting)->body->data[0];
+    text[count] = '\0';
+    return text;
+}
+
+static void
+set_paused(const char *source, const char *destination, bool is_paused)
+{
+    broker_set_paused(w->b, subscription_find(news_queue(&n, source), slice_from_text(destination)),
+                      is_paused);
+}
+
+/* The pattern exchange X has the alternate Y, which does not exist yet. */
+static void
+setup(void)
+{
+    memset(&n, 0, sizeof n);
+    fixture_begin(w);
+    create_queue(w, "out");
+    declare(X, "topic", METADATA_ALTERNATE_TOPIC, Y);
+    begin();
+}
+
+static void
+teardown(void)
+{
+    bytes_fini(&headers);
+    transaction_free(t);
+    fixture_end(w);
+}
+
+START_TEST(each_queue_gets_one_copy_in_publish_order_despite_cycles)
+{
+    declare(Z, "fanout", NULL, NULL);
+    bind_to(X, Z, "#");
+    bind_to(Z, X, "");
+    bind_to(Z, Z, "");
+    bind_to(X, "demo", "*");
+    bind_to(Z, "demo", "");
+    bind_to(Z, "out", "");
+    t->is_plain_publish = _i == 0;
+    add("out", "1");
+    add("out", "2");
+    add(X, "3");
+    add("demo", "4");
+    add(Z, "5");
+    ck_assert_str_eq(commit(), "SSSSS");
+    (void)news_check_snapshot(&n);
+    add(X, "lost");
+    submit();
+    world_fail_over(w);
+    ck_assert_pstr_eq(world_check(w), NULL);
+    ck_assert_str_eq(bodies("demo"), "345");
+    ck_assert_str_eq(bodies("out"), "1235");
+}
+END_TEST
+
+START_TEST(the_alternate_gets_only_what_no_binding_matches)
+{
+    declare(Y, "direct", METADATA_ALTERNATE_TOPIC, X);
+    declare(Z, "fanout", NULL, NULL);
+    bind_to(X, "demo", "a");
+    bind_to(X, Z, "z");
+    for (const char *key = "a\0b\0z\0"; *key != '\0'; key += 2) {
+        bind_to(Y, "out", key);
+        add(X, key);
+    }
+    add(X, "neither");
+    ck_assert_str_eq(commit(), "SSUU");
+    ck_assert_str_eq(bodies("demo"), "a");
+    ck_assert_str_eq(bodies("out"), "b");
+}
+END_TEST
+
+START_TEST(unroutable_messages_are_counted_and_store_nothing)
+{
+    uint64_t queues = w->state->queue_count;
+    t->is_plain_publish = _i == 0;
+    add(X, "1");
+    add("missing", "2");
+    add("x", "3");
+    add("topics/amq.topic", "4");
+    add("demo", "5");
+    ck_assert_str_eq(commit(), "UUUUS");
+    const struct unroutable_totals *totals = broker_unroutable(w->b);
+    ck_assert(totals->without_queue == 2 && totals->rows[0].messages == 1);
+    ck_assert_str_eq(totals->rows[0].topic, "topics/amq.topic");
+    ck_assert_uint_eq(news_queue(&n, X)->totals.unroutable, 1);
+    ck_assert(news_queue(&n, X)->topic->end.sequence == 1 && w->state->queue_count == queues);
+}
+END_TEST
+
+START_TEST(a_full_queue_does_not_keep_the_message_from_others)
+{
+    bind_to(X, "demo", "#");
+    bind_to(X, "out", "#");
+    news_set(&n, "demo", _i < 2 ? SETTING_MAX_LENGTH : SETTING_MAX_MESSAGES, 2);
+    t->is_plain_publish = _i % 2 == 0;
+    add(X, "1");
+    add("demo", "2");
+    add("demo", "3");
+    add(X, "4");
+    ck_assert_str_eq(commit(), "SSOO");
+    ck_assert_uint_eq(last_code, _i < 2 ? FAILURE_LENGTH_LIMIT : FAILURE_QUEUE_FULL);
+    ck_assert_uint_eq(world_queue(w)->totals.rejected[REJECTED_MAX_MESSAGES], 2);
+    ck_assert_uint_eq(leader_queue_of(news_queue(&n, "out"))->admitted.messages, 0);
+    /* Other protocols cannot report a partial result. */
+    ck_assert_uint_eq(news_publish_to(&n, X, "", "k", 1), last_code);
+    ck_assert_str_eq(bodies("demo"), "12");
+    ck_assert_str_eq(bodies("out"), "14");
+}
+END_TEST
+
+START_TEST(a_length_limit_ignores_the_sends_that_a_consumer_takes)
+{
+    bind_to(X, "demo", "#");
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 1);
+    subscribe(w, 1);
+    add(_i == 0 ? X : "demo", "1");
+    add(X, "2");
+    ck_assert_str_eq(commit(), "SS");
+}
+END_TEST
+
+START_TEST(a_failed_send_stops_the_later_ones_or_the_whole_transaction)
+{
+    bool is_plain = t->is_plain_publish = _i % 2 == 0;
+    if (_i >= 2)
+        declare(Z, "fanout", METADATA_INTERNAL, "true");
+    bind_to(X, "demo", "#");
+    add(X, "1");
+    add(Z, "2");
+    add("demo", "3");
+    ck_assert_str_eq(commit(), is_plain ? "SF-" : "");
+    ck_assert_uint_eq(last_code, _i >= 2 ? FAILURE_TOPIC_INTERNAL : FAILURE_NO_TOPIC);
+    ck_assert_str_eq(bodies("demo"), is_plain ? "1" : "");
+}
+END_TEST
+
+START_TEST(a_lack_of_memory_or_disk_rejects_all_copies)
+{
+    bind_to(X, "demo", "#");
+    bool *shortage = _i == 0 ? &w->b->memory.has_pressure : &w->b->is_full;
+    *shortage = true;
+    add(X, "1");
+    ck_assert_str_eq(commit(), "F");
+    ck_assert_uint_eq(last_code, _i == 0 ? FAILURE_NO_MEMORY : FAILURE_NO_DISK_SPACE);
+    ck_assert_str_eq(bodies("demo"), "");
+}
+END_TEST
+
+START_TEST(only_the_copies_behind_a_delayed_exchange_are_delayed)
+{
+    declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "direct");
+    bind_to(X, Z, "#");
+    bind_to(X, "out", "#");
+    bind_to(Z, "demo", "k");
+    if (_i == 1)
+        amqp091_put_string(&headers, "x-delay", slice_from_text("1500"));
+    else
+        amqp091_put_integer(&headers, "x-delay", _i == 0 ? 1500 : -1500);
+    add(Z, "k");
+    add(X, "k");
+    add(Z, "other");
+    ck_assert_str_eq(commit(), "SSU");
+    ck_assert_uint_eq(leader_queue_of(news_queue(&n, "out"))->delayed, 0);
+    world_tick(w, 1499);
+    ck_assert_uint_eq(leader_queue_of(world_queue(w))->delayed, _i < 2 ? 2 : 0);
+    world_tick(w, 1);
+    ck_assert_uint_eq(leader_queue_of(world_queue(w))->delayed, 0);
+}
+END_TEST
+
+START_TEST(a_paused_binding_catches_up_or_counts_its_loss)
+{
+    declare(Z, "fanout", NULL, NULL);
+    bind_to(X, "demo", "*");
+    bind_to(X, Z, "#");
+    bind_to(Z, "out", "");
+    set_paused(X, "demo", true);
+    set_paused(Z, "out", true);
+    add(X, "1");
+    add(X, "2.2");
+    ck_assert_str_eq(commit(), "SU");
+    ck_assert_str_eq(bodies("demo"), "");
+    ck_assert_uint_eq(news_queue(&n, Z)->totals.unroutable, 2);
+    set_paused(X, "demo", false);
+    set_paused(Z, "out", false);
+    add(X, "3");
+    ck_assert_str_eq(commit(), "S");
+    news_advance(&n, 5);
+    ck_assert_str_eq(bodies("demo"), "13");
+    ck_assert_str_eq(bodies("out"), "3");
+}
+END_TEST
+
+START_TEST(other_queues_add_little_work_and_copies_share_one_body)
+{
+    char name[16];
+    for (int i = 0; i < 200; i++) {
+        (void)snprintf(name, sizeof name, "q%d", i);
+        create_queue(w, name);
+        bind_to(X, name, name);
+        if (i < 10)
+            bind_to(X, name, "all");
+    }
+    world_commit(w);
+    ck_assert_uint_eq(news_publish_to(&n, X, "", "all", 10000), 0);
+    ck_assert_uint_lt(broker_open_bytes(w->b), 11000);
+    ck_assert_uint_eq(news_queue(&n, "q9")->counts.messages, 1);
+    work_begin_iteration(w->b);
+    ck_assert_uint_eq(news_publish_to(&n, X, "", "q77", 1), 0);
+    ck_assert_uint_lt(work_report(w->b).steps, 2500);
+    ck_assert_uint_eq(news_queue(&n, "q77")->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(expensive_bindings_reach_the_work_limit_and_then_the_rate_limit)
+{
+    static const uint8_t zeros[100000];
+    struct bytes arguments = {0};
+    declare(Z, "headers", NULL, NULL);
+    amqp091_put_string(&arguments, "x-match", slice_from_text("any"));
+    for (int i = 0; i < 300; i++)
+        amqp091_put_integer(&arguments, "n", i);
+    struct binding_spec spec = {.source = slice_from_text("z"),
+                                .destination = slice_from_text("demo"),
+                                .arguments = {arguments.data, arguments.size}};
+    ck_assert_uint_eq(exchange_bind(w->b, &spec), 0);
+    bytes_fini(&arguments);
+    amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
+    for (int i = 0; i < 2; i++) {
+        add(Z, "1");
+        ck_assert_str_eq(commit(), "F");
+        ck_assert_uint_eq(last_code, i == 0 ? FAILURE_FILTER_WORK : FAILURE_FILTER_RATE);
+    }
+}
+END_TEST
+
+Suite *
+suite_route(void)
+{
+    Suite *s = suite_create("route");
+    TCase *c = tcase_create("route");
+    tcase_add_checked_fixture(c, setup, teardown);
+    tcase_add_loop_test(c, each_queue_gets_one_copy_in_publish_order_despite_cycles, 0, 2);
+    tcase_add_test(c, the_alternate_gets_only_what_no_binding_matches);
+    tcase_add_loop_test(c, unroutable_messages_are_counted_and_store_nothing, 0, 2);
+    tcase_add_loop_test(c, a_full_queue_does_not_keep_the_message_from_others, 0, 4);
+    tcase_add_loop_test(c, a_length_limit_ignores_the_sends_that_a_consumer_takes, 0, 2);
+    tcase_add_loop_test(c, a_failed_send_stops_the_later_ones_or_the_whole_transaction, 0, 4);
+    tcase_add_loop_test(c, a_lack_of_memory_or_disk_rejects_all_copies, 0, 2);
+    tcase_add_loop_test(c, only_the_copies_behind_a_delayed_exchange_are_delayed, 0, 3);
+    tcase_add_test(c, a_paused_binding_catches_up_or_counts_its_loss);
+    tcase_add_test(c, other_queues_add_little_work_and_copies_share_one_body);
+    tcase_add_test(c, expensive_bindings_reach_the_work_limit_and_then_the_rate_limit);
+    suite_add_tcase(s, c);
+    return s;
+}
