@@ -2,6 +2,7 @@
 #include "rpc/declaration.h"
 
 #include "base/text/text.h"
+#include "queue/forward_fields.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -60,4 +61,167 @@ declaration_set(struct api_request *r, enum setting_id id, uint64_t value)
     r->settings[i] = (struct api_setting){.id = id, .is_default = true, .value = value};
     if (i == r->setting_count)
         r->setting_count++;
+}
+
+/* --- The arguments of a queue --- */
+
+enum argument_id {
+    QUEUE_TYPE,
+    EXPIRES,
+    MESSAGE_TTL,
+    MAX_LENGTH,
+    MAX_LENGTH_BYTES,
+    MAX_PRIORITY,
+    ON_OVERFLOW,
+    DELIVERY_LIMIT,
+    SINGLE_ACTIVE,
+    DEAD_EXCHANGE,
+    DEAD_KEY,
+};
+
+/* clang-format off */
+static const struct argument_info {
+    const char *name;
+    enum argument_type type;
+    const char *rule;
+    int64_t min, max;      /* The range of an integer. */
+    const char *words[2];  /* The values of a text, if they are limited. */
+    const char *attribute; /* The stored name, if it differs. */
+} ARGUMENTS[QUEUE_ARGUMENTS] = {
+    [QUEUE_TYPE] = {"x-queue-type", ARGUMENT_TEXT, "must be 'classic' or 'quorum'",
+        .words = {"classic", "quorum"}},
+    [EXPIRES] = {METADATA_EXPIRES_MS, ARGUMENT_INTEGER,
+        "must be an integer from 1 to 315360000000", .min = 1, .max = WAIT_TTL_MAX_MS},
+    [MESSAGE_TTL] = {"x-message-ttl", ARGUMENT_INTEGER,
+        "must be an integer from 0 to 315360000000", .max = WAIT_TTL_MAX_MS},
+    [MAX_LENGTH] = {"x-max-length", ARGUMENT_INTEGER,
+        "must be an integer of at least 0", .max = INT64_MAX},
+    [MAX_LENGTH_BYTES] = {"x-max-length-bytes", ARGUMENT_INTEGER,
+        "must be an integer of at least 0", .max = INT64_MAX},
+    [MAX_PRIORITY] = {"x-max-priority", ARGUMENT_INTEGER,
+        "must be an integer from 0 to 255", .max = UINT8_MAX},
+    [ON_OVERFLOW] = {"x-overflow", ARGUMENT_TEXT, "must be 'drop-head' or 'reject-publish'",
+        .words = {"drop-head", "reject-publish"}},
+    [DELIVERY_LIMIT] = {"x-delivery-limit", ARGUMENT_INTEGER,
+        "must be an integer", .min = INT64_MIN, .max = INT64_MAX},
+    [SINGLE_ACTIVE] = {"x-single-active-consumer", ARGUMENT_BOOLEAN, .rule = "must be a boolean"},
+    [DEAD_EXCHANGE] = {"x-dead-letter-exchange", ARGUMENT_TEXT,
+        "must be a UTF-8 string of at most 255 bytes", .attribute = METADATA_FORWARD_EXCHANGE},
+    [DEAD_KEY] = {"x-dead-letter-routing-key", ARGUMENT_TEXT,
+        "must be a UTF-8 string of at most 255 bytes", .attribute = METADATA_FORWARD_KEY},
+};
+/* clang-format on */
+
+bool
+declaration_add_argument(struct queue_declaration *d, struct slice name, struct argument value)
+{
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++) {
+        if (slice_equal(name, slice_from_text(ARGUMENTS[i].name))) {
+            d->arguments[i] = value;
+            return true;
+        }
+    }
+    return false;
+}
+
+struct slice
+declaration_argument_name(struct slice attribute)
+{
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++)
+        if (ARGUMENTS[i].attribute != NULL &&
+            slice_equal(attribute, slice_from_text(ARGUMENTS[i].attribute)))
+            return slice_from_text(ARGUMENTS[i].name);
+    return attribute;
+}
+
+static bool
+is_word(const struct argument *a, const char *word)
+{
+    return a->type == ARGUMENT_TEXT && slice_equal(a->text, slice_from_text(word));
+}
+
+static bool
+is_valid(const struct argument_info *info, const struct argument *a)
+{
+    if (a->type != info->type)
+        return a->type == ARGUMENT_ABSENT;
+    if (info->words[0] != NULL)
+        return is_word(a, info->words[0]) || is_word(a, info->words[1]);
+    if (a->type == ARGUMENT_TEXT)
+        return a->text.size <= ORIGINAL_NAME_BYTES && utf8_is_valid(a->text);
+    return a->type == ARGUMENT_BOOLEAN || (a->number >= info->min && a->number <= info->max);
+}
+
+/* As in RabbitMQ, an absent argument differs from its default, except for the queue type. */
+static void
+put_argument(struct api_request *r, enum argument_id id, const struct argument *a)
+{
+    char digits[24];
+    struct slice value = a->text;
+    if (a->type == ARGUMENT_INTEGER) {
+        (void)snprintf(digits, sizeof digits, "%" PRId64, a->number);
+        value = slice_from_text(digits);
+    } else if (a->type == ARGUMENT_BOOLEAN) {
+        value = slice_from_text(a->number != 0 ? "true" : "false");
+    }
+    bool is_absent = a->type == ARGUMENT_ABSENT || (id == QUEUE_TYPE && is_word(a, "classic"));
+    declaration_put(r,
+                    ARGUMENTS[id].attribute != NULL ? ARGUMENTS[id].attribute : ARGUMENTS[id].name,
+                    is_absent ? NULL : &value);
+}
+
+static void
+set_if_given(struct api_request *r, enum setting_id id, const struct argument *a)
+{
+    if (a->type != ARGUMENT_ABSENT)
+        declaration_set(r, id, (uint64_t)a->number);
+}
+
+/* The broker caps each value at the maximum of its setting. */
+static void
+put_settings(struct api_request *r, const struct argument *a)
+{
+    uint64_t policy =
+        a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT ? POLICY_DEAD_LETTER : POLICY_DISCARD;
+    bool has_limit = a[DELIVERY_LIMIT].type != ARGUMENT_ABSENT && a[DELIVERY_LIMIT].number >= 0;
+    set_if_given(r, SETTING_MESSAGE_TTL_MS, &a[MESSAGE_TTL]);
+    set_if_given(r, SETTING_MAX_LENGTH, &a[MAX_LENGTH]);
+    set_if_given(r, SETTING_MAX_LENGTH_BYTES, &a[MAX_LENGTH_BYTES]);
+    declaration_set(r, SETTING_MAX_PRIORITY, (uint64_t)a[MAX_PRIORITY].number);
+    /* A length limit from the node's defaults drops no message unless the operator says so. */
+    if (a[MAX_LENGTH].type != ARGUMENT_ABSENT || a[MAX_LENGTH_BYTES].type != ARGUMENT_ABSENT ||
+        a[ON_OVERFLOW].type != ARGUMENT_ABSENT)
+        declaration_set(r, SETTING_ON_OVERFLOW,
+                        is_word(&a[ON_OVERFLOW], "reject-publish") ? ON_OVERFLOW_REJECT
+                                                                   : ON_OVERFLOW_DROP_HEAD);
+    declaration_set(r, SETTING_MAX_DELIVERIES,
+                    has_limit ? (uint64_t)a[DELIVERY_LIMIT].number + 1 : 0);
+    declaration_set(r, SETTING_EXHAUST_ON, EXHAUST_ON_FAILURE);
+    declaration_set(r, SETTING_MAX_FAILURES, 0);
+    declaration_set(r, SETTING_RETRY_DELAY_SECS, 0);
+    declaration_set(r, SETTING_ON_REJECT, policy);
+    declaration_set(r, SETTING_ON_EXHAUSTED, policy);
+    if (a[SINGLE_ACTIVE].number != 0)
+        declaration_set(r, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
+}
+
+struct argument_error
+declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
+{
+    const struct argument *a = d->arguments;
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++)
+        if (!is_valid(&ARGUMENTS[i], &a[i]))
+            return (struct argument_error){ARGUMENTS[i].name, ARGUMENTS[i].rule};
+    if (a[DEAD_KEY].type != ARGUMENT_ABSENT && a[DEAD_EXCHANGE].type == ARGUMENT_ABSENT)
+        return (struct argument_error){ARGUMENTS[DEAD_KEY].name, "needs x-dead-letter-exchange"};
+    declaration_put_flag(r, METADATA_DURABLE, d->is_durable && !d->is_exclusive);
+    declaration_put_flag(r, METADATA_EXCLUSIVE, d->is_exclusive);
+    declaration_put_flag(r, METADATA_AUTO_DELETE, d->is_auto_delete);
+    for (enum argument_id id = 0; id < QUEUE_ARGUMENTS; id++)
+        put_argument(r, id, &a[id]);
+    if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT && d->host.size > 0)
+        put_change(r, METADATA_DEFAULT, METADATA_FORWARD_PREFIX,
+                   slice_of(r->queue, d->host.size + 1));
+    put_settings(r, a);
+    return (struct argument_error){NULL, NULL};
 }

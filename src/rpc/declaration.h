@@ -56,6 +56,9 @@ struct queue_declaration {
 bool
 declaration_add_argument(struct queue_declaration *d, struct slice name, struct argument value);
 
+/* Returns the name under which clients know a stored attribute. It is static or is `attribute`. */
+struct slice declaration_argument_name(struct slice attribute);
+
 /* An invalid argument and the rule that it breaks, as static texts. */
 struct argument_error {
     const char *name; /* NULL if there is no error. */

@@ -138,9 +138,8 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      FENCE_GROUP_MAX - 1);
     else if (obstacle.kind == OBSTACLE_RESERVED)
         bytes_printf(out,
-                     "%s belongs to an AMQP client of this cluster. Let its consumer "
-                     "empty it and "
-                     "unsubscribe first",
+                     "%s belongs to an AMQP client of this cluster. Let its consumer empty it "
+                     "and unsubscribe or disconnect first",
                      member);
     else if (obstacle.kind == OBSTACLE_FENCED)
         bytes_printf(out, "%s is part of another move or of a restore. Finish or cancel that first",

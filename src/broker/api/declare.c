@@ -5,8 +5,10 @@
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/api/api.h"
+#include "broker/backlog/backlog_expiry.h"
 #include "broker/client/temporary.h"
-#include "broker/delivery/delay.h"
+#include "broker/delivery/standby.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/grants.h"
@@ -158,9 +160,8 @@ count(struct broker *b, const struct queue *q, struct api_request *r)
     }
     struct leader_queue *lq = leader_queue_of(q);
     api_catch_up(b, lq);
-    r->ready_count =
-        q->counts.messages - q->counts.in_flight - q->counts.dead - delays_count(b, lq);
-    r->consumer_count = (uint32_t)lq->queue->session_order.count;
+    r->ready_count = trim_ready_count(b, lq);
+    r->consumer_count = (uint32_t)consumers_count(lq);
 }
 
 unsigned
@@ -235,7 +236,10 @@ postpone(struct broker *b, struct leader_queue *lq, struct api_request *r)
     if (temporary_is_locked(b, lq->queue, &r->rpc))
         return wants_exclusive(r) && temporary_is_owner_silent(b, lq->queue) &&
                park_api(b, lq, r, OWNER_WAIT_MS);
-    return false;
+    if (!trim_is_pending(lq))
+        return false;
+    temporary_use(b, lq);
+    return park_api(b, lq, r, EXPIRY_WAIT_MS);
 }
 
 void

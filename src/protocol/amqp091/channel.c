@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "protocol/amqp091/consumer.h"
+#include "protocol/amqp091/queue.h"
 
 struct amqp091_channel *
 amqp091_channel_find(const struct amqp091 *a, uint32_t number)
@@ -132,6 +133,10 @@ static amqp091_method_cb *const HANDLERS[AMQP091_METHOD_COUNT] = {
     [AMQP091_CHANNEL_CLOSE] = on_close,
     [AMQP091_CHANNEL_FLOW] = on_flow,
     [AMQP091_ACCESS_REQUEST] = on_access_request,
+
+    [AMQP091_QUEUE_DECLARE] = amqp091_on_queue_declare,
+    [AMQP091_QUEUE_DELETE] = amqp091_on_queue_removal,
+    [AMQP091_QUEUE_PURGE] = amqp091_on_queue_removal,
 
     [AMQP091_BASIC_QOS] = amqp091_on_qos,
     [AMQP091_BASIC_CONSUME] = amqp091_on_consume,

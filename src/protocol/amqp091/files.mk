@@ -13,5 +13,6 @@ src_protocol_amqp091_libamqp091_a_SOURCES = \
 	src/protocol/amqp091/message.c src/protocol/amqp091/message.h \
 	src/protocol/amqp091/methods.def \
 	src/protocol/amqp091/publisher.c \
+	src/protocol/amqp091/queue.c src/protocol/amqp091/queue.h \
 	src/protocol/amqp091/request.c \
 	src/protocol/amqp091/settlement.c
