@@ -53,6 +53,8 @@ Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_bindings(void);
 Suite *suite_route(void);
+||||||| parent of e784bcab (tests: cover the bindings of exchanges)
+Suite *suite_exchanges(void);
 Suite *suite_transaction(void);
 Suite *suite_client_batch(void);
 Suite *suite_replay(void);
