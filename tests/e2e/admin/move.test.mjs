@@ -8,6 +8,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
+import * as rabbit from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import { Client, Cluster, program, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
@@ -72,6 +73,46 @@ before(async () => {
     );
 });
 after(() => [source, target].forEach((cluster) => cluster?.down()));
+
+test("exchanges keep their names, flags and bindings in a restore and a move", async (t) => {
+  t.after(rabbit.closeAll);
+  const open = async (cluster) => rabbit.openChannel(await rabbit.connect(cluster.info.nodes[0].amqp, { vhost: "shop" }));
+  const long = `Contracts:${"x".repeat(240)}`;
+  async function declare(channel) {
+    await channel.assertExchange("in", "topic", { alternateExchange: "rest" });
+    await channel.assertExchange("middle", "fanout", { autoDelete: true, internal: true });
+    await channel.assertExchange(long, "direct");
+    await channel.assertExchange("rest", "fanout");
+  }
+  async function check(channel) {
+    for (const key of ["a.1", "a.2", "a.3", "b"]) await rabbit.publish(channel, "in", key, key);
+    for (const key of ["a.1", "a.3", "b"]) assert.equal(String((await rabbit.get(channel, "out")).content), key);
+    await declare(channel);
+    await assert.rejects(channel.assertExchange(long, "fanout"), /406.*inequivalent arg 'type'/);
+  }
+  const channel = await open(source);
+  await declare(channel);
+  await channel.assertQueue("out");
+  await channel.bindExchange("middle", "in", "a.*");
+  await channel.bindExchange(long, "middle", "");
+  await channel.bindExchange("middle", long, "a.1");
+  for (const key of ["a.1", "a.2", "a.3"]) await channel.bindQueue("out", long, key);
+  await channel.unbindQueue("out", long, "a.2");
+  await channel.bindQueue("out", "rest", "");
+  const listed = ctl("subscription", "list", "--json").stdout;
+  assert.match(listed, /topics\/shop\.middle/);
+  assert.doesNotMatch(listed, /queue_missing/);
+
+  succeeds(ctl("backup", "exchanges.backup"));
+  await channel.deleteExchange("middle");
+  succeeds(ctl("topic", "restore", "shop.middle", "exchanges.backup"));
+  await check(channel);
+  await rabbit.closeAll();
+
+  fails(move("queue", "shop.out"), /would stay/);
+  succeeds(move("topic", "shop.middle", "--keys", "ignore"));
+  await check(await open(target));
+});
 
 test("the contexts are listed by name", () => {
   assert.match(ctl("context", "list").stdout, /\bnew\b[^]*\bold\b/);
