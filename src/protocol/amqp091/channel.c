@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "protocol/amqp091/consumer.h"
+#include "protocol/amqp091/exchange.h"
 #include "protocol/amqp091/queue.h"
 
 struct amqp091_channel *
@@ -147,6 +148,13 @@ static amqp091_method_cb *const HANDLERS[AMQP091_METHOD_COUNT] = {
     [AMQP091_BASIC_REJECT] = amqp091_on_settle,
     [AMQP091_BASIC_RECOVER] = amqp091_on_recover,
     [AMQP091_BASIC_RECOVER_ASYNC] = amqp091_on_recover,
+
+    [AMQP091_EXCHANGE_DECLARE] = amqp091_on_exchange_declare,
+    [AMQP091_EXCHANGE_DELETE] = amqp091_on_exchange_delete,
+    [AMQP091_EXCHANGE_BIND] = amqp091_on_binding,
+    [AMQP091_EXCHANGE_UNBIND] = amqp091_on_binding,
+    [AMQP091_QUEUE_BIND] = amqp091_on_binding,
+    [AMQP091_QUEUE_UNBIND] = amqp091_on_binding,
 
     [AMQP091_BASIC_PUBLISH] = amqp091_on_publish,
     [AMQP091_CONFIRM_SELECT] = amqp091_on_select,

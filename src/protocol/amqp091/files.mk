@@ -8,6 +8,7 @@ src_protocol_amqp091_libamqp091_a_SOURCES = \
 	src/protocol/amqp091/consumer.c src/protocol/amqp091/consumer.h \
 	src/protocol/amqp091/content.c \
 	src/protocol/amqp091/delivery.c \
+	src/protocol/amqp091/exchange.c src/protocol/amqp091/exchange.h \
 	src/protocol/amqp091/handshake.c \
 	src/protocol/amqp091/internal.h \
 	src/protocol/amqp091/message.c src/protocol/amqp091/message.h \
