@@ -46,7 +46,7 @@ code_named(struct codec *c,
            struct blob **body,
            struct message_fields *fields)
 {
-    CODE(c, fields->is_replayed);
+    fields->is_replayed = code_number(c, fields->is_replayed, 1) != 0;
     if (!codec_reads(c) || c->in.bad)
         return;
     struct codec_message found = c->find_cb(c->ctx, id);
