@@ -27,6 +27,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/delivery/test_keys.c \
 	tests/unit/broker/delivery/test_standby.c \
 	tests/unit/broker/delivery/test_throttle.c \
+	tests/unit/broker/delivery/test_trim.c \
 	tests/unit/broker/delivery/test_late_delete.c \
 	tests/unit/broker/delivery/test_lease.c \
 	tests/unit/broker/delivery/test_link.c \

@@ -125,7 +125,8 @@ static void
 reported_delete(struct sim *s, struct deep_message *m, unsigned code)
 {
     bool may_return =
-        s->options.mode != MODE_KILLS && (m->fields.ttl_ms != 0 || s->deep->retention_secs != 0);
+        s->options.mode != MODE_KILLS &&
+        (m->fields.ttl_ms != 0 || s->deep->retention_secs != 0 || s->deep->ttl_ms != 0);
     sim_log_client(s, "delete of b%u: %u", number_of(s, m), code);
     if (m->gone_us == 0 && (code == 0 || (code == FAILURE_GONE && !may_return)))
         m->gone_us = s->now_us;

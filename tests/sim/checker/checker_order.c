@@ -1,8 +1,9 @@
 /* Checks the leader's choice of the next message (order, key-order, key-limit, fair, not-late) when
- * it assigns or leases a message. The rules are deliberately duplicated here, so that a change in
+ * it assigns, leases or drops (max-length) a message. The rules are deliberately duplicated here, so that a change in
  * the broker cannot go unnoticed. */
 #include "tests/sim/checker/checker.h"
 
+#include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -155,6 +156,8 @@ check_retention(const struct message *m, uint64_t now_ms)
         1000 * (is_deep ? world->deep->retention_secs : pull_world(world).retention_secs);
     if (m->fields.ttl_ms != 0 && (keep_ms == 0 || m->fields.ttl_ms < keep_ms))
         keep_ms = m->fields.ttl_ms;
+    if (is_deep && world->deep->ttl_ms != 0 && now_ms >= m->ready_ms + world->deep->ttl_ms)
+        sim_violation(world, "not-late: a message is delivered after message-ttl-ms");
     uint64_t since_ms = m->fields.received_ms;
     for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
         if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN ||
@@ -203,4 +206,35 @@ __wrap_message_lease(struct state *s,
     if (s->undo_log != NULL || m->fields.durability > 0)
         dispatch_check_delivery(world, m);
     __real_message_lease(s, m, lease, now_ms);
+}
+
+WRAPPED(expiry_drop);
+
+void
+__wrap_expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    const struct queue *q = lq->queue;
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    uint64_t ready = 0;
+    if (mutant_breaks(BROKEN_DROP_HEAD))
+        m = waiting_last_until(q, m->fields.priority, b->clock.time_ms);
+    for (const struct message *other; (other = walk_next(&walk)) != NULL;)
+        ready += other->state == MESSAGE_WAITING && other->ready_ms <= b->clock.time_ms;
+    if (ready <= q->settings[SETTING_MAX_LENGTH])
+        sim_violation(world, "max-length: %s drops a message within its limit", q->name);
+    if (q->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED)
+        check_order(m, b->clock.time_ms);
+    if (strcmp(q->name, DEEP_QUEUE) == 0)
+        world->deep->messages[get_u32(m->body->data)].may_be_gone = true;
+    __real_expiry_drop(b, lq, m);
+}
+
+WRAPPED(trim_spares);
+
+bool
+__wrap_trim_spares(const struct message *m)
+{
+    return (mutant_breaks(BROKEN_QUEUE_TTL) &&
+            m->queue->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT) ||
+           __real_trim_spares(m);
 }

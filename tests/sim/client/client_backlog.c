@@ -24,6 +24,8 @@ deep_open(struct sim *s)
     d->awaits_dead_space = d->has_dead_queue && d->dead_max % 2 == 1;
     d->has_spare_queue = sim_chance(s, 250);
     d->retention_secs = sim_chance(s, 150) ? (uint32_t)sim_range(s, 2, 5) : 0;
+    d->ttl_ms = s->options.world % 7 == 3 ? 2500 : 0;
+    d->max_length = s->options.world % 6 == 4 ? 25 : 0;
     d->variety = sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 50, 400);
     d->failures = (uint32_t)sim_range(s, 100, 600);
     if (sim_chance(s, 250))
@@ -51,7 +53,11 @@ fill_publish(struct sim *s, uint32_t number, uint32_t job, struct publish_fields
         s->deep->messages[number] = (struct deep_message){
             .fields = *f,
             .job = job,
-            .may_be_gone = s->deep->is_purging || s->deep->retention_secs != 0 || f->ttl_ms != 0};
+            .may_be_gone = s->deep->is_purging || s->deep->retention_secs != 0 ||
+                           s->deep->ttl_ms != 0 || f->ttl_ms != 0};
+    /* The queue's max-priority must turn the rank back into the expected priority. */
+    if (s->deep->max_length != 0)
+        message_fields_set_rank(f, MESSAGE_PRIORITIES - f->priority);
 }
 
 /* --- The operator, which calls the leader directly and repeats lost changes --- */
@@ -77,6 +83,13 @@ create_queue(const struct deep *d, struct sim_node *n, const char *name)
         spec.settings[SETTING_RETENTION_SECS] = d->retention_secs;
         spec.settings[SETTING_KEY_MODE] = d->key_mode;
         spec.settings[SETTING_KEY_LIMIT] = DEEP_KEY_LIMIT;
+        if (d->ttl_ms != 0)
+            spec.settings[SETTING_MESSAGE_TTL_MS] = d->ttl_ms;
+        if (d->max_length != 0) {
+            spec.settings[SETTING_MAX_LENGTH] = d->max_length;
+            spec.settings[SETTING_ON_OVERFLOW] = ON_OVERFLOW_DROP_HEAD;
+            spec.settings[SETTING_MAX_PRIORITY] = MESSAGE_PRIORITIES - 1;
+        }
     } else if (strcmp(name, DEEP_DEAD_QUEUE) == 0 && d->dead_max > 0) {
         spec.settings[SETTING_MAX_MESSAGES] = d->dead_max;
         spec.settings[SETTING_MAX_MESSAGES_MEMORY] = 3000;

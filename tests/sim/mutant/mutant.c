@@ -597,6 +597,12 @@ static const struct mutant mutants[] = {
     {.name = "node-loss",
      .what = "the loss of a node uses up delivery attempts",
      .broken = BROKEN_NODE_LOSS},
+    {.name = "drop-tail",
+     .what = "a length limit drops the newest message",
+     .broken = BROKEN_DROP_HEAD},
+    {.name = "queue-ttl",
+     .what = "a queue with message-ttl-ms delivers an expired message",
+     .broken = BROKEN_QUEUE_TTL},
     /* The mutants of the fence of a moving queue. */
     {.name = "fence-send", .what = "a fenced queue accepts a message", .broken = BROKEN_FENCE_SEND},
     {.name = "fence-timers",

@@ -21,6 +21,8 @@ Suite *suite_import(void);
 Suite *suite_keys(void);
 Suite *suite_throttle(void);
 Suite *suite_standby(void);
+||||||| parent of 443bc878 (tests: cover queue TTLs, length limits and max-priority)
+Suite *suite_trim(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
 Suite *suite_churn(void);

@@ -157,6 +157,20 @@ START_TEST(copies_share_a_body_but_have_their_own_form_id_and_delay)
 }
 END_TEST
 
+START_TEST(each_copy_keeps_its_capped_priority_in_a_snapshot)
+{
+    create_queue(&n.w, "capped");
+    news_set(&n, "capped", SETTING_MAX_PRIORITY, 15);
+    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
+    ck_assert_uint_eq(bind_queue("news", "capped", NATIVE), 0);
+    publish("news", "article");
+    (void)news_check_snapshot(&n);
+    world_fail_over(&n.w);
+    ck_assert_uint_eq(first_in("demo")->fields.priority, 8);
+    ck_assert_uint_eq(first_in("capped")->fields.priority, 16);
+}
+END_TEST
+
 START_TEST(two_queues_of_one_topic_can_share_a_dead_letter_queue)
 {
     create_queue(&n.w, "dead");
@@ -634,6 +648,7 @@ suite_bindings(void)
     tcase_add_test(tc, a_queue_receives_several_topics_and_direct_sends_in_order);
     tcase_add_test(tc, a_rejected_binding_changes_nothing);
     tcase_add_test(tc, copies_share_a_body_but_have_their_own_form_id_and_delay);
+    tcase_add_test(tc, each_copy_keeps_its_capped_priority_in_a_snapshot);
     tcase_add_test(tc, two_queues_of_one_topic_can_share_a_dead_letter_queue);
     tcase_add_test(tc, the_log_lists_matching_filters_and_a_follower_compiles_none);
     tcase_add_test(tc, changing_a_subscription_keeps_its_id_and_position);

@@ -1,0 +1,220 @@
+/* Tests message-ttl-ms, the length limits and max-priority. Most tests run once with resident
+ * messages and once with messages on disk. */
+#include "tests/unit/broker/suites.h"
+
+#include "broker/admin/metadata.h"
+#include "broker/delivery/trim.h"
+#include "broker/internal.h"
+#include "queue/forward_fields.h"
+#include "queue/message/ledger.h"
+#include "queue/message/outcomes.h"
+#include "tests/unit/broker/support/paging_helpers.h"
+
+#define COUNT 60
+
+static void
+start(int is_paged, enum setting_id id, uint64_t value)
+{
+    begin(is_paged ? TINY_BUDGET : BUDGET, is_paged ? TINY_SEGMENT : SEGMENT, KEY_MODE_NONE);
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_setting(&w, id, value);
+}
+
+/* The exchange does not exist, so the dead letters stay in the queue. */
+static void
+enable_forwarding(void)
+{
+    struct bytes changes = {0};
+    struct bytes map = {0};
+    forward_target_put(&changes, &(struct forward_target){.exchange = slice_from_text("missing")});
+    ck_assert_uint_eq(
+        broker_metadata_prepare(w.b, demo(), slice_of(changes.data, changes.size), &map), 0);
+    broker_metadata_store(w.b, demo(), slice_of(map.data, map.size));
+    bytes_fini(&changes);
+    bytes_fini(&map);
+}
+
+static void
+publish_expiring(uint64_t ttl_ms)
+{
+    struct api_request *request = demo_request(API_SEND, 1, 1);
+    fill_send(&request->send[0], "999 ");
+    message_fields_set_wait_ttl(&request->send[0].publish.fields, ttl_ms);
+    ck_assert_uint_eq(await_reply(&w, request)->results[0].code, 0);
+    rpc_free(&request->rpc);
+}
+
+static void
+assert_dead_in_order(enum dead_reason reason, unsigned count)
+{
+    struct outcome_walk walk = {.queue = demo()};
+    struct message_outcome later;
+    struct message_outcome o;
+    ck_assert_uint_eq(demo()->counts.dead_for[reason], count);
+    ck_assert(outcomes_next(&walk, &later));
+    for (; outcomes_next(&walk, &o); later = o)
+        ck_assert_int_lt(uuid_compare(&o.id, &later.id), 0);
+}
+
+START_TEST(messages_expire_on_time_and_in_order_after_a_failover)
+{
+    bool is_own = (_i & 2) != 0;
+    bool forwards = (_i & 4) != 0;
+    start(_i & 1, SETTING_MESSAGE_TTL_MS, is_own ? 70000 : 60000);
+    if (forwards)
+        enable_forwarding();
+    uint64_t end_ms = w.b->clock.time_ms + 60000;
+    for (unsigned i = 0; i < COUNT; i++)
+        publish_expiring(is_own ? 60000 : WAIT_TTL_MAX_MS);
+    run_for(10, 1);
+    ck_assert_int_eq(demo()->counts.paged > 0, _i & 1);
+    fail_over();
+    run_for(50000, 500);
+    tick(end_ms - w.b->clock.time_ms - 1);
+    ck_assert_uint_eq(demo()->counts.messages - demo()->counts.dead, COUNT);
+    run_for(100, 1);
+    ck_assert_uint_eq(demo()->counts.messages, forwards ? COUNT : 0);
+    if (forwards)
+        assert_dead_in_order(DEAD_EXPIRED, COUNT);
+}
+END_TEST
+
+START_TEST(a_low_priority_expires_behind_a_high_one)
+{
+    start(_i, SETTING_MESSAGE_TTL_MS, 1000);
+    enable_forwarding();
+    publish_many((struct publication){.priority = 9}, COUNT);
+    tick(500);
+    publish_many((struct publication){.serial = 100, .priority = 1}, COUNT);
+    run_for(600, 1);
+    assert_dead_in_order(DEAD_EXPIRED, COUNT);
+    consume_in_order(100, COUNT);
+}
+END_TEST
+
+START_TEST(a_message_in_flight_expires_when_it_is_requeued)
+{
+    start(false, SETTING_MESSAGE_TTL_MS, _i ? 100 : SETTING_NO_LIMIT);
+    publish_expiring(_i ? 1000000 : 100);
+    struct received r = request_messages(&w, API_RECEIVE, 1);
+    run_for(45000, 1000);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
+    settle(&w, API_EXTEND, r.handles[0]);
+    ck_assert_uint_eq(consume(1).count, 0);
+    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_EXPIRED), 1);
+}
+END_TEST
+
+START_TEST(with_a_limit_of_0_only_a_ready_consumer_gets_a_message)
+{
+    static const enum setting_id limits[] = {SETTING_MESSAGE_TTL_MS, SETTING_MAX_LENGTH,
+                                             SETTING_MAX_LENGTH_BYTES};
+    start(false, limits[_i], 0);
+    publish(&w, (struct publication){0});
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+    subscribe(&w, 9);
+    publish(&w, (struct publication){.delay_secs = 1});
+    run_for(1200, 300);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
+    publish_many((struct publication){0}, 15);
+    ck_assert_uint_eq(demo()->counts.in_flight, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 10);
+}
+END_TEST
+
+START_TEST(an_expired_message_behind_the_head_is_not_delivered)
+{
+    start(false, SETTING_MESSAGE_TTL_MS, SETTING_NO_LIMIT);
+    publish(&w, (struct publication){.serial = 1});
+    publish_expiring(0);
+    publish(&w, (struct publication){.serial = 2});
+    consume_in_order(1, 2);
+}
+END_TEST
+
+START_TEST(drop_head_keeps_the_newest_messages)
+{
+    bool is_bytes = (_i & 2) != 0;
+    start(_i & 1, is_bytes ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH,
+          is_bytes ? COUNT * BODY_BYTES : COUNT);
+    enable_forwarding();
+    publish_many((struct publication){0}, COUNT);
+    for (uint32_t i = 0; i < 30; i++)
+        publish(&w, (struct publication){.serial = COUNT + i});
+    ck_assert_int_eq(trim_is_pending(leader_queue_of(demo())), _i & 1);
+    if (_i & 4) {
+        fail_over();
+    } else {
+        struct api_request *request = await_reply(&w, demo_request(API_QUEUE_GET, 1, 0));
+        ck_assert_uint_eq(request->info->waiting, COUNT);
+        rpc_free(&request->rpc);
+    }
+    consume_in_order(30, COUNT);
+    assert_dead_in_order(DEAD_MAX_LENGTH, 30);
+}
+END_TEST
+
+START_TEST(a_length_limit_counts_only_ready_messages)
+{
+    start(_i & 1, _i & 2 ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH,
+          _i & 2 ? 2 * BODY_BYTES : 2);
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_REJECT);
+    publish_many((struct publication){.serial = 100, .delay_secs = 5}, COUNT);
+    publish_many((struct publication){0}, 2);
+    ck_assert_uint_eq(try_publish(&w, (struct publication){0}), FAILURE_LENGTH_LIMIT);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).count, 1);
+    publish(&w, (struct publication){0});
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    run_for(4000, 100);
+    ck_assert_uint_eq(demo()->counts.messages, COUNT + 3);
+    run_for(2000, 10);
+    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_DISCARDED), COUNT);
+    consume_in_order(100 + COUNT - 2, 2);
+}
+END_TEST
+
+static uint8_t
+capped(unsigned rank, unsigned max_priority)
+{
+    struct message_fields f = message_fields_default();
+    message_fields_set_rank(&f, (uint8_t)rank);
+    message_fields_cap_priority(&f, max_priority);
+    return f.priority;
+}
+
+START_TEST(max_priority_caps_and_scales_the_priorities)
+{
+    start(false, SETTING_MAX_PRIORITY, 3);
+    publish(&w, (struct publication){.serial = 3, .priority = 16});
+    publish(&w, (struct publication){.serial = 4});
+    publish(&w, (struct publication){.serial = 1, .priority = 7});
+    publish(&w, (struct publication){.serial = 2, .priority = 1});
+    fail_over();
+    consume_in_order(1, 4);
+    for (unsigned max = 0; max <= UINT8_MAX; max++) {
+        unsigned steps = 0;
+        for (unsigned rank = 1; rank <= max; rank++)
+            steps += capped(rank, max) + 1 == capped(rank - 1, max);
+        ck_assert(steps == min_u64(max, 15) && capped(UINT8_MAX, max) == capped(max, max) &&
+                  capped(max, max) >= 1 && capped(0, max) <= MESSAGE_PRIORITIES);
+    }
+}
+END_TEST
+
+Suite *
+suite_trim(void)
+{
+    Suite *s = suite_create("trim");
+    TCase *c = tcase_create("trim");
+    tcase_add_checked_fixture(c, NULL, teardown);
+    tcase_add_loop_test(c, messages_expire_on_time_and_in_order_after_a_failover, 0, 8);
+    tcase_add_loop_test(c, a_low_priority_expires_behind_a_high_one, 0, 2);
+    tcase_add_loop_test(c, a_message_in_flight_expires_when_it_is_requeued, 0, 2);
+    tcase_add_loop_test(c, with_a_limit_of_0_only_a_ready_consumer_gets_a_message, 0, 3);
+    tcase_add_test(c, an_expired_message_behind_the_head_is_not_delivered);
+    tcase_add_loop_test(c, drop_head_keeps_the_newest_messages, 0, 8);
+    tcase_add_loop_test(c, a_length_limit_counts_only_ready_messages, 0, 4);
+    tcase_add_test(c, max_priority_caps_and_scales_the_priorities);
+    suite_add_tcase(s, c);
+    return s;
+}
