@@ -41,7 +41,6 @@ main(void)
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_throttle());
     srunner_add_suite(runner, suite_standby());
-||||||| parent of 443bc878 (tests: cover queue TTLs, length limits and max-priority)
     srunner_add_suite(runner, suite_trim());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_nodes());

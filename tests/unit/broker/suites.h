@@ -21,7 +21,6 @@ Suite *suite_import(void);
 Suite *suite_keys(void);
 Suite *suite_throttle(void);
 Suite *suite_standby(void);
-||||||| parent of 443bc878 (tests: cover queue TTLs, length limits and max-priority)
 Suite *suite_trim(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
@@ -55,7 +54,6 @@ Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_bindings(void);
 Suite *suite_route(void);
-||||||| parent of e784bcab (tests: cover the bindings of exchanges)
 Suite *suite_exchanges(void);
 Suite *suite_transaction(void);
 Suite *suite_client_batch(void);
