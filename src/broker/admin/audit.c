@@ -8,6 +8,7 @@
 #include "broker/admin/events.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
+#include "filter/bindings.h"
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/message/bulk.h"
@@ -159,7 +160,13 @@ put_options(struct draft *d, const struct subscription_options *options)
         filter_labels_split(options->filter, &kinds, &prefix);
     json_put_text(&d->w, "kinds", kinds);
     json_put_text(&d->w, "prefix", prefix);
-    if (options->language == FILTER_JMS_SELECTOR && utf8_is_valid(options->filter)) {
+    if (options->language == FILTER_BINDINGS) {
+        struct binding binding;
+        uint64_t count = 0;
+        for (struct slice rest = bindings_list(options->filter); bindings_next(&rest, &binding);)
+            count++;
+        json_put_u64(&d->w, "bindings", count);
+    } else if (options->language == FILTER_JMS_SELECTOR && utf8_is_valid(options->filter)) {
         json_put_text(&d->w, "selector", utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
     } else if (options->language > FILTER_LABELS && utf8_is_valid(options->filter)) {
         json_put_text(&d->w, "policy", utf8_prefix(options->filter, DETAIL_TEXT_BYTES));

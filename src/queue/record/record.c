@@ -430,7 +430,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_ROUTE:
         code_rest(c, &record->route);
-        break;
+        return ST_OK;
     case RECORD_MATCHES:
         code_rest(c, &record->matches);
         return ST_OK;

@@ -4,6 +4,7 @@
 #include "queue/record/record_check.h"
 
 #include "base/topic_name.h"
+#include "filter/bindings.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/fence.h"
@@ -142,8 +143,10 @@ is_queue_name(struct slice name)
 static bool
 options_are_valid(const struct subscription_options *options)
 {
+    size_t max_bytes =
+        options->language == FILTER_BINDINGS ? BINDINGS_TEXT_BYTES : FILTER_TEXT_BYTES;
     return options->form < FORM_COUNT && options->language < FILTER_LANGUAGE_COUNT &&
-           options->filter.size <= (options->language == FILTER_NONE ? 0 : FILTER_TEXT_BYTES) &&
+           options->filter.size <= (options->language == FILTER_NONE ? 0 : max_bytes) &&
            (options->fallback.size == 0 || is_queue_name(options->fallback)) &&
            options->notes.size <= LIMIT_SUBSCRIPTION_NOTES_BYTES;
 }
