@@ -221,9 +221,10 @@ route_check(const struct broker *b,
     for (size_t at = 0; at < r->topics.size && w.code == 0; at += sizeof(struct route_destination))
         visit(&w, *(const struct route_destination *)(void *)(r->topics.data + at));
     uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
+    uint64_t free_steps = w.code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
     work_charge(b, w.view.steps + visit_steps);
     filter_pace_charge(&tenant->publish_filter_pace_ns, b->clock.mono_ms,
-                       excess_u64(w.view.steps, FREE_STEPS + visit_steps));
+                       excess_u64(w.view.steps, free_steps));
     filter_view_fini(&w.view);
     return w.code;
 }
