@@ -187,7 +187,7 @@ static void
 drop_unused_subscriptions(struct state *s, const struct topic *t)
 {
     for (uint32_t i = t->subscription_count; i > 0; i--)
-        if (t->subscriptions[i - 1]->queue == NULL)
+        if (subscription_receiver(t->subscriptions[i - 1]) == NULL)
             subscription_delete(s, t->subscriptions[i - 1]);
 }
 

@@ -132,7 +132,7 @@ get_queue(struct reader *r, struct import_queue *q)
     q->create.name = read_block(r, STORED_NAME_BYTES);
     q->create.owner = read_block(r, LIMIT_ACCESS_ID_BYTES);
     q->dead_letter_queue = read_block(r, LIMIT_QUEUE_NAME_BYTES);
-    q->metadata = read_block(r, IMPORT_FRAME_MAX_BYTES);
+    q->create.metadata = q->metadata = read_block(r, IMPORT_FRAME_MAX_BYTES);
     q->messages = read_u64(r);
     uint8_t is_paused = read_u8(r);
     uint8_t tier = read_u8(r);

@@ -722,7 +722,10 @@ add_binding(struct import *x, const struct import_frame *frame)
         if (refusal != 0)
             return refusal;
     }
-    if (code != 0 && code != FAILURE_BOUND)
+    /* In a move, the other end arrives later with the same frame. */
+    bool is_early =
+        x->tasks[0].import.is_move && (code == FAILURE_NO_QUEUE || code == FAILURE_NO_TOPIC);
+    if (code != 0 && code != FAILURE_BOUND && !is_early)
         bytes_printf(&x->progress->notes, "the queue '%.*s' is not bound to the topic '%.*s': %s\n",
                      (int)queue.size, (const char *)queue.data, (int)topic.size,
                      (const char *)topic.data, failure_text(code));
