@@ -116,6 +116,8 @@ enum broken {
     BROKEN_TAKE,            /* A presettled delivery is sent before the commit. */
     BROKEN_TEMPORARY_LEAK,  /* A new leader never deletes an inherited temporary queue. */
     BROKEN_TEMPORARY_EARLY, /* A new leader does not wait for the queue's owner. */
+    BROKEN_EXCLUSIVE_LEAK,  /* The end of a connection does not end its exclusive queues. */
+    BROKEN_EXCLUSIVE_LOST,  /* A new leader does not restore the registration of a connection. */
     BROKEN_TTL,             /* A time to live is doubled. */
     /* Only the leader stores the text with which a consumer explains why it failed to
      * process a message. */

@@ -10,6 +10,7 @@
 #define LINKS_TTL_MS     700     /* The time to live of every fourth message. */
 #define LINKS_HELD       8
 
+struct api_request;
 struct sim_client;
 struct sim_epoch;
 
@@ -42,6 +43,11 @@ struct link_client {
     uint64_t hangs_until_us; /* The consumer settles no message before this time. */
     struct link_delivery held[LINKS_HELD];
     uint32_t held_count;
+    /* For a connection that declares an exclusive queue: */
+    bool is_declarer;
+    uint64_t declarations;
+    uint64_t asked_us;    /* When the last declaration was sent. */
+    uint64_t declared_us; /* When the last successful declaration was sent, or 0. */
     struct window_link window;
 };
 
@@ -74,6 +80,9 @@ void links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
 
 /* client_temporary.c */
 void temporary_wake(struct sim *s, struct sim_client *c);
+
+/* Checks the reply to a declaration. */
+void temporary_got(struct sim *s, struct sim_client *c, const struct api_request *reply);
 
 /* Checks that the final state has no temporary queue. */
 void temporary_finish(struct sim *s, const struct state *state);

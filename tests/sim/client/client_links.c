@@ -155,6 +155,8 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         else if (rpc->kind == RPC_PUBLISH && memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
             l->unsure = 0;
     }
+    if (rpc->kind == RPC_API_REQUEST)
+        temporary_got(s, c, CONTAINER_OF(rpc, struct api_request, rpc));
     if (rpc->kind == RPC_REVOCATION)
         forget_timed_out(s, l, CONTAINER_OF(rpc, struct revocation, rpc));
     if (rpc->kind != RPC_DELIVERY)

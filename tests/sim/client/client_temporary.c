@@ -1,18 +1,23 @@
 /* Simulates an AMQP client that creates a temporary queue on each of its connections and
  * publishes to it, and checks the lifetime of those queues. Some connections publish to a topic
  * without an archive instead, whose JMS subscriber is often full.
+ * Others register with the leader and repeatedly declare an exclusive queue.
  *
  *   overflow         That subscriber has each message once or has yet to read it.
- *   temporary-ended  No temporary queue remains after all clients have left.
+ *   exclusive-kept   An exclusive queue and its owner stay the same while the connection lasts.
+ *   temporary-ended  No temporary or exclusive queue remains after all clients have left.
  *
  * The check stays-connected (checker_failover.c) detects a queue that is deleted too early,
  * because the deletion closes the link that created the queue. */
 #include "broker/client/link.h"
 #include "broker/topic/topics.h"
+#include "rpc/declaration.h"
 #include "rpc/link_options.h"
 #include "tests/sim/client/client.h"
+#include "tests/sim/outputs.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #define TOPIC      "topics/jms"
 #define SUBSCRIBER DURABLE_PREFIX "jms"
@@ -66,6 +71,12 @@ create(struct sim *s, struct sim_client *c)
         r->login->link = (struct link_fields){sizeof TOPIC - 1, .name = TOPIC};
         r->login->node.request = NODE_NAMED;
     }
+    c->link.is_declarer = sim_chance(s, 400);
+    c->link.declarations = c->link.declared_us = 0;
+    if (c->link.is_declarer) {
+        r->login->link = (struct link_fields){0};
+        r->login->node.request = NODE_CONNECTION;
+    }
     c->link.heard_us = s->now_us;
     client_send(s, c, r);
 }
@@ -79,6 +90,39 @@ publish(struct sim *s, struct sim_client *c)
         publish_set_parts(&r->publish, &(struct publish_parts){.body = slice_of("x", 1)});
     assert(has_memory);
     client_send(s, c, r);
+}
+
+/* Like a channel, the client has only one pending request. */
+static void
+declare(struct sim *s, struct sim_client *c)
+{
+    char name[32];
+    if (c->conn->answers != c->link.declarations + 1)
+        return;
+    c->link.declarations++;
+    c->link.asked_us = s->now_us;
+    (void)snprintf(name, sizeof name, "exclusive@%llu", (unsigned long long)c->conn->number);
+    struct queue_declaration d = {.host = slice_from_text(""), .is_exclusive = true};
+    struct api_request *r =
+        declaration_new(API_DECLARE, c->conn->number, d.host, slice_from_text(name), false);
+    struct argument_error error = declaration_put_queue(r, &d);
+    assert(error.name == NULL);
+    r->flags |= API_MAY_CREATE;
+    sim_conn_send(s, c->conn, &r->rpc);
+}
+
+void
+temporary_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
+{
+    bool is_lost =
+        c->link.declared_us != 0 && reply->is_new && !c->conn->was_dropped &&
+        !commits_may_be_undone(s) &&
+        s->now_us + sim_clock_gain_us(s) < c->link.declared_us + LIMIT_FAILOVER_WAIT_MS * 1000;
+    if (is_lost || reply->code == FAILURE_EXCLUSIVE_QUEUE)
+        sim_violation(s, "exclusive-kept: connection %llu has lost its queue",
+                      (unsigned long long)c->conn->number);
+    if (reply->code == 0)
+        c->link.declared_us = c->link.asked_us;
 }
 
 void
@@ -95,7 +139,9 @@ temporary_wake(struct sim *s, struct sim_client *c)
         operate(s, n);
         sim_node_wake(s, n);
     }
-    if (c->conn != NULL)
+    if (c->conn != NULL && c->link.is_declarer)
+        declare(s, c);
+    else if (c->conn != NULL)
         publish(s, c);
     else if ((c->conn = sim_conn_open(s, c->id)) != NULL)
         create(s, c);
@@ -107,7 +153,8 @@ temporary_finish(struct sim *s, const struct state *state)
 {
     LIST_FOREACH (node, &state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (name_is_temporary(slice_from_text(q->name)))
+        if (name_is_temporary(slice_from_text(q->name)) ||
+            metadata_has(metadata_slice(q->metadata), METADATA_EXCLUSIVE))
             sim_violation(s, "temporary-ended: queue %llu outlives its connection",
                           (unsigned long long)q->number);
     }

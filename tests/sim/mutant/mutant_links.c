@@ -16,6 +16,8 @@ WRAPPED(link_credit);
 WRAPPED(link_detach);
 WRAPPED(sessions_await);
 WRAPPED(temporary_check);
+WRAPPED(temporary_release);
+WRAPPED(connection_reattach);
 WRAPPED(settle_message);
 WRAPPED(publish_handle);
 WRAPPED(msg_history_set_text);
@@ -51,6 +53,20 @@ __wrap_temporary_check(struct broker *b, struct leader_queue *lq)
     b->is_awaiting_gateways = is_awaiting && !mutant_breaks(BROKEN_TEMPORARY_EARLY);
     __real_temporary_check(b, lq);
     b->is_awaiting_gateways = is_awaiting;
+}
+
+void
+__wrap_temporary_release(struct broker *b, struct list *queues, bool is_final)
+{
+    while (!list_is_empty(queues) && mutant_breaks(BROKEN_EXCLUSIVE_LEAK))
+        (void)list_pop_front(queues);
+    __real_temporary_release(b, queues, is_final);
+}
+
+bool
+__wrap_connection_reattach(struct broker *b, const struct reattach *attach)
+{
+    return mutant_breaks(BROKEN_EXCLUSIVE_LOST) || __real_connection_reattach(b, attach);
 }
 
 uint64_t

@@ -44,6 +44,7 @@ main(void)
     srunner_add_suite(runner, suite_trim());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_nodes());
+    srunner_add_suite(runner, suite_declare());
     srunner_add_suite(runner, suite_churn());
     srunner_add_suite(runner, suite_selective());
     srunner_add_suite(runner, suite_dispatch());

@@ -24,6 +24,7 @@ Suite *suite_standby(void);
 Suite *suite_trim(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
+Suite *suite_declare(void);
 Suite *suite_churn(void);
 Suite *suite_selective(void);
 Suite *suite_late_delete(void);
