@@ -168,7 +168,7 @@ rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct queue *q = e->queue;
     enum queue_kind kind = command_kind_of(p->command, q);
-    if ((kind == KIND_TOPIC) != p->is_of_topics || name_is_reserved(e->name) ||
+    if ((kind == KIND_TOPIC) != p->is_of_topics || name_is_reserved(e->name) || q->is_transient ||
         q->fence.phase == FENCE_MOVED || !caller_has(p->command, ACCESS_TO_SEE, q->name) ||
         (kind == KIND_DLQ && !is_dlq_listed(p->command, q)) || !page_add(p, e->part))
         return;
@@ -540,6 +540,7 @@ has_dependants(const struct item *item, const struct queue *q)
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
         if (!item->is_dry_run || name_is_reserved(sub->fields.queue) ||
+            (sub->queue != NULL && sub->queue->is_transient) ||
             !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))
             return true;
     }

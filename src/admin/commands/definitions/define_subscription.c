@@ -34,7 +34,8 @@ rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct subscription *sub = e->subscription;
     const struct option_fields fields = fields_of(&sub->fields.options);
-    if (name_is_reserved(e->name) || name_is_reserved(slice_from_text(sub->topic->name)) ||
+    if (name_is_reserved(e->name) || sub->topic->is_transient ||
+        (sub->queue != NULL && sub->queue->is_transient) ||
         sub->topic->fence.phase == FENCE_MOVED || !caller_may_see_subscription(p->command, sub) ||
         !page_add(p, e->part))
         return;
