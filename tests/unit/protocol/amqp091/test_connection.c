@@ -5,6 +5,7 @@
 #include "protocol/amqp091/internal.h"
 #include "rpc/reattach.h"
 #include "tests/unit/protocol/amqp091/rig.h"
+#include "tests/unit/protocol/amqp091/suites.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -360,6 +361,7 @@ main(void)
     tcase_add_test(tc, revocation_applies_to_an_open_connection);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
+    srunner_add_suite(runner, suite_consumers());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

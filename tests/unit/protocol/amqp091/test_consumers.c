@@ -1,0 +1,223 @@
+/* Tests the consumers, gets and settlements of AMQP 0-9-1 against a real broker. */
+#include "broker/admin/operate.h"
+#include "protocol/amqp091/internal.h"
+#include "tests/unit/protocol/amqp091/rig.h"
+#include "tests/unit/protocol/amqp091/suites.h"
+
+#define EXPECT(text) ck_assert_str_eq(rig091_output(r), text)
+#define DEMO         .queue = LITERAL("demo")
+#define REPLIES      .queue = LITERAL(DIRECT_REPLY_NAME)
+#define TAG          .consumer_tag = LITERAL("tag")
+
+static struct rig rig;
+static struct rig *const r = &rig;
+
+static void
+setup(void)
+{
+    rig091_init(r, true);
+    rig091_open(r, 0);
+    rig091_publish(r, 2, "", "demo", "a");
+    rig091_publish(r, 2, "", "demo", "b");
+    EXPECT("");
+}
+
+static void
+teardown(void)
+{
+    rig_fini(r);
+}
+
+static const struct amqp091 *
+connection(void)
+{
+    return r->sockets.stream.state;
+}
+
+static void
+consume_both(void)
+{
+    SEND(r, 1, BASIC_CONSUME, DEMO, TAG, .no_wait = true);
+    EXPECT("1:basic.deliver(1) 'a' 1:basic.deliver(2) 'b'");
+}
+
+static void
+set_setting(enum setting_id id, uint64_t value)
+{
+    uint64_t batch;
+    const struct record_settings_set set = {.count = 1, .items = {{id, value}}};
+    ck_assert_int_eq(broker_set_settings(r->world.b, LITERAL("demo"), &set, &batch), ST_OK);
+}
+
+static void
+delete_demo(void)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_delete_queue(r->world.b, LITERAL("demo"), &batch), ST_OK);
+}
+
+START_TEST(a_hundred_acks_need_two_requests_and_no_credit)
+{
+    for (int i = 2; i < 200; i++)
+        rig091_publish(r, 2, "", "demo", "");
+    SEND(r, 1, BASIC_QOS, .prefetch_count = 100);
+    SEND(r, 1, BASIC_CONSUME, DEMO);
+    rig_run(r);
+    for (uint64_t i = 0; i < (_i ? 1 : 100); i++)
+        SEND(r, 1, BASIC_ACK, .delivery_tag = 100 - i * 37 % 100, .multiple = _i);
+    (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
+    ck_assert_uint_eq(r->sockets.stream.pending_requests, 2);
+    rig_run(r);
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    rig_run(r);
+    ck_assert_uint_eq(world_queue(&r->world)->counts.messages, 0);
+}
+END_TEST
+
+START_TEST(a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them)
+{
+    consume_both();
+    SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 2, .multiple = true);
+    SEND(r, 1, TX_ROLLBACK);
+    SEND(r, 1, BASIC_REJECT, .delivery_tag = 2, .requeue = true);
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    EXPECT("1:tx.select-ok 1:tx.rollback-ok");
+    ck_assert_uint_eq(world_queue(&r->world)->counts.in_flight, 2);
+    SEND(r, 1, TX_COMMIT);
+    EXPECT("1:tx.commit-ok 1:basic.deliver(3) 'b'");
+    ck_assert_uint_eq(world_queue(&r->world)->counts.messages, 1);
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 3);
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 3);
+    SEND(r, 2, BASIC_CONSUME, DEMO, .no_wait = true);
+    ck_assert_ptr_nonnull(strstr(rig091_output(r), "1:channel.close(406)"));
+    ck_assert_uint_eq(world_queue(&r->world)->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(a_commit_succeeds_after_the_queue_is_deleted)
+{
+    consume_both();
+    SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    EXPECT("1:tx.select-ok");
+    delete_demo();
+    EXPECT("1:basic.cancel");
+    ck_assert_uint_gt(connection()->accounted_bytes, 0);
+    SEND(r, 1, TX_COMMIT);
+    EXPECT("1:tx.commit-ok");
+    ck_assert_uint_eq(connection()->clients.count + connection()->accounted_bytes, 0);
+}
+END_TEST
+
+START_TEST(deliveries_in_transit_precede_cancel_ok)
+{
+    SEND(r, 1, BASIC_CONSUME, DEMO, TAG, .no_ack = _i);
+    SEND(r, 1, BASIC_CANCEL, TAG);
+    EXPECT("1:basic.consume-ok 1:basic.deliver(1) 'a' 1:basic.deliver(2) 'b' 1:basic.cancel-ok");
+    SEND(r, 1, BASIC_RECOVER, .requeue = true);
+    SEND(r, 1, BASIC_CANCEL, TAG);
+    EXPECT("1:basic.recover-ok 1:basic.cancel-ok");
+    ck_assert_uint_eq(world_queue(&r->world)->session_order.count, 0);
+    ck_assert_uint_eq(world_queue(&r->world)->counts.messages, _i ? 0 : 2);
+}
+END_TEST
+
+START_TEST(a_client_that_does_not_read_gets_bounded_output)
+{
+    static char body[100000];
+    memset(body, 'x', sizeof body - 1);
+    for (int i = 0; i < 30; i++)
+        rig091_publish(r, 2, "", "demo", body);
+    EXPECT("");
+    r->is_stalled = true;
+    SEND(r, 1, BASIC_CONSUME, DEMO, .no_ack = true);
+    rig_run(r);
+    ck_assert_uint_lt(output_unsent_bytes(&r->sockets.stream.out),
+                      LIMIT_AMQP_UNSENT_BYTES + 2 * sizeof body);
+    ck_assert_uint_gt(world_queue(&r->world)->counts.messages, 15);
+    r->is_stalled = false;
+    ck_assert_ptr_nonnull(strstr(rig091_output(r), "1:basic.deliver(32)"));
+}
+END_TEST
+
+START_TEST(a_get_is_not_limited_by_the_capacity_of_its_link)
+{
+    set_setting(SETTING_MAX_SUBSCRIBER_CAPACITY, 1);
+    for (int i = 0; i < 3; i++)
+        SEND(r, 1, BASIC_GET, DEMO);
+    EXPECT("1:basic.get-ok(1) 'a' 1:basic.get-ok(2) 'b' 1:basic.get-empty");
+    SEND(r, 1, BASIC_GET, DEMO);
+    (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
+    delete_demo();
+    EXPECT("1:channel.close(404)");
+}
+END_TEST
+
+START_TEST(gets_from_many_queues_keep_few_links)
+{
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++) {
+        struct queue_spec spec;
+        world_spec(&spec, name);
+        world_create(&r->world, &spec);
+        SEND(r, 1, BASIC_GET, .queue = LITERAL(name));
+        EXPECT("1:basic.get-empty");
+    }
+    ck_assert_uint_eq(connection()->clients.count, 16);
+}
+END_TEST
+
+START_TEST(a_consumer_needs_its_permission_for_as_long_as_it_lasts)
+{
+    consume_both();
+    rig_set_key(r, "secret", "", "*:publish");
+    EXPECT("1:channel.close(403)");
+    SEND(r, 2, BASIC_CONSUME, REPLIES, .no_ack = true);
+    SEND(r, 2, BASIC_GET, DEMO);
+    EXPECT("2:basic.consume-ok 2:channel.close(403)");
+}
+END_TEST
+
+START_TEST(a_channel_has_one_reply_consumer_without_acks)
+{
+    SEND(r, 1, BASIC_CONSUME, REPLIES);
+    EXPECT("1:channel.close(406)");
+    SEND(r, 2, BASIC_CONSUME, REPLIES, TAG, .no_ack = true);
+    SEND(r, 2, BASIC_CANCEL, TAG);
+    SEND(r, 2, BASIC_CONSUME, REPLIES, TAG, .no_ack = true);
+    SEND(r, 2, BASIC_CONSUME, REPLIES, .no_ack = true);
+    EXPECT("2:basic.consume-ok 2:basic.cancel-ok 2:basic.consume-ok 2:channel.close(406)");
+}
+END_TEST
+
+START_TEST(a_repeated_tag_or_a_recover_without_requeue_closes_the_connection)
+{
+    consume_both();
+    if (_i)
+        SEND(r, 1, BASIC_CONSUME, DEMO, TAG);
+    else
+        SEND(r, 1, BASIC_RECOVER);
+    EXPECT(_i ? "0:connection.close(530)" : "0:connection.close(540)");
+}
+END_TEST
+
+Suite *
+suite_consumers(void)
+{
+    Suite *suite = suite_create("consumers");
+    TCase *tc = tcase_create("consumers");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, a_hundred_acks_need_two_requests_and_no_credit, 0, 2);
+    tcase_add_test(tc, a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them);
+    tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
+    tcase_add_loop_test(tc, deliveries_in_transit_precede_cancel_ok, 0, 2);
+    tcase_add_test(tc, a_client_that_does_not_read_gets_bounded_output);
+    tcase_add_test(tc, a_get_is_not_limited_by_the_capacity_of_its_link);
+    tcase_add_test(tc, gets_from_many_queues_keep_few_links);
+    tcase_add_test(tc, a_consumer_needs_its_permission_for_as_long_as_it_lasts);
+    tcase_add_test(tc, a_channel_has_one_reply_consumer_without_acks);
+    tcase_add_loop_test(tc, a_repeated_tag_or_a_recover_without_requeue_closes_the_connection, 0,
+                        2);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
