@@ -357,12 +357,38 @@ START_TEST(expensive_bindings_reach_the_work_limit_and_then_the_rate_limit)
 }
 END_TEST
 
+START_TEST(the_copies_of_a_message_and_of_a_transaction_are_limited)
+{
+    static const char *const sources[] = {Y, Z, X};
+    char name[16];
+    struct queue_spec spec;
+    uint64_t batch;
+    for (int i = 0; i < 2; i++) {
+        declare(sources[i], "fanout", NULL, NULL);
+        bind_to(X, sources[i], "#");
+    }
+    for (int i = 0; i <= LIMIT_ROUTE_QUEUES; i++) {
+        (void)snprintf(name, sizeof name, "q%04d", i);
+        world_spec(&spec, name);
+        ck_assert_int_eq(broker_create_queue(w->b, &spec, &batch), ST_OK);
+        bind_to(sources[i % 3], name, "k");
+    }
+    add(X, "k");
+    ck_assert(strcmp(commit(), "F") == 0 && last_code == FAILURE_ROUTE_SIZE);
+    t->is_plain_publish = false;
+    for (int i = 0; i <= LIMIT_TRANSACTION_COPIES / (LIMIT_ROUTE_QUEUES / 3); i++)
+        add(Y, "k");
+    ck_assert(strcmp(commit(), "") == 0 && last_code == FAILURE_TRANSACTION_SIZE);
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
     Suite *s = suite_create("route");
     TCase *c = tcase_create("route");
     tcase_add_checked_fixture(c, setup, teardown);
+    tcase_set_timeout(c, 30);
     tcase_add_loop_test(c, each_queue_gets_one_copy_in_publish_order_despite_cycles, 0, 2);
     tcase_add_test(c, the_alternate_gets_only_what_no_binding_matches);
     tcase_add_loop_test(c, unroutable_messages_are_counted_and_store_nothing, 0, 2);
@@ -374,6 +400,7 @@ suite_route(void)
     tcase_add_test(c, a_paused_binding_catches_up_or_counts_its_loss);
     tcase_add_test(c, other_queues_add_little_work_and_copies_share_one_body);
     tcase_add_test(c, expensive_bindings_reach_the_work_limit_and_then_the_rate_limit);
+    tcase_add_test(c, the_copies_of_a_message_and_of_a_transaction_are_limited);
     suite_add_tcase(s, c);
     return s;
 }
