@@ -233,6 +233,15 @@ enum broken {
     BROKEN_SNAPSHOT_POSTPONED,
     BROKEN_FIRST_CANDIDATE,
 
+    /* The mutants of tests/sim/checker/checker_routing.c. */
+    BROKEN_ROUTE_TWICE,
+    BROKEN_ROUTE_ALTERNATE,
+    BROKEN_ROUTE_UNBIND,
+    BROKEN_FORWARD_SPLIT,
+    BROKEN_FORWARD_INHERITED,
+    BROKEN_FORWARD_FULL,
+    BROKEN_FORWARD_CYCLE,
+
     /* The mutants of tests/sim/checker/checker_stats.c. */
     BROKEN_STATS_SEAL,
 

@@ -18,6 +18,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker/checker_memory.c \
 	tests/sim/checker/checker_order.c \
 	tests/sim/checker/checker_pull.c \
+	tests/sim/checker/checker_routing.c tests/sim/routing.h \
 	tests/sim/checker/checker_stats.c \
 	tests/sim/checker/checker_tasks.c \
 	tests/sim/checker/checker_snapshot.c \
@@ -41,6 +42,8 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client/client_publish.c \
 	tests/sim/client/client_pull.c \
 	tests/sim/client/client_redrive.c \
+	tests/sim/client/client_routing.c \
+	tests/unit/broker/support/routed_requests.c tests/unit/broker/support/routed_requests.h \
 	tests/sim/client/client_subscribe.c \
 	tests/sim/client/client_temporary.c \
 	tests/sim/client/client_topics.c tests/sim/topics.h \
@@ -121,6 +124,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount,--wrap=outcomes_undo_add \
 	-Wl,--wrap=message_lacks_dead_space,--wrap=retry_message,--wrap=requeue_released,--wrap=content_dedup_set_id \
 	-Wl,--wrap=stats_block_new,--wrap=replica_accepts_commands \
+	-Wl,--wrap=exchange_execute,--wrap=exchange_alternate,--wrap=topics_edit_filter \
+	-Wl,--wrap=route_admit,--wrap=publish_message,--wrap=forward_all \
 	-Wl,--wrap=backlog_reader_fails_at \
 	-Wl,--wrap=rlog_submit,--wrap=io_watch_end_read,--wrap=replica_receive \
 	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \

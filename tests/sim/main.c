@@ -233,6 +233,8 @@ print_counts(const struct sim_counts *c)
                  "%llu retried\n",
                  (unsigned long long)c->batches, (unsigned long long)c->batch_entries,
                  (unsigned long long)c->batches_recovered, (unsigned long long)c->batches_retried);
+    (void)printf("exchanges: %llu messages routed, %llu forwarded\n", (unsigned long long)c->routed,
+                 (unsigned long long)c->forwarded);
     (void)printf("transactions: %llu committed, %llu rejected\n",
                  (unsigned long long)c->transactions, (unsigned long long)c->transactions_rejected);
     (void)printf("failover: reattached %llu, replies from the log %llu, retried %llu "

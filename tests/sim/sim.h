@@ -27,7 +27,7 @@
 #include "tests/sim/plan.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 41
+#define SIM_CLIENTS_MAX 42
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
@@ -133,6 +133,7 @@ struct sim_counts {
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
     uint64_t of_bindings, bindings_checked;
+    uint64_t routed, forwarded;
     uint64_t transactions, transactions_rejected;
     uint64_t batches, batch_entries, batches_recovered, batches_retried;
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
@@ -366,6 +367,7 @@ struct sim {
     struct news *news;
     /* The state of the checks of bound queues (bindings.h). A run has either this or `news`. */
     struct bound *bound;
+    struct routed *routed;   /* NULL unless the run has exchanges (routing.h). */
     struct move_world *move; /* NULL unless a queue moves (client_move.c). */
     struct transaction_ledger
         *ledger;       /* The transactions (transactions.h), or NULL if the run has none. */

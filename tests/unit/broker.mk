@@ -25,6 +25,8 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/admin/test_fence.c \
 	tests/unit/broker/test_ids.c \
 	tests/unit/broker/admin/test_import.c \
+	tests/unit/broker/delivery/test_forward.c \
+	tests/unit/broker/support/routed_requests.c tests/unit/broker/support/routed_requests.h \
 	tests/unit/broker/delivery/test_keys.c \
 	tests/unit/broker/delivery/test_standby.c \
 	tests/unit/broker/delivery/test_throttle.c \

@@ -216,7 +216,8 @@ check_output(struct sim *s, struct tracked_output *w, const struct rpc_msg *rpc)
         c->closed_epoch = c->epoch;
     }
     checker_emitted(s->checker, s, c, rpc);
-    if (rpc->kind > RPC_REFUSED || client_is_of_ledger(client) || client->kind == CLIENT_LINK)
+    if (rpc->kind > RPC_REFUSED || client->kind == CLIENT_ROUTED || client_is_of_ledger(client) ||
+        client->kind == CLIENT_LINK)
         return;
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     w->op_count = batches_count(r);

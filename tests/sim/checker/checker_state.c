@@ -335,6 +335,7 @@ checker_finish(struct checker *k, struct sim *s)
     topics_finish(s, replica_state(leader->replica));
     bound_finish(s, replica_state(leader->replica));
     ledger_finish(s, replica_state(leader->replica));
+    routed_finish(s, replica_state(leader->replica));
     move_finish(s, replica_state(leader->replica));
     sim_importer_finish(s, leader);
     sim_scheduler_finish(s, leader);

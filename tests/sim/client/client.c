@@ -165,6 +165,10 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         links_got(s, c, rpc);
         return;
     }
+    if (c->kind == CLIENT_ROUTED) {
+        routed_got(s, rpc);
+        return;
+    }
     if (client_is_of_ledger(c)) {
         ledger_got(s, c, rpc);
         return;
@@ -217,7 +221,7 @@ must_avoid_sync(const struct sim *s, const struct sim_client *c)
     bool needs_sync = c->kind == CLIENT_LEDGER || c->kind == CLIENT_PULL ||
                       c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC ||
                       c->kind == CLIENT_BACKLOG || c->kind == CLIENT_BOUND ||
-                      c->kind == CLIENT_MOVE;
+                      c->kind == CLIENT_ROUTED || c->kind == CLIENT_MOVE;
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
@@ -245,6 +249,8 @@ wake(struct sim *s, struct sim_client *c)
         links_wake(s, c);
     } else if (c->kind == CLIENT_TOPIC) {
         topics_wake(s, c);
+    } else if (c->kind == CLIENT_ROUTED) {
+        routed_wake(s, c);
     } else if (c->kind == CLIENT_MOVE) {
         move_wake(s, c);
     } else if (c->kind == CLIENT_BOUND) {
@@ -345,6 +351,11 @@ sim_clients_open(struct sim *s)
     }
     if (s->options.world / 2 % 2 == 0)
         open_ledger(s);
+    /* The checker of bound queues expects no other topics. */
+    if (s->bound == NULL && s->options.world % 2 == 1) {
+        s->routed = mem_calloc(1, sizeof *s->routed);
+        open_one(s, CLIENT_ROUTED);
+    }
     if (move_is_simulated(s))
         s->move = move_world_new();
     for (int i = 0; s->move != NULL && i < 3; i++) {
@@ -367,5 +378,6 @@ sim_clients_close(struct sim *s)
 {
     for (uint32_t i = 0; i < s->client_count; i++)
         checker_end_session(s->checker, &s->clients[i]);
+    routed_close(s);
     mem_free(s->clients);
 }

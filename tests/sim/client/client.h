@@ -10,6 +10,7 @@
 #include "tests/sim/links.h"
 #include "tests/sim/producer.h"
 #include "tests/sim/pull.h"
+#include "tests/sim/routing.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/topics.h"
 #include "tests/sim/transactions.h"
@@ -29,6 +30,7 @@ enum client_kind {
     CLIENT_BOUND,
     CLIENT_LEDGER, /* A coordinator of transactions. */
     CLIENT_LEDGER_LINK,
+    CLIENT_ROUTED,
     CLIENT_MOVE,
 };
 

@@ -15,6 +15,7 @@
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/pull.h"
+#include "tests/sim/routing.h"
 #include "tests/sim/transactions.h"
 
 #include <string.h>
@@ -80,6 +81,7 @@ __wrap_state_apply(struct state *s, uint64_t index, struct slice entry)
     struct entry_reader reader;
     struct record record;
     __real_state_apply(s, index, entry);
+    routed_check_balance(checker_world(), s);
     ledger_check_balance(checker_world(), s);
     if (!mutant_breaks(BROKEN_TWICE) || s->undo_log != NULL || entry_open(&reader, entry) != ST_OK)
         return;

@@ -39,6 +39,7 @@ main(void)
     srunner_add_suite(runner, suite_schedules());
     srunner_add_suite(runner, suite_admin_jobs());
     srunner_add_suite(runner, suite_keys());
+    srunner_add_suite(runner, suite_forward());
     srunner_add_suite(runner, suite_throttle());
     srunner_add_suite(runner, suite_standby());
     srunner_add_suite(runner, suite_trim());

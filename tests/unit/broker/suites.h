@@ -19,6 +19,7 @@ Suite *suite_fence(void);
 Suite *suite_ids(void);
 Suite *suite_import(void);
 Suite *suite_keys(void);
+Suite *suite_forward(void);
 Suite *suite_throttle(void);
 Suite *suite_standby(void);
 Suite *suite_trim(void);

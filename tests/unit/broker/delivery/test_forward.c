@@ -1,0 +1,339 @@
+/* Tests the forwarding of dead letters. Each body starts with a serial number, and the destination
+ * is usually "demo". */
+#include "broker/admin/operate.h"
+#include "broker/api/declare.h"
+#include "broker/delivery/requeue.h"
+#include "broker/internal.h"
+#include "broker/tenant/access.h"
+#include "broker/topic/exchanges.h"
+#include "encoding/amqp091_death.h"
+#include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/routed_requests.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
+
+#include <stdio.h>
+
+static struct queue *
+named(const char *name)
+{
+    return state_queue_by_name(w.state, slice_from_text(name));
+}
+
+static unsigned
+declare_as(const char *key, struct api_request *r)
+{
+    tenant_act_as(&w, key);
+    unsigned code = declare_execute(w.b, r);
+    tenant_act_as(&w, NULL);
+    rpc_free(&r->rpc);
+    world_commit(&w);
+    return code;
+}
+
+static struct api_request *
+expiring(const char *name, const char *exchange, const char *key, uint64_t ttl_ms)
+{
+    struct api_request *r = routed_queue(name, exchange, key);
+    declaration_set(r, SETTING_MESSAGE_TTL_MS, ttl_ms);
+    return r;
+}
+
+static void
+declare(struct api_request *r)
+{
+    ck_assert_uint_eq(declare_as(NULL, r), 0);
+}
+
+static void
+bind_fanout(const char *exchange, const char *queue)
+{
+    struct binding_spec spec = routed_binding(exchange, queue, "");
+    declare(routed_exchange(exchange, "fanout", NULL));
+    ck_assert_uint_eq(exchange_bind(w.b, &spec), 0);
+}
+
+static void
+send_with(const char *exchange, const char *key, uint32_t serial, struct slice headers)
+{
+    char body[16];
+    (void)snprintf(body, sizeof body, "%u ", serial);
+    struct transaction *t = routed_publish(exchange, key, slice_from_text(body), headers);
+    world_send(&w, transaction_request_new(t, 9, slice_of(NULL, 0)));
+    tick(1);
+    world_drain(&w);
+}
+
+static void
+send_to(const char *exchange, const char *key, uint32_t serial)
+{
+    send_with(exchange, key, serial, slice_of(NULL, 0));
+}
+
+static void
+dead_letter(struct message *m, enum dead_reason reason)
+{
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    struct requeue how = requeue_begin(w.b, m->queue, batch_begin(w.b, false));
+    struct record_message fields = {.id = m->id,
+                                    .cause = reason == DEAD_NACK ? MOVE_REJECTED : MOVE_REQUESTED};
+    message_dead_letter(w.state, m, reason, &how);
+    batch_add_message(w.b, lq, RECORD_MOVE_TO_DLQ, &fields);
+}
+
+static void
+set_key(const char *id, const char *rules)
+{
+    uint64_t batch;
+    struct record_access access = {
+        .id = slice_from_text(id),
+        .secrets = {slice_from_text("0123456789012345678901234567890123456789")},
+        .rules = slice_from_text(rules),
+    };
+    ck_assert_int_eq(broker_set_access(w.b, &access, &batch), ST_OK);
+    run_for(5, 1);
+}
+
+static struct amqp091_field
+member(struct slice table, const char *name)
+{
+    struct amqp091_field field;
+    ck_assert(amqp091_table_find(table, slice_from_text(name), &field));
+    return field;
+}
+
+/* Returns the size of x-death in the queue's first message, and stores the newest count. */
+static unsigned
+count_deaths(const char *queue, int64_t *ret_count)
+{
+    struct slice block = message_attributes(waiting_first(named(queue)));
+    struct slice deaths = member(amqp091_block_headers(block), "x-death").data;
+    struct amqp091_field table;
+    unsigned size = 0;
+    *ret_count = 0;
+    while (amqp091_array_next(&deaths, &table))
+        if (size++ == 0)
+            *ret_count = member(table.data, "count").number;
+    return size;
+}
+
+START_TEST(dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", "", "demo"));
+    for (uint32_t serial = 3; serial > 0; serial--)
+        send_to("", "work", serial);
+    dead_letter(waiting_first(named("work")), DEAD_MOVED);
+    dead_letter(waiting_next(waiting_first(named("work"))), DEAD_NACK);
+    dead_letter(waiting_first(named("work")), DEAD_NACK);
+    tick(1);
+    consume_in_order(1, 2);
+    ck_assert_uint_eq(named("work")->counts.dead, 1);
+}
+END_TEST
+
+START_TEST(a_full_destination_delays_all_copies_across_paging_and_a_failover)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    declare(expiring("delay", "x", NULL, 50));
+    declare(routed_queue("other", NULL, NULL));
+    bind_fanout("x", "other");
+    bind_fanout("x", "demo");
+    set_setting(&w, SETTING_MAX_MESSAGES, 5);
+    publish_many((struct publication){.serial = 1, .queue = "delay"}, 60);
+    run_for(1500, 5);
+    ck_assert_uint_eq(named("other")->counts.messages, 5);
+    ck_assert_uint_gt(named("delay")->counts.paged_dead, 40);
+    uint64_t paged_in = named("delay")->totals.paged_in;
+    run_for(1000, 50);
+    ck_assert_uint_eq(named("delay")->totals.paged_in, paged_in);
+    if (_i == 1)
+        fail_over();
+    set_setting(&w, SETTING_MAX_MESSAGES, 100);
+    run_for(1000, 5);
+    ck_assert_uint_eq(named("other")->counts.messages, 60);
+    consume_in_order(1, 60);
+}
+END_TEST
+
+START_TEST(more_dead_letters_than_the_leader_lists_leave_in_turns)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", "", "demo"));
+    publish_many((struct publication){.serial = 1, .queue = "work", .size_bytes = 8}, 4200);
+    while (waiting_first(named("work")) != NULL)
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+    tick(1);
+    ck_assert_uint_gt(named("work")->counts.dead, 0);
+    run_for(100, 1);
+    ck_assert_uint_eq(demo()->counts.messages, 4200);
+    consume_in_order(1, 10);
+}
+END_TEST
+
+START_TEST(unroutable_dead_letters_block_nothing_and_are_retried_rarely)
+{
+    begin(_i == 0 ? 0 : TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    declare(expiring("delay", "", NULL, 0));
+    bind_fanout("x", "delay");
+    for (uint32_t serial = 0; serial < 40; serial++)
+        send_to("x", serial % 2 == 0 ? "later" : "demo", serial / 2);
+    run_for(100, 1);
+    consume_in_order(0, 20);
+    ck_assert_ptr_null(leader_queue_of(named("delay"))->forwarder);
+    create_queue(&w, "later");
+    run_for(50000, 500);
+    ck_assert_uint_eq(named("delay")->counts.dead, 20);
+    run_for(20000, 50);
+    ck_assert_uint_eq(named("later")->counts.messages, 20);
+}
+END_TEST
+
+START_TEST(a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains)
+{
+    uint32_t count = 0;
+    begin_with(&(struct broker_options){.seed = 1, .messages_bytes = _i == 0 ? 256u << 10 : 0},
+               KEY_MODE_NONE);
+    tenant_set_key(&w, "app", _i == 1 ? 1u << 20 : QUOTA_AUTO);
+    ck_assert_uint_eq(declare_as("app", expiring("delay", "", "demo", 100)), 0);
+    while (count < 150 && tenant_send(&w, "app", "delay", _i == 1 ? 16000 : 1000, NULL) == 0)
+        count++;
+    create_queue(&w, "filler");
+    while (_i < 2 && tenant_send(&w, "app", "filler", 100, NULL) == 0)
+        continue;
+    broker_set_disk_space(w.b, _i != 2);
+    run_for(200, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 16);
+    for (unsigned round = 0; round < 100 && count > 0; round++) {
+        count -= consume(10).count;
+        run_for(300, 50);
+    }
+    ck_assert_uint_eq(count, 0);
+}
+END_TEST
+
+START_TEST(a_cycle_ends_and_a_publishers_x_death_does_not_count)
+{
+    struct bytes headers = {0};
+    struct amqp091_trail trail;
+    int64_t count;
+    begin(0, 0, KEY_MODE_NONE);
+    declare(expiring("a", "", "b", 0));
+    declare(expiring("b", "x", NULL, 0));
+    bind_fanout("x", "a");
+    bind_fanout("x", "demo");
+    const struct amqp091_death forged = {slice_from_text("b"), slice_from_text("expired"), 1};
+    ck_assert(amqp091_put_death(&headers, &(struct amqp091_block){0}, &forged, &trail));
+    send_with("", "a", 1, slice_of(headers.data, headers.size));
+    bytes_fini(&headers);
+    run_for(500, 10);
+    ck_assert_uint_eq(named("a")->ledger.entered, 1);
+    ck_assert_uint_eq(count_deaths("demo", &count), 2);
+    ck_assert_int_eq(count, 1);
+}
+END_TEST
+
+START_TEST(a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key)
+{
+    int64_t count;
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", "", NULL));
+    publish(&w, (struct publication){.queue = "work", .key = "group"});
+    for (int i = 0; i < 3; i++) {
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+        tick(1);
+    }
+    ck_assert_uint_eq(count_deaths("work", &count), 1);
+    ck_assert_int_eq(count, 3);
+    ck_assert(slice_equal_text(message_key(waiting_first(named("work"))), "group"));
+}
+END_TEST
+
+START_TEST(x_death_is_bounded_and_a_longer_cycle_of_expiries_ends)
+{
+    char from[16];
+    char to[16];
+    int64_t count;
+    begin(0, 0, KEY_MODE_NONE);
+    for (unsigned i = 0; i < 70; i++) {
+        (void)snprintf(from, sizeof from, "q%u", i);
+        (void)snprintf(to, sizeof to, "q%u", (i + 1) % 70);
+        declare(expiring(from, "", to, 1000));
+    }
+    send_to("", "q0", 1);
+    for (unsigned i = 0; i < 70; i++) {
+        (void)snprintf(from, sizeof from, "q%u", i);
+        dead_letter(waiting_first(named(from)), DEAD_NACK);
+        tick(1);
+    }
+    ck_assert_uint_eq(count_deaths("q0", &count), AMQP091_DEATHS);
+    run_for(200000, 500);
+    ck_assert_uint_eq(named("q64")->counts.dead, 1);
+}
+END_TEST
+
+START_TEST(a_messages_own_key_reaches_only_the_queues_of_the_declaring_key)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("app", "app.*:publish,consume");
+    ck_assert_uint_eq(declare_as("app", routed_queue("app.q", "", "demo")), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", routed_queue("app.q", "x", NULL)), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", expiring("app.q", "", NULL, 0)), 0);
+    /* Neither an operator's declaration nor a change of settings lends its permissions. */
+    struct record_settings_set set = {.count = 1, .items = {{SETTING_DEAD_LETTER_QUEUE, 0}}};
+    uint64_t batch;
+    declare(expiring("app.q", "", NULL, 0));
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("app.q"), &set, &batch), ST_OK);
+    set.items[0].value = demo()->number;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("app.q"), &set, &batch), ST_CONFLICT);
+    create_queue(&w, "app.own");
+    bind_fanout("x", "app.q");
+    send_to("x", "demo", 1);
+    send_to("x", "app.own", 2);
+    run_for(200, 10);
+    ck_assert_uint_eq(named("app.q")->counts.dead, 1);
+    ck_assert_uint_eq(named("app.own")->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(a_revocation_suspends_until_the_permission_returns_or_another_key_declares)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("old", "*:publish");
+    set_key("weak", "delay:publish");
+    ck_assert_uint_eq(declare_as("old", expiring("delay", "", "demo", 0)), 0);
+    set_key("old", "delay:publish");
+    send_to("", "delay", 1);
+    fail_over();
+    ck_assert_uint_eq(declare_as("weak", expiring("delay", "", "demo", 0)), 0);
+    run_for(200, 10);
+    ck_assert(queue_dead_target_is_suspended(named("delay")));
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+    set_key(_i == 0 ? "old" : "new", "*:publish");
+    if (_i == 1)
+        ck_assert_uint_eq(declare_as("new", expiring("delay", "", "demo", 0)), 0);
+    tick(1);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+}
+END_TEST
+
+Suite *
+suite_forward(void)
+{
+    Suite *s = suite_create("forward");
+    TCase *c = tcase_create("forward");
+    tcase_add_checked_fixture(c, NULL, teardown);
+    tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
+    tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
+    tcase_add_test(c, more_dead_letters_than_the_leader_lists_leave_in_turns);
+    tcase_add_loop_test(c, unroutable_dead_letters_block_nothing_and_are_retried_rarely, 0, 2);
+    tcase_add_loop_test(c, a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains, 0, 3);
+    tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
+    tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
+    tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
+    tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
+    tcase_add_loop_test(
+        c, a_revocation_suspends_until_the_permission_returns_or_another_key_declares, 0, 2);
+    suite_add_tcase(s, c);
+    return s;
+}
