@@ -236,7 +236,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-consumer-is-unresponsive
 
       - alert: HoldfastDeadLetters
-        expr: sum by (queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
+        expr: sum by (queue) (increase(holdfast_queue_dead_lettered_total{reason!="expired"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Messages in queue {{ $labels.queue }} are being dead-lettered
