@@ -250,7 +250,7 @@ subscription_enqueued_cb(void *ctx, struct message *m)
     m->queue->totals.received_bytes += m->fields.body_size;
     m->queue->totals.replayed += m->fields.is_replayed;
     delay_message_waits(ctx, lq, m);
-    if (leader_queue_has_demand(lq))
+    if (leader_queue_has_demand(lq) || trim_has_ttl(m->queue) || trim_has_length_limit(m->queue))
         dispatch_soon(ctx, lq);
 }
 
