@@ -26,6 +26,7 @@ extern const char *const ROUTED_KEY_TEXTS[ROUTED_PATTERNS];
 struct routed {
     uint32_t sent;
     uint64_t heard_us;
+    bool is_waiting; /* True while a change of the topology has no reply. */
     bool is_confirmed[ROUTED_MESSAGES];
     bool is_refused[ROUTED_MESSAGES];
     bool is_in_chain[ROUTED_MESSAGES];

@@ -1,4 +1,5 @@
-/* The simulated client of exchanges (routing.h). It does not wait for replies, and repeats nothing. */
+/* The simulated client of exchanges (routing.h). It pipelines publishes, waits for the reply to
+ * any other request, and repeats nothing. */
 #include "broker/admin/operate.h"
 #include "broker/api/declare.h"
 #include "broker/topic/exchanges.h"
@@ -94,6 +95,7 @@ change_topology(struct sim *s, struct sim_client *c)
             ? declaration_new(API_UNDECLARE, 0, spec.host, spec.destination, spec.is_to_exchange)
         : choice < 8 ? declaration_of(i)
                      : binding_request_new(choice < 24 ? API_BIND : API_UNBIND, 0, &spec);
+    s->routed->is_waiting = true;
     r->rpc.conn = c->conn->number;
     sim_conn_send(s, c->conn, &r->rpc);
 }
@@ -122,15 +124,15 @@ routed_wake(struct sim *s, struct sim_client *c)
         client_drop(s, c);
     if (c->is_gone)
         return;
-    client_wake_in(s, c,
-                   sim_chance(s, 300) ? sim_range(s, 100, 3000) : sim_range(s, 20000, 150000));
+    client_wake_in(s, c, sim_chance(s, 300) ? sim_range(s, 100, 3000) : sim_range(s, 10000, 70000));
     bool is_ready = s->routed->sent > 0;
     if (n != NULL && !n->is_dying && s->has_queue && replica_accepts_commands(n->replica))
         is_ready = operate(s, n);
-    if (!is_ready || s->is_healed)
+    if (!is_ready || s->is_healed || (c->conn != NULL && s->routed->is_waiting))
         return;
     if (c->conn == NULL) {
         c->conn = sim_conn_open(s, c->id);
+        s->routed->is_waiting = false;
         s->routed->heard_us = s->now_us;
     } else if (sim_chance(s, 450)) {
         change_topology(s, c);
@@ -143,6 +145,7 @@ void
 routed_got(struct sim *s, const struct rpc_msg *rpc)
 {
     s->routed->heard_us = s->now_us;
+    s->routed->is_waiting &= rpc->kind != RPC_API_REQUEST;
     if (rpc->kind != RPC_TRANSACTION)
         return;
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
