@@ -63,7 +63,9 @@ START_TEST(a_new_queue_has_no_limit_on_its_messages)
         settings_defaults(tier, 0, v);
         for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
             ck_assert(setting_is_unlimited(id, v[id]) ==
-                      (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY));
+                      (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY ||
+                       id == SETTING_MESSAGE_TTL_MS || id == SETTING_MAX_LENGTH ||
+                       id == SETTING_MAX_LENGTH_BYTES || id == SETTING_MAX_PRIORITY));
             ck_assert(!setting_is_unlimited(id, v[id] / 2));
             ck_assert_uint_lt(setting_hard_max(id), (uint64_t)1 << 53);
         }
