@@ -333,7 +333,7 @@ broker_set_subscription(struct broker *b,
 {
     struct record record;
     assert(b->is_leading);
-    if (sub->queue == NULL && !options->outlives_queue)
+    if (subscription_receiver(sub) == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
     record.type = RECORD_SUBSCRIPTION_SET;
     record.queue = sub->topic->number;
