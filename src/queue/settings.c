@@ -283,11 +283,11 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_LENGTH] = {"max-length", SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
-        "The maximum number of ready messages. on-overflow selects what happens at the limit."},
+        "The maximum number of waiting messages. on-overflow selects what happens at the limit."},
     [SETTING_MAX_LENGTH_BYTES] = {"max-length-bytes", SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
-        "The maximum total size of the bodies of the ready messages. on-overflow selects what "
+        "The maximum total size of the bodies of the waiting messages. on-overflow selects what "
         "happens at the limit."},
     [SETTING_ON_OVERFLOW] = {"on-overflow", SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL, GUARD_MANAGE,

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
+#include "broker/backlog/backlog_expiry.h"
 #include "broker/client/temporary.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
@@ -136,6 +137,9 @@ api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request
             api_refuse(b, request, FAILURE_PURGED);
         return;
     }
+    /* The messages that are being trimmed may have to be forwarded instead of deleted. */
+    if (trim_is_pending(lq) && park_api(b, lq, request, EXPIRY_WAIT_MS))
+        return;
     if (!is_repeatable)
         lq->purged_ms = now_ms;
     lq->purge = mem_calloc(1, sizeof *lq->purge);

@@ -16,6 +16,7 @@
 #include "broker/tenant/grants.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
+#include "queue/metadata_fields.h"
 
 #include <assert.h>
 
@@ -95,12 +96,13 @@ type_of(const struct message *m, bool is_ack)
 /* Returns true if the rejected message m must be dead-lettered although its queue has
  * on-reject set to discard. A queue that was created through the AMQP address
  * queues/NAME has that setting. A consumer on a plain address still
- * expects a rejected message to be dead-lettered. */
+ * expects a rejected message to be dead-lettered. In a declared queue, discarding is deliberate. */
 static bool
 overrides_discard(const struct message *m)
 {
     return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD && m->state == MESSAGE_UNACKED &&
-           consumer_of(m->consumer)->policy->reject_never_discards;
+           consumer_of(m->consumer)->policy->reject_never_discards &&
+           !metadata_has(metadata_slice(m->queue->metadata), METADATA_HOST);
 }
 
 static inline uint64_t

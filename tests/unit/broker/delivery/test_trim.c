@@ -154,6 +154,18 @@ START_TEST(drop_head_keeps_the_newest_messages)
 }
 END_TEST
 
+START_TEST(a_purge_leaves_a_surplus_on_disk_to_be_forwarded)
+{
+    start(true, SETTING_MAX_LENGTH, COUNT);
+    enable_forwarding();
+    publish_many((struct publication){0}, COUNT);
+    set_setting(&w, SETTING_MAX_LENGTH, 10);
+    rpc_free(&await_reply(&w, demo_request(API_PURGE, 1, 0))->rpc);
+    ck_assert_uint_eq(demo()->counts.dead, COUNT - 10);
+    ck_assert_uint_eq(demo()->counts.messages, COUNT - 10);
+}
+END_TEST
+
 START_TEST(a_length_limit_counts_only_ready_messages)
 {
     start(_i & 1, _i & 2 ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH,
@@ -215,6 +227,7 @@ suite_trim(void)
     tcase_add_loop_test(c, drop_head_keeps_the_newest_messages, 0, 8);
     tcase_add_loop_test(c, a_length_limit_counts_only_ready_messages, 0, 4);
     tcase_add_test(c, max_priority_caps_and_scales_the_priorities);
+    tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
     suite_add_tcase(s, c);
     return s;
 }
