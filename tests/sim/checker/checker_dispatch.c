@@ -71,7 +71,7 @@ dispatch_operate(struct sim *s)
     if (n == NULL || !replica_accepts_commands(n->replica))
         return;
     const struct queue *q = state_queue_by_name(replica_state(n->replica), name);
-    enum dispatch_mode mode = windows_are_simulated(s) && s->options.world % 4 == 3
+    enum dispatch_mode mode = windows_are_simulated(s) && s->options.world % 9 == 3
                                   ? DISPATCH_SINGLE_ACTIVE
                                   : DISPATCH_ROUND_ROBIN;
     struct record_settings_set set = {

@@ -18,7 +18,7 @@
 bool
 windows_are_simulated(const struct sim *s)
 {
-    return s->options.world % 6 == 3;
+    return s->options.world % 3 == 0 && s->options.world % 9 != 0;
 }
 
 static struct request *
