@@ -47,7 +47,9 @@ static void
 report_progress(struct conn *c, struct login *login)
 {
     uint64_t more = login->account.bytes_sent - login->reported_bytes;
-    if (more == 0 || (more < conn_max_unsent_bytes(c) / REPORT_FRACTION && !login->reports_all))
+    /* The broker pauses a link at its own limit, however much output the connection may have. */
+    size_t max = c->queue != NULL ? conn_max_unsent_bytes(c) : LIMIT_LINK_UNSENT_BYTES;
+    if (more == 0 || (more < max / REPORT_FRACTION && !login->reports_all))
         return;
     /* Reports carry running totals, so the next one makes up for one that is skipped. */
     conn_report_progress(c, login);

@@ -21,7 +21,8 @@ after(async () => {
 
 const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i);
 const numbers = (messages) => messages.map(({ content }) => Number(content));
-const show = (messages) => messages.map(({ content, fields }) => `${fields.deliveryTag}:${content}${fields.redelivered ? "r" : ""}`).join(" ");
+const show = (messages) =>
+  messages.map(({ content, fields }) => `${fields.deliveryTag}:${content}${fields.redelivered ? "r" : ""}`).join(" ");
 
 async function filled(queue, count, options) {
   await main.assertQueue(queue, options);
@@ -48,7 +49,16 @@ test("messages keep their order through multiple nacks and the end of a channel"
   await channel.close();
   const rest = await (await consume(main, queue, { noAck: true })).take(200);
   assert.deepEqual(numbers(rest), range(100, 300));
-  assert.equal(rest.findIndex(({ fields }) => !fields.redelivered), 120);
+  assert.equal(
+    rest.findIndex(({ fields }) => !fields.redelivered),
+    120,
+  );
+});
+
+test("a consumer receives more than the unsent bytes that pause a link", async () => {
+  const consumer = await consume(await channelWith(0), await filled("large", 0));
+  await Promise.all(range(0, 4).map(() => publish(main, "", "large", Buffer.alloc(400000))));
+  await consumer.take(4);
 });
 
 test("a new prefetch count applies to an existing consumer", async () => {
