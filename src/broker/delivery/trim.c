@@ -6,6 +6,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
+#include "queue/message/keys.h"
 
 /* A change of the queue is examined after this time, so that a busy queue needs few passes. */
 #define CHECK_MS      20
@@ -178,7 +179,8 @@ expire_front(struct pass *p, struct backlog_segment *g)
 static bool
 is_behind_front(const struct pass *p, const struct message *m)
 {
-    return backlog_precedes(p->fronts[0], m) || backlog_precedes(p->fronts[m->fields.priority], m);
+    return (backlog_precedes(p->fronts[0], m) && p->fronts[0]->front.ready_ms <= m->ready_ms) ||
+           backlog_precedes(p->fronts[m->fields.priority], m);
 }
 
 static void
@@ -205,6 +207,24 @@ expire_heads(struct pass *p)
             expire_front(p, p->fronts[i]);
 }
 
+/* Returns the next message to drop, or NULL if it is in g. g may be NULL. */
+static struct message *
+first_ready(const struct pass *p, const struct backlog_segment *g)
+{
+    if (!keys_keep_order(p->q)) {
+        struct message *m = waiting_due(p->q, NULL, p->now_ms);
+        return m == NULL || backlog_precedes(g, m) ? NULL : m;
+    }
+    /* An `ordered` queue ignores priorities, so it drops its oldest message. */
+    for (struct tree_node *n = tree_first(&p->q->messages); n != NULL; n = tree_next(n)) {
+        struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->state == MESSAGE_WAITING && m->ready_ms <= p->now_ms && !backlog_precedes(g, m))
+            return m;
+        work_charge(p->b, WORK_VISIT_STEPS);
+    }
+    return NULL;
+}
+
 /* Returns true if a surplus remains that a later pass will drop. */
 static bool
 drop_surplus(struct pass *p)
@@ -217,12 +237,12 @@ drop_surplus(struct pass *p)
         if (p->fronts[i] != NULL && p->fronts[i]->front.ready_ms <= p->now_ms)
             g = p->fronts[i];
     while (exceeds_limit(p->q, ready)) {
-        struct message *m = waiting_due(p->q, NULL, p->now_ms);
-        if (m == NULL || backlog_precedes(g, m))
-            return g != NULL && await_page_in(p, g);
         /* An unreadable segment of another priority must not stop the deliveries. */
         if (is_expiring || !may_remove(p))
             return p->next_ms <= p->now_ms + CHECK_MS;
+        struct message *m = first_ready(p, g);
+        if (m == NULL)
+            return g != NULL && await_page_in(p, g);
         ready.messages = excess_u64(ready.messages, 1);
         ready.bytes = excess_u64(ready.bytes, message_length_bytes(m));
         expiry_drop(p->b, p->lq, m);

@@ -154,6 +154,16 @@ START_TEST(drop_head_keeps_the_newest_messages)
 }
 END_TEST
 
+START_TEST(an_ordered_queue_drops_its_oldest_messages_whatever_their_priority)
+{
+    start(_i, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    publish_many((struct publication){.key = "k"}, COUNT);
+    set_setting(&w, SETTING_MAX_LENGTH, COUNT);
+    publish_many((struct publication){.serial = COUNT, .key = "k", .priority = 1}, 30);
+    consume_in_order(30, COUNT);
+}
+END_TEST
+
 START_TEST(a_purge_leaves_a_surplus_on_disk_to_be_forwarded)
 {
     start(true, SETTING_MAX_LENGTH, COUNT);
@@ -228,6 +238,8 @@ suite_trim(void)
     tcase_add_loop_test(c, a_length_limit_counts_only_ready_messages, 0, 4);
     tcase_add_test(c, max_priority_caps_and_scales_the_priorities);
     tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
+    tcase_add_loop_test(c, an_ordered_queue_drops_its_oldest_messages_whatever_their_priority, 0,
+                        2);
     suite_add_tcase(s, c);
     return s;
 }
