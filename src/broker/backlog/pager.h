@@ -118,8 +118,6 @@ struct pager_queue {
     uint64_t floor_until_ms;
     /* Like floor_bytes, but for the early page-out of the queues in pager.deep. */
     uint64_t deep_floor_bytes;
-    /* True from page_out_make_room() until nothing more needs to be or can be paged out. */
-    bool needs_room;
     uint64_t dead_segment; /* The segment that last received dead letters, or 0. */
 
     /* The measurement of the consumers' rate. */
@@ -140,6 +138,8 @@ struct pager_queue {
     struct page_in *page_in;       /* NULL unless the queue has consumers. */
     struct compaction *compaction; /* NULL until the queue's first compaction step. */
     uint64_t look_ahead_until_ms;  /* Until when the look-ahead limit is reported. */
+    /* True from page_out_make_room() until nothing more needs to be or can be paged out. */
+    bool needs_room;
     bool has_had_unreadable;
     bool is_trimming; /* True if a segment has leader.is_trimmed, which counts as a consumer. */
 };

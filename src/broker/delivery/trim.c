@@ -5,12 +5,15 @@
 #include "broker/admin/audit.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
 
 /* A change of the queue is examined after this time, so that a busy queue needs few passes. */
-#define CHECK_MS      20
-#define UNREADABLE_MS 1000
+#define CHECK_MS       20
+#define UNREADABLE_MS  1000
+/* Expiry waits while this many of its dead letters are being forwarded. */
+#define FORWARDING_MAX 64
 
 struct pass {
     struct broker *b;
@@ -183,6 +186,15 @@ is_behind_front(const struct pass *p, const struct message *m)
            backlog_precedes(p->fronts[m->fields.priority], m);
 }
 
+/* Forwarding is slower than expiry, so a large backlog would be paged out again as dead letters. A
+ * queue with a length limit does not wait, because its expired messages would count. */
+static bool
+awaits_forwarding(const struct queue *q)
+{
+    return q->counts.dead_for[DEAD_EXPIRED] >= FORWARDING_MAX && !trim_has_length_limit(q) &&
+           forward_is_flowing(q);
+}
+
 static void
 expire_heads(struct pass *p)
 {
@@ -191,7 +203,8 @@ expire_heads(struct pass *p)
         uint8_t priority = m->fields.priority;
         bool is_head = !is_behind_front(p, m);
         uint64_t end_ms = message_ttl_end_ms(m);
-        if (is_head && end_ms <= p->now_ms && !trim_spares(m) && may_remove(p)) {
+        if (is_head && end_ms <= p->now_ms && !trim_spares(m) && !awaits_forwarding(p->q) &&
+            may_remove(p)) {
             next = waiting_next(m);
             expiry_remove(p->b, p->lq, m);
             continue;
@@ -256,6 +269,7 @@ trim(struct broker *b, struct leader_queue *lq, bool may_drop)
     struct queue *q = lq->queue;
     struct pass p = {.b = b, .lq = lq, .q = q, .now_ms = b->clock.time_ms, .next_ms = UINT64_MAX};
     bool had_surplus = lq->has_surplus;
+    uint64_t dead = q->counts.dead;
     lq->has_surplus = lq->pager.is_trimming = false;
     if (queue_is_fenced(q)) {
         repeat_at(&p, p.now_ms + CHECK_MS);
@@ -271,7 +285,7 @@ trim(struct broker *b, struct leader_queue *lq, bool may_drop)
         dispatch_soon(b, lq);
     if (lq->pager.is_trimming)
         page_in_on_demand(b, lq);
-    if (p.next_ms <= p.now_ms && !work_may_continue(b))
+    if (p.next_ms <= p.now_ms && (q->counts.dead > dead || !work_may_continue(b)))
         timer_set_due(b, queue_timer(lq, TIMER_TRIM));
     else if (p.next_ms != UINT64_MAX)
         timer_advance(b, queue_timer(lq, TIMER_TRIM), p.next_ms);

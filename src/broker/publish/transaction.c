@@ -352,7 +352,7 @@ static void
 admit_message(struct leader_queue *lq, const struct publish_fields *publish, uint64_t cost_bytes)
 {
     lq->admitted.messages++;
-    lq->admitted.body_bytes += publish_length_bytes(publish);
+    lq->admitted.body_bytes += (uint32_t)publish_length_bytes(publish);
     lq->admitted.memory_bytes += cost_bytes;
     lq->admitted.disk_bytes += cost_bytes;
 }

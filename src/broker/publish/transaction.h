@@ -23,8 +23,8 @@ struct client;
 /* The messages that the transaction being checked will add to one queue or topic. The limit checks
  * of its later sends count them as stored. All fields are zero at any other time. */
 struct admitted {
-    uint64_t messages;
-    uint64_t body_bytes;
+    uint32_t messages;
+    uint32_t body_bytes; /* For max-length-bytes. */
     uint64_t memory_bytes;
     uint64_t disk_bytes;
 };

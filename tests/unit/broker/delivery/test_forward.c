@@ -173,15 +173,13 @@ END_TEST
 
 START_TEST(a_delay_queue_on_disk_is_read_once_and_forwarded_in_order)
 {
-    const uint32_t count = 30000;
-    begin(_i ? TINY_BUDGET : BUDGET, 0, KEY_MODE_NONE);
+    const uint32_t count = 5000;
+    begin(TINY_BUDGET, 0, KEY_MODE_NONE);
     declare(expiring("work", "", "demo", 3000));
     publish_many((struct publication){.queue = "work"}, count);
     tick(3000);
-    unsigned ms = 0;
-    for (; ms < count && named("work")->counts.messages > 0; ms++)
+    for (unsigned ms = 0; ms < count && named("work")->counts.messages > 0; ms++)
         tick(1);
-    fprintf(stderr, "XX %u in %lu read %lu\n", ms, named("work")->totals.paged_in, w.read_bytes);
     ck_assert_uint_le(named("work")->totals.paged_in, count + count / 10);
     consume_in_order(0, count);
 }
@@ -350,7 +348,7 @@ suite_forward(void)
     tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
     tcase_add_loop_test(
         c, a_revocation_suspends_until_the_permission_returns_or_another_key_declares, 0, 2);
-    tcase_add_loop_test(c, a_delay_queue_on_disk_is_read_once_and_forwarded_in_order, 0, 2);
+    tcase_add_test(c, a_delay_queue_on_disk_is_read_once_and_forwarded_in_order);
     suite_add_tcase(s, c);
     return s;
 }

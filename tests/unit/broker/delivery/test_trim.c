@@ -160,7 +160,8 @@ START_TEST(an_ordered_queue_drops_its_oldest_messages_whatever_their_priority)
     publish_many((struct publication){.key = "k"}, COUNT);
     set_setting(&w, SETTING_MAX_LENGTH, COUNT);
     publish_many((struct publication){.serial = COUNT, .key = "k", .priority = 1}, 30);
-    consume_in_order(30, COUNT);
+    for (uint32_t i = 0; i < COUNT; i++)
+        consume_in_order(30 + i, 1);
 }
 END_TEST
 
