@@ -319,7 +319,9 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_EXCLUSIVE_LEAK},
     {.name = "lost-exclusive-queue",
      .what = "a new leader forgets the connection that owns an exclusive queue",
-     .broken = BROKEN_EXCLUSIVE_LOST},
+     .broken = BROKEN_EXCLUSIVE_LOST,
+     .plan = "1500 kill leader 500, 3500 kill leader 500, 5500 kill leader 500, "
+             "7500 kill leader 500"},
     {.name = "double-ttl", .what = "the time to live is doubled", .broken = BROKEN_TTL},
     {.name = "unreplicated-reason",
      .what = "only the leader stores a failure reason",
