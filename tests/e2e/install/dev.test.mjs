@@ -17,6 +17,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
+import * as amqp091 from "../amqp091/support.mjs";
 import { program, until } from "../lib/harness.mjs";
 import { HttpConnection, elements, httpRequest, outcome, sqsRequest } from "../lib/sqs_smq.mjs";
 
@@ -74,7 +75,9 @@ const accepts = (host, url) =>
   });
 
 test("the node serves clients on loopback as soon as it prints, and Ctrl-C removes its data", async () => {
-  const node = await startDev();
+  const node = await startDev("--port", "amqp-guest=0");
+  await (await amqp091.connect(node.urls["amqp-guest"])).close();
+  await assert.rejects(amqp091.connect(node.urls.amqp), /403/);
   ctl(node.env, "queue", "declare", "jobs");
   ctl(node.env, "pub", "--queue", "jobs", "hello");
   assert.equal(ctl(node.env, "sub", "--queue", "jobs", "--count", "1"), "hello\n");
@@ -89,6 +92,7 @@ test("the node serves clients on loopback as soon as it prints, and Ctrl-C remov
 test("--listen and --host apply to the listeners and the certificate", async () => {
   const node = await startDev("--listen", "127.0.0.2", "--host", "127.0.0.2", "--key", "test:test");
   assert.deepEqual(node.key, { id: "test", secret: "test" });
+  assert.equal(node.urls["amqp-guest"], undefined);
   assert.equal(await accepts("127.0.0.1", node.urls.sqs), false);
   assert.doesNotMatch(readFileSync(`/proc/${node.pid}/cmdline`, "utf8"), /test:test/);
   assert.match(ctl(node.env, "key", "list"), /test/);

@@ -1,0 +1,103 @@
+// Tests AMQP 0-9-1 connections and publishers on a follower: listeners, quotas, heartbeats, failover and shutdown.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createConnection } from "node:net";
+import { after, before, describe, test } from "node:test";
+import { Cluster, until } from "../lib/harness.mjs";
+import { closeAll, connect, consume, failure, openChannel, publish } from "./support.mjs";
+
+const BALANCER = "127.0.0.9";
+let cluster, leader, node, main;
+
+before(async () => {
+  cluster = await Cluster.up({ set: { "proxy-protocol-from": BALANCER } });
+  leader = cluster.leader();
+  node = cluster.info.nodes.find(({ id }) => id !== leader);
+  main = await openChannel(await connect(node.amqp));
+});
+
+after(async () => {
+  await closeAll();
+  cluster?.down();
+});
+
+const range = (count) => Array.from({ length: count }, (_, i) => i);
+const listed = (prefix) => cluster.ctl(node.id, "client", "list", "--prefix", prefix).connections;
+
+function newKey(id, quota) {
+  const { secret } = cluster.ctl(leader, "key", "create", id, "--allow", "*:publish,consume");
+  cluster.ctl(leader, "key", "set", id, quota);
+  return { id, secret };
+}
+
+/** Checks that the queue has exactly the numbers below `count`, in order. */
+async function assertSequence(queue, count) {
+  assert.equal((await main.checkQueue(queue)).messageCount, count);
+  const messages = await (await consume(main, queue, { noAck: true })).take(count);
+  assert.deepEqual(
+    messages.map(({ content }) => Number(content)),
+    range(count),
+  );
+}
+
+/** Makes amqplib neither send nor expect heartbeats. */
+const silence = (connection) => connection.connection.heartbeater.clear();
+
+describe("with a stable leader", { concurrency: true }, () => {
+  test("a TLS connection is listed, counts towards its quota and ends with its key", async () => {
+    const key = newKey("single", "max-connections=1");
+    const options = { key, ca: readFileSync(cluster.info.ca), clientProperties: { connection_name: "billing" } };
+    const connection = await connect(node.amqps, { ...options, vhost: "shop" });
+    await openChannel(connection);
+    const [{ protocol, vhost, channels, tls, library }] = listed("billing");
+    assert.deepEqual([protocol, vhost, channels, tls, library.split("/")[0]], ["amqp091", "shop", 1, true, "amqplib"]);
+    await assert.rejects(connect(node.amqps, options), /ConnectionClose|530/);
+    cluster.ctl(leader, "key", "delete", "single", "--yes");
+    assert.equal((await failure(connection)).code, 320);
+    await assert.rejects(connect(node.amqps, options), /403/);
+    const metrics = async () => (await fetch(new URL("/metrics", node.metrics))).text();
+    await until(async () => (await metrics()).includes('holdfast_auth_failures_total{protocol="amqp091"} 1\n'));
+  });
+
+  test("the version is selected after a PROXY header", async () => {
+    const socket = createConnection({ host: "127.0.0.1", port: new URL(node.amqp).port, localAddress: BALANCER });
+    socket.write("PROXY TCP4 192.0.2.7 127.0.0.1 1 1\r\nAMQP\0\0\x09\x01");
+    assert.match(String(await once(socket, "data")), /Holdfast/);
+    socket.destroy();
+  });
+
+  test("a blocked publisher outlives a silent client, and loses nothing", async () => {
+    const query = { heartbeat: 1 };
+    const connection = await connect(node.amqp_login, { key: newKey("small", "max-stored-bytes=4096"), query });
+    const channel = await openChannel(connection, { confirms: false });
+    await channel.assertQueue("blocked");
+    for (const i of range(500)) channel.sendToQueue("blocked", Buffer.from(String(i)));
+    await once(connection, "blocked");
+    silence(connection);
+    const closed = channel.close();
+    const idle = await connect(node.amqp, { query });
+    silence(idle);
+    await failure(idle);
+    assert.equal(listed("small")[0].blocked, true);
+    cluster.ctl(leader, "key", "set", "small", "max-stored-bytes=unlimited");
+    await closed;
+    await assertSequence("blocked", 500);
+  });
+});
+
+test("publishes that are pending in a failover are stored and confirmed once, in order", async () => {
+  await main.assertQueue("failover", { exclusive: true });
+  const send = (i) => publish(main, "", "failover", String(i), { persistent: true });
+  const first = range(1000).map(send);
+  await first[0];
+  process.kill(cluster.info.nodes[leader - 1].pid, "SIGKILL");
+  await Promise.all([...first, ...range(1000).map((i) => send(1000 + i))]);
+  await assertSequence("failover", 2000);
+});
+
+test("a stopping node tells its clients to reconnect", async () => {
+  const connection = await connect(node.amqp);
+  process.kill(node.pid, "SIGTERM");
+  assert.equal((await failure(connection)).code, 320);
+});
