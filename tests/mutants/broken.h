@@ -191,6 +191,7 @@ enum broken {
     BROKEN_PASSED,
 
     /* The mutants of transactions, which tests/sim/mutant/mutant.c describes. */
+    BROKEN_OVERTAKING,
     BROKEN_SPLIT,
     BROKEN_OUTCOME,
 

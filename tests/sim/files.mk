@@ -115,7 +115,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_close_origin,--wrap=fence_postpones,--wrap=api_handle \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
 	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=standby_add_options \
-	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
+	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=connection_set_chain,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before,--wrap=expiry_drop,--wrap=trim_spares \
 	-Wl,--wrap=key_plan_touch,--wrap=pending_job_change \
 	-Wl,--wrap=throttle_is_open,--wrap=keys_set_throttled \

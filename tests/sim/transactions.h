@@ -35,6 +35,7 @@ struct ledger_transaction {
     bool is_move;
     bool is_invalid; /* True if the broker must reject the last send. */
     bool is_synced;  /* True if a send has durability 2. */
+    bool is_chained;
     uint32_t items;
     enum ledger_outcome outcome;
     /* The id of each item's message in LEDGER_JOURNAL or LEDGER_TARGET, from the reply. */
@@ -52,6 +53,7 @@ struct ledger_client {
     uint64_t heard_us;
     uint64_t limit;      /* The total number of deliveries that the link has allowed. */
     uint32_t next_reply; /* The lowest transaction index that the next reply may have. */
+    bool has_failed;     /* True if the latest reply was an error. */
     uint32_t held_count;
     struct ledger_delivery {
         struct uuid id;

@@ -1,10 +1,11 @@
-/* Checks transactions (transactions.h), and implements the mutant that splits one.
+/* Checks transactions (transactions.h), and implements their mutants.
  *
  *   transaction-atomic   No node's state contains only a part of a transaction after any log entry.
  *   transaction-once     No item is stored or moved twice.
  *   transaction-outcome  A confirmed transaction has taken effect with the ids in its reply, and a
  *                        rejected transaction has had no effect.
  *   transaction-order    A connection's replies have the order of its transactions.
+ *   transaction-chain    A chained transaction fails if its predecessor has failed, on any leader.
  *   transaction-settled  After a failover, no consumer is told about a delivery that it has settled. */
 #include "base/mem.h"
 #include "broker/delivery/settle.h"
@@ -26,7 +27,11 @@ ledger_replied(struct sim *s, struct ledger_client *k, const struct request *r)
     if (index < k->next_reply)
         sim_violation(s, "transaction-order: the reply to t%u is late or repeated", index);
     k->next_reply = index + 1;
-    bool is_allowed = code == FAILURE_NO_DISK_SPACE || sim_lacked_memory(s, code) ||
+    if (known->is_chained && k->has_failed && code != FAILURE_CHAIN_BROKEN)
+        sim_violation(s, "transaction-chain: t%u overtakes a failed transaction", index);
+    k->has_failed = code != 0;
+    bool is_allowed = (known->is_chained && code == FAILURE_CHAIN_BROKEN) ||
+                      code == FAILURE_NO_DISK_SPACE || sim_lacked_memory(s, code) ||
                       sim_lacked_queues(s, code) ||
                       (known->is_move && code == FAILURE_DELIVERY_ENDED) ||
                       code == (known->is_invalid ? FAILURE_BODY_SIZE : 0);
@@ -118,6 +123,14 @@ ledger_finish(struct sim *s, const struct state *state)
         check_outcome(s, state, index, sent[index]);
     mem_free(journal);
     mem_free(others);
+}
+
+WRAPPED(connection_set_chain);
+
+void
+__wrap_connection_set_chain(struct broker *b, const struct rpc_msg *request, bool is_intact)
+{
+    __real_connection_set_chain(b, request, is_intact || mutant_breaks(BROKEN_OVERTAKING));
 }
 
 WRAPPED(settle_apply);

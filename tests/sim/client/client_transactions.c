@@ -83,6 +83,7 @@ commit(struct sim *s, struct sim_client *c)
     known->is_invalid = sim_chance(s, 60);
     if (known->is_invalid)
         t->sends[t->send_count - 1].publish.counted_bytes = UINT32_MAX;
+    t->is_chained = known->is_chained = index % 3 == 0;
     s->ledger->count++;
     client_send(s, c, transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index)));
 }
@@ -100,6 +101,10 @@ connect_both(struct sim *s, struct sim_client *c, struct sim_client *link)
     r->login->link =
         (struct link_fields){sizeof LEDGER_SOURCE - 1, LEDGER_SOURCE, .may_create = true};
     client_send(s, link, r);
+    r = request_new(RPC_LOGIN, c->conn->number, slice_of(NULL, 0));
+    r->login->role = ROLE_PUBLISHER;
+    r->login->node.request = NODE_CONNECTION;
+    client_send(s, c, r);
 }
 
 static void
@@ -130,7 +135,7 @@ ledger_wake(struct sim *s, struct sim_client *c)
         return;
     if (c->conn == NULL)
         connect_both(s, c, link);
-    if (c->conn != NULL) {
+    if (c->is_open) {
         commit(s, c);
         grant_credit(s, &c->ledger, link);
     }
@@ -146,6 +151,10 @@ ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     k->heard_us = s->now_us;
     if (rpc->kind == RPC_TRANSACTION)
         ledger_replied(s, k, CONTAINER_OF(rpc, struct request, rpc));
+    /* Unlike in a real connection, the registration has the client id of the transactions. Its reply
+     * is not logged, so no transaction may be pending behind it. */
+    if (rpc->kind == RPC_LOGIN && c == coordinator)
+        c->is_open = true;
     if (rpc->kind == RPC_LOGIN && CONTAINER_OF(rpc, struct request, rpc)->reply.code != 0)
         client_drop(s, c);
     if (rpc->kind == RPC_REVOCATION && !commits_may_be_undone(s))
