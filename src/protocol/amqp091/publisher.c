@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "queue/topic/topic_fields.h"
+#include "rpc/exchange.h"
 
 #define REQUEST_BYTES  (256u << 10) /* A request of this size takes no further publish. */
 #define BACKOFF_MIN_MS 20
