@@ -16,7 +16,6 @@
 #include "broker/publish/publish.h"
 #include "broker/topic/exchanges.h"
 #include "broker/topic/route.h"
-#include "broker/topic/topics.h"
 #include "rpc/exchange.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
@@ -143,7 +142,8 @@ __wrap_exchange_execute(struct broker *b, const struct api_request *request)
     while (!slice_equal_text(spec.key, ROUTED_KEY_TEXTS[c.pattern]))
         c.pattern++;
     batch_pin(b);
-    unsigned code = __real_exchange_execute(b, request);
+    unsigned code =
+        !c.is_bind && mutant_breaks(BROKEN_ROUTE_UNBIND) ? 0 : __real_exchange_execute(b, request);
     if (code == 0) {
         char text[24];
         bytes_put(changes, &c, sizeof c);
@@ -332,21 +332,12 @@ routed_close(struct sim *s)
 /* --- Further mutants. mutant_wrap.c explains the wrapping --- */
 
 WRAPPED(exchange_alternate);
-WRAPPED(topics_edit_filter);
 WRAPPED(forward_all);
 
 struct queue *
 __wrap_exchange_alternate(struct broker *b, const struct queue *q)
 {
     return mutant_breaks(BROKEN_ROUTE_ALTERNATE) ? NULL : __real_exchange_alternate(b, q);
-}
-
-unsigned
-__wrap_topics_edit_filter(struct broker *b, const struct subscription *sub, struct slice filter)
-{
-    if (mutant_breaks(BROKEN_ROUTE_UNBIND) && filter.size < sub->fields.options.filter.size)
-        return 0;
-    return __real_topics_edit_filter(b, sub, filter);
 }
 
 void

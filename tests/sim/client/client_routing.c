@@ -119,8 +119,10 @@ void
 routed_wake(struct sim *s, struct sim_client *c)
 {
     struct sim_node *n = sim_leader(s);
-    c->is_gone = s->now_us >= c->leave_us;
-    if (c->is_gone || s->now_us > s->routed->heard_us + c->timeout_us || sim_chance(s, 20))
+    /* The client stays long, because it needs a leader to open r-done. */
+    c->is_gone = s->now_us >= s->options.duration_ms * 1000 + SIM_LEAVE_US + SIM_STOP_US;
+    if (s->now_us >= c->leave_us || s->now_us > s->routed->heard_us + c->timeout_us ||
+        sim_chance(s, 20))
         client_drop(s, c);
     if (c->is_gone)
         return;
