@@ -377,12 +377,12 @@ struct queue {
     uint32_t snapshot_generation;
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;
+    bool has_had_handles; /* True if a message has arrived with a lease number (SUBSET_HANDLES). */
     struct list_node in_unscanned; /* The node in state->unscanned or state->scanning. */
     struct list *unscanned; /* Points to state->unscanned. NULL while the queue is deleted. */
     struct state *state;
     struct tree_node in_numbers;
     struct list_node in_subsets[SUBSETS];
-    bool has_had_handles; /* True if a message has arrived with a lease number (SUBSET_HANDLES). */
     /* The broker's state for this queue (broker/leader_queue.h), or NULL. After the node's
      * leadership it may remain until state.free_leader_cb frees it with the queue. */
     void *leader;

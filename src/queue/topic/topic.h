@@ -45,7 +45,6 @@ struct archive_segment {
 #define TOPIC_UNFILTERED UINT16_MAX
 
 struct topic {
-    bool is_changed;              /* True if the topic is in state->changed_topics. */
     struct topic_routing routing; /* Derived from the metadata. */
     /* The subscriptions, ordered by the name of their queue. The topic owns them. */
     struct subscription **subscriptions;
@@ -57,6 +56,7 @@ struct topic {
     uint64_t *key_masks;
     /* The contents of a ROUTE record, until its PUBLISH record is applied. Otherwise NULL. */
     struct blob *route;
+    bool is_changed;   /* True if the topic is in state->changed_topics. */
     bool may_have_lag; /* False if no subscription has been behind. Not replicated. */
     uint32_t subscription_count;
     uint32_t subscription_capacity;
