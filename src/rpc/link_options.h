@@ -5,6 +5,9 @@
 #ifndef HF_RPC_LINK_OPTIONS_H
 #define HF_RPC_LINK_OPTIONS_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 enum link_option {
     /* Outcomes have the meaning that section 3.4 of the AMQP standard gives them. Without
      * this option, every return of a message counts as a failed delivery and moves the
@@ -48,5 +51,18 @@ enum link_option {
 };
 
 #define LINK_OPTIONS_ALL ((LINK_JMS_TOPICS << 1) - 1)
+
+/* The credit of an AMQP link. */
+struct credit_fields {
+    uint64_t limit; /* The maximum total number of deliveries since the link began. */
+    /* If not 0, requests an AMQP drain: credit that cannot be used immediately is
+     * discarded. The broker confirms it with an RPC_DRAINED message that has this
+     * value. */
+    uint64_t drain;
+    /* If not 0, the maximum number of unsettled deliveries. Each settlement then allows another
+     * delivery, so a link without a `limit` never has to renew its credit. */
+    uint32_t window;
+    bool cancels; /* If set, the link gets the option LINK_IS_PASSIVE for the rest of its life. */
+};
 
 #endif

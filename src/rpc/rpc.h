@@ -26,6 +26,7 @@
 #include "rpc/access.h"
 #include "rpc/error.h"
 #include "rpc/identity.h"
+#include "rpc/link_options.h"
 #include "rpc/message_history.h"
 #include "rpc/node_fields.h"
 
@@ -271,19 +272,6 @@ struct settle_fields {
  * characters with spaces. Returns NULL if the text is empty or not UTF-8, or if memory
  * is exhausted. */
 struct blob *reason_new(struct slice text) MUST_USE;
-
-/* The credit of an AMQP link. */
-struct credit_fields {
-    uint64_t limit; /* The maximum total number of deliveries since the link began. */
-    /* If not 0, requests an AMQP drain: credit that cannot be used immediately is
-     * discarded. The broker confirms it with an RPC_DRAINED message that has this
-     * value. */
-    uint64_t drain;
-    /* If not 0, the maximum number of unsettled deliveries. Each settlement then allows another
-     * delivery, so a link without a `limit` never has to renew its credit. */
-    uint32_t window;
-    bool cancels; /* If set, the link gets the option LINK_IS_PASSIVE for the rest of its life. */
-};
 
 enum admin_command {
     ADMIN_GETLIVESTATS,
