@@ -7,16 +7,19 @@ import { Cluster, root, sleep, until } from "../../e2e/lib/harness.mjs";
 
 const JOBS = process.env.DRILL_SHORT ? 2000 : 10000;
 const JOBS_A_SECOND = 150;
-const KILL_EVERY_MS = 10000;
 const LEASE_SECS = 15;
 const STALL_MS = 120000; // The time limit without a job being sent or done.
 
+const celery = [process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3", join(root, "tests/e2e/jobs/celery_app.py")];
+const sqs = { killsMin: 1, killEveryMs: 10000 };
 const applications = {
-  celery: [process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3", join(root, "tests/e2e/jobs/celery_app.py")],
-  "sqs-consumer": [process.execPath, join(root, "tests/e2e/jobs/consumer_app.mjs")],
+  celery: { command: celery, ...sqs },
+  "celery-amqp": { command: celery, isAmqp: true, killsMin: process.env.DRILL_SHORT ? 3 : 20, killEveryMs: 6000 },
+  "sqs-consumer": { command: [process.execPath, join(root, "tests/e2e/jobs/consumer_app.mjs")], ...sqs },
 };
 
 class Run {
+  total; // The number of jobs, once the senders have been given all of them.
   sent = new Set();
   done = new Set();
   repeated = 0;
@@ -30,19 +33,21 @@ class Run {
   }
 
   get isOver() {
-    return (this.sent.size === JOBS && this.done.size === JOBS) || Date.now() > this.progressAt + STALL_MS;
+    return (this.sent.size === this.total && this.done.size === this.total) || Date.now() > this.progressAt + STALL_MS;
   }
 
   start(node, role) {
     const { id, secret } = this.cluster.info.access_key;
+    const { command, isAmqp } = this.application;
     const env = {
       ...process.env,
       AWS_ENDPOINT_URL_SQS: node.sqs,
       AWS_ACCESS_KEY_ID: id,
       AWS_SECRET_ACCESS_KEY: secret,
+      AMQP_ENDPOINT: isAmqp ? node.amqp_login : "",
       no_proxy: "localhost",
     };
-    const child = spawn(this.application[0], [this.application[1], role], { env, detached: true });
+    const child = spawn(command[0], [command[1], role], { env, detached: true });
     child.stdin.on("error", () => {}); // The missing jobs reveal a sender that has exited.
     child.stderr.on("data", (text) => {
       this.errors = (this.errors + text).slice(-4000);
@@ -60,15 +65,21 @@ class Run {
   }
 
   async feed(senders) {
-    for (let number = 0; number < JOBS; number++) {
+    let number = 0;
+    for (; !this.isOver && (number < JOBS || this.kills < this.application.killsMin); number++) {
       senders[number % senders.length].stdin.write(`${number}\n`);
       await sleep(1000 / JOBS_A_SECOND);
     }
+    this.total = number;
   }
 
   async killLeaders() {
-    for (let due = Date.now() + KILL_EVERY_MS; ; due += KILL_EVERY_MS) {
-      await sleep(due - Date.now());
+    for (let due = Date.now(); ;) {
+      const before = this.done.size;
+      await sleep((due += this.application.killEveryMs) - Date.now());
+      // A kill proves nothing while all workers are still connecting.
+      while (this.done.size === before && !this.isOver) await sleep(100);
+      due = Date.now();
       if (this.isOver) return;
       const leader = String(await until(() => this.cluster.command("leader")));
       await this.cluster.command("kill", leader);
@@ -81,7 +92,8 @@ class Run {
   /** Runs the application and returns the result of each check by name. */
   async work() {
     const { nodes } = this.cluster.info;
-    this.cluster.ctl(1, "queue", "create", "jobs", `lease-secs=${LEASE_SECS}`);
+    // An AMQP application declares its own queue.
+    if (!this.application.isAmqp) this.cluster.ctl(1, "queue", "create", "jobs", `lease-secs=${LEASE_SECS}`);
     for (const node of nodes) this.start(node, "work");
     await Promise.all([this.feed(nodes.map((node) => this.start(node, "send"))), this.killLeaders()]);
     const isEmpty = await until(
@@ -90,8 +102,8 @@ class Run {
       500,
     ).catch(() => false);
     return {
-      "leaders were killed": this.kills > 0,
-      "each job was sent": this.sent.size === JOBS,
+      "enough leaders were killed": this.kills >= this.application.killsMin,
+      "each job was sent": this.sent.size === this.total,
       "each job was done, and no other":
         this.done.size === this.sent.size && [...this.sent].every((number) => this.done.has(number)),
       "nothing is left in the queue": isEmpty,
@@ -109,7 +121,7 @@ class Run {
 let [passed, failed] = [0, 0];
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(applications)) {
   if (!(name in applications))
-    throw new Error(`there is no application ${name}, but ${Object.keys(applications).join(" and ")}`);
+    throw new Error(`there is no application ${name}, but ${Object.keys(applications).join(", ")}`);
   const began = Date.now();
   const run = new Run(await Cluster.up({ set: { "election-timeout-ms": 1000 } }), applications[name]);
   const checks = await run.work().finally(() => run.end());
