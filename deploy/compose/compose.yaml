@@ -3,7 +3,7 @@
 #   docker compose up --detach --wait                          the cluster
 #   docker compose --profile monitoring up --detach --wait     the cluster with Prometheus and Grafana
 #
-# All ports are published on the loopback address only.
+# All ports are published on the loopback address only. RabbitMQ clients use amqps://ID:SECRET@localhost:5671.
 name: holdfast
 
 x-container: &container

@@ -1,6 +1,7 @@
 /* Lists and formats the environment variables for clients. */
 #include "command/environment.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* For most real AWS regions, `aws sqs` in version 1 of the AWS CLI ignores AWS_ENDPOINT_URL
@@ -16,6 +17,18 @@ add(struct environment *e, const char *name, const char *value)
     e->variables[e->count++].value = value;
 }
 
+/* The characters of an access key need no escaping in a URL. */
+static void
+add_amqp_url(struct environment *e, const char *url, const char *key)
+{
+    const char *separator = url != NULL ? strstr(url, "://") : NULL;
+    if (separator == NULL)
+        return;
+    (void)snprintf(e->amqp_url, sizeof e->amqp_url, "%.*s://%s@%s", (int)(separator - url), url,
+                   key, separator + strlen("://"));
+    add(e, "AMQP_URL", e->amqp_url);
+}
+
 void
 environment_init(struct environment *e, const struct environment_source *s)
 {
@@ -25,6 +38,7 @@ environment_init(struct environment *e, const struct environment_source *s)
     add(e, "HOLDFAST_ACCESS_KEY", s->key);
     add(e, "HOLDFAST_CA", s->ca);
     add(e, "HOLDFAST_HOST", s->host);
+    add_amqp_url(e, s->amqp_url, s->key);
     if (s->sqs_url == NULL || s->sqs_url[0] == '\0')
         return;
     add(e, "AWS_ENDPOINT_URL", s->sqs_url);
@@ -49,7 +63,7 @@ static void
 put_word(struct bytes *out, const char *text)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyz"
-                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/";
+                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/@";
     if (text[strspn(text, plain)] == '\0') {
         bytes_put_text(out, text);
         return;

@@ -1,16 +1,18 @@
-/* The environment variables that configure holdfastctl, the client libraries and the AWS tools.
+/* The environment variables for holdfastctl, the client libraries, AMQP clients and the AWS tools.
  * `holdfastctl env` and `holdfastd --dev` print them. */
 #ifndef HF_COMMAND_ENVIRONMENT_H
 #define HF_COMMAND_ENVIRONMENT_H
 
 #include "base/json/json.h"
 
-#define ENVIRONMENT_VARIABLES_MAX 14
+#define ENVIRONMENT_VARIABLES_MAX 15
+#define ENVIRONMENT_URL_BYTES     512 /* Holds a scheme, an access key, a host name and a port. */
 
 /* Describes a cluster. A NULL or empty string omits the variables that depend on it. */
 struct environment_source {
     const char *websocket_urls;
     const char *admin_urls;
+    const char *amqp_url; /* SCHEME://HOST:PORT */
     const char *sqs_url;
     const char *ca;
     const char *host;
@@ -27,6 +29,7 @@ struct environment {
         const char *value;
     } variables[ENVIRONMENT_VARIABLES_MAX];
     size_t count;
+    char amqp_url[ENVIRONMENT_URL_BYTES]; /* Contains the secret. */
 };
 
 /* Lists the variables in e, which borrows the strings of s. */

@@ -36,6 +36,7 @@ describe(const struct dev *d, struct endpoints_text *t)
     const struct environment_source source = {
         .websocket_urls = t->urls[DEV_WEBSOCKET],
         .admin_urls = t->urls[DEV_ADMIN],
+        .amqp_url = t->urls[DEV_AMQP],
         .sqs_url = t->urls[DEV_SQS],
         .ca = d->config->cluster_ca,
         .key = d->key,
@@ -88,14 +89,17 @@ write_shell(const struct dev *d, const struct endpoints_text *t, struct bytes *o
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
         if (DEV_PORTS[id].scheme != NULL && d->ports[id] != 0)
             bytes_printf(out, "#   %-26s %s\n", DEV_PORTS[id].title, t->urls[id]);
+    if (d->ports[DEV_AMQP_GUEST] == 0)
+        bytes_printf(out, "#   %-26s off (--port amqp-guest=PORT turns it on)\n",
+                     DEV_PORTS[DEV_AMQP_GUEST].title);
     bytes_printf(out, "#   %-26s id %s, secret %s\n", "Access key", t->key_id, t->secret);
     for (size_t i = 1; i < d->key_options.count; i++)
         bytes_printf(out, "#   %-26s id %.*s\n", "Access key", (int)strcspn(d->keys[i], ":"),
                      d->keys[i]);
     bytes_printf(out, "#   %-26s %.*s (%s)\n#\n", "Data", (int)strcspn(d->dir, "\n"), d->dir,
                  d->dir_option != NULL ? "kept at exit" : "removed at exit");
-    bytes_put_text(out, "# These lines configure holdfastctl, the client libraries and "
-                        "the AWS tools:\n");
+    bytes_put_text(out, "# These lines configure holdfastctl, the client libraries, AMQP clients "
+                        "and the AWS tools:\n");
     environment_put_shell(&t->environment, out);
     bytes_put_text(out, "# Ready.\n"); /* Testcontainers waits for this word from LocalStack. */
 }

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: holdfast
-description: A replicated message queue with WebSocket, SQS, SMQ and AMQP 1.0 interfaces
+description: A replicated message queue with WebSocket, SQS, SMQ, AMQP 0-9-1 and AMQP 1.0 interfaces
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -26,6 +26,7 @@ print_environment(const struct options *o, const struct environment_source *sour
     ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
+    explicit_bzero(&e, sizeof e);
 }
 
 enum ctl_exit
@@ -33,6 +34,7 @@ ctl_env(const struct options *o, int argc, char **argv)
 {
     const struct https_target *https = o->state->https;
     char websocket[DIAL_URLS_MAX];
+    char amqp[DIAL_URLS_MAX];
     char sqs[DIAL_URLS_MAX];
     char ca[PATH_MAX] = "";
     char key[sizeof https->key];
@@ -45,6 +47,9 @@ ctl_env(const struct options *o, int argc, char **argv)
     if (https->ca != NULL && realpath(https->ca, ca) == NULL)
         return ctl_fail_file(o, https->ca);
     enum ctl_exit code = listeners_find(o, "websocket-listen", "wss", websocket);
+    /* There is no fallback to amqp-listen, on which a login would reveal the secret. */
+    if (code == CTL_DONE)
+        code = listeners_find(o, "amqp-tls-listen", "amqps", amqp);
     if (code == CTL_DONE)
         code = listeners_find(o, "sqs-tls-listen", "https", sqs);
     if (code == CTL_DONE && sqs[0] == '\0')
@@ -56,10 +61,12 @@ ctl_env(const struct options *o, int argc, char **argv)
     else if (!dial_is_https(sqs))
         ctl_note(o, "the AWS endpoint is not encrypted, because the nodes have no sqs-tls-listen");
     sqs[strcspn(sqs, ",")] = '\0'; /* The AWS tools accept only one endpoint. */
+    amqp[strcspn(amqp, ",")] = '\0';
     (void)snprintf(key, sizeof key, "%s:%s", https->key.id, https->key.secret);
     const struct environment_source source = {
         .websocket_urls = websocket,
         .admin_urls = https->urls,
+        .amqp_url = amqp,
         .sqs_url = sqs,
         .ca = ca,
         .host = https->host,

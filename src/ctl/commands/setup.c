@@ -139,7 +139,10 @@ put_access(const struct setup_dir *d, struct bytes *text)
                  d->context);
     setup_put_address(d->founders.nodes[0].host, setup_config_port(d->settings, "admin-listen"),
                       text);
-    bytes_printf(text, "/\nAccess key:  %s/admin.key (ID:SECRET)", d->path);
+    bytes_put_text(text, "/\nAMQP:        amqps://ID:SECRET@");
+    setup_put_address(d->founders.nodes[0].host, setup_config_port(d->settings, "amqp-tls-listen"),
+                      text);
+    bytes_printf(text, "\nAccess key:  %s/admin.key (ID:SECRET)", d->path);
     if (setup_exists(d->path, "ca.pem"))
         bytes_printf(text, "\nClients' CA: %s/ca.pem", d->path);
 }

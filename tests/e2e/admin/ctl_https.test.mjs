@@ -326,6 +326,7 @@ test("env prints variables that a shell and holdfastctl accept", async () => {
   const { env } = JSON.parse(stdout);
   assert.equal(new URL(env.HOLDFAST_URL).port, new URL(follower.url).port);
   assert.equal(new URL(env.AWS_ENDPOINT_URL).href, new URL(follower.sqs_tls).href);
+  assert.equal(env.AMQP_URL, `amqps://${key.id}:${key.secret}@${new URL(follower.amqps).host}`);
   assert.deepEqual(
     [env.AWS_ACCESS_KEY_ID, env.AWS_SECRET_ACCESS_KEY, env.AWS_CA_BUNDLE],
     [key.id, key.secret, env.HOLDFAST_CA],

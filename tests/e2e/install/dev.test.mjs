@@ -78,6 +78,7 @@ test("the node serves clients on loopback as soon as it prints, and Ctrl-C remov
   const node = await startDev("--port", "amqp-guest=0");
   await (await amqp091.connect(node.urls["amqp-guest"])).close();
   await assert.rejects(amqp091.connect(node.urls.amqp), /403/);
+  await (await amqp091.connect(node.env.AMQP_URL)).close();
   ctl(node.env, "queue", "declare", "jobs");
   ctl(node.env, "pub", "--queue", "jobs", "hello");
   assert.equal(ctl(node.env, "sub", "--queue", "jobs", "--count", "1"), "hello\n");

@@ -7,6 +7,7 @@ import { chmodSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
+import { connect } from "../amqp091/support.mjs";
 import { program, until } from "../lib/harness.mjs";
 
 const home = mkdtempSync(join(tmpdir(), "holdfast-site-"));
@@ -66,10 +67,12 @@ after(async () => {
   rmSync(home, { recursive: true });
 });
 
+let created;
+
 test("a node keeps no file with the admin key, even if its installation is repeated", async () => {
   const installCopy = `holdfastctl setup install ${old}/bundle --root ${old}`;
   const copies = () => sh(`grep -rlFf first.key ${old}`).stdout;
-  must(`holdfastctl setup create ${old} --set election-timeout-ms=300 --set resident-bytes=4KiB
+  created = must(`holdfastctl setup create ${old} --set election-timeout-ms=300 --set resident-bytes=4KiB
     mkdir ${old} ${a} ${b} ${c}; cp holdfast-cluster/${old}.bundle ${old}/bundle
     cp holdfast-cluster/admin.key first.key; cp holdfast-cluster/ca.pem .; ${installCopy}`);
   assert.equal(copies(), `${old}/var/lib/holdfast/admin.key\n`);
@@ -78,6 +81,13 @@ test("a node keeps no file with the admin key, even if its installation is repea
   await until(() => copies() === "");
   must(`${installCopy}; ${install(old, "true")}`);
   assert.equal(copies(), "");
+});
+
+test("a RabbitMQ client can use the URL that setup prints, but cannot log in as guest", async () => {
+  const [url] = /amqps:\S+/.exec(created);
+  const login = (key) => connect(url.replace("ID:SECRET", key), { ca: [read("ca.pem")] });
+  await (await login(read("first.key").trim())).close();
+  await assert.rejects(login("guest:guest"), /403/);
 });
 
 test("the announced admin key works if the backup's one has expired or has no secret", async () => {
