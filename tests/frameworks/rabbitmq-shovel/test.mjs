@@ -1,0 +1,123 @@
+// Runs the blocks marked `sh` in docs/guides/moving-from-rabbitmq.md against a real RabbitMQ.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { test } from "node:test";
+import { closeAll, connect, consume, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
+import { program, root, until } from "../../e2e/lib/harness.mjs";
+import { Fixture } from "../support.mjs";
+
+const PAGE = readFileSync(`${root}/docs/guides/moving-from-rabbitmq.md`, "utf8");
+const BLOCKS = [...PAGE.matchAll(/```sh\n(.*?)```/gs)].map(([, code]) => code);
+const PORT = 27200;
+const WAIT_MS = 300000;
+const BACKLOG = 3000; // More than the shovel's prefetch count.
+const ARGUMENTS = { "x-queue-type": "quorum", "x-max-length": 100000 };
+const PROPERTIES = { persistent: true, contentType: "text/plain", headers: { order: { lines: [1, "two"] } } };
+
+const fixture = new Fixture("rabbitmq-shovel");
+
+/** Starts RabbitMQ, and returns a function that runs a script with the tools of both brokers. */
+async function startRabbitMQ(t) {
+  const home = `${fixture.cluster.dir}/rabbitmq`;
+  const { access_key: key, ca } = fixture.cluster.info;
+  const tools = `${fixture.directory}/tools`;
+  const env = {
+    PATH: `${tools}/lib/rabbitmq/sbin:${tools}/bin:${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
+    HOME: home,
+    LANG: "C.UTF-8",
+    XDG_CONFIG_HOME: home,
+    HOLDFAST_ADMIN_URL: fixture.node.admin,
+    HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
+    HOLDFAST_CA: ca,
+    ERL_FLAGS: "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none", // Busy waiting takes minutes on a loaded machine.
+    ERL_EPMD_ADDRESS: "127.0.0.1",
+    ERL_EPMD_PORT: PORT + 1,
+    RABBITMQ_DIST_PORT: PORT + 2,
+    RABBITMQ_NODENAME: "shovel@localhost",
+    RABBITMQ_CONF_ENV_FILE: "/dev/null",
+    RABBITMQ_CONFIG_FILE: `${home}/rabbitmq.conf`,
+    RABBITMQ_ENABLED_PLUGINS_FILE: `${home}/plugins`,
+    RABBITMQ_LOG_BASE: home,
+    RABBITMQ_MNESIA_BASE: home,
+    RUNNING_UNDER_SYSTEMD: "true", // The start script then replaces itself with the server, which a kill must reach.
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
+  };
+  mkdirSync(home);
+  writeFileSync(`${home}/.erlang.cookie`, randomUUID(), { mode: 0o400 });
+  writeFileSync(env.RABBITMQ_CONFIG_FILE, `listeners.tcp.1 = 127.0.0.1:${PORT}\n`);
+  fixture.start(t, ["epmd"], env);
+  fixture.start(t, ["rabbitmq-server"], env);
+  await until(() => connect(`amqp://127.0.0.1:${PORT}`), WAIT_MS, 500);
+  return (script) => fixture.run(["bash", "-ec", script], env).join("\n");
+}
+
+const open = async (url, options) => openChannel(await connect(url, { vhost: "shop", ...options }));
+
+const range = (from, count) => Array.from({ length: count }, (_, i) => String(from + i));
+
+const send = (channel, bodies) =>
+  Promise.all(bodies.map((body) => publish(channel, "Shop:Events", "order.paid", body, PROPERTIES)));
+
+test("the guide moves the definitions, and each message once and in order, through a failover", async (t) => {
+  const [copyDefinitions, createKey, replacePolicies, raiseLimit, startShovel, listQueues, removeShovel] = BLOCKS;
+  assert.equal(BLOCKS.length, 7);
+  const { cluster, node } = fixture;
+  t.after(closeAll);
+  const shell = await startRabbitMQ(t);
+  shell("rabbitmqctl add_vhost shop; rabbitmqctl set_permissions --vhost shop guest '.*' '.*' '.*'");
+  let source = await open(`amqp://127.0.0.1:${PORT}`);
+  await source.assertExchange("Shop:Events", "topic");
+  await source.assertQueue("orders", { arguments: ARGUMENTS });
+  await source.bindQueue("orders", "Shop:Events", "order.*");
+  await send(source, range(0, BACKLOG));
+  await closeAll(); // The commands block this process, so that it sends no heartbeats.
+
+  shell(copyDefinitions);
+  const key = { id: "shop", secret: /id shop +secret (\S+)/.exec(shell(createKey))[1] };
+  shell(replacePolicies);
+  shell(raiseLimit);
+  shell(
+    startShovel
+      .replace("SECRET", key.secret)
+      .replace("node1.example.net:5671", `localhost:${new URL(node.amqps).port}`)
+      .replace("/etc/rabbitmq/holdfast-ca.pem", cluster.info.ca),
+  );
+  await until(() => fixture.ctl("queue", "show", "shop.orders").messages >= BACKLOG, WAIT_MS, 500);
+
+  // The shovel may repeat messages if it loses its own node, which can have become the leader by now.
+  const leader = await cluster.waitLeader();
+  source = await open(`amqp://127.0.0.1:${PORT}`);
+  await Promise.all([
+    send(source, range(BACKLOG, BACKLOG)),
+    leader !== node.id && cluster.command("kill", String(leader)),
+  ]);
+  await until(() => fixture.ctl("queue", "show", "shop.orders").messages >= 2 * BACKLOG, WAIT_MS, 500);
+  await until(() => /^orders\s+0$/m.test(shell(listQueues)), WAIT_MS, 500);
+  shell(removeShovel);
+
+  // RabbitMQ keeps a message through more failures than its default delivery limit allows.
+  await send(source, ["failing"]);
+  for (let failures = 0; failures < 25; failures++) {
+    const channel = await open(`amqp://127.0.0.1:${PORT}`);
+    await get(channel, "orders", { noAck: false });
+    await channel.close();
+  }
+
+  const target = await open(node.amqps, { key, ca: [cluster.ca] });
+  assert.equal((await target.assertQueue("orders", { arguments: ARGUMENTS })).messageCount, 2 * BACKLOG);
+  await send(target, range(2 * BACKLOG, 1));
+  const messages = await (await consume(target, "orders")).take(2 * BACKLOG + 1);
+  assert.deepEqual(
+    messages.map(({ content }) => String(content)),
+    range(0, 2 * BACKLOG + 1),
+  );
+  const [{ fields, properties }] = messages;
+  assert.deepEqual(
+    [fields.exchange, fields.routingKey, properties.deliveryMode, properties.contentType, properties.headers.order],
+    ["", "orders", 2, PROPERTIES.contentType, PROPERTIES.headers.order],
+  );
+  target.reject(messages[0], false);
+  await until(() => fixture.ctl("dlq", "list", "shop.orders").messages.length === 1);
+});
