@@ -40,6 +40,8 @@
 static uint32_t
 count_rate_errors(const struct request *r)
 {
+    if (r->rpc.kind == RPC_TRANSACTION && r->reply.code == 0)
+        return failure_is_rate(transaction_failure(r->transaction));
     if (r->rpc.kind != RPC_BATCH)
         return failure_is_rate(r->reply.code);
     uint32_t count = 0;
