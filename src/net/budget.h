@@ -42,6 +42,7 @@ struct budget_tenant {
     uint64_t number; /* See login_token.tenant. */
     uint64_t refs;
     uint64_t pending_bytes;        /* Its part of thread_budget.pending_bytes. */
+    uint64_t retry_bytes;          /* Its part of thread_budget.retry_bytes. */
     uint64_t output_bytes;         /* The sum of its connections' output_bytes. */
     uint64_t reserved_reply_bytes; /* Its part of thread_budget.reserved_reply_bytes. */
     uint64_t throttled_until_ms;   /* See conn_throttle.c. */
@@ -74,6 +75,10 @@ struct thread_budget {
     /* The bytes of pending requests and of reservations for long incomplete messages
      * (conn_input_limit.c). */
     uint64_t pending_bytes;
+    /* The requests and buffered input of connections with stream.is_retrying. Up to twice
+     * pending_request_max, they count here instead of in pending_bytes. Otherwise they could stall
+     * the consumers for which they wait. */
+    uint64_t retry_bytes;
     /* The budget for pending requests, in bytes. If a tenant's budget_request_load()
      * exceeds it, each of the tenant's clients may have only one pending request. */
     uint64_t pending_request_max;

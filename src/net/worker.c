@@ -182,7 +182,7 @@ void
 worker_publish_counts(struct worker *w)
 {
     w->counts.pending_output_bytes = w->budget.pending_output_bytes;
-    w->counts.pending_request_bytes = w->budget.pending_bytes;
+    w->counts.pending_request_bytes = w->budget.pending_bytes + w->budget.retry_bytes;
     const uint64_t *values = (const uint64_t *)(const void *)&w->counts;
     for (size_t i = 0; i < sizeof(w->counts) / sizeof(uint64_t); i++)
         atomic_store_explicit(&w->published.values[i], values[i], memory_order_relaxed);

@@ -83,6 +83,9 @@ struct stream_ops {
     bool (*is_ready)(struct stream *s);
     /* Copies what "client list" shows about the connection. Call it after admit(). */
     void (*describe)(struct stream *s, const struct connection_details *details);
+    /* Returns false if the tenant's connections keep so many messages for a retry (is_retrying)
+     * that this one must not accept another. */
+    bool (*may_retain)(struct stream *s);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */
@@ -107,6 +110,8 @@ struct stream {
     bool is_revoked;
     /* If true, the protocol accepts no input until its current work is done. */
     bool is_busy;
+    /* True while the protocol is busy and retries rejected requests, which can take any time. */
+    bool is_retrying;
     /* Set by src/net if the client has a rate quota or has exceeded a rate limit. */
     bool has_rate_limit;
     /* If true, further input is ignored, because a pending reply will end the
@@ -135,6 +140,9 @@ struct stream {
     /* If not 0, the connection's consumers get no new messages while the client has sent nothing
      * for this long. It is less than the consumer timeout, and is set at the same time. */
     uint32_t unresponsive_ms;
+    /* The pending publishes for which the client expects no reply. The protocol may have to send
+     * them again, so the end of the input does not close the connection until this is 0. */
+    uint32_t unconfirmed;
     /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
      * the event loop iteration in which this time is reached. */
     uint64_t due_ms;

@@ -150,9 +150,10 @@ struct conn {
      * read so far of the PROXY header, or of the header with which a client can request TLS
      * (protocol.tls_header). */
     struct bytes rest;
-    /* The value of stream.pending_bytes that was last added to the thread's request
+    /* The part of stream.pending_bytes that was last added to the thread's request
      * budget. */
     size_t budgeted_bytes;
+    size_t retry_bytes;   /* Its part of thread_budget.retry_bytes. */
     size_t preauth_bytes; /* The bytes counted by preauth_charge(). */
     /* The request budget reserved for a long incomplete message. */
     size_t reserved_bytes;

@@ -31,7 +31,7 @@ static void
 act_on(struct conn *c, uint64_t start)
 {
     struct stream *s = &c->stream;
-    if (s->pending_bytes != c->budgeted_bytes)
+    if (s->pending_bytes != c->budgeted_bytes || c->retry_bytes > 0)
         conn_account_pending(c);
     if (s->is_authenticated && c->state == CONN_PREAUTH) {
         conn_set_state(c, CONN_OPEN);
@@ -315,11 +315,18 @@ describe(struct stream *s, const struct connection_details *details)
     registry_describe(CONTAINER_OF(s, struct conn, stream), details);
 }
 
+static bool
+may_retain(struct stream *s)
+{
+    const struct conn *c = CONTAINER_OF(s, struct conn, stream);
+    return c->tenant->retry_bytes < c->worker->budget.pending_request_max;
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
         find_queue,           log_in,      log_out,    peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed, set_client, is_ready,  describe};
+        tenant_pending_bytes, auth_failed, set_client, is_ready,  describe, may_retain};
     return &calls;
 }

@@ -213,12 +213,13 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 }
 
 /* Handles the end of the input, after the preceding data has been parsed. The
- * connection is normally dropped, with two exceptions:
+ * connection is normally dropped, with these exceptions:
  * - It stays open if it is sending or will send its final output, because the client
  *   may have closed only its own direction.
  * - It stays open if reading is paused while a request is in progress, so that the
  *   request's memory remains counted. It detects the end again when it resumes
- *   reading. */
+ *   reading.
+ * - It pauses in the same way while it has stream.unconfirmed publishes. */
 static void
 end_of_input(struct conn *c, const char *cause)
 {
@@ -229,6 +230,10 @@ end_of_input(struct conn *c, const char *cause)
         /* Stay open to parse the input in c->rest. The next read after that reports the
          * end of the stream again. */
         return;
+    if (c->stream.unconfirmed > 0) {
+        stall(c);
+        return;
+    }
     /* Reply with close_notify if that does not block. Queued output is discarded. */
     if (!c->is_blocked && c->ssl != NULL && (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
         (void)SSL_shutdown(c->ssl);

@@ -265,12 +265,34 @@ conn_next_due(const struct conn *c, uint64_t now_ms)
     return stuck_deadline(c) <= now_ms ? CONN_DUE_STUCK : CONN_DUE_PROTOCOL;
 }
 
+/* Updates c->retry_bytes, and returns the pending bytes that remain in the request budget. */
+static size_t
+account_retries(struct conn *c)
+{
+    struct thread_budget *budget = &c->worker->budget;
+    const struct stream *s = &c->stream;
+    size_t size = s->pending_bytes + s->partial.held_bytes + c->rest.capacity;
+    budget->retry_bytes -= c->retry_bytes;
+    if (!s->is_retrying || s->pending_bytes == 0 ||
+        budget->retry_bytes >= 2 * budget->pending_request_max)
+        size = 0;
+    budget->retry_bytes += size;
+    c->tenant->retry_bytes += size - c->retry_bytes;
+    c->retry_bytes = size;
+    if (size == 0)
+        return s->pending_bytes;
+    conn_release_input(c);
+    return 0;
+}
+
 void
 conn_account_pending(struct conn *c)
 {
-    c->worker->budget.pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
-    c->tenant->pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
-    c->budgeted_bytes = c->stream.pending_bytes;
+    size_t size =
+        c->stream.is_retrying || c->retry_bytes > 0 ? account_retries(c) : c->stream.pending_bytes;
+    c->worker->budget.pending_bytes += size - c->budgeted_bytes;
+    c->tenant->pending_bytes += size - c->budgeted_bytes;
+    c->budgeted_bytes = size;
 }
 
 void
@@ -327,7 +349,7 @@ pending_end(const struct conn *c)
     if (c->throttled_until_ms != 0 || c->held_bytes >= CONN_TURN_BYTES)
         return 0;
     const struct thread_budget *budget = &c->worker->budget;
-    uint64_t others = budget_request_load(budget, c->tenant) - c->stream.pending_bytes;
+    uint64_t others = budget_request_load(budget, c->tenant) - c->budgeted_bytes;
     if (budget_must_yield(budget, c->tenant) || others > budget->pending_request_max)
         return 1;
     uint64_t left = budget->pending_request_max - others + 1;
@@ -443,8 +465,13 @@ forget_input(struct conn *c)
 static void
 close_protocol(struct conn *c)
 {
-    if (c->stream.state != NULL)
-        c->stream.protocol->close(&c->stream);
+    if (c->stream.state == NULL)
+        return;
+    if (c->stream.unconfirmed > 0)
+        log_limited(LOG_WARN, "client.unconfirmed", "conn=%llu address=%s messages=%u",
+                    (unsigned long long)c->stream.number, c->stream.peer_address,
+                    (unsigned)c->stream.unconfirmed);
+    c->stream.protocol->close(&c->stream);
     c->stream.state = NULL;
 }
 

@@ -45,6 +45,7 @@ report(struct amqp091 *a)
     if (a->awaited != NULL && amqp091_channel_is_idle(a->awaited))
         a->awaited = NULL;
     s->is_busy = a->awaited != NULL || a->publisher.window > 0 || a->phase == AMQP091_PHASE_CLOSING;
+    s->is_retrying = a->publisher.is_blocked;
     report_memory(a);
     if (a->sent_position != output_end(&s->out)) {
         a->sent_position = output_end(&s->out);

@@ -180,7 +180,8 @@ on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct sli
         amqp091_publisher_flush(a);
         amqp091_consumers_flush(a);
     }
-    if (ch->is_suspended || ((runs_alone || ch->runs_alone) && ch->pending_requests > 0)) {
+    if (ch->is_suspended || ((runs_alone || ch->runs_alone) && ch->pending_requests > 0) ||
+        (m->id == AMQP091_BASIC_PUBLISH && amqp091_publisher_defer(a))) {
         a->awaited = ch;
         return;
     }

@@ -9,7 +9,7 @@
  * - P2: A request that follows a pending one has transaction.is_chained. After a failure or a
  *   failover, the leader thus skips all later requests, and they are sent again in order.
  * - P3: The publishes of a channel get their final results in order, so `multiple` is safe.
- * - P4: A publish always counts in stream.pending_bytes, either by itself or through its request.
+ * - P4: A publish counts in stream.pending_bytes. While it is sent, its request counts the body.
  *   In an open transaction, it counts in amqp091.parts_bytes instead. */
 #include "protocol/amqp091/connection.h"
 
@@ -18,6 +18,7 @@
 #include "rpc/exchange.h"
 
 #define REQUEST_BYTES  (256u << 10) /* A request of this size takes no further publish. */
+#define PUBLISH_BYTES  (sizeof(struct publish) + STREAM_REQUEST_BYTES)
 #define BACKOFF_MIN_MS 20
 #define BACKOFF_MAX_MS 640
 
@@ -55,9 +56,21 @@ publish_of(struct list_node *node)
 }
 
 static size_t
+body_bytes_of(const struct publish *p)
+{
+    return p->destination != NULL ? p->fields.body->size : 0;
+}
+
+static size_t
 memory_of(const struct publish *p)
 {
-    return sizeof *p + STREAM_REQUEST_BYTES + (p->destination != NULL ? p->fields.body->size : 0);
+    return PUBLISH_BYTES + body_bytes_of(p);
+}
+
+static bool
+is_unconfirmed(const struct publish *p)
+{
+    return p->tag == 0 && p->destination != NULL;
 }
 
 static void
@@ -79,6 +92,9 @@ publish_free(struct publish *p)
 static void
 conclude(struct publish *p)
 {
+    struct stream *s = p->channel->connection->stream;
+    s->pending_bytes -= PUBLISH_BYTES;
+    s->unconfirmed -= is_unconfirmed(p);
     amqp091_count_replies(p->channel, 1);
     publish_free(p);
 }
@@ -154,11 +170,11 @@ find_destination(struct amqp091_channel *ch, const struct amqp091_block *block)
 static struct publish *
 publish_new(struct amqp091_channel *ch)
 {
-    struct publish *p = mem_try_calloc(1, sizeof *p);
+    struct publish *p = mem_try_alloc(sizeof *p); /* Unlike calloc(), it needs no lock. */
     if (p == NULL)
         ch->connection->stream->ending = ENDING_NO_MEMORY;
     else
-        p->channel = ch;
+        *p = (struct publish){.channel = ch};
     return p;
 }
 
@@ -168,6 +184,7 @@ enqueue(struct publish *p)
     struct amqp091 *a = p->channel->connection;
     list_push_back(&a->publisher.unsent, &p->in_list);
     a->stream->pending_bytes += memory_of(p);
+    a->stream->unconfirmed += is_unconfirmed(p);
     p->channel->pending_requests++;
 }
 
@@ -289,7 +306,7 @@ fill_request(struct amqp091 *a, struct transaction *t)
         if (p->destination == NULL && t->send_count > 0)
             break;
         t->is_plain_publish = p->destination != NULL;
-        a->stream->pending_bytes -= memory_of(p);
+        a->stream->pending_bytes -= body_bytes_of(p);
         if (t->is_plain_publish ? p->channel->drops_publishes : !add_commit(t, p->channel)) {
             conclude(p);
             continue;
@@ -321,6 +338,17 @@ set_blocked(struct amqp091 *a, unsigned code)
                                         .reply_text = slice_from_text(failure_text(code))});
 }
 
+bool
+amqp091_publisher_defer(struct amqp091 *a)
+{
+    if (a->stream->ops->may_retain(a->stream))
+        return false;
+    a->publisher.window = 1;
+    a->publisher.retry_ms = a->stream->tick->now_ms + BACKOFF_MAX_MS;
+    set_blocked(a, FAILURE_NO_MEMORY);
+    return true;
+}
+
 void
 amqp091_publisher_flush(struct amqp091 *a)
 {
@@ -339,8 +367,10 @@ amqp091_publisher_flush(struct amqp091 *a)
         else
             transaction_free(t);
     }
-    if (publisher->sent_count == 0 && list_is_empty(&publisher->unsent)) {
+    if (publisher->sent_count == 0 && list_is_empty(&publisher->unsent) &&
+        !(publisher->is_blocked && amqp091_publisher_defer(a))) {
         publisher->window = 0;
+        publisher->retry_ms = 0;
         set_blocked(a, 0);
     }
 }
@@ -372,7 +402,7 @@ retry(struct amqp091 *a, struct publish *p, unsigned code)
     publisher->window = 1;
     list_remove(&p->in_list);
     list_push_back(&publisher->failed, &p->in_list);
-    a->stream->pending_bytes += memory_of(p);
+    a->stream->pending_bytes += body_bytes_of(p);
     return true;
 }
 

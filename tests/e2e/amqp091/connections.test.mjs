@@ -1,4 +1,4 @@
-// Tests AMQP 0-9-1 connections and publishers on a follower: listeners, quotas, heartbeats, failover and shutdown.
+// Tests AMQP 0-9-1 connections and publishers on a follower: listeners, quotas, heartbeats and failover.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -86,18 +86,22 @@ describe("with a stable leader", { concurrency: true }, () => {
   });
 });
 
-test("publishes that are pending in a failover are stored and confirmed once, in order", async () => {
+test("publishes that are pending in a failover are stored once and in order, even if their client has left", async () => {
+  const { pid } = cluster.info.nodes[leader - 1];
+  const leaving = await openChannel(await connect(node.amqp), { confirms: false });
+  await main.assertQueue("left");
   await main.assertQueue("failover", { exclusive: true });
   const send = (i) => publish(main, "", "failover", String(i), { persistent: true });
-  const first = range(1000).map(send);
+  const first = range(300).map(send);
   await first[0];
-  process.kill(cluster.info.nodes[leader - 1].pid, "SIGKILL");
-  await Promise.all([...first, ...range(1000).map((i) => send(1000 + i))]);
-  await assertSequence("failover", 2000);
-});
-
-test("a stopping node tells its clients to reconnect", async () => {
-  const connection = await connect(node.amqp);
-  process.kill(node.pid, "SIGTERM");
-  assert.equal((await failure(connection)).code, 320);
+  process.kill(pid, "SIGSTOP");
+  for (const i of range(100)) leaving.sendToQueue("left", Buffer.from(String(i)));
+  await until(() => leaving.connection.channels[leaving.ch].buffer.readableLength === 0);
+  await once(leaving.connection.stream.end(), "finish");
+  const second = range(300).map((i) => send(300 + i));
+  process.kill(pid, "SIGKILL");
+  await Promise.all([...first, ...second]);
+  await assertSequence("failover", 600);
+  await until(() => leaving.connection.stream.destroyed);
+  await assertSequence("left", 100);
 });

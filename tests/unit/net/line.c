@@ -50,11 +50,13 @@ on_line(struct stream *s, struct slice line)
     struct slice rest = slice_of(line.data + 4, line.size - 4);
     if (memcmp(line.data, "SUB ", 4) == 0) {
         subscribe(s, rest);
-    } else if (memcmp(line.data, "PUB ", 4) == 0) {
+    } else if (memcmp(line.data, "PUB ", 4) == 0 || memcmp(line.data, "TRY ", 4) == 0) {
         struct request *r = request_new(RPC_PUBLISH, s->number, slice_of(NULL, 0));
         r->publish.body = blob_copy(rest);
         s->is_busy = true;
-        stream_send_request(s, r, line.size, 3);
+        s->is_retrying = line.data[0] == 'T';
+        size_t size = s->is_retrying ? strtoul((const char *)rest.data, NULL, 10) : line.size;
+        stream_send_request(s, r, size, 3);
     } else if (memcmp(line.data, "GET ", 4) == 0) {
         l->blocks = strtoul((const char *)rest.data, NULL, 10);
         s->due_ms = s->tick->now_ms;
@@ -100,7 +102,7 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         bytes_printf(out, "%s %u\n", r->reply.code == 0 ? "ok" : "no", client);
         s->is_authenticated = s->is_authenticated || r->reply.code == 0;
     } else if (rpc->kind == RPC_PUBLISH) {
-        s->is_busy = false;
+        s->is_busy = s->is_retrying = false;
         /* tick() writes the reply. */
         s->due_ms = s->tick->now_ms;
     }

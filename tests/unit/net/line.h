@@ -6,6 +6,7 @@
  *   SUB queue   Adds subscriber N to this connection.    "ok N" or "no N"
  *   PUB text    Publishes text. The next line is not     "ok"
  *               parsed until the reply arrives.
+ *   TRY N       Like PUB, for the retry of N bytes.      "ok"
  *   GET N       Requests N blocks of dots.               The blocks, as fast as
  *                                                        the socket accepts them
  *   HBT on      Enables heartbeats.                      "alive" for each one

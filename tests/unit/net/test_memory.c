@@ -10,6 +10,7 @@
 
 #include <poll.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #define MIB       (1u << 20)
 #define ROUNDS    8 /* Enough data to overflow the socket buffers. */
@@ -290,6 +291,29 @@ START_TEST(large_request_does_not_wait_behind_another_tenant)
     client_free(&bystander);
     for (int i = 0; i < 2; i++)
         client_free(&greedy[i]);
+    close_all();
+}
+END_TEST
+
+START_TEST(blocked_publisher_does_not_stall_other_clients)
+{
+    static const char retry[] = "TRY 3000000\n";
+    struct client blocked;
+    struct client other;
+    char reply[5];
+    open_with((struct net_memory){.pending_request_bytes = MIB});
+    client_login_extended(&other, rig.port, "publisher");
+    client_connect(&blocked, rig.line_port);
+    client_send_raw(&blocked, "SUB demo\n", 9);
+    ck_assert_int_eq(recv(blocked.fd, reply, sizeof reply, MSG_WAITALL), sizeof reply);
+    rig_hold(&rig);
+    client_send_raw(&blocked, retry, sizeof retry - 1);
+    AWAIT(rig_counts(&rig).pending_request_bytes > MIB);
+    ck_assert(client_send_text(&other, PUBLISH));
+    rig_await_held(&rig, 2);
+    rig_release(&rig);
+    client_free(&blocked);
+    client_free(&other);
     close_all();
 }
 END_TEST
@@ -665,6 +689,7 @@ suite_memory(void)
     tcase_add_test(t, large_replies_wait_for_the_output_budget);
     tcase_add_test(t, eviction_spares_the_large_connection_of_a_small_tenant);
     tcase_add_test(t, large_request_does_not_wait_behind_another_tenant);
+    tcase_add_test(t, blocked_publisher_does_not_stall_other_clients);
     tcase_add_test(t, large_reply_does_not_wait_behind_another_tenant);
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);

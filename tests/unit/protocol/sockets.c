@@ -76,12 +76,18 @@ describe(struct stream *s, const struct connection_details *details)
     sockets_of(s)->details = *details;
 }
 
+static bool
+may_retain(struct stream *s)
+{
+    return !sockets_of(s)->retains_too_much;
+}
+
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
     static const struct stream_ops ops = {
         find_queue,           log_in,      log_out, peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed, NULL,    NULL,      describe};
+        tenant_pending_bytes, auth_failed, NULL,    NULL,      describe, may_retain};
     memset(s, 0, sizeof(*s));
     s->protocol = s->stream.protocol = protocol;
     s->tick.now_ms = 1000;

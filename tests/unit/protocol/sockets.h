@@ -16,6 +16,7 @@ struct sockets {
     struct login login;
     uint32_t logins;
     bool is_full;           /* If set, the protocol gets no memory for copies of messages. */
+    bool retains_too_much;  /* If set, stream_ops.may_retain() returns false. */
     struct slice peer_name; /* The name in the client's certificate. */
     struct connection_details details; /* What the protocol has last reported. */
 };

@@ -34,7 +34,7 @@ static void
 teardown(void)
 {
     if (r->sockets.stream.ending == ENDING_NONE)
-        ck_assert_uint_eq(r->sockets.stream.pending_bytes, 0);
+        ck_assert_uint_eq(r->sockets.stream.pending_bytes + r->sockets.stream.unconfirmed, 0);
     rig_fini(r);
 }
 
@@ -251,6 +251,21 @@ START_TEST(blocked_publisher_loses_nothing_before_its_close)
 }
 END_TEST
 
+START_TEST(publish_waits_unread_while_the_tenant_retains_too_much)
+{
+    r->sockets.retains_too_much = true;
+    SEND(r, 1, BASIC_GET, .queue = LITERAL("demo"));
+    publish(1, "a");
+    EXPECT("1:basic.get-empty 0:connection.blocked");
+    rig_wait(r, 1000);
+    EXPECT("");
+    ck_assert_uint_eq(r->sockets.stream.pending_bytes, 0);
+    r->sockets.retains_too_much = false;
+    rig_wait(r, 1000);
+    EXPECT("0:connection.unblocked 1:basic.ack(1)");
+}
+END_TEST
+
 static void
 fail_over(void)
 {
@@ -338,6 +353,13 @@ START_TEST(revocation_applies_to_an_open_connection)
 }
 END_TEST
 
+START_TEST(stopping_node_tells_the_client_to_reconnect)
+{
+    r->sockets.stream.protocol->end(&r->sockets.stream, CLOSE_REASON_STOPPING);
+    EXPECT("0:connection.close(320)");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -356,6 +378,8 @@ main(void)
     tcase_add_loop_test(tc, full_queue_is_silent_only_with_a_length_limit, 0, 2);
     tcase_add_loop_test(tc, blocked_publisher_loses_nothing_before_its_close, 0, 2);
     tcase_add_loop_test(tc, pipelined_publish_does_not_overtake_a_rejected_one, 0, 2);
+    tcase_add_test(tc, publish_waits_unread_while_the_tenant_retains_too_much);
+    tcase_add_test(tc, stopping_node_tells_the_client_to_reconnect);
     tcase_add_test(tc, transaction_takes_effect_at_its_commit);
     tcase_add_test(tc, methods_take_effect_in_order_without_waiting_for_replies);
     tcase_add_test(tc, revocation_applies_to_an_open_connection);
