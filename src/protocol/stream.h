@@ -102,6 +102,8 @@ struct stream {
     enum ending ending;
     /* A static text for the log that explains the ending, or NULL. */
     const char *close_detail;
+    /* If true, the end of stream follows the last output only when the client closes or writes. */
+    bool awaits_client_close;
     /* True once a login has succeeded. The limits for unauthenticated connections then
      * no longer apply. */
     bool is_authenticated;

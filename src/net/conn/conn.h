@@ -32,7 +32,7 @@ enum conn_state {
     CONN_PREAUTH, /* The protocol is running, but the client has not logged in. */
     CONN_OPEN,
     CONN_FLUSH, /* Sending the remaining output. Input is discarded. */
-    /* The end of stream was sent. Input is discarded until the client closes. */
+    /* All output was sent. Input is discarded until the client closes. */
     CONN_LINGER,
     /* The socket is closed. The connection is freed at the end of the iteration. */
     CONN_DEAD,

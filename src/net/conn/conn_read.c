@@ -309,11 +309,25 @@ conn_resume(struct conn *c)
         conn_read(c);
 }
 
+/* The client's input may be a close_notify, and the client then waits for the same reply. */
+static void
+answer_close(struct conn *c)
+{
+    c->stream.awaits_client_close = false;
+    if (c->state != CONN_LINGER)
+        return;
+    if (c->ssl != NULL)
+        (void)SSL_shutdown(c->ssl);
+    (void)shutdown(c->fd, SHUT_WR);
+}
+
 void
 conn_discard(struct conn *c)
 {
     for (unsigned i = 0; i < DISCARDS_A_TICK; i++) {
         ssize_t got = recv(c->fd, c->worker->buffer, WORKER_BUFFER_BYTES, 0);
+        if (got >= 0 && c->stream.awaits_client_close)
+            answer_close(c);
         if (got > 0) {
             c->worker->counts.received_bytes_total += (uint64_t)got;
             continue;

@@ -160,11 +160,11 @@ write_out(struct conn *c)
     output_compact(&c->stream.out);
 }
 
-/* Shuts down TLS and TCP after the last output, and enters CONN_LINGER. */
+/* Enters CONN_LINGER after the last output. Shuts down TLS and TCP, unless the client must begin. */
 static void
 shut_down(struct conn *c)
 {
-    if (c->ssl != NULL && SSL_is_init_finished(c->ssl)) {
+    if (!c->stream.awaits_client_close && c->ssl != NULL && SSL_is_init_finished(c->ssl)) {
         ERR_clear_error();
         int result = SSL_shutdown(c->ssl);
         if (result < 0 && SSL_get_error(c->ssl, result) == SSL_ERROR_WANT_WRITE) {
@@ -184,7 +184,7 @@ shut_down(struct conn *c)
     if (!c->stream.is_revoked)
         c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
     timers_set(&c->worker->timers, &c->timer, c->ends_ms);
-    if (shutdown(c->fd, SHUT_WR) != 0)
+    if (!c->stream.awaits_client_close && shutdown(c->fd, SHUT_WR) != 0)
         conn_drop(c, "reset by the client");
 }
 

@@ -109,6 +109,8 @@ confirm_close(struct amqp091 *a)
 {
     amqp091_send_connection(a, &(struct amqp091_method){.id = AMQP091_CONNECTION_CLOSE_OK});
     a->stream->ending = ENDING_CLOSE_HANDSHAKE;
+    /* amqp091-go can report an immediate end of stream as a failure of the connection. */
+    a->stream->awaits_client_close = true;
 }
 
 static void

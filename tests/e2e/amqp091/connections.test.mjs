@@ -60,6 +60,20 @@ describe("with a stable leader", { concurrency: true }, () => {
     await until(async () => (await metrics()).includes('holdfast_auth_failures_total{protocol="amqp091"} 1\n'));
   });
 
+  test("after close-ok, the server leaves the first step of closing the socket to the client", async () => {
+    for (const address of [node.amqp_login, node.amqps]) {
+      const connection = await connect(address, { key: cluster.info.access_key, ca: readFileSync(cluster.info.ca) });
+      const socket = connection.connection.stream;
+      socket.end = () => {};
+      await connection.close();
+      await main.assertQueue("", { exclusive: true }); // An end of stream would arrive before this reply.
+      const hasEnded = socket.readableEnded;
+      if (!hasEnded) await Promise.all([once(socket, "end"), socket.write("x")]);
+      socket.destroy();
+      assert.equal(hasEnded, false);
+    }
+  });
+
   test("the version is selected after a PROXY header", async () => {
     const socket = createConnection({ host: "127.0.0.1", port: new URL(node.amqp).port, localAddress: BALANCER });
     socket.write("PROXY TCP4 192.0.2.7 127.0.0.1 1 1\r\nAMQP\0\0\x09\x01");
