@@ -29,7 +29,7 @@ static const struct family OF_TOPICS[] = {
     {"holdfast_topic_published_total", PROM_COUNTER, FIELD(totals.received),
      "Messages published to the topic."},
     {"holdfast_topic_unroutable_total", PROM_COUNTER, FIELD(totals.unroutable),
-     "Messages of an exchange that reached no queue, or that a suspended binding has lost."},
+     "Messages of an exchange that reached no queue."},
     {"holdfast_topic_subscriptions", PROM_GAUGE, FIELD(topic.subscriptions),
      "Number of subscriptions to the topic."},
     {"holdfast_topic_archive_bytes", PROM_GAUGE, FIELD(topic.archive_bytes),

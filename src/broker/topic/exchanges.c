@@ -189,5 +189,5 @@ struct queue *
 exchange_alternate(struct broker *b, const struct queue *q)
 {
     struct queue *to = state_queue_by_name(b->state, q->topic->routing.alternate);
-    return topic_is_exchange(to) && !grants_deny_alternate(b, q) ? to : NULL;
+    return topic_is_exchange(to) ? to : NULL;
 }

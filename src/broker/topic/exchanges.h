@@ -25,8 +25,7 @@ unsigned exchange_unbind(struct broker *b, const struct binding_spec *spec) MUST
  * code. */
 unsigned exchange_execute(struct broker *b, const struct api_request *request) MUST_USE;
 
-/* Returns the alternate exchange of the topic q. Returns NULL if there is none, or if its grantor
- * (broker/tenant/grants.h) may no longer publish to it. Adds no record. */
+/* Returns the alternate exchange of the topic q, or NULL. See also grants_deny_alternate(). */
 struct queue *exchange_alternate(struct broker *b, const struct queue *q);
 
 /* Returns 0 if `topic` can have a subscription with these options to the queue or topic `to`, which

@@ -21,7 +21,8 @@ struct router {
     struct broker *b;
     const struct route_options *options;
     uint64_t walks;
-    struct bytes topics; /* The topics that the walk has reached, as struct route_destination. */
+    struct bytes topics;  /* The topics that the walk has reached, as struct route_destination. */
+    struct bytes stopped; /* The same for the ends of matching bindings that are stopped. */
     struct bytes destinations; /* Those of the kept routes, and then those of the latest route. */
     uint32_t kept;             /* The number of destinations of the kept routes. */
     struct route latest;
@@ -37,6 +38,7 @@ struct walk {
     struct filter_view view;
     uint64_t masks[2]; /* The message's mask without and with patterns, or 0 if not yet known. */
     unsigned code;     /* The error that has ended the walk, or 0. */
+    bool is_past_stop; /* True while it looks for the queues behind the stopped bindings. */
 };
 
 static const struct route_options DEFAULT_OPTIONS;
@@ -54,6 +56,7 @@ void
 router_free(struct router *r)
 {
     bytes_fini(&r->topics);
+    bytes_fini(&r->stopped);
     bytes_fini(&r->destinations);
     bytes_fini(&r->encoded);
     mem_free(r);
@@ -99,7 +102,7 @@ reach(struct walk *w, const struct queue *q)
 static void
 add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
 {
-    if (topic == NULL || !reach(w, topic))
+    if (!reach(w, topic))
         return;
     if (queue_is_fenced(topic))
         w->code = FAILURE_MOVING;
@@ -109,23 +112,21 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
     bytes_put(&w->r->topics, &next, sizeof next);
 }
 
-static void
-add_destination(struct walk *w, struct route_destination destination)
+/* Returns 0, or the error code for which only this queue cannot get the message. */
+static unsigned
+check_queue(const struct walk *w, const struct queue *q)
 {
-    bytes_put(&w->r->destinations, &destination, sizeof destination);
-    w->r->latest.copies += destination.code == 0;
-    if (++w->r->latest.count > LIMIT_ROUTE_QUEUES)
-        w->code = FAILURE_ROUTE_SIZE;
+    return w->is_past_stop ? FAILURE_PAUSED
+                           : publish_check_length(w->r->b, leader_queue_of(q), w->publish);
 }
 
 static void
-add_queue(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
+add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subscription *sub)
 {
     struct router *r = w->r;
-    struct queue *q = sub->queue;
     if (!reach(w, q) || is_excluded(r->options, q))
         return;
-    unsigned code = publish_check_length(r->b, leader_queue_of(q), w->publish);
+    unsigned code = check_queue(w, q);
     /* Such a queue cannot page out, so its share of the memory is a length limit. */
     if (code == 0 && queue_has_archive_backlog(q) && !subscription_has_capacity(r->b, sub))
         code = FAILURE_QUEUE_MEMORY;
@@ -138,25 +139,40 @@ add_queue(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
     /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
     if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
         r->latest.full_code = code;
-    add_destination(w, (struct route_destination){q, delay_ms, code});
+    struct route_destination destination = {q, delay_ms, code};
+    bytes_put(&r->destinations, &destination, sizeof destination);
+    r->latest.copies += code == 0;
+    if (++r->latest.count > LIMIT_ROUTE_QUEUES)
+        w->code = FAILURE_ROUTE_SIZE;
 }
 
-/* Follows a matching binding. Returns false if it is paused or suspended, and cannot get the
- * message later. Only the first topic logs the message, so only its overflow can keep it. */
-static bool
+/* Continues to the queue or topic `to`. The end of a stopped binding waits until the walk has tried
+ * all other paths. `sub` may be NULL unless a queue can get a copy. */
+static void
+go_to(struct walk *w, struct route_destination to, const struct subscription *sub, bool is_stopped)
+{
+    if (to.queue == NULL)
+        return;
+    if (is_stopped && !w->is_past_stop)
+        bytes_put(&w->r->stopped, &to, sizeof to);
+    else if (to.queue->topic == NULL)
+        add_queue(w, to.queue, to.delay_ms, sub);
+    else
+        add_topic(w, to.queue, to.delay_ms);
+}
+
+/* Follows a matching binding. Only the first topic logs the message, so only its overflow can keep
+ * the message for a stopped binding. */
+static void
 follow(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
 {
     const struct subscription_position *position = &sub->fields.position;
     bool is_stopped = position->is_paused || grants_await_suspension(w->r->b, sub);
     if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind))
         w->r->latest.is_awaited |= reach(w, sub->queue) && !is_excluded(w->r->options, sub->queue);
-    else if (is_stopped)
-        return false;
-    else if (sub->queue != NULL)
-        add_queue(w, sub, delay_ms);
     else
-        add_topic(w, sub->next_topic, delay_ms);
-    return true;
+        go_to(w, (struct route_destination){subscription_receiver(sub), delay_ms, 0}, sub,
+              is_stopped);
 }
 
 /* Charges work to the walk. Returns false if the walk must end. */
@@ -175,7 +191,6 @@ visit(struct walk *w, struct route_destination at)
     const struct topic *t = at.queue->topic;
     bool has_patterns = t->routing.type == ROUTING_PATTERN;
     bool has_match = false;
-    bool has_loss = false;
     if (w->masks[has_patterns] == 0)
         w->masks[has_patterns] = bindings_message_mask(&w->view, has_patterns);
     const uint64_t mask = w->masks[has_patterns];
@@ -188,16 +203,37 @@ visit(struct walk *w, struct route_destination at)
         bool is_match = predicate_matches(subscription_predicate(sub), &w->view);
         if (!spend(w, BINDING_STEPS))
             return;
-        if (is_match && follow(w, sub, at.delay_ms))
-            has_match = true;
-        else
-            has_loss |= is_match;
+        if (is_match)
+            follow(w, sub, at.delay_ms);
+        has_match |= is_match;
     }
-    if (has_loss)
-        add_destination(w, (struct route_destination){at.queue, 0, FAILURE_DENIED});
     if (!has_match && t->routing.alternate.size > 0)
-        add_topic(w, exchange_alternate(w->r->b, at.queue), at.delay_ms);
+        go_to(w, (struct route_destination){exchange_alternate(w->r->b, at.queue), at.delay_ms, 0},
+              NULL, grants_deny_alternate(w->r->b, at.queue));
     (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
+}
+
+/* Reads the element at offset *at of a list, and advances *at. */
+static struct route_destination
+take(const struct bytes *list, size_t *at)
+{
+    *at += sizeof(struct route_destination);
+    return ((const struct route_destination *)(void *)(list->data + *at))[-1];
+}
+
+static void
+visit_all(struct walk *w)
+{
+    for (size_t topics = 0, stopped = 0; w->code == 0;) {
+        if (topics < w->r->topics.size) {
+            visit(w, take(&w->r->topics, &topics));
+        } else if (stopped < w->r->stopped.size) {
+            w->is_past_stop = true;
+            go_to(w, take(&w->r->stopped, &stopped), NULL, true);
+        } else {
+            return;
+        }
+    }
 }
 
 unsigned
@@ -216,10 +252,10 @@ route_check(const struct broker *b,
     r->latest = (struct route){.first = r->kept};
     r->destinations.size = r->kept * sizeof(struct route_destination);
     bytes_clear(&r->topics);
+    bytes_clear(&r->stopped);
     view_init(&w.view, publish);
     add_topic(&w, lq->queue, 0);
-    for (size_t at = 0; at < r->topics.size && w.code == 0; at += sizeof(struct route_destination))
-        visit(&w, *(const struct route_destination *)(void *)(r->topics.data + at));
+    visit_all(&w);
     uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
     uint64_t free_steps = w.code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
     work_charge(b, w.view.steps + visit_steps);
@@ -281,17 +317,12 @@ route_count(struct broker *b, struct queue *topic)
 {
     const struct route *route = &b->router->latest;
     bool has_copies = route->copies > 0 || route->is_awaited;
-    bool is_unroutable = !has_copies && route->full_code == 0;
     for (uint32_t i = 0; i < route->count && route->copies < route->count; i++) {
         const struct route_destination *d = destination_at(b->router, i);
-        if (d->queue == topic)
-            is_unroutable = true;
-        else if (d->code == FAILURE_DENIED)
-            d->queue->totals.unroutable++;
-        else if (d->code != 0)
+        if (d->code != 0)
             rejections_add(b, d->queue, d->code, 1);
     }
-    topic->totals.unroutable += is_unroutable;
+    topic->totals.unroutable += !has_copies && route->full_code == 0;
     return has_copies;
 }
 

@@ -10,8 +10,10 @@
  *
  *   R1 A walk visits each topic once, and gives each queue at most one copy.
  *   R2 A walk changes no replicated state. FILTER_STEPS_MAX and LIMIT_ROUTE_QUEUES bound it.
- *   R3 Only a queue's length limit can keep a message from some queues but not from others. After
- *      any other rejection, a retry therefore creates no duplicate. */
+ *   R3 Only a queue's own limits or R4 can keep a message from some queues but not from others.
+ *      After any other rejection, a retry therefore creates no duplicate.
+ *   R4 A stopped binding, which is paused or suspended, loses no confirmed message. Unless it can
+ *      catch up, the queues that only it leads to count as full, with the code FAILURE_PAUSED. */
 #ifndef HF_BROKER_ROUTE_H
 #define HF_BROKER_ROUTE_H
 
@@ -54,9 +56,7 @@ void route_count_missing(struct broker *b, struct slice name);
 struct route_destination {
     struct queue *queue;
     uint32_t delay_ms; /* The delay that a topic on the way has added. */
-    /* 0 if the queue gets a copy, or the error code of its length limit. FAILURE_DENIED means that
-     * `queue` is a topic in which the message was lost to a paused or suspended binding. */
-    unsigned code;
+    unsigned code;     /* 0 if the queue gets a copy, or else the reason. */
 };
 
 struct route {

@@ -145,6 +145,8 @@ delete_named(const char *name)
     ck_assert_int_eq(broker_delete_queue(n.w.b, TEXT(name), &batch), ST_OK);
 }
 
+static unsigned publish_code; /* The result of the last publish(). */
+
 /* Publishes to the exchange "a", and returns the number of copies that "demo" gets. */
 static uint64_t
 publish(void)
@@ -152,7 +154,8 @@ publish(void)
     uint64_t before = world_queue(&n.w)->counts.messages;
     struct api_request *r = api_request_new(API_SEND, 1, TEXT("topics/a"), 1);
     fill_send(r->send, "m");
-    rpc_free(&execute(&n.w, r)->rpc);
+    publish_code = execute(&n.w, r)->code != 0 ? r->code : r->results[0].code;
+    rpc_free(&r->rpc);
     return world_queue(&n.w)->counts.messages - before;
 }
 
@@ -329,10 +332,10 @@ START_TEST(a_revoked_link_between_exchanges_stops_until_a_key_repeats_it)
     ck_assert_uint_eq(link_a_to_b(_i), 0);
     ck_assert_uint_eq(publish(), 1);
     use_key("OLD", "a:consume");
-    ck_assert_uint_eq(publish(), 0);
+    ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
     world_fail_over(&n.w);
     run_timers();
-    ck_assert_uint_eq(publish(), 0);
+    ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
     ck_assert_uint_eq(topic_archive_bytes(topic("a")->topic), 0);
     use_key("NEW", "a:consume b:publish");
     ck_assert_uint_eq(link_a_to_b(_i), 0);

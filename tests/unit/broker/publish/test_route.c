@@ -291,7 +291,7 @@ START_TEST(only_the_copies_behind_a_delayed_exchange_are_delayed)
 }
 END_TEST
 
-START_TEST(a_paused_binding_catches_up_or_counts_its_loss)
+START_TEST(a_paused_binding_catches_up_or_prevents_the_confirm)
 {
     declare(Z, "fanout", NULL, NULL);
     bind_to(X, "demo", "*");
@@ -301,9 +301,10 @@ START_TEST(a_paused_binding_catches_up_or_counts_its_loss)
     set_paused(Z, "out", true);
     add(X, "1");
     add(X, "2.2");
-    ck_assert_str_eq(commit(), "SU");
+    ck_assert_str_eq(commit(), "OO");
+    ck_assert_uint_eq(last_code, FAILURE_PAUSED);
+    ck_assert_uint_eq(news_publish_to(&n, X, "", "k", 1), FAILURE_PAUSED);
     ck_assert_str_eq(bodies("demo"), "");
-    ck_assert_uint_eq(news_queue(&n, Z)->totals.unroutable, 2);
     set_paused(X, "demo", false);
     set_paused(Z, "out", false);
     add(X, "3");
@@ -382,6 +383,23 @@ START_TEST(the_copies_of_a_message_and_of_a_transaction_are_limited)
 }
 END_TEST
 
+START_TEST(a_paused_binding_matters_only_if_a_queue_depends_on_it)
+{
+    declare(Z, "topic", NULL, NULL);
+    bind_to(X, Z, "#");
+    bind_to(Z, "out", "*");
+    bind_to(X, "out", "1");
+    bind_to(X, "demo", "#");
+    set_paused(X, Z, true);
+    add(X, "1");
+    add(X, "2");
+    add(X, "3.3");
+    ck_assert_str_eq(commit(), "SOS");
+    ck_assert_str_eq(bodies("demo"), "123");
+    ck_assert_str_eq(bodies("out"), "1");
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -397,10 +415,11 @@ suite_route(void)
     tcase_add_loop_test(c, a_failed_send_stops_the_later_ones_or_the_whole_transaction, 0, 4);
     tcase_add_loop_test(c, a_lack_of_memory_or_disk_rejects_all_copies, 0, 2);
     tcase_add_loop_test(c, only_the_copies_behind_a_delayed_exchange_are_delayed, 0, 3);
-    tcase_add_test(c, a_paused_binding_catches_up_or_counts_its_loss);
+    tcase_add_test(c, a_paused_binding_catches_up_or_prevents_the_confirm);
     tcase_add_test(c, other_queues_add_little_work_and_copies_share_one_body);
     tcase_add_test(c, expensive_bindings_reach_the_work_limit_and_then_the_rate_limit);
     tcase_add_test(c, the_copies_of_a_message_and_of_a_transaction_are_limited);
+    tcase_add_test(c, a_paused_binding_matters_only_if_a_queue_depends_on_it);
     suite_add_tcase(s, c);
     return s;
 }
