@@ -114,10 +114,15 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
 
 /* Returns 0, or the error code for which only this queue cannot get the message. */
 static unsigned
-check_queue(const struct walk *w, const struct queue *q)
+check_queue(const struct walk *w, const struct queue *q, uint32_t delay_ms)
 {
-    return w->is_past_stop ? FAILURE_PAUSED
-                           : publish_check_length(w->r->b, leader_queue_of(q), w->publish);
+    const struct message_fields *f = &w->publish->fields;
+    struct late_delay late;
+    unsigned code = w->is_past_stop ? FAILURE_PAUSED : 0;
+    if (code == 0 && delay_ms > 0 && !w->publish->allows_late_delay)
+        code = publish_check_lifetime(delay_ms, q->settings[SETTING_RETENTION_SECS],
+                                      f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, &late);
+    return code != 0 ? code : publish_check_length(w->r->b, leader_queue_of(q), w->publish);
 }
 
 static void
@@ -126,7 +131,7 @@ add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subsc
     struct router *r = w->r;
     if (!reach(w, q) || is_excluded(r->options, q))
         return;
-    unsigned code = check_queue(w, q);
+    unsigned code = check_queue(w, q, delay_ms);
     /* Such a queue cannot page out, so its share of the memory is a length limit. */
     if (code == 0 && queue_has_archive_backlog(q) && !subscription_has_capacity(r->b, sub))
         code = FAILURE_QUEUE_MEMORY;

@@ -400,6 +400,18 @@ START_TEST(a_paused_binding_matters_only_if_a_queue_depends_on_it)
 }
 END_TEST
 
+START_TEST(a_delay_on_the_way_must_end_before_the_retention)
+{
+    declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
+    bind_to(X, Z, "#");
+    bind_to(Z, "demo", "");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    amqp091_put_integer(&headers, "x-delay", 60000);
+    add(X, "1");
+    ck_assert(strcmp(commit(), "O") == 0 && last_code == FAILURE_DELAY_RETENTION);
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -420,6 +432,7 @@ suite_route(void)
     tcase_add_test(c, expensive_bindings_reach_the_work_limit_and_then_the_rate_limit);
     tcase_add_test(c, the_copies_of_a_message_and_of_a_transaction_are_limited);
     tcase_add_test(c, a_paused_binding_matters_only_if_a_queue_depends_on_it);
+    tcase_add_test(c, a_delay_on_the_way_must_end_before_the_retention);
     suite_add_tcase(s, c);
     return s;
 }
