@@ -21,6 +21,7 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
+#include "filter/view.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/transaction.h"
@@ -47,6 +48,7 @@ struct commit {
     struct route *routes; /* The route of each send. NULL unless one goes to an exchange. */
     uint64_t size_bytes;  /* Upper bounds on the records and the copies of topic messages. */
     uint64_t copies;
+    uint64_t route_steps;
     bool is_sync;
 };
 
@@ -230,14 +232,17 @@ create_targets(struct commit *x)
     return 0;
 }
 
+/* Routes with more work would use up a full filter pace by themselves, so no retry could succeed. */
 static bool
 is_within_limits(const struct commit *x)
 {
-    return x->size_bytes <= BATCH_GROUP_MAX_BYTES && x->copies <= LIMIT_TRANSACTION_COPIES;
+    return x->size_bytes <= BATCH_GROUP_MAX_BYTES && x->copies <= LIMIT_TRANSACTION_COPIES &&
+           x->route_steps < FILTER_STEPS_MAX;
 }
 
 /* Returns true if the transaction's records fit in one log entry, and its topics have few enough
- * subscriptions. A target that does not exist yet counts as a topic without subscriptions. So does an exchange, until keep_route() adds its copies. */
+ * subscriptions. A target that does not exist yet counts as a topic without subscriptions. So
+ * does an exchange, until keep_route() adds its copies. */
 static bool
 is_small_enough(struct commit *x)
 {
@@ -440,6 +445,7 @@ keep_route(struct commit *x, uint32_t i)
         x->routes = mem_calloc(x->t->send_count, sizeof *x->routes);
     x->routes[i] = route_keep(x->b);
     x->copies += x->routes[i].count;
+    x->route_steps += x->routes[i].steps;
     x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
     return is_within_limits(x) ? 0 : FAILURE_TRANSACTION_SIZE;
 }
@@ -507,7 +513,8 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
     if (lq != NULL) {
         lq->used_ms = x->b->clock.time_ms;
         apply_defaults(x, lq->queue, publish);
-        if (!publish_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
+        if (!is_within_limits(x) ||
+            !publish_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
             return FAILURE_TRANSACTION_SIZE;
     }
     if (resolve_duplicate(x, i))
@@ -523,6 +530,9 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
     if (code != 0)
         return code;
     store_send(x, i);
+    if (lq != NULL && lq->queue->topic != NULL)
+        x->copies += topic_is_exchange(lq->queue) ? route_latest(x->b)->count
+                                                  : lq->queue->topic->subscription_count;
     if (lq != NULL && lq->queue->topic == NULL && send->result == SEND_STORED)
         dispatch_soon(x->b, lq);
     return 0;

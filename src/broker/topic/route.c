@@ -261,6 +261,7 @@ route_check(const struct broker *b,
     view_init(&w.view, publish);
     add_topic(&w, lq->queue, 0);
     visit_all(&w);
+    r->latest.steps = w.view.steps;
     uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
     uint64_t free_steps = w.code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
     work_charge(b, w.view.steps + visit_steps);

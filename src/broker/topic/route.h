@@ -64,6 +64,7 @@ struct route {
     uint32_t count;
     uint32_t copies;    /* The number of destinations with the code 0. */
     unsigned full_code; /* The error code if a queue is left out, or 0. */
+    uint64_t steps;     /* The work of the walk. */
     bool is_awaited;    /* True if a binding will read the message from the topic's overflow. */
 };
 

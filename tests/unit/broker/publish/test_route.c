@@ -412,6 +412,27 @@ START_TEST(a_delay_on_the_way_must_end_before_the_retention)
 }
 END_TEST
 
+START_TEST(a_transaction_with_too_much_routing_work_fails_for_good)
+{
+    static const uint8_t zeros[100000];
+    struct bytes arguments = {0};
+    declare(Z, "headers", NULL, NULL);
+    amqp091_put_string(&arguments, "x-match", slice_from_text("any"));
+    for (int i = 0; i < 50; i++)
+        amqp091_put_integer(&arguments, "n", i);
+    struct binding_spec spec = {.source = slice_from_text("z"),
+                                .destination = slice_from_text("demo"),
+                                .arguments = {arguments.data, arguments.size}};
+    ck_assert_uint_eq(exchange_bind(w->b, &spec), 0);
+    bytes_fini(&arguments);
+    amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
+    t->is_plain_publish = false;
+    for (int i = 0; i < 6; i++)
+        add(Z, "1");
+    ck_assert(strcmp(commit(), "") == 0 && last_code == FAILURE_TRANSACTION_SIZE);
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -433,6 +454,7 @@ suite_route(void)
     tcase_add_test(c, the_copies_of_a_message_and_of_a_transaction_are_limited);
     tcase_add_test(c, a_paused_binding_matters_only_if_a_queue_depends_on_it);
     tcase_add_test(c, a_delay_on_the_way_must_end_before_the_retention);
+    tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
     suite_add_tcase(s, c);
     return s;
 }
