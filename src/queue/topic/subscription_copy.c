@@ -6,10 +6,12 @@
  * because the topic has already done so and has confirmed the message to its publisher. */
 #include "queue/topic/subscription.h"
 
+#include "base/minmax.h"
 #include "base/topic_name.h"
 #include "queue/backlog/stored_message.h"
 #include "queue/message/dedup.h"
 #include "queue/message/move.h"
+#include "queue/metadata_fields.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/shared.h"
@@ -52,9 +54,21 @@ add_origin(struct record_publish *publish,
            uint8_t out[ORIGIN_ENVELOPE_BYTES])
 {
     struct slice name = name_plain(slice_from_text(topic->name));
+    if (topic_is_exchange(topic)) {
+        name =
+            metadata_original_name(metadata_slice(topic->metadata), slice_from_text(topic->name));
+        name.size = min_u64(name.size, TOPIC_NAME_BYTES);
+    }
     struct envelope old = envelope_read(publish->envelope);
     publish->envelope = envelope_write(out, old.sequence, &old.labels, &publish->id, name);
     publish->fields.envelope_size = (uint16_t)publish->envelope.size;
+}
+
+/* Returns true if a copy needs an origin, because nothing else in it names its exchange. */
+static bool
+lacks_exchange(const struct record_publish *publish, const struct queue *topic)
+{
+    return topic_is_exchange(topic) && publish->fields.attributes_kind != ATTRIBUTES_AMQP091;
 }
 
 /* Gives a copy the longer of the publish delay and the delay-secs of its queue. */
@@ -160,12 +174,14 @@ subscriptions_deliver(struct state *s,
                       void *ctx)
 {
     const struct topic *t = topic->topic;
-    if (t->route != NULL) {
-        deliver_route(s, blob_slice(t->route), publish, waits_cb, ctx);
-        return;
-    }
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = *publish;
+    if (t->route != NULL) {
+        if (lacks_exchange(publish, topic))
+            add_origin(&copy, topic, envelope);
+        deliver_route(s, blob_slice(t->route), &copy, waits_cb, ctx);
+        return;
+    }
     struct blob *blob = NULL;
     uint64_t fallbacks = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
@@ -255,7 +271,7 @@ copy_archived(const struct subscription *sub,
               uint8_t envelope[ORIGIN_ENVELOPE_BYTES])
 {
     struct record_publish copy = *publish;
-    if (sub->fields.options.form == FORM_SNS)
+    if (sub->fields.options.form == FORM_SNS || lacks_exchange(publish, sub->topic))
         add_origin(&copy, sub->topic, envelope);
     prepare_copy(&copy, publish, sub, sub->queue);
     return copy;

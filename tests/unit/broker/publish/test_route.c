@@ -433,6 +433,21 @@ START_TEST(a_transaction_with_too_much_routing_work_fails_for_good)
 }
 END_TEST
 
+START_TEST(a_message_of_another_protocol_remembers_its_exchange)
+{
+    declare(Z, "fanout", METADATA_ORIGINAL_NAME, "Shop:Paid");
+    bind_to(Z, "demo", "");
+    set_paused(Z, "demo", _i == 1);
+    ck_assert_uint_eq(news_publish_to(&n, Z, "", "k", 1), 0);
+    set_paused(Z, "demo", false);
+    news_advance(&n, 5);
+    const struct message *m =
+        CONTAINER_OF(tree_first(&world_queue(w)->waiting), struct message, in_waiting);
+    ck_assert(slice_equal(envelope_of(m->body, &m->fields).topic, slice_from_text("Shop:Paid")));
+    (void)news_check_snapshot(&n);
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -455,6 +470,7 @@ suite_route(void)
     tcase_add_test(c, a_paused_binding_matters_only_if_a_queue_depends_on_it);
     tcase_add_test(c, a_delay_on_the_way_must_end_before_the_retention);
     tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
+    tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
     suite_add_tcase(s, c);
     return s;
 }
