@@ -34,12 +34,14 @@ subscription_destination(const struct state *s, const struct subscription *sub)
 
 /* While a subscription's queue is missing, its messages go to a fallback queue, which other
  * subscriptions may use too. Such a copy therefore needs an id of its own, even with
- * FORM_NATIVE. */
+ * FORM_NATIVE. So does a copy from the overflow of an exchange: if its binding was added meanwhile,
+ * the queue may already have the message through another exchange. */
 struct uuid
 subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id)
 {
     struct uuid id = *publish_id;
-    if (sub->fields.options.form == FORM_NATIVE && sub->queue != NULL)
+    if (sub->fields.options.form == FORM_NATIVE && sub->queue != NULL &&
+        !topic_is_exchange(sub->topic))
         return id;
     for (int i = SUBSCRIPTION_MASK_AT; i < UUID_SIZE; i++)
         id.b[i] ^= sub->fields.id.b[i];

@@ -7,6 +7,7 @@
 #include "rpc/transaction.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -448,6 +449,26 @@ START_TEST(a_message_of_another_protocol_remembers_its_exchange)
 }
 END_TEST
 
+START_TEST(a_catch_up_does_not_repeat_the_id_of_a_paged_out_message)
+{
+    declare(Z, "fanout", NULL, NULL);
+    bind_to(X, Z, "#");
+    bind_to(Z, "demo", "");
+    bind_to(X, "demo", "other");
+    set_paused(X, "demo", true);
+    add(X, "1");
+    ck_assert_str_eq(commit(), "S");
+    struct queue *q = world_queue(w);
+    struct uuid id = CONTAINER_OF(tree_first(&q->waiting), struct message, in_waiting)->id;
+    segments_page_out(w, q, 1, NULL);
+    bind_to(X, "demo", "1");
+    set_paused(X, "demo", false);
+    news_advance(&n, 5);
+    ck_assert_uint_eq(queue_lag(w->state, q), 0);
+    ck_assert(q->counts.paged == 0 || queue_message(q, &id) == NULL);
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -471,6 +492,7 @@ suite_route(void)
     tcase_add_test(c, a_delay_on_the_way_must_end_before_the_retention);
     tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
     tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
+    tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
     suite_add_tcase(s, c);
     return s;
 }
