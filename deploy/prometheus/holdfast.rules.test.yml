@@ -116,6 +116,21 @@ tests:
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-backup-is-overdue
       - {eval_time: 35m, alertname: HoldfastBackupOverdue, exp_alerts: []}
 
+  - name: only new unroutable messages raise the alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_topic_unroutable_total{topic="old"}', values: 7x6}
+      - {series: 'holdfast_builtin_unroutable_total{topic="amq.default"}', values: 0+1x6}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HoldfastMessagesUnroutable
+        exp_alerts:
+          - exp_labels: {severity: info, topic: amq.default}
+            exp_annotations:
+              summary: Messages to the exchange amq.default reach no queue
+              description: They are confirmed and dropped. A binding or a queue may be missing.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#messages-are-unroutable
+
   - name: the share of failures matters, and not their number
     interval: 1m
     input_series:

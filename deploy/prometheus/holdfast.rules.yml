@@ -270,6 +270,14 @@ groups:
           description: The queue, the leader's memory or the disks are full. See holdfastctl problems and the publish.rejected log event.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#publishes-are-rejected
 
+      - alert: HoldfastMessagesUnroutable
+        expr: sum by (topic) (increase(holdfast_topic_unroutable_total[5m])) > 0 or sum by (topic) (increase(holdfast_builtin_unroutable_total[5m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: Messages to the exchange {{ $labels.topic }} reach no queue
+          description: They are confirmed and dropped. A binding or a queue may be missing.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#messages-are-unroutable
+
       - alert: HoldfastQuotaExceeded
         expr: sum by (tenant, quota) (increase(holdfast_quota_rejected_total[2m])) > 0
         for: 3m
