@@ -10,10 +10,17 @@
 #include "broker/tenant/authz.h"
 #include "broker/topic/topics.h"
 #include "queue/forward_fields.h"
+#include "queue/record/record_check.h"
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 
 #include <string.h>
+
+/* The maximum number of keys that may add bindings between one exchange and one destination. */
+#define GRANTORS_MAX 60
+
+_Static_assert((LIMIT_ACCESS_ID_BYTES + 2) * GRANTORS_MAX <= LIMIT_SUBSCRIPTION_NOTES_BYTES,
+               "the grantors must fit in the notes of a subscription");
 
 struct slice
 grants_current_grantor(struct broker *b)
@@ -74,11 +81,95 @@ may_bind(struct broker *b, struct slice grantor, const struct subscription *sub)
              authz_key_allows(b, grantor, (const char *)fallback.data, ACCESS_PUBLISH)));
 }
 
+/* Stores the grantors of a subscription in `ret`, and returns their number. The first may be empty.
+ * In an exchange, the subscription's notes list the others, each after a 1-byte size. */
+static unsigned
+list_grantors(const struct subscription *sub, struct slice ret[GRANTORS_MAX])
+{
+    struct reader r = reader_of(sub->fields.options.notes);
+    unsigned count = 1;
+    ret[0] = sub->fields.grantor;
+    while (reader_left(&r) > 0 && !r.bad && topic_is_exchange(sub->topic) && count < GRANTORS_MAX) {
+        ret[count] = read_slice(&r, read_u8(&r));
+        count += record_is_access_id(grantor_key_id(ret[count]));
+    }
+    return count;
+}
+
+/* Returns a grantor that lacks a permission, or an empty slice. */
+static struct slice
+denied_grantor(struct broker *b, const struct subscription *sub)
+{
+    struct slice all[GRANTORS_MAX];
+    for (unsigned i = 0, count = list_grantors(sub, all); i < count; i++)
+        if (!may_bind(b, all[i], sub))
+            return all[i];
+    return slice_from_text("");
+}
+
+static bool
+is_granted(struct broker *b, const struct subscription *sub)
+{
+    return denied_grantor(b, sub).size == 0;
+}
+
+/* Sets the first grantor, which reports name. In an exchange, the others remain and get their
+ * demotions, except for deleted operator keys and, in a takeover, those that lack a permission.
+ * Invalidates `sub` and returns its replacement. */
+static const struct subscription *
+store_grantors(struct broker *b,
+               const struct subscription *sub,
+               struct slice first,
+               bool is_takeover)
+{
+    struct slice all[GRANTORS_MAX];
+    struct bytes others = {0};
+    unsigned count = topic_is_exchange(sub->topic) ? list_grantors(sub, all) : 0;
+    for (unsigned i = 0; i < count; i++) {
+        struct slice g = apply_demotion(b, all[i], false);
+        if (g.size == 0 || slice_equal(g, first) || (is_takeover && !may_bind(b, g, sub)) ||
+            (grantor_is_operator(g) && access_find(b->state, grantor_key_id(g)) == NULL))
+            continue;
+        bytes_put_u8(&others, (uint8_t)g.size);
+        bytes_put_slice(&others, g);
+    }
+    struct slice notes = count > 0 ? slice_of(others.data, others.size) : sub->fields.options.notes;
+    if (!slice_equal(first, sub->fields.grantor) ||
+        !slice_equal(notes, sub->fields.options.notes)) {
+        work_charge(b, WORK_DECISION_STEPS + sub->fields.options.filter.size / WORK_STEP_BYTES);
+        sub = topics_set_grantor(b, sub, first, notes);
+    }
+    bytes_fini(&others);
+    return sub;
+}
+
+static bool
+has_grantor(const struct subscription *sub, struct slice grantor)
+{
+    struct slice all[GRANTORS_MAX];
+    for (unsigned i = list_grantors(sub, all); i > 0; i--)
+        if (slice_equal(all[i - 1], grantor))
+            return true;
+    return false;
+}
+
+unsigned
+grants_join_binding(struct broker *b, const struct subscription **sub)
+{
+    struct slice all[GRANTORS_MAX];
+    struct slice grantor = grants_current_grantor(b);
+    if (grantor.size == 0 || !topic_is_exchange((*sub)->topic) || has_grantor(*sub, grantor))
+        return 0;
+    if (list_grantors(*sub, all) == GRANTORS_MAX)
+        return FAILURE_BINDINGS;
+    *sub = store_grantors(b, *sub, grantor, false);
+    return 0;
+}
+
 static bool
 needs_change(struct broker *b, const struct subscription *sub)
 {
-    return may_bind(b, sub->fields.grantor, sub) ? sub->fields.position.is_suspended
-                                                 : !sub->fields.position.is_paused;
+    return is_granted(b, sub) ? sub->fields.position.is_suspended : !sub->fields.position.is_paused;
 }
 
 void
@@ -93,31 +184,29 @@ grants_enforce_binding(struct broker *b, const struct subscription *sub)
 static const struct subscription *
 store_demotion(struct broker *b, const struct subscription *sub)
 {
-    struct slice grantor =
-        apply_demotion(b, sub->fields.grantor, sub->fields.position.is_suspended);
-    if (grantor.size == sub->fields.grantor.size)
-        return sub;
-    work_charge(b, WORK_DECISION_STEPS);
-    return topics_set_grantor(b, sub, grantor);
+    struct slice first = sub->fields.grantor;
+    if (sub->fields.options.notes.size > 0 && topic_is_exchange(sub->topic) && !is_granted(b, sub))
+        first = denied_grantor(b, sub);
+    return store_grantors(b, sub, apply_demotion(b, first, sub->fields.position.is_suspended),
+                          false);
 }
 
 bool
 grants_deny(struct broker *b, const struct subscription *sub)
 {
-    return (sub->fields.position.is_paused && !may_bind(b, sub->fields.grantor, sub)) ||
-           subscriber_is_denied(b, sub);
+    return (sub->fields.position.is_paused && !is_granted(b, sub)) || subscriber_is_denied(b, sub);
 }
 
 bool
 broker_adopt_binding(struct broker *b, const struct subscription **sub)
 {
-    if (may_bind(b, (*sub)->fields.grantor, *sub))
+    if (is_granted(b, *sub))
         return true;
     /* A queue password never covers both the topic and the queue. */
     if (b->actor.kind == ACTOR_LOGIN || b->actor.kind == ACTOR_ANONYMOUS ||
         !may_bind(b, grants_current_grantor(b), *sub))
         return false;
-    *sub = topics_set_grantor(b, *sub, grants_current_grantor(b));
+    *sub = store_grantors(b, *sub, grants_current_grantor(b), true);
     grants_enforce_binding(b, *sub);
     return true;
 }
@@ -245,7 +334,7 @@ bool
 grants_await_suspension(struct broker *b, const struct subscription *sub)
 {
     return !sub->fields.position.is_paused && grants_may_be_stale(b, sub->topic) &&
-           !may_bind(b, sub->fields.grantor, sub);
+           !is_granted(b, sub);
 }
 
 bool

@@ -50,6 +50,10 @@ void grants_adopt_dead_target(struct broker *b, const struct queue *q);
 /* If the grantor of *sub lacks a permission and the current actor has all of them, makes the actor
  * the grantor, ends a suspension and updates *sub. Returns true if the binding is now permitted. */
 bool broker_adopt_binding(struct broker *b, const struct subscription **sub);
+/* Makes the current actor, who is about to add a binding to the subscription of an exchange, one of
+ * its grantors, and updates *sub. The subscription needs the permissions of all of them. Returns 0,
+ * or FAILURE_BINDINGS if there are too many. */
+unsigned grants_join_binding(struct broker *b, const struct subscription **sub) MUST_USE;
 
 /* Returns true if the grantor may now publish to the queue or topic with this stored name. */
 bool grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name);

@@ -99,6 +99,16 @@ store_standard(struct broker *b, struct slice host, struct end *end)
     return code;
 }
 
+/* Sets a filter with one more binding, which depends on the current actor. Updates *sub. */
+static unsigned
+extend_filter(struct broker *b, const struct subscription **sub, struct slice text)
+{
+    if (queue_is_fenced((*sub)->topic) || queue_is_fenced(subscription_receiver(*sub)))
+        return FAILURE_MOVING;
+    unsigned code = grants_join_binding(b, sub);
+    return code != 0 ? code : topics_edit_filter(b, *sub, text);
+}
+
 static unsigned
 add_binding(struct broker *b, const struct ends *e, struct binding binding)
 {
@@ -115,7 +125,7 @@ add_binding(struct broker *b, const struct ends *e, struct binding binding)
     if (status == ST_OK && sub == NULL)
         code = broker_bind(b, e->from.queue, slice_from_text(e->to.stored), &options, 0);
     else if (status == ST_OK)
-        code = topics_edit_filter(b, sub, options.filter);
+        code = extend_filter(b, &sub, options.filter);
     else if (status != ST_EXISTS)
         code = status == ST_FULL ? FAILURE_BINDINGS : FAILURE_BINDING;
     if (code == 0 && sub != NULL)

@@ -394,11 +394,16 @@ topics_edit_filter(struct broker *b, const struct subscription *sub, struct slic
 }
 
 const struct subscription *
-topics_set_grantor(struct broker *b, const struct subscription *sub, struct slice grantor)
+topics_set_grantor(struct broker *b,
+                   const struct subscription *sub,
+                   struct slice grantor,
+                   struct slice notes)
 {
     struct record record = {
         .type = RECORD_SUBSCRIPTION_SET, .queue = sub->topic->number, .subscription = sub->fields};
     record.subscription.grantor = grantor;
+    record.subscription.options.notes = notes;
+    record.subscription.cost_bytes += (uint32_t)(notes.size - sub->fields.options.notes.size);
     return store(b, &record);
 }
 

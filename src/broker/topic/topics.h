@@ -94,9 +94,11 @@ topics_edit_filter(struct broker *b, const struct subscription *sub, struct slic
 
 /* Works like broker_set_paused() for a suspension (broker/tenant/grants.h). */
 void topics_set_suspended(struct broker *b, const struct subscription *sub, bool is_suspended);
-/* Changes the grantor of a subscription. Invalidates `sub` and returns its replacement. */
-const struct subscription *
-topics_set_grantor(struct broker *b, const struct subscription *sub, struct slice grantor);
+/* Changes the grantor and the notes. Invalidates `sub` and returns its replacement. */
+const struct subscription *topics_set_grantor(struct broker *b,
+                                              const struct subscription *sub,
+                                              struct slice grantor,
+                                              struct slice notes);
 
 /* Ends the replays and catch-ups of all subscriptions to a topic that is about to be deleted. */
 void topic_stop_backfills(struct broker *b, const struct queue *topic);

@@ -410,6 +410,44 @@ START_TEST(connected_exchanges_move_together_and_their_bindings_are_frozen)
 }
 END_TEST
 
+START_TEST(a_pair_depends_on_each_key_that_has_added_a_binding)
+{
+    static const char *const keys[] = {"FIRST", "SECOND", "THIRD"};
+    declare("a", false);
+    for (int i = 0; i < 3; i++) {
+        use_key(keys[i], "*:consume");
+        BIND("a", "demo", keys[i]);
+    }
+    for (int i = _i; i < _i + 2; i++) {
+        ck_assert_uint_eq(publish(), 1);
+        use_key(keys[i], "demo:consume");
+        ck_assert_uint_eq(publish(), 0);
+        world_fail_over(&n.w);
+        run_timers();
+        ck_assert(find("a", "demo")->fields.position.is_suspended);
+        ck_assert(slice_equal(find("a", "demo")->fields.grantor, TEXT(keys[i])));
+        use_key("NEW", "*:consume");
+        BIND("a", "demo", "FIRST");
+        news_advance(&n, 5);
+    }
+    ck_assert_uint_eq(world_queue(&n.w)->counts.messages, 4);
+}
+END_TEST
+
+START_TEST(no_route_enters_a_fenced_queue_or_exchange)
+{
+    static struct fence_group group = {.count = 1};
+    declare("a", false);
+    declare("b", false);
+    BIND("a", "topics/b", "");
+    BIND("b", "demo", "");
+    group.members[0] = _i == 0 ? topic("b") : world_queue(&n.w);
+    broker_set_fence(n.w.b, &group,
+                     &(struct queue_fence){.phase = FENCE_CLOSED, .move.b = {1}, .target.b = {2}});
+    ck_assert(publish() == 0 && publish_code == FAILURE_MOVING);
+}
+END_TEST
+
 Suite *
 suite_exchanges(void)
 {
@@ -428,6 +466,8 @@ suite_exchanges(void)
     tcase_add_test(tc, an_ordinary_topic_keeps_its_permissions_and_binds_only_queues);
     tcase_add_test(tc, an_exchange_has_no_other_subscriptions_and_no_archive);
     tcase_add_test(tc, connected_exchanges_move_together_and_their_bindings_are_frozen);
+    tcase_add_loop_test(tc, a_pair_depends_on_each_key_that_has_added_a_binding, 0, 2);
+    tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

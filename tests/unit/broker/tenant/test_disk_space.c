@@ -196,7 +196,8 @@ START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
             broker_set_settings(n.w.b, slice_from_text(news_queue(&n, "busy")->name), &set, &batch),
             ST_OK);
     set_paused("busy-paused", was_paused);
-    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text("GONE"));
+    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text("GONE"),
+                       slice_from_text(""));
     tenant_set_key(&n.w, "WRITER", has_quota ? SPACE_BYTES / 2 : QUOTA_AUTO);
     for (int i = 0; i < 2 * SPACE_BYTES / BODY_BYTES; i++) {
         ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "busy", BODY_BYTES, NULL), 0);
@@ -209,7 +210,8 @@ START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
     uint64_t trimmed = topic_seek(news_queue(&n, "busy")->topic, 0).sequence - 1;
     ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
     ck_assert_uint_gt(news_queue(&n, "busy-paused")->notified.missed_ms, 0);
-    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text(""));
+    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text(""),
+                       slice_from_text(""));
     set_paused("busy-paused", false);
     assert_quiet_topic_works();
     ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
@@ -220,7 +222,8 @@ static void
 create_revoked_topic(void)
 {
     create_topic("held", true);
-    topics_set_grantor(n.w.b, news_subscription(&n, "held-paused"), slice_from_text("GONE"));
+    topics_set_grantor(n.w.b, news_subscription(&n, "held-paused"), slice_from_text("GONE"),
+                       slice_from_text(""));
 }
 
 START_TEST(delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription)
