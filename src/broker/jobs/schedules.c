@@ -193,8 +193,9 @@ publish_and_advance(struct broker *b,
     }
     batch_pin(b);
     f.progress.published++;
-    f.progress.last_sequence = q->topic != NULL ? q->topic->end.sequence : 0;
     f.progress.last_id = publish_message(b, leader_queue_of(q), tenant, &publish, &batch);
+    /* An unroutable message uses no sequence number. */
+    f.progress.last_sequence = q->topic != NULL ? q->topic->end.sequence - 1 : 0;
     propose(b, q, RECORD_SCHEDULE_PROGRESS, &f);
     if (at.is_manual)
         audit_schedule(b, q, EVENT_SCHEDULE_RUN, &f);
@@ -251,6 +252,9 @@ find_last_message(struct broker *b, struct schedule *x)
         if (t->end.sequence - subscription_lag(sub) <= p->last_sequence)
             return ST_OK;
         status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
+        /* The copies of a route keep the id of the publish. */
+        if (status == ST_NOTFOUND && topic_is_exchange(x->queue))
+            status = find_in_queue(b, x, sub->queue, p->last_id);
     }
     return status;
 }

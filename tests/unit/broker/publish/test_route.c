@@ -1,5 +1,6 @@
 /* Tests publishes through exchanges, and the results of their sends. */
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/topic/exchanges.h"
 #include "encoding/amqp091_block.h"
 #include "queue/metadata_fields.h"
@@ -469,6 +470,23 @@ START_TEST(a_catch_up_does_not_repeat_the_id_of_a_paged_out_message)
 }
 END_TEST
 
+START_TEST(a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one)
+{
+    struct schedule_fields f = {
+        .name = slice_from_text("s"),
+        .definition = {.every_secs = 1, .skips_overlap = true, .body = slice_from_text("1")}};
+    bind_to(X, "demo", "other");
+    f.progress.done_ms = f.progress.next_ms = broker_cluster_time_ms(w->b);
+    f.progress.next_ms = occurrence_after(w->b, &f, f.progress.done_ms);
+    schedules_change(w->b, news_queue(&n, X), EVENT_SCHEDULE_CREATE, &f);
+    news_advance(&n, 15);
+    ck_assert_uint_eq(news_queue(&n, X)->totals.unroutable, 1);
+    bind_to(X, "demo", "#");
+    news_advance(&n, 30);
+    ck_assert_str_eq(bodies("demo"), "1");
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -493,6 +511,7 @@ suite_route(void)
     tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
     tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
     tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
+    tcase_add_test(c, a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one);
     suite_add_tcase(s, c);
     return s;
 }
