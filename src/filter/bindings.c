@@ -330,6 +330,16 @@ bindings_delay_ms(struct filter_view *view)
 
 /* --- The predicate --- */
 
+size_t
+bindings_predicate_bytes(struct slice text)
+{
+    struct binding binding;
+    size_t nodes = 2;
+    for (struct slice rest = bindings_list(text); bindings_next(&rest, &binding);)
+        nodes++;
+    return sizeof(struct predicate) + nodes * sizeof(struct form_node) + 2 * text.size;
+}
+
 bool
 bindings_compile(struct builder *b, struct slice text)
 {

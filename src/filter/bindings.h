@@ -48,6 +48,9 @@ struct slice bindings_list(struct slice text);
  * or if the binding is truncated. */
 bool bindings_next(struct slice *rest, struct binding *ret);
 
+/* Returns an upper bound on the size of the compiled text, in a fraction of the time to compile it. */
+size_t bindings_predicate_bytes(struct slice text);
+
 /* Returns a summary of the keys in a text, which may be invalid. A message can match only if the
  * result has a bit in common with its bindings_message_mask(). */
 uint64_t bindings_mask(struct slice text);

@@ -18,6 +18,7 @@
 #include "broker/tenant/quota.h"
 #include "broker/topic/exchanges.h"
 #include "broker/topic/rewind.h"
+#include "filter/bindings.h"
 #include "queue/record/record_check.h"
 
 #include <assert.h>
@@ -101,15 +102,12 @@ is_blocked(const struct queue *q, bool is_import)
 static unsigned
 charge_options(const struct broker *b,
                const struct subscription_options *options,
+               size_t predicate_bytes,
                const struct tenant *payer,
                struct subscription_fields *fields)
 {
-    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
-    if (predicate == NULL)
-        return FAILURE_TOPIC_FILTER;
-    uint64_t cost_bytes = SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
-                          (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
-    predicate_free(predicate);
+    uint64_t cost_bytes =
+        SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size + predicate_bytes;
     uint64_t account = payer != NULL ? payer->account : fields->account;
     unsigned code =
         admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
@@ -148,7 +146,15 @@ set_options(const struct broker *b,
                                  options->filter.size + options->notes.size);
     if (code != 0)
         return code;
-    code = charge_options(b, options, operate_creator(b), fields);
+    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
+    if (predicate == NULL)
+        return FAILURE_TOPIC_FILTER;
+    size_t predicate_bytes = options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate);
+    predicate_free(predicate);
+    /* Edits use the same measure, so that removing a binding never raises the cost. */
+    if (options->language == FILTER_BINDINGS)
+        predicate_bytes = bindings_predicate_bytes(options->filter);
+    code = charge_options(b, options, predicate_bytes, operate_creator(b), fields);
     if (code != 0)
         return code;
     return record_decodes(record) ? 0 : FAILURE_INTERNAL;
@@ -379,8 +385,9 @@ topics_edit_filter(struct broker *b, const struct subscription *sub, struct slic
         return FAILURE_MOVING;
     options.filter = text;
     work_charge(b, text.size);
-    unsigned code = charge_options(b, &options, text.size > old.size ? operate_creator(b) : NULL,
-                                   &record.subscription);
+    unsigned code =
+        charge_options(b, &options, bindings_predicate_bytes(text),
+                       text.size > old.size ? operate_creator(b) : NULL, &record.subscription);
     if (code != 0)
         return code;
     reduce_to_edit(old, &record.subscription);

@@ -87,7 +87,7 @@ unsigned topics_import_binding(struct broker *b,
                                const struct queue *topic,
                                const struct subscription_fields *from) MUST_USE;
 
-/* Replaces the text of a subscription's filter, and logs only the part that differs. `sub` stays
+/* Replaces a list of bindings with a valid one, and logs only the part that differs. `sub` stays
  * valid. Fails like broker_set_subscription(), but a shorter text needs no capacity. */
 unsigned
 topics_edit_filter(struct broker *b, const struct subscription *sub, struct slice text) MUST_USE;

@@ -72,6 +72,8 @@ matches(struct message_source source)
     uint64_t mask = bindings_message_mask(&view, text.data[0] == MATCH_PATTERN);
     if (p == NULL || (is_match && (bindings_mask(current()) & mask) == 0))
         ck_abort_msg("the filter is invalid, or its mask hides a match");
+    if (predicate_size_bytes(p) > bindings_predicate_bytes(current()))
+        ck_abort_msg("the predicate is larger than its bound");
     filter_view_fini(&view);
     predicate_free(p);
     return is_match;
