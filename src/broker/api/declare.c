@@ -96,8 +96,8 @@ create_with(struct broker *b, const struct api_request *r, struct slice map)
         spec.settings[r->settings[i].id] =
             max_u64(info->min, min_u64(r->settings[i].value, info->max));
     }
-    unsigned code =
-        grants_allow_forwarding(b, map) ? topics_check_queue(b, &spec, 1) : FAILURE_DENIED;
+    unsigned code = grants_allow_forwarding(b, spec.name, map) ? topics_check_queue(b, &spec, 1)
+                                                               : FAILURE_DENIED;
     if (code != 0)
         return code;
     batch_pin(b);

@@ -24,12 +24,16 @@ static const char *const REASONS[DEAD_REASONS] = {
 
 /* What the routing of one successor must avoid, and what it has found. */
 struct survey {
+    struct broker *b;
+    const struct queue *from;
+    struct dead_grant grant;
     const struct publish_fields *publish;
     struct amqp091_trail trail;
     uint32_t destinations;
     uint64_t max_messages; /* The most messages in one destination. */
     uint64_t last_dead;    /* The number of dead letters in the last destination. */
     bool is_oversized;     /* True if the message would not fit in a destination that was empty. */
+    bool is_exposed;       /* See grants_would_expose(). */
 };
 
 static struct slice
@@ -56,6 +60,7 @@ excludes_cb(void *ctx, const struct queue *q)
     struct survey *v = ctx;
     if (is_on_trail(&v->trail, 0, q))
         return true;
+    v->is_exposed |= grants_would_expose(v->b, v->grant, v->from->name, q->name);
     v->destinations++;
     v->max_messages = max_u64(v->max_messages, q->counts.messages);
     v->last_dead = q->counts.dead;
@@ -94,9 +99,9 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         if (r.result == SEND_STORED && !is_starved(v))
             return SUCCESSOR_WAITS;
     }
-    if (r.result == SEND_STORED)
+    if (r.result == SEND_STORED && !v->is_exposed)
         return SUCCESSOR_ADMITTED;
-    bool is_final = r.result == SEND_UNROUTABLE || v->is_oversized ||
+    bool is_final = v->is_exposed || r.result == SEND_UNROUTABLE || v->is_oversized ||
                     r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
                     r.code == FAILURE_REQUEST_SIZE;
     return is_final ? SUCCESSOR_UNROUTABLE : SUCCESSOR_WAITS;
@@ -151,7 +156,8 @@ find_target(struct broker *b,
         return false;
     struct tenant *tenant =
         grant.grantor.size == 0 ? NULL : tenant_find(b->state, grantor_key_id(grant.grantor));
-    *s = (struct successor){.to = leader_queue_of(to), .tenant = tenant != NULL ? tenant : q->tenant};
+    *s = (struct successor){.to = leader_queue_of(to),
+                            .tenant = tenant != NULL ? tenant : q->tenant};
     return true;
 }
 
@@ -178,7 +184,8 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);
     const struct amqp091_block address = {target.exchange, target.key, .is_forwarded = true};
-    struct survey survey = {.publish = &ret->publish};
+    struct survey survey = {b, q, metadata_dead_grant(metadata_slice(q->metadata)),
+                            .publish = &ret->publish};
     struct bytes headers = {0};
     enum successor_verdict verdict = SUCCESSOR_WAITS;
     /* Ordinary topics and bindings that catch up ignore excludes_cb, so their cycles end here. An

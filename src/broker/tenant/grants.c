@@ -220,6 +220,15 @@ grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name
     return !needs_permissions(grantor) || authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
 }
 
+bool
+grants_would_expose(struct broker *b, struct dead_grant grant, const char *from, const char *to)
+{
+    const uint8_t reads = ACCESS_CONSUME | ACCESS_TO_READ | ACCESS_TO_SET;
+    struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
+    return needs_permissions(grantor) && !authz_key_allows(b, grantor, from, reads) &&
+           authz_key_allows(b, grantor, to, reads);
+}
+
 /* Returns true if q has a dead-letter exchange or an alternate exchange. */
 static bool
 names_exchange(const struct queue *q)
@@ -227,10 +236,17 @@ names_exchange(const struct queue *q)
     return q->topic != NULL ? q->topic->routing.alternate.size > 0 : queue_forwards(q);
 }
 
-/* Returns false if the metadata has such an exchange that the grantor may not use. If each
- * message names its own queue, that is checked later, and the grantor must be able to declare q. */
 static bool
-may_forward(struct broker *b, struct slice grantor, struct slice map, const struct queue *q)
+may_divert(struct broker *b, struct slice grantor, const char *from, const char *to)
+{
+    return authz_key_allows(b, grantor, to, ACCESS_PUBLISH) &&
+           !grants_would_expose(b, (struct dead_grant){grantor, false}, from, to);
+}
+
+/* Returns false if the metadata of `from` has such an exchange that the grantor may not use. If each
+ * message names its own queue, that is checked later, and the grantor must be able to declare. */
+static bool
+may_forward(struct broker *b, struct slice grantor, struct slice map, const char *from)
 {
     struct forward_target target;
     char name[STORED_NAME_BYTES + 1];
@@ -238,20 +254,21 @@ may_forward(struct broker *b, struct slice grantor, struct slice map, const stru
     if (!needs_permissions(grantor))
         return true;
     if (alternate.size > 0)
-        return name_of_topic(alternate, name).size > 0 &&
-               authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
+        return name_of_topic(alternate, name).size > 0 && may_divert(b, grantor, from, name);
     if (!forward_target_get(map, &target))
         return true;
     if (target.exchange.size == 0 && !target.has_key)
-        return q == NULL || authz_key_allows(b, grantor, q->name, ACCESS_PUBLISH | ACCESS_CONSUME);
+        return authz_key_allows(b, grantor, from, ACCESS_PUBLISH | ACCESS_CONSUME);
     (void)forward_target_name(&target, name);
-    return authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
+    return may_divert(b, grantor, from, name);
 }
 
 bool
-grants_allow_forwarding(struct broker *b, struct slice map)
+grants_allow_forwarding(struct broker *b, struct slice name, struct slice map)
 {
-    return may_forward(b, grants_current_grantor(b), map, NULL);
+    char from[STORED_NAME_BYTES + 1] = "";
+    memcpy(from, name.data, name.size);
+    return may_forward(b, grants_current_grantor(b), map, from);
 }
 
 void
@@ -260,8 +277,8 @@ grants_adopt_forwarding(struct broker *b, const struct queue *q)
     if (!names_exchange(q))
         return;
     grants_refresh_dead_target(b, q);
-    if (!queue_dead_target_is_suspended(q) ||
-        !grants_allow_forwarding(b, metadata_slice(q->metadata)))
+    if (!queue_dead_target_is_suspended(q) || b->actor.kind == ACTOR_ANONYMOUS ||
+        !may_forward(b, grants_current_grantor(b), metadata_slice(q->metadata), q->name))
         return;
     grants_adopt_dead_target(b, q);
     forward_all(b, leader_queue_of(q));
@@ -284,7 +301,7 @@ grants_enforce_dead_target(struct broker *b, const struct queue *q)
     const struct queue *to = queue_dead_target(b->state, q);
     struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
     bool is_denied = to != NULL ? !grants_allow_publish(b, grant, to->name)
-                                : !may_forward(b, grantor, metadata_slice(q->metadata), q);
+                                : !may_forward(b, grantor, metadata_slice(q->metadata), q->name);
     if (grant.is_suspended && !is_denied)
         forward_all(b, leader_queue_of(q));
     if (is_denied != grant.is_suspended || grantor.size != grant.grantor.size)
@@ -344,7 +361,7 @@ grants_deny_alternate(struct broker *b, const struct queue *q)
         return q->topic->routing.is_alternate_suspended;
     struct slice map = metadata_slice(q->metadata);
     struct dead_grant grant = metadata_dead_grant(map);
-    return !may_forward(b, apply_demotion(b, grant.grantor, grant.is_suspended), map, q);
+    return !may_forward(b, apply_demotion(b, grant.grantor, grant.is_suspended), map, q->name);
 }
 
 void

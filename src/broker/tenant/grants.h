@@ -59,7 +59,11 @@ unsigned grants_join_binding(struct broker *b, const struct subscription **sub) 
 bool grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name);
 /* Returns false if the metadata of a new queue names a dead-letter exchange to which the current
  * actor may not publish. Such an exchange takes the place of dead-letter-queue in this module. */
-bool grants_allow_forwarding(struct broker *b, struct slice map);
+bool grants_allow_forwarding(struct broker *b, struct slice name, struct slice map);
+/* Returns true if the grantor can read the messages of `to` but not those of `from`. It must then
+ * not divert them, because a key that may only publish to a name can be the first to declare it. */
+bool
+grants_would_expose(struct broker *b, struct dead_grant grant, const char *from, const char *to);
 /* If the forwarding of q is suspended, and the current actor, who has declared q again, has the
  * permission, makes that actor the grantor. */
 void grants_adopt_forwarding(struct broker *b, const struct queue *q);

@@ -331,6 +331,26 @@ START_TEST(a_revocation_suspends_until_the_permission_returns_or_another_key_dec
 }
 END_TEST
 
+START_TEST(a_publisher_cannot_divert_the_messages_of_others_to_itself)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("app", "*:publish demo:consume topics/own:consume");
+    ck_assert_uint_eq(declare_as("app", routed_queue("q", "", "demo")), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", routed_queue("q", "own", NULL)), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", routed_exchange("e", "direct", "own")), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", expiring("q", "x", NULL, 0)), 0);
+    create_queue(&w, "other");
+    bind_fanout("x", "other");
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("other")->counts.messages, 1);
+    bind_fanout("x", "demo");
+    send_to("", "q", 2);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("q")->counts.dead, 1);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -344,6 +364,7 @@ suite_forward(void)
     tcase_add_loop_test(c, a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
+    tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
     tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
     tcase_add_loop_test(
