@@ -4,6 +4,7 @@
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/grants.h"
+#include "broker/tenant/publish_rate.h"
 #include "broker/topic/route.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/to_amqp091.h"
@@ -13,6 +14,8 @@
 #define STARVED_MESSAGES 16
 /* The properties must fit in one content header frame, together with x-delivery-count. */
 #define BLOCK_MAX_BYTES  131000
+/* Forwarding may overdraw a rate quota by this time, so that publishers cannot starve it. */
+#define OVERDRAFT_MS     500
 
 /* The values of `reason` in x-death. Dead letters with other reasons are not forwarded. */
 static const char *const REASONS[DEAD_REASONS] = {
@@ -179,7 +182,8 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
         target.key = old.routing_key;
     if (target.key.size > AMQP091_SHORT_BYTES || !find_target(b, q, &target, ret))
         return SUCCESSOR_UNROUTABLE;
-    if (queue_is_fenced(ret->to->queue))
+    if (queue_is_fenced(ret->to->queue) ||
+        (old.is_forwarded && publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS))
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);
@@ -195,6 +199,9 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
         verdict = SUCCESSOR_UNROUTABLE;
     else if (build(m, &address, slice_of(headers.data, headers.size), &ret->publish))
         verdict = admit(b, ret, &survey);
+    if (verdict == SUCCESSOR_ADMITTED && old.is_forwarded &&
+        publish_rate_admit(b, ret->tenant, 1, ret->publish.body->size, true) != 0)
+        verdict = SUCCESSOR_WAITS;
     if (verdict != SUCCESSOR_ADMITTED)
         blob_put(ret->publish.body);
     bytes_fini(&headers);

@@ -3,7 +3,8 @@
  *
  * The successor is an AMQP 0-9-1 message, whatever the protocol of the original was. It is
  * published with the permissions of the queue's grantor (broker/tenant/grants.h), and is charged to
- * that key. It passes the ordinary admission, except for the rate quotas. */
+ * that key. It passes the ordinary admission. Only the first successor of a message is exempt from
+ * the rate quotas, because loops and fan-out can turn one publish into any number. */
 #ifndef HF_BROKER_SUCCESSOR_H
 #define HF_BROKER_SUCCESSOR_H
 

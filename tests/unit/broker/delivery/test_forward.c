@@ -351,6 +351,29 @@ START_TEST(a_publisher_cannot_divert_the_messages_of_others_to_itself)
 }
 END_TEST
 
+START_TEST(a_loop_obeys_the_rate_quota)
+{
+    uint64_t batch;
+    struct record_access access = {
+        .id = slice_from_text("app"),
+        .secrets = {slice_from_text("0123456789012345678901234567890123456789")},
+        .rules = slice_from_text("*:publish,consume"),
+    };
+    begin(0, 0, KEY_MODE_NONE);
+    quota_set(&access.quotas, QUOTA_PUBLISH_RATE, 10);
+    ck_assert_int_eq(broker_set_access(w.b, &access, &batch), ST_OK);
+    ck_assert_uint_eq(declare_as("app", routed_queue("work", "", "work")), 0);
+    send_to("", "work", 1);
+    for (unsigned ms = 0; ms < 3000; ms += 10) {
+        if (waiting_first(named("work")) != NULL)
+            dead_letter(waiting_first(named("work")), DEAD_NACK);
+        tick(10);
+    }
+    ck_assert_uint_gt(named("work")->ledger.entered, 30);
+    ck_assert_uint_lt(named("work")->ledger.entered, 50);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -365,6 +388,7 @@ suite_forward(void)
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
     tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
+    tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
     tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
     tcase_add_loop_test(
