@@ -291,6 +291,15 @@ added_bytes(const struct leader_queue *lq, const struct publish_fields *publish)
            MESSAGE_COST_BYTES;
 }
 
+/* The queues of a retry loop can all be full of dead letters that wait for each other. Successors
+ * may then fill them to twice their limits, which leaves space that no publisher can take. */
+static bool
+may_exceed(const struct broker *b, const struct queue *q, enum setting_id limit, uint64_t used)
+{
+    return b->memory.is_for_progress && q->counts.dead > 0 && queue_forwards(q) &&
+           used <= 2 * q->settings[limit];
+}
+
 static inline unsigned
 check_length(const struct broker *b,
              const struct leader_queue *lq,
@@ -299,13 +308,17 @@ check_length(const struct broker *b,
 {
     const struct queue *q = lq->queue;
     if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
-        replaced.memory_bytes == 0)
+        replaced.memory_bytes == 0 &&
+        !may_exceed(b, q, SETTING_MAX_MESSAGES, q->counts.messages + 1))
         return FAILURE_QUEUE_FULL;
     if (trim_has_length_limit(q) && replaced.memory_bytes == 0 &&
         trim_check_length(b, lq, publish_length_bytes(publish)) != 0)
         return FAILURE_LENGTH_LIMIT;
     uint64_t bytes = queue_memory_bytes(q) - replaced.memory_bytes + added_bytes(lq, publish);
-    return bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY] ? FAILURE_QUEUE_MEMORY : 0;
+    if (bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY] &&
+        !may_exceed(b, q, SETTING_MAX_MESSAGES_MEMORY, bytes))
+        return FAILURE_QUEUE_MEMORY;
+    return 0;
 }
 
 unsigned

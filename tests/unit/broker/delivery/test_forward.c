@@ -374,6 +374,25 @@ START_TEST(a_loop_obeys_the_rate_quota)
 }
 END_TEST
 
+START_TEST(a_retry_loop_of_full_queues_goes_on)
+{
+    static const char *const names[] = {"work", "retry"};
+    begin(0, 0, KEY_MODE_NONE);
+    for (int i = 0; i < 2; i++) {
+        struct api_request *r = expiring(names[i], "", names[1 - i], i == 0 ? 100000 : 100);
+        declaration_set(r, _i ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES,
+                        _i ? 99000 : 20);
+        declare(r);
+        while (try_publish(&w, (struct publication){.queue = names[i], .size_bytes = 4000}) == 0)
+            continue;
+    }
+    while (waiting_first(named("work")) != NULL)
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+    run_for(1000, 10);
+    ck_assert_uint_ge(named("work")->waiting.count, 16);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -389,6 +408,7 @@ suite_forward(void)
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
     tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
+    tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
     tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
     tcase_add_loop_test(
