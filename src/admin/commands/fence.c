@@ -133,8 +133,8 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
     const char *other = obstacle.other == NULL ? "" : name_plain_text(obstacle.other->name);
     if (obstacle.kind == OBSTACLE_SIZE)
         bytes_printf(out,
-                     "more than %d queues would have to move with it. Delete some "
-                     "subscriptions first",
+                     "more than %d queues would have to move with it, or its chain of dead-letter "
+                     "exchanges is too long. Delete some subscriptions or queues first",
                      FENCE_GROUP_MAX - 1);
     else if (obstacle.kind == OBSTACLE_RESERVED)
         bytes_printf(out,

@@ -15,6 +15,7 @@
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
+#include "queue/forward_fields.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
 
@@ -23,6 +24,7 @@
 #include <string.h>
 
 #define RANK_MAX          8
+#define PLAN_ROUNDS       32 /* Each visits all queues, and follows forwarding one step backwards. */
 #define POSTPONE_MS       1000
 #define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
 #define STEP_RETRY_MS     10
@@ -89,6 +91,31 @@ alternate_of(const struct state *s, const struct queue *q)
     return topic_is_exchange(to) ? to : NULL;
 }
 
+/* Returns the exchange or queue to which q forwards all its dead letters, or NULL. */
+static struct queue *
+forward_target_of(const struct state *s, const struct queue *q)
+{
+    struct forward_target t;
+    char name[STORED_NAME_BYTES + 1];
+    if (!forward_target_get(metadata_slice(q->metadata), &t) || t.exchange.size + t.key.size == 0)
+        return NULL;
+    struct queue *to = state_queue_by_name(s, forward_target_name(&t, name));
+    return to != NULL && to->fence.phase != FENCE_MOVED ? to : NULL;
+}
+
+/* Adds the queues that forward to a member of `sorted`. They cannot change their target, so they
+ * cannot stay. Returns false if the group is full. */
+static bool
+add_forwarders(const struct state *s, struct fence_group *group, const struct fence_group *sorted)
+{
+    LIST_FOREACH (node, &s->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (is_in_sorted(sorted, forward_target_of(s, q)) && !add_member(group, q))
+            return false;
+    }
+    return true;
+}
+
 /* Adds the exchanges that have a binding to q. Returns false if the group is full. */
 static bool
 add_sources(const struct state *s, struct fence_group *group, const struct queue *q)
@@ -110,7 +137,8 @@ add_receivers(const struct state *s, struct fence_group *group, const struct que
             !add_member(group, fallback_of(s, sub)))
             return false;
     }
-    return add_member(group, alternate_of(s, q)) && add_member(group, queue_dead_target(s, q));
+    return add_member(group, alternate_of(s, q)) && add_member(group, queue_dead_target(s, q)) &&
+           add_member(group, forward_target_of(s, q));
 }
 
 static struct fence_obstacle
@@ -169,13 +197,18 @@ fence_plan(const struct state *s, const struct queue *root, struct fence_group *
     struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
     ret_group->count = 1;
     ret_group->members[0] = state_queue(s, root->number);
-    /* A queue often has bindings from several exchanges, none of which could move alone. */
-    for (uint32_t i = 0; i < ret_group->count; i++)
-        if (!add_receivers(s, ret_group, ret_group->members[i]) ||
-            (topic_is_exchange(root) && !add_sources(s, ret_group, ret_group->members[i])))
+    struct fence_group sorted = {.count = 0};
+    for (unsigned round = 0; sorted.count < ret_group->count; round++) {
+        /* A queue often has bindings from several exchanges, none of which could move alone. */
+        for (uint32_t i = sorted.count; i < ret_group->count; i++)
+            if (!add_receivers(s, ret_group, ret_group->members[i]) ||
+                (topic_is_exchange(root) && !add_sources(s, ret_group, ret_group->members[i])))
+                return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
+        sorted = *ret_group;
+        qsort(sorted.members, sorted.count, sizeof(struct queue *), compare_addresses);
+        if (round == PLAN_ROUNDS || !add_forwarders(s, ret_group, &sorted))
             return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
-    struct fence_group sorted = *ret_group;
-    qsort(sorted.members, sorted.count, sizeof(struct queue *), compare_addresses);
+    }
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         obstacle = is_in_sorted(&sorted, q) ? check_member(root, q) : check_outsider(s, &sorted, q);

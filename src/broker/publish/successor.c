@@ -155,7 +155,7 @@ find_target(struct broker *b,
     char name[STORED_NAME_BYTES + 1];
     struct dead_grant grant = metadata_dead_grant(metadata_slice(q->metadata));
     const struct queue *to = state_queue_by_name(b->state, forward_target_name(target, name));
-    if (to == NULL || !grants_allow_publish(b, grant, name))
+    if (to == NULL || to->fence.phase == FENCE_MOVED || !grants_allow_publish(b, grant, name))
         return false;
     struct tenant *tenant =
         grant.grantor.size == 0 ? NULL : tenant_find(b->state, grantor_key_id(grant.grantor));

@@ -381,8 +381,9 @@ backup_cb(const struct options *o, void *ctx)
     struct options backup = *o;
     backup.queue = m->name;
     backup.given[OPTION_QUEUE] = true;
+    /* Topics come first in a move that has begun. */
     backup.given[OPTION_WITH_ARCHIVE] = backup.has_archive =
-        name_is_topic(slice_from_text(m->name));
+        m->status.member_count > 0 && name_is_topic(slice_from_text(m->status.members[0].name));
     return backup_save(&backup, m->file);
 }
 

@@ -114,6 +114,23 @@ test("exchanges keep their names, flags and bindings in a restore and a move", a
   await check(await open(target));
 });
 
+test("a queue moves with its dead-letter exchange, and goes on forwarding", async (t) => {
+  t.after(rabbit.closeAll);
+  const open = async (cluster) => rabbit.openChannel(await rabbit.connect(cluster.info.nodes[0].amqp));
+  let channel = await open(source);
+  await channel.assertExchange("due", "fanout");
+  await channel.assertQueue("narrow", { maxLength: 1, overflow: "reject-publish" });
+  await channel.bindQueue("narrow", "due", "");
+  await channel.assertQueue("second", { messageTtl: 0, deadLetterExchange: "due" });
+  await channel.assertQueue("first", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "second" });
+  for (const body of "ab") await rabbit.publish(channel, "", "second", body);
+  await rabbit.closeAll();
+  succeeds(move("queue", "second", "--keys", "ignore"));
+  channel = await open(target);
+  await rabbit.publish(channel, "", "first", "c");
+  for (const body of "abc") assert.equal(String((await rabbit.get(channel, "narrow")).content), body);
+});
+
 test("the contexts are listed by name", () => {
   assert.match(ctl("context", "list").stdout, /\bnew\b[^]*\bold\b/);
 });
