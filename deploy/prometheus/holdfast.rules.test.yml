@@ -36,6 +36,23 @@ tests:
               description: holdfastctl problems names the node, whose standard error has the reason.
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#the-definitions-file-is-not-applied
 
+  - name: expired messages raise an alert only if they are not forwarded
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_queue_dead_lettered_total{queue="delay", reason="expired"}', values: 0+100x6}
+      - {series: 'holdfast_queue_dead_letters{queue="delay", reason="expired"}', values: 3 0 9 0 0 5 2}
+      - {series: 'holdfast_queue_dead_letters{queue="stuck", reason="expired"}', values: 1x6}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: HoldfastDeadLetters, exp_alerts: []}
+      - eval_time: 6m
+        alertname: HoldfastDeadLetters
+        exp_alerts:
+          - exp_labels: {queue: stuck, severity: warning}
+            exp_annotations:
+              summary: Messages in queue stuck are being dead-lettered
+              description: Consumers rejected the messages, or the messages reached a limit, are corrupt or cannot be forwarded. Inspect the dead letters in the console or with holdfastctl dlq groups.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#messages-are-dead-lettered
+
   - name: an expiring access key raises an alert
     interval: 1m
     input_series:

@@ -235,12 +235,16 @@ groups:
           description: holdfastctl problems names the queue, and holdfastctl consumer list names the consumer.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-consumer-is-unresponsive
 
+      # Expiry is the purpose of a delay queue, so expired messages count only if they are not forwarded.
       - alert: HoldfastDeadLetters
-        expr: sum by (queue) (increase(holdfast_queue_dead_lettered_total{reason!="expired"}[15m])) > 0
+        expr: >-
+          sum by (queue) (increase(holdfast_queue_dead_lettered_total{reason!="expired"}[15m])) > 0
+          or max by (queue) (min_over_time(holdfast_queue_dead_letters{reason="expired"}[5m]) > 0
+          and holdfast_queue_dead_letters offset 5m)
         labels: {severity: warning}
         annotations:
           summary: Messages in queue {{ $labels.queue }} are being dead-lettered
-          description: Consumers rejected the messages, or the messages reached the delivery limit or are corrupt. Inspect the dead letters in the console or with holdfastctl dlq groups.
+          description: Consumers rejected the messages, or the messages reached a limit, are corrupt or cannot be forwarded. Inspect the dead letters in the console or with holdfastctl dlq groups.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#messages-are-dead-lettered
 
       # Adjust this to the time that a message may wait for a consumer.

@@ -228,7 +228,7 @@ check_failing(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 
 /* Sets at most one of the problems "no-consumer", "growing" and "backlog".
  *
- * Dead letters from other queues are expected to wait, so they raise none of these
+ * Dead letters from other queues and messages in delay queues should wait, and raise none of these
  * problems. Neither do messages that wait behind an unreadable segment or in a queue that is
  * paused, at its delivery rate, moving or being imported, because more consumers would not help.
  * For the same reason, "deliveries-failing" replaces "growing" and "backlog" when it is critical.
@@ -242,7 +242,7 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
     bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter &&
-                   f->unreadable_segments == 0 && !f->is_delivery_paused &&
+                   !f->is_delay_queue && f->unreadable_segments == 0 && !f->is_delivery_paused &&
                    f->rate_limited_until_ms <= now_ms && f->move_phase == FENCE_NONE &&
                    uuid_is_zero(&f->import_task);
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&

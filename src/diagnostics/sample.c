@@ -134,6 +134,7 @@ sample_read_queue(struct queue_sample *f,
     f->has_suspended_target = queue_dead_target_is_suspended(q);
     f->forwards = queue_forwards(q);
     f->is_forwarding = forward_is_flowing(q);
+    f->is_delay_queue = forward_is_delay_queue(q);
     f->has_failing_schedule = schedule_first_failing(q) != NULL;
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);

@@ -81,8 +81,9 @@ struct queue_sample {
     /* True if a subscription, or dead-letter-queue, is suspended (broker/tenant/grants.h). */
     bool has_suspended_binding;
     bool has_suspended_target;
-    bool forwards;      /* True if the queue has a dead-letter exchange. */
-    bool is_forwarding; /* See forward_is_flowing(). */
+    bool forwards;       /* True if the queue has a dead-letter exchange. */
+    bool is_forwarding;  /* See forward_is_flowing(). */
+    bool is_delay_queue; /* See forward_is_delay_queue(). */
     bool has_failing_schedule;
     /* For a topic, the number of its subscriptions whose queue does not exist. */
     uint32_t missing_queues;

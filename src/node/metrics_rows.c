@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/admin/stats.h"
 #include "broker/backlog/pager_status.h"
+#include "broker/delivery/forward.h"
 #include "broker/memory.h"
 #include "broker/work.h"
 #include "queue/backlog/backlog.h"
@@ -143,7 +144,7 @@ static uint64_t
 backlog_age_ms(const struct queue *q, uint64_t now_ms)
 {
     uint64_t ready_ms = backlog_first_ready_ms(q);
-    return now_ms > ready_ms ? now_ms - ready_ms : 0;
+    return now_ms > ready_ms && !forward_is_delay_queue(q) ? now_ms - ready_ms : 0;
 }
 
 static void

@@ -3,8 +3,10 @@
 #include "broker/delivery/forward.h"
 
 #include "base/mem.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/publish/successor.h"
+#include "queue/message/ledger.h"
 
 #include <string.h>
 
@@ -120,6 +122,13 @@ forward_drop(struct leader_queue *lq)
         bytes_fini(&lq->forwarder->listed);
     mem_free(lq->forwarder);
     lq->forwarder = NULL;
+}
+
+bool
+forward_is_delay_queue(const struct queue *q)
+{
+    return trim_has_ttl(q) && q->counts.in_flight == 0 && ledger_removed(q, REMOVED_ACKED) == 0 &&
+           queue_forwards(q);
 }
 
 bool

@@ -27,6 +27,9 @@ void forward_all(struct broker *b, struct leader_queue *lq);
 void forward_retry(struct broker *b, struct leader_queue *lq);
 /* Forwards for one turn when TIMER_FORWARD fires. */
 void forward_step(struct broker *b, struct leader_queue *lq);
+/* Returns true if the queue's messages are meant to wait for their expiry, because it forwards them
+ * and has never had a consumer's ack. Also works on a follower. */
+bool forward_is_delay_queue(const struct queue *q);
 /* Frees lq->forwarder. */
 void forward_drop(struct leader_queue *lq);
 /* Returns true if the queue's dead letters are about to leave, so that they are no problem. */

@@ -2,7 +2,9 @@
  * is usually "demo". */
 #include "broker/admin/operate.h"
 #include "broker/api/declare.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/requeue.h"
+#include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/topic/exchanges.h"
@@ -393,6 +395,48 @@ START_TEST(a_retry_loop_of_full_queues_goes_on)
 }
 END_TEST
 
+/* Settles the first message of "work" as an AMQP 1.0 consumer of a plain address. */
+static void
+settle_plain(enum outcome outcome)
+{
+    struct message *m = waiting_first(named("work"));
+    struct request *r = world_request(RPC_LOGIN, rpc_client_id(9, 1));
+    r->login->role = ROLE_SUBSCRIBER;
+    r->login->link = (struct link_fields){4, "work", .options = LINK_STANDARD_OUTCOMES};
+    ck_assert_int_eq(consumer_kind_of(r->login), CONSUMER_AMQP_PLAIN);
+    world_send(&w, r);
+    r = world_request(RPC_CAPACITY, rpc_client_id(9, 1));
+    r->credit = (struct credit_fields){.limit = 1};
+    world_send(&w, r);
+    tick(1);
+    (void)settle_apply(w.b, consumer_of(m->consumer)->client, m,
+                       &(struct settle_fields){.id = m->id, .outcome = outcome});
+    tick(1);
+}
+
+START_TEST(a_queue_with_an_ack_is_no_delay_queue)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(expiring("work", "", "demo", 1000));
+    send_to("", "work", 1);
+    ck_assert(forward_is_delay_queue(named("work")));
+    settle_plain(OUTCOME_ACK);
+    ck_assert(!forward_is_delay_queue(named("work")));
+}
+END_TEST
+
+START_TEST(a_declared_queue_without_an_exchange_deletes_what_any_consumer_rejects)
+{
+    struct api_request *r = routed_queue("work", NULL, NULL);
+    begin(0, 0, KEY_MODE_NONE);
+    declaration_set(r, SETTING_ON_REJECT, POLICY_DISCARD);
+    declare(r);
+    send_to("", "work", 1);
+    settle_plain(OUTCOME_REJECT);
+    ck_assert_uint_eq(named("work")->counts.messages, 0);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -409,6 +453,8 @@ suite_forward(void)
     tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
+    tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
+    tcase_add_test(c, a_declared_queue_without_an_exchange_deletes_what_any_consumer_rejects);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
     tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
     tcase_add_loop_test(
