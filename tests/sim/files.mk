@@ -117,6 +117,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=standby_add_options \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=connection_set_chain,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before,--wrap=expiry_drop,--wrap=trim_spares \
+	-Wl,--wrap=admin_revoke,--wrap=pager_drop_segments \
 	-Wl,--wrap=key_plan_touch,--wrap=pending_job_change \
 	-Wl,--wrap=throttle_is_open,--wrap=keys_set_throttled \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \

@@ -3,6 +3,8 @@
  * the broker cannot go unnoticed. */
 #include "tests/sim/checker/checker.h"
 
+#include "broker/admin/admin.h"
+#include "broker/backlog/page_records.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
@@ -227,6 +229,46 @@ __wrap_expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
     if (strcmp(q->name, DEEP_QUEUE) == 0)
         world->deep->messages[get_u32(m->body->data)].may_be_gone = true;
     __real_expiry_drop(b, lq, m);
+}
+
+/* Exempts a message that is being deleted from no-loss, if its message-ttl-ms may have ended. */
+static void
+excuse_if_expired(const struct broker *b, const struct queue *q, const struct message *m)
+{
+    uint64_t since_ms = min_u64(message_fields_ready_ms(&m->fields), m->ready_ms);
+    if (strcmp(q->name, DEEP_QUEUE) == 0 && world->deep->ttl_ms != 0 &&
+        m->state == MESSAGE_WAITING && b->clock.time_ms >= since_ms + world->deep->ttl_ms)
+        world->deep->messages[get_u32(m->body->data)].may_be_gone = true;
+}
+
+WRAPPED(admin_revoke);
+
+uint64_t
+__wrap_admin_revoke(struct broker *b,
+                    struct leader_queue *lq,
+                    struct message *m,
+                    enum removal_reason removal)
+{
+    excuse_if_expired(b, lq->queue, m);
+    return __real_admin_revoke(b, lq, m, removal);
+}
+
+WRAPPED(pager_drop_segments);
+
+uint64_t
+__wrap_pager_drop_segments(struct broker *b,
+                           struct leader_queue *lq,
+                           const uint64_t *ids,
+                           uint32_t count,
+                           enum removal_reason reason)
+{
+    for (uint32_t i = 0; i < count && strcmp(lq->queue->name, DEEP_QUEUE) == 0; i++) {
+        struct message_walk walk = walk_begin(lq->queue, WALK_LIVE);
+        for (const struct message *m; (m = walk_next(&walk)) != NULL;)
+            if (walk.model != NULL && walk.segment->id == ids[i])
+                excuse_if_expired(b, lq->queue, m);
+    }
+    return __real_pager_drop_segments(b, lq, ids, count, reason);
 }
 
 WRAPPED(trim_spares);

@@ -54,7 +54,7 @@ fill_publish(struct sim *s, uint32_t number, uint32_t job, struct publish_fields
             .fields = *f,
             .job = job,
             .may_be_gone = s->deep->is_purging || s->deep->retention_secs != 0 ||
-                           s->deep->ttl_ms != 0 || f->ttl_ms != 0};
+                           (s->deep->ttl_ms != 0 && job != 0) || f->ttl_ms != 0};
     /* The queue's max-priority must turn the rank back into the expected priority. */
     if (s->deep->max_length != 0)
         message_fields_set_rank(f, MESSAGE_PRIORITIES - f->priority);
