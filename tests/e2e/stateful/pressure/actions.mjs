@@ -6,6 +6,7 @@ import { join } from "node:path";
 import rhea from "rhea";
 import { program, sleep } from "../../lib/harness.mjs";
 import { EXIT_NOT_FOUND, holdfastctl, mustSucceed } from "../nodes.mjs";
+import { ROUTING_ACTIONS } from "./routing.mjs";
 import { MIB } from "./small_nodes.mjs";
 import { attempt, isClientError, receive, selector } from "./tenant.mjs";
 
@@ -425,6 +426,8 @@ export const ACTIONS = {
       client.send({ id: message.id, ack: 0, snooze: WAIT_SECS_MAX, reason: text(256) });
     return snoozed;
   },
+
+  ...ROUTING_ACTIONS,
 
   // --- Operators ---
 

@@ -1,4 +1,5 @@
 // The small, well-behaved tenant of the pressure test. It sends one short message at a time and consumes it at once.
+import { consume } from "../../amqp091/support.mjs";
 import { sleep } from "../../lib/harness.mjs";
 import { Failure } from "../nodes.mjs";
 import { Tenant, isClientError, selector } from "./tenant.mjs";
@@ -31,12 +32,28 @@ const TRIPS = {
   },
   selector: (tenant, address) => amqpTrip(tenant, { address }, selector(LONG_SELECTOR)),
   topic: (tenant, address) => amqpTrip(tenant, { address: `${address}-topic`, capabilities: ["topic"] }),
+  async forwarding(tenant, prefix) {
+    const [channel, exchange, expiring, sink] = [
+      await tenant.amqp091(),
+      `${prefix}-exchange`,
+      `${prefix}-expiring`,
+      `${prefix}-sink`,
+    ];
+    await channel.assertExchange(exchange, "direct");
+    await channel.assertQueue(expiring, { messageTtl: 0, deadLetterExchange: exchange, deadLetterRoutingKey: sink });
+    await channel.assertQueue(sink);
+    for (const queue of [expiring, sink]) await channel.bindQueue(queue, exchange, queue);
+    const consumer = await consume(channel, sink, { noAck: true });
+    await channel.send(exchange, expiring, BODY);
+    await consumer.take();
+  },
 };
 
 export class Bystander extends Tenant {
   trips = 0;
   /** The longest time for which the tenant has waited for a trip. */
   waitMsMax = 0;
+  #goal = 0; // The number of trips that the test is waiting for.
   #failures = 0;
   #since = Date.now();
   #lastError = "none";
@@ -61,15 +78,15 @@ export class Bystander extends Tenant {
         `The small tenant is starved: ${this.#failures} attempts in ${waitMs} ms have failed. The last error was ${this.#lastError}`,
       );
     }
-    await sleep(PAUSE_MS);
+    if (error || this.trips >= this.#goal) await sleep(PAUSE_MS);
   }
 
   /** Waits until every kind of trip has succeeded again. */
   async waitForTrips() {
-    const goal = this.trips + Object.keys(TRIPS).length + 1;
+    this.#goal = this.trips + Object.keys(TRIPS).length + 1;
     await this.test.nodes.poll(
       () => `the small tenant, which is starved. The last error was ${this.#lastError}`,
-      () => this.trips >= goal,
+      () => this.trips >= this.#goal,
     );
   }
 }

@@ -48,11 +48,13 @@ async function listBacklogs(nodes) {
 }
 
 /** Consumes all messages and dead letters with the operator's key, and returns their number. Throws if that stalls. */
-export async function drain(nodes, operator, tenants) {
+export async function drain(nodes, operator, tenants, flows) {
   await release(nodes, tenants);
   await cancelImports(nodes);
   for (const { name, queue } of await list(nodes, "schedule"))
     await nodes.command(["schedule", "delete", name, "--queue", queue], EXIT_NOT_FOUND);
+  // These queues must forward their dead letters without help.
+  const forwarders = new Set(flows.flatMap(({ queues, sinks }) => (sinks.length > 0 ? queues : [])));
   const links = new Map();
   let [connection, count, progressAt, leftMin] = [undefined, 0, Date.now(), Infinity];
   const accept = (delivery, receiver) => {
@@ -64,7 +66,8 @@ export async function drain(nodes, operator, tenants) {
     // No other link can attach to the queue of an abandoned durable subscriber.
     if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
     if (state === "paused" || state === "suspended") await attempt(operator.admin("subscription resume", { name }));
-    if (dead > 0) await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
+    if (dead > 0 && !forwarders.has(name))
+      await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
     if (connection && (!links.get(name) || links.get(name).error))
       links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
   };

@@ -21,6 +21,35 @@ export async function checkLedgers(operator, name) {
     if (queue) checkBalance(queue);
 }
 
+/**
+ * Checks that routing and forwarding have neither lost nor repeated a message. The queues must be drained.
+ *
+ * Each of a flow's `queues` must have received between `confirmed` and `sent` messages. Each of its `sinks` must have
+ * received exactly those that the queues have forwarded. Only a consumer or a purge may have removed any other message.
+ */
+export async function checkFlows(nodes, flows) {
+  const check = async (name, min, max) => {
+    const queue = await nodes.command(["queue", "show", name]);
+    const { entered, acked, moved, deleted } = queue.ledger;
+    if (entered >= min && entered <= max && entered === acked + moved + deleted + queue.messages) return moved;
+    throw new Failure(
+      `The queue ${name} should have received ${min} to ${max} messages and dropped none, but its ledger is ${JSON.stringify(queue.ledger)}.`,
+    );
+  };
+  const totals = { confirmed: 0, copies: 0, forwarded: 0 };
+  for (const { queues, sinks, confirmed, sent } of flows) {
+    let moved = 0;
+    for (const name of queues) moved += await check(name, confirmed, sent);
+    for (const name of sinks) await check(name, moved, moved);
+    if (sinks.length === 0 && moved > 0)
+      throw new Failure(`${moved} messages have left ${queues} without a destination.`);
+    totals.confirmed += confirmed;
+    totals.copies += confirmed * queues.length;
+    totals.forwarded += moved;
+  }
+  console.log(`Routed messages that are accounted for: ${JSON.stringify(totals)}`);
+}
+
 /** Takes the busiest of the named queues through a backup, a restore and a move. The queues must be idle. */
 export async function checkLedgerIsCarried(nodes, names) {
   const show = (name) => nodes.command(["queue", "show", name]);

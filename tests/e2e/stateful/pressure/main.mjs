@@ -8,7 +8,7 @@ import { Runner, main } from "../runner.mjs";
 import { ACTIONS, QUEUES, Step } from "./actions.mjs";
 import { Bystander } from "./bystander.mjs";
 import { drain } from "./drain.mjs";
-import { checkLedgerIsCarried, checkLedgers } from "./ledger.mjs";
+import { checkFlows, checkLedgerIsCarried, checkLedgers } from "./ledger.mjs";
 import { MIB, SmallNodes } from "./small_nodes.mjs";
 import { Tenant, attempt, isClientError } from "./tenant.mjs";
 
@@ -28,6 +28,8 @@ class Pressure extends Runner {
   static pendingMax = 3;
   static flags = { short: "perform each action once with a small volume, instead of random steps" };
   tenants = [];
+  /** The arguments for checkFlows(). */
+  flows = [];
   isDisrupted = false;
   #stops = [];
 
@@ -175,8 +177,9 @@ class Pressure extends Runner {
     await this.supervise(stopBystander());
     this.log("drain all queues");
     await this.supervise(
-      drain(nodes, this.operator, this.tenants).then((count) => this.log(`drained ${count} messages`)),
+      drain(nodes, this.operator, this.tenants, this.flows).then((count) => this.log(`drained ${count} messages`)),
     );
+    await this.supervise(checkFlows(nodes, this.flows));
     const firstQueues = [...this.tenants, bystander].flatMap(({ name }) =>
       Object.keys(QUEUES).map((suffix) => `${name}-${suffix}`),
     );

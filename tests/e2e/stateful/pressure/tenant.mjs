@@ -1,14 +1,19 @@
 // An access key of the pressure test, with its queues and a client for each protocol.
 import rhea from "rhea";
+import { connect, openChannel, publish } from "../../amqp091/support.mjs";
 import { Connection } from "../../lib/amqp.mjs";
 import { Client } from "../../lib/harness.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../../lib/sqs_smq.mjs";
 
 const CONNECTIONS_MAX = 100;
+const BLOCKED_MS_MAX = 1000;
 const SELECTOR_FILTER = 0x468c00000004;
 
-/** The clients report a rejection, a timeout or a lost connection with a plain Error. Any other error is a bug or a Failure. */
-export const isClientError = (error) => error.constructor === Error;
+/**
+ * The clients report a rejection, a timeout or a lost connection with a plain Error, and amqplib has its own error for a
+ * closed channel. Any other error is a bug or a Failure.
+ */
+export const isClientError = (error) => error.constructor === Error || error.name === "IllegalOperationError";
 
 /** Returns the result of the promise, or undefined after a client's error. */
 export const attempt = (promise) =>
@@ -90,6 +95,31 @@ export class Tenant {
       connection.rhea.on(event, (error) => connection.end(error));
     this.#keep(() => connection.error || connection.end());
     return connection;
+  }
+
+  /**
+   * Returns an AMQP 0-9-1 channel, whose connection stays open after the action. Its send() publishes a persistent message
+   * and waits for the confirm. It throws once the connection has been blocked for a while, and leaves the message pending.
+   */
+  async amqp091() {
+    const connection = await connect(this.#node().amqp_login, { key: this.key });
+    this.#keep(() => connection.connection.stream.destroy(new Error("the tenant has disconnected")));
+    const channel = await openChannel(connection);
+    let timer, error;
+    const blocked = new Promise((done) => {
+      connection.on("blocked", (reason) => {
+        timer = setTimeout(() => done((error = new Error(`blocked: ${reason}`))), BLOCKED_MS_MAX);
+      });
+      connection.on("unblocked", () => clearTimeout(timer));
+    });
+    channel.send = async (exchange, key, body, options) => {
+      if (
+        error ||
+        (await Promise.race([publish(channel, exchange, key, body, { persistent: true, ...options }), blocked]))
+      )
+        throw error;
+    };
+    return channel;
   }
 
   /** Returns a WebSocket client that has logged in, and stays connected after the action. */
