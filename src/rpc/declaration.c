@@ -1,6 +1,7 @@
 /* Builds declarations, and maps the arguments of queues to settings. */
 #include "rpc/declaration.h"
 
+#include "base/json/json.h"
 #include "base/text/text.h"
 #include "queue/forward_fields.h"
 
@@ -224,4 +225,28 @@ declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
                    slice_of(r->queue, d->host.size + 1));
     put_settings(r, a);
     return (struct argument_error){NULL, NULL};
+}
+
+const char *
+declaration_read_argument(struct slice map, unsigned index, struct argument *ret_value)
+{
+    const struct argument_info *info = &ARGUMENTS[index];
+    struct slice name = slice_from_text(info->attribute != NULL ? info->attribute : info->name);
+    *ret_value = (struct argument){.type = ARGUMENT_ABSENT};
+    if (!metadata_find(map, METADATA_ATTRIBUTE, name, &ret_value->text))
+        return info->name;
+    ret_value->type = info->type;
+    if (info->type != ARGUMENT_INTEGER ||
+        json_plain_integer(ret_value->text, &ret_value->number) != ST_OK)
+        ret_value->number = slice_equal_text(ret_value->text, "true");
+    return info->name;
+}
+
+void
+declaration_read_settings(struct slice map, struct api_request *r)
+{
+    struct argument arguments[QUEUE_ARGUMENTS];
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++)
+        (void)declaration_read_argument(map, i, &arguments[i]);
+    put_settings(r, arguments);
 }

@@ -59,6 +59,11 @@ declaration_add_argument(struct queue_declaration *d, struct slice name, struct 
 /* Returns the name under which clients know a stored attribute. It is static or is `attribute`. */
 struct slice declaration_argument_name(struct slice attribute);
 
+/* Reads one of the QUEUE_ARGUMENTS back from a queue's metadata, and returns its static name. */
+const char *declaration_read_argument(struct slice map, unsigned index, struct argument *ret_value);
+/* Adds the initial settings of the declared queue with this metadata to r. */
+void declaration_read_settings(struct slice map, struct api_request *r);
+
 /* An invalid argument and the rule that it breaks, as static texts. */
 struct argument_error {
     const char *name; /* NULL if there is no error. */

@@ -44,6 +44,18 @@ declaration_put_exchange(struct api_request *r, const struct exchange_declaratio
     return error;
 }
 
+const char *
+declaration_standard_difference(struct slice name, const struct exchange_declaration *d)
+{
+    if (routing_type_parse(d->type) != routing_standard_type(name))
+        return METADATA_ROUTING_TYPE;
+    if (!d->is_durable)
+        return METADATA_DURABLE;
+    if (d->is_auto_delete || d->is_internal)
+        return d->is_auto_delete ? METADATA_AUTO_DELETE : METADATA_INTERNAL;
+    return d->alternate.type != ARGUMENT_ABSENT ? METADATA_ALTERNATE : NULL;
+}
+
 struct api_request *
 binding_request_new(enum api_operation operation, uint64_t conn, const struct binding_spec *spec)
 {

@@ -22,6 +22,10 @@ struct exchange_declaration {
 struct argument_error declaration_put_exchange(struct api_request *r,
                                                const struct exchange_declaration *d) MUST_USE;
 
+/* Returns the first attribute in which d differs from the standard exchange `name`, or NULL. */
+const char *declaration_standard_difference(struct slice name,
+                                            const struct exchange_declaration *d);
+
 struct binding_spec {
     struct slice host;
     struct slice source;

@@ -10,6 +10,9 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/cluster.c \
 	src/admin/commands/connection.c \
 	src/admin/commands/create.c src/admin/commands/create.h \
+	src/admin/commands/definitions/define_binding.c \
+	src/admin/commands/definitions/define_declaration.c \
+	src/admin/commands/definitions/define_declaration.h \
 	src/admin/commands/definitions/define_key.c \
 	src/admin/commands/definitions/define_queue.c \
 	src/admin/commands/definitions/define_schedule.c \

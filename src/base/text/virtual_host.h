@@ -10,6 +10,7 @@
 
 #define VIRTUAL_HOST_BYTES  64
 #define ORIGINAL_NAME_BYTES 255
+#define VIRTUAL_HOST_RULE   "a vhost must have at most 64 letters, digits, '-' and '_'"
 
 /* Parses a client's name for a host, such as "/", "shop" or "/shop". *ret_host borrows from text.
  * Returns false if the host is too long, has a reserved prefix, or has characters other than

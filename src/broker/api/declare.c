@@ -15,6 +15,7 @@
 #include "broker/topic/topics.h"
 #include "queue/metadata.h"
 #include "queue/topic/topic.h"
+#include "rpc/declaration.h"
 
 #include <string.h>
 
@@ -83,19 +84,34 @@ may_create(struct broker *b, const struct api_request *r)
 
 /* --- Declaration --- */
 
+static void
+apply_settings(const struct api_request *r, bool is_topic, uint64_t *settings)
+{
+    settings[SETTING_DELETE_UNUSED_SECS] = 0;
+    if (is_topic)
+        settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    for (unsigned i = 0; i < r->setting_count; i++) {
+        const struct setting_info *info = setting_info(r->settings[i].id);
+        settings[r->settings[i].id] = max_u64(info->min, min_u64(r->settings[i].value, info->max));
+    }
+}
+
+void
+declare_apply_defaults(struct slice map, bool is_topic, uint64_t *settings)
+{
+    struct api_setting storage[SETTING_COUNT];
+    struct api_request r = {.settings = storage};
+    if (!is_topic)
+        declaration_read_settings(map, &r);
+    apply_settings(&r, is_topic, settings);
+}
+
 static unsigned
 create_with(struct broker *b, const struct api_request *r, struct slice map)
 {
     struct queue_spec spec = {.name = name_of(r), .tier = TIER_STANDARD, .metadata = map};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
-    spec.settings[SETTING_DELETE_UNUSED_SECS] = 0;
-    if (name_is_topic(spec.name))
-        spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
-    for (unsigned i = 0; i < r->setting_count; i++) {
-        const struct setting_info *info = setting_info(r->settings[i].id);
-        spec.settings[r->settings[i].id] =
-            max_u64(info->min, min_u64(r->settings[i].value, info->max));
-    }
+    apply_settings(r, name_is_topic(spec.name), spec.settings);
     unsigned code = grants_allow_forwarding(b, spec.name, map) ? topics_check_queue(b, &spec, 1)
                                                                : FAILURE_DENIED;
     if (code != 0)

@@ -24,6 +24,9 @@ unsigned declare_execute(struct broker *b, struct api_request *r) MUST_USE;
 uint8_t
 declare_permissions(const struct broker *b, const struct queue *q, const struct api_request *r);
 
+/* Changes the node's default settings to the initial ones of the declaration in this metadata. */
+void declare_apply_defaults(struct slice map, bool is_topic, uint64_t *settings);
+
 /* Adapts the declaration of a queue that an import has just created, possibly under a new name. */
 void declare_adapt_import(struct broker *b, const struct queue *q);
 

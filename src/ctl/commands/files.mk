@@ -16,6 +16,8 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/definitions/definitions.c \
 	src/ctl/commands/definitions/definitions_file.c \
 	src/ctl/commands/definitions/definitions_file.h \
+	src/ctl/commands/definitions/definitions_rabbitmq.c \
+	src/ctl/commands/definitions/definitions_rabbitmq.h \
 	src/ctl/commands/definitions/definitions_remote.c \
 	src/ctl/commands/definitions/definitions_remote.h \
 	src/ctl/commands/definitions/definitions_stamp.c \

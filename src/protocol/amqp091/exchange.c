@@ -47,24 +47,10 @@ find_argument(const struct amqp091_method *m, const char *name)
                              .text = field.data};
 }
 
-/* Returns the first attribute in which a declaration differs from its standard exchange, or NULL. */
-static const char *
-standard_difference(const struct amqp091_method *m)
+static struct exchange_declaration
+declaration_of(const struct amqp091 *a, const struct amqp091_method *m)
 {
-    if (routing_type_parse(m->type) != routing_standard_type(m->exchange))
-        return METADATA_ROUTING_TYPE;
-    if (!m->durable)
-        return METADATA_DURABLE;
-    if (m->auto_delete || m->internal)
-        return m->auto_delete ? METADATA_AUTO_DELETE : METADATA_INTERNAL;
-    return find_argument(m, METADATA_ALTERNATE).type != ARGUMENT_ABSENT ? METADATA_ALTERNATE : NULL;
-}
-
-static void
-declare(struct amqp091_channel *ch, const struct amqp091_method *m)
-{
-    const struct amqp091 *a = ch->connection;
-    const struct exchange_declaration d = {
+    return (struct exchange_declaration){
         .host = slice_from_text(a->host),
         .type = m->type,
         .is_durable = m->durable,
@@ -73,6 +59,13 @@ declare(struct amqp091_channel *ch, const struct amqp091_method *m)
         .alternate = find_argument(m, METADATA_ALTERNATE),
         .delayed_type = find_argument(m, METADATA_DELAYED_TYPE),
     };
+}
+
+static void
+declare(struct amqp091_channel *ch, const struct amqp091_method *m)
+{
+    const struct amqp091 *a = ch->connection;
+    const struct exchange_declaration d = declaration_of(a, m);
     struct argument_error error = {NULL, NULL};
     struct api_request *r =
         declaration_new(API_DECLARE, amqp091_channel_id(ch), d.host, m->exchange, true);
@@ -97,20 +90,21 @@ declare(struct amqp091_channel *ch, const struct amqp091_method *m)
 void
 amqp091_on_exchange_declare(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
+    const struct exchange_declaration d = declaration_of(ch->connection, m);
+    const char *difference = declaration_standard_difference(m->exchange, &d);
     if (reject_default(ch, m->exchange))
         return;
     if (!utf8_is_valid(m->exchange))
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "the name of an exchange must be UTF-8");
     else if (routing_standard_type(m->exchange) == ROUTING_NONE)
         declare(ch, m);
-    else if (m->passive || standard_difference(m) == NULL)
+    else if (m->passive || difference == NULL)
         confirm(ch, m);
     else
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
                      "inequivalent arg '%s' for exchange '%.*s' in vhost '%s': a standard exchange "
                      "is durable and cannot be changed",
-                     standard_difference(m), AMQP091_TEXT(m->exchange),
-                     amqp091_host_text(ch->connection));
+                     difference, AMQP091_TEXT(m->exchange), amqp091_host_text(ch->connection));
 }
 
 void

@@ -376,6 +376,12 @@ put_json(struct bytes *out, const struct amqp091_field *f, unsigned depth)
     }
 }
 
+void
+content_put_table(struct bytes *out, struct slice table)
+{
+    put_json(out, &(struct amqp091_field){.type = AMQP091_TABLE, .data = table}, 0);
+}
+
 /* A header that is a table or array becomes JSON text. The first pass writes these texts, each
  * followed by a NUL, because their sizes are not known in advance. */
 static void

@@ -83,6 +83,9 @@ content_amqp091_block(const struct blob *message, const struct message_fields *f
                     f->attributes_kind == ATTRIBUTES_AMQP091 ? f->attributes_size : 0);
 }
 
+/* Appends the entries of an AMQP 0-9-1 field table as a JSON object. */
+void content_put_table(struct bytes *out, struct slice table);
+
 /* Frees the memory that the conversion allocated. */
 void content_fini(struct content *c);
 

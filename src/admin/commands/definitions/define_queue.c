@@ -1,14 +1,18 @@
 /* The sections "queues" and "topics". A definition means the object that `create` would make from
  * the same settings, so a setting that it omits has its default. */
 #include "admin/commands/create.h"
-#include "admin/commands/definitions/item.h"
+#include "admin/commands/definitions/define_declaration.h"
 #include "admin/commands/settings.h"
 #include "base/text/plural.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
+#include "broker/api/declare.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/retry.h"
+#include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
+#include "diagnostics/declared.h"
+#include "node/parts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,6 +29,7 @@ struct queue_plan {
     struct item_target owner;           /* The dedicated queue, if the kind is KIND_DLQ. */
     struct record_settings_set changes; /* From the old settings, or from the defaults. */
     bool lacks_target;                  /* True if its dead-letter queue is not created yet. */
+    struct bytes declaration;           /* The first metadata of a new object. */
     struct bytes tag_changes;
     struct bytes metadata;
 };
@@ -51,6 +56,19 @@ kind_of(const char *stored_name, const struct json_node *definition)
                                                                      : KIND_QUEUE;
 }
 
+/* Replaces the defaults if the metadata has a declaration. */
+static void
+use_declared_defaults(const struct command *command,
+                      struct slice map,
+                      enum queue_tier tier,
+                      uint64_t *values)
+{
+    if (!metadata_has(map, METADATA_HOST))
+        return;
+    node_queue_settings(command->node, tier, values);
+    declare_apply_defaults(map, metadata_has(map, METADATA_ROUTING_TYPE), values);
+}
+
 /* Stores the defaults of an existing object. The default of max-tasks follows the leader's memory,
  * which differs slightly even between equal machines. That must not look like a change. */
 static void
@@ -62,6 +80,7 @@ get_defaults(const struct command *command, const struct queue *q, uint64_t *ret
         return;
     }
     command_default_settings(command, q->name, command_kind_of(command, q), q->tier, ret_values);
+    use_declared_defaults(command, metadata_slice(q->metadata), q->tier, ret_values);
     uint64_t here = ret_values[SETTING_MAX_TASKS], stored = q->settings[SETTING_MAX_TASKS];
     if (q->tier == TIER_STANDARD && !command->node->config->has_setting[SETTING_MAX_TASKS] &&
         here < setting_info(SETTING_MAX_TASKS)->max &&
@@ -168,17 +187,21 @@ rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct queue *q = e->queue;
     enum queue_kind kind = command_kind_of(p->command, q);
-    if ((kind == KIND_TOPIC) != p->is_of_topics || name_is_reserved(e->name) || q->is_transient ||
-        q->fence.phase == FENCE_MOVED || !caller_has(p->command, ACCESS_TO_SEE, q->name) ||
+    if ((kind == KIND_TOPIC) != p->is_of_topics || !item_is_exported(q) ||
+        !caller_has(p->command, ACCESS_TO_SEE, q->name) ||
         (kind == KIND_DLQ && !is_dlq_listed(p->command, q)) || !page_add(p, e->part))
         return;
+    bool is_standard =
+        topic_is_exchange(q) && routing_standard_type(declared_name(q)) != ROUTING_NONE;
     item_row_begin(p, "", name_plain(e->name),
-                   kind != KIND_DLQ && caller_has(p->command, ACCESS_ADMIN, q->name));
+                   kind != KIND_DLQ && !is_standard &&
+                       caller_has(p->command, ACCESS_ADMIN, q->name));
     json_object_begin(&p->w, "definition");
     if (kind == KIND_SUBSCRIPTION)
         json_put_bool(&p->w, "dedicated", true);
     if (q->tier == TIER_DEV && kind != KIND_DLQ)
         json_put_string(&p->w, "tier", "dev");
+    declared_put(&p->w, q);
     put_settings(p, q);
     put_tags(&p->w, q);
     json_object_end(&p->w);
@@ -199,6 +222,8 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
         ret_target->kind = planned->type == JSON_NULL ? KIND_DLQ : kind_of(stored, planned);
         command_default_settings(item->command, stored, ret_target->kind, tier_of(planned),
                                  ret_target->settings);
+        if (json_tree_has(planned, "declaration")) /* It ignores the ending of the name. */
+            node_queue_settings(item->command->node, tier_of(planned), ret_target->settings);
         if (q != NULL && command_kind_of(item->command, q) == ret_target->kind)
             get_defaults(item->command, q, ret_target->settings);
         for (uint32_t i = 0; i < settings->count; i++) {
@@ -217,6 +242,19 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
     return true;
 }
 
+enum routing_type
+item_routing_type(const struct item *item, const char *stored)
+{
+    const struct queue *q = state_queue_by_name(item->state, slice_from_text(stored));
+    const struct json_node *d = json_tree_get(json_tree_get(item->planned, stored), "declaration");
+    const char *type = json_tree_get(d, "type")->text;
+    if (q != NULL)
+        return q->topic != NULL ? q->topic->routing.type : ROUTING_NONE;
+    if (strcmp(type, ROUTING_DELAYED_NAME) == 0)
+        type = json_tree_get(json_tree_get(d, "arguments"), METADATA_DELAYED_TYPE)->text;
+    return routing_type_parse(slice_from_text(type));
+}
+
 /* --- Checks --- */
 
 /* Makes the plan one for NAME.dlq if the file defines NAME as a dedicated queue. */
@@ -231,7 +269,8 @@ read_owner(struct item *item, struct queue_plan *plan)
     const struct json_node *owner = json_tree_get(item->planned, name);
     if (kind_of(name, owner) != KIND_SUBSCRIPTION)
         return true;
-    if (json_tree_has(item->definition, "dedicated") || json_tree_has(item->definition, "tier"))
+    if (json_tree_has(item->definition, "dedicated") || json_tree_has(item->definition, "tier") ||
+        json_tree_has(item->definition, "declaration"))
         return item_fail(item, EXIT_USAGE,
                          "this is the dead-letter queue of a dedicated queue, so it can have only "
                          "settings and tags");
@@ -307,6 +346,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
     else
         command_default_settings(item->command, plan->stored_name, plan->kind, plan->spec.tier,
                                  defaults);
+    plan->spec.metadata = slice_of(plan->declaration.data, plan->declaration.size);
+    use_declared_defaults(item->command, plan->spec.metadata, plan->spec.tier, defaults);
     memcpy(wanted, defaults, sizeof defaults);
     if (!read_settings(item, plan))
         return false;
@@ -318,6 +359,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
         if (!setting_exists_for(plan->kind, id) || (old == wanted[id] && !is_suspended))
             continue;
         const struct json_node *m = item_at(item, "settings", setting_info(id)->name);
+        if (id == SETTING_ARCHIVE_MAX_BYTES && (topic_is_exchange(q) || plan->declaration.size > 0))
+            return item_check_code(item, FAILURE_IS_EXCHANGE);
         if (q != NULL && !check_change(item, q, id, wanted[id]))
             return false;
         command_format_setting(item->state, id, old, from);
@@ -474,12 +517,40 @@ store(struct item *item, struct queue_plan *plan)
     return true;
 }
 
+/* Takes over a suspended dead-letter or alternate exchange, as a client's declaration does. */
+static void
+adopt_forwarding(struct item *item, const struct queue *q)
+{
+    if (!declared_exists(q) || q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 || queue_is_fenced(q))
+        return;
+    if (!item->is_dry_run)
+        grants_refresh_dead_target(item->broker, q);
+    if (!queue_dead_target_is_suspended(q) || !caller_has(item->command, ACCESS_TO_SET, q->name) ||
+        !grants_allow_forwarding(item->broker, slice_from_text(q->name),
+                                 metadata_slice(q->metadata)))
+        return;
+    item_take_over(item);
+    if (!item->is_dry_run)
+        grants_adopt_forwarding(item->broker, q);
+}
+
+static bool
+change(struct item *item, struct queue_plan *plan)
+{
+    if (item->is_foreign && !item->is_new)
+        return true;
+    return (item->is_new || check_existing(item, plan)) && plan_settings(item, plan) &&
+           plan_tags(item, plan) && (!item->is_new || check_new(item, plan)) &&
+           (!item->is_changed ||
+            (item_check_open(item, plan->old) && (item->is_dry_run || store(item, plan))));
+}
+
 /* `noun` is KIND_QUEUE or KIND_TOPIC. */
 static bool
 define(struct item *item, enum queue_kind noun)
 {
-    const char *const members[] = {"settings{}", "tags{}", noun == KIND_QUEUE ? "dedicated?" : NULL,
-                                   NULL};
+    const char *const members[] = {"settings{}", "tags{}", "declaration*",
+                                   noun == KIND_QUEUE ? "dedicated?" : NULL, NULL};
     char buffer[STORED_NAME_BYTES + 1];
     const char *stored = command_stored_name(noun, item->name, buffer);
     struct queue_plan plan = {
@@ -490,13 +561,13 @@ define(struct item *item, enum queue_kind noun)
     if (name_is_topic(slice_from_text(item->name)) || name_is_reserved(plan.spec.name))
         return check_creation(item, noun, FAILURE_NAME);
     item->is_changed = item->is_new = plan.old == NULL;
-    bool is_done = item_read(item, command_kind_name(noun), "create", members) &&
-                   caller_require(item->command, ACCESS_TO_SEE, stored) &&
-                   read_owner(item, &plan) && (item->is_new || check_existing(item, &plan)) &&
-                   plan_settings(item, &plan) && plan_tags(item, &plan) &&
-                   (!item->is_new || check_new(item, &plan)) &&
-                   (!item->is_changed ||
-                    (item_check_open(item, plan.old) && (item->is_dry_run || store(item, &plan))));
+    bool is_done =
+        item_read(item, command_kind_name(noun), "create", members) &&
+        caller_require(item->command, ACCESS_TO_SEE, stored) && read_owner(item, &plan) &&
+        item_read_declaration(item, stored, plan.old, &plan.declaration) && change(item, &plan);
+    if (is_done)
+        adopt_forwarding(item, plan.old);
+    bytes_fini(&plan.declaration);
     bytes_fini(&plan.tag_changes);
     bytes_fini(&plan.metadata);
     return is_done;
@@ -540,7 +611,7 @@ has_dependants(const struct item *item, const struct queue *q)
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
         if (!item->is_dry_run || name_is_reserved(sub->fields.queue) ||
-            (sub->queue != NULL && sub->queue->is_transient) ||
+            (subscription_receiver(sub) != NULL && subscription_receiver(sub)->is_transient) ||
             !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))
             return true;
     }

@@ -34,8 +34,8 @@ rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct subscription *sub = e->subscription;
     const struct option_fields fields = fields_of(&sub->fields.options);
-    if (name_is_reserved(e->name) || sub->topic->is_transient ||
-        (sub->queue != NULL && sub->queue->is_transient) ||
+    if (name_is_reserved(e->name) || sub->fields.options.language == FILTER_BINDINGS ||
+        sub->topic->is_transient || (sub->queue != NULL && sub->queue->is_transient) ||
         sub->topic->fence.phase == FENCE_MOVED || !caller_may_see_subscription(p->command, sub) ||
         !page_add(p, e->part))
         return;
@@ -104,6 +104,11 @@ change(struct item *item, const struct subscription *old, const struct subscript
         !item_find_target(item, stored, &topic) || !item_check_open(item, topic.queue) ||
         !check_queues(item, old, o))
         return false;
+    if (item_routing_type(item, stored) != ROUTING_NONE ||
+        (old != NULL && old->fields.options.language == FILTER_BINDINGS))
+        return item_fail(item, EXIT_USAGE,
+                         "the topic is an exchange, or has bindings to this queue: use the section "
+                         "\"bindings\"");
     uint32_t count = topic.queue != NULL ? topic.queue->topic->subscription_count : 0;
     if (old == NULL && count + item_tally(item, TALLY_SIBLINGS, 1) > LIMIT_SUBSCRIPTIONS)
         return item_check_code(item, FAILURE_SUBSCRIPTIONS);
@@ -130,6 +135,7 @@ compare(struct item *item, const struct subscription *old, const struct subscrip
         old != NULL ? old->fields.options : (struct subscription_options){.form = FORM_NATIVE};
     const struct option_fields from = fields_of(&was), to = fields_of(o);
     item->is_changed = item->is_new = old == NULL;
+    item->is_changed |= was.language == FILTER_BINDINGS;
     item_compare_fields(item, from.list, to.list);
     item_compare(item, NULL, OUTLIVES, slice_from_text(was.outlives_queue ? "true" : "false"),
                  slice_from_text(o->outlives_queue ? "true" : "false"));
@@ -167,6 +173,20 @@ define_cb(struct item *item)
     return is_done;
 }
 
+bool
+item_check_unbind(struct item *item, const struct subscription *sub)
+{
+    if (!item_check_open(item, sub->topic) || !item_check_open(item, subscription_receiver(sub)))
+        return false;
+    if (subscription_lag(sub) > 0)
+        return item_fail(
+            item, EXIT_REFUSED,
+            "--prune deletes no subscription that has messages, and this one has a lag of %" PRIu64
+            ": keep it in the file, or use 'subscription unbind'",
+            subscription_lag(sub));
+    return true;
+}
+
 static bool
 remove_cb(struct item *item)
 {
@@ -175,14 +195,8 @@ remove_cb(struct item *item)
         return false;
     if (sub == NULL)
         return true;
-    if (!item_check_open(item, sub->topic) || !item_check_open(item, sub->queue))
+    if (!item_check_unbind(item, sub))
         return false;
-    if (subscription_lag(sub) > 0)
-        return item_fail(
-            item, EXIT_REFUSED,
-            "--prune deletes no subscription that has messages, and this one has a lag of %" PRIu64
-            ": keep it in the file, or use 'subscription unbind'",
-            subscription_lag(sub));
     item->is_changed = true;
     if (!item->is_dry_run)
         broker_unbind(item->broker, sub);

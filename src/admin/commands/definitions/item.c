@@ -10,6 +10,13 @@
 
 #define SHOWN_BYTES LIMIT_ACCESS_RULES_BYTES /* A change shows this much of a value. */
 
+bool
+item_is_exported(const struct queue *q)
+{
+    return !name_is_reserved(slice_from_text(q->name)) && !q->is_transient &&
+           q->fence.phase != FENCE_MOVED;
+}
+
 void
 item_row_begin(struct page *p, const char *parent, struct slice name, bool is_removable)
 {
@@ -82,7 +89,7 @@ fail_unknown(struct item *item, const struct command_def *def, const char *const
         if (is_member(def, id, NULL))
             bytes_printf(&names, ", %s", option_info(id)->name);
     for (; *others != NULL; others++)
-        bytes_printf(&names, ", %.*s", (int)strcspn(*others, "{?"), *others);
+        bytes_printf(&names, ", %.*s", (int)strcspn(*others, "{?*"), *others);
     bytes_put_u8(&names, 0);
     (void)item_fail(item, EXIT_USAGE, "unknown member: the members are%s",
                     (const char *)names.data + 1);
@@ -107,7 +114,7 @@ check_type(struct item *item, const struct json_node *m, char suffix)
                item_fail(item, EXIT_USAGE, "the value must be true or false");
     if (m->type != JSON_OBJECT)
         return item_fail(item, EXIT_USAGE, "the value must be an object");
-    for (uint32_t i = 0; i < m->count; i++)
+    for (uint32_t i = 0; suffix != '*' && i < m->count; i++)
         if (!check_scalar(item, item_at(item, m->key, m->children[i].key)))
             return false;
     return true;
@@ -120,7 +127,7 @@ read_member(struct item *item,
             const struct json_node *m)
 {
     for (const char *const *other = others; *other != NULL; other++) {
-        size_t size = strcspn(*other, "{?");
+        size_t size = strcspn(*other, "{?*");
         if (slice_equal_text(slice_of(*other, size), m->key))
             return check_type(item, m, (*other)[size]);
     }

@@ -34,12 +34,17 @@ struct item {
     const struct json_node *planned;
     bool has_dlq_item; /* True if the file also defines the NAME.dlq of this dedicated queue. */
     bool is_dry_run;
-    uint32_t *tally; /* Has TALLY_COUNT elements. */
+    bool
+        is_foreign; /* True if RabbitMQ has exported the file. Existing objects stay as they are. */
+    const struct json_node *exported; /* The definition of a binding that is to be deleted. */
+    uint32_t *tally;                  /* Has TALLY_COUNT elements. */
 
     /* The members that lead from the definition to the value that is being checked, or NULL. */
     const char *path[2];
     struct json_writer *w; /* Writes to the open array of the item's changes. */
     const char *note;      /* A static text for the operator, or NULL. */
+    struct bytes id;       /* The name of a binding's row. */
+    struct bytes ignored;  /* Says which arguments of a foreign item have no effect. */
     bool is_new;
     bool is_changed;
     bool is_operator;  /* See "operator" in sections.c. */
@@ -54,14 +59,17 @@ struct section {
     bool (*remove_cb)(struct item *item); /* Succeeds without a change if the object is missing. */
 };
 
-extern const struct section SECTION_KEYS, SECTION_QUEUES, SECTION_SCHEDULES, SECTION_SUBSCRIPTIONS,
-    SECTION_TOPICS;
+extern const struct section SECTION_BINDINGS, SECTION_KEYS, SECTION_QUEUES, SECTION_SCHEDULES,
+    SECTION_SUBSCRIPTIONS, SECTION_TOPICS;
 
 /* A member of a definition. The value is empty if it is the default. A NULL name ends a list. */
 struct field {
     const char *name;
     struct slice value;
 };
+
+/* Returns false if exports omit q with its subscriptions and bindings. */
+bool item_is_exported(const struct queue *q);
 
 /* Opens the JSON object of a row. */
 void item_row_begin(struct page *p, const char *parent, struct slice name, bool is_removable);
@@ -81,7 +89,8 @@ bool item_check_code(struct item *item, unsigned code) MUST_USE;
 
 /* Checks the names and types of the definition's members, and stores those that are options of
  * `noun verb` in the item's command. `others` ends with NULL and lists further members. A name with
- * the suffix "{}" is an object of strings and numbers, and one with "?" is a boolean. */
+ * the suffix "{}" is an object of strings and numbers, and one with "?" is a boolean.
+ * The caller checks the contents of an object with the suffix "*". */
 bool item_read(struct item *item,
                const char *noun,
                const char *verb,
@@ -113,6 +122,12 @@ struct item_target {
 /* Looks up a stored name in the file and in the cluster. Checks no permission. */
 bool
 item_find_target(struct item *item, const char *stored, struct item_target *ret_target) MUST_USE;
+
+/* Returns the routing type of a stored name in the cluster, or else in the file. */
+enum routing_type item_routing_type(const struct item *item, const char *stored);
+
+/* Checks that --prune may delete the subscription or one of its bindings. */
+bool item_check_unbind(struct item *item, const struct subscription *sub) MUST_USE;
 
 /* Checks that q, which may be NULL, is not closed for a move or a restore. */
 bool item_check_open(struct item *item, const struct queue *q) MUST_USE;

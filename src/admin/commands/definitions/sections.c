@@ -23,7 +23,8 @@
 #define BYTE_STEPS       4
 #define ITEM_STEPS       (8 * WORK_DECISION_STEPS)
 
-static const struct section *const SECTIONS[] = {&SECTION_KEYS, &SECTION_QUEUES, &SECTION_SCHEDULES,
+static const struct section *const SECTIONS[] = {&SECTION_BINDINGS,      &SECTION_KEYS,
+                                                 &SECTION_QUEUES,        &SECTION_SCHEDULES,
                                                  &SECTION_SUBSCRIPTIONS, &SECTION_TOPICS};
 
 /* On failure, sends an error reply, frees the command and returns NULL. */
@@ -59,7 +60,7 @@ handle_definitions_page(struct command *command)
 static void
 item_done_cb(void *ctx, struct command *command)
 {
-    const struct item *item = ctx;
+    struct item *item = ctx;
     struct json_writer *w = item->w;
     json_array_end(w);
     if (command->exit != EXIT_DONE) {
@@ -76,6 +77,12 @@ item_done_cb(void *ctx, struct command *command)
     }
     if (item->note != NULL)
         json_put_string(w, "note", item->note);
+    if (item->id.size > 0)
+        json_put_text(w, "id", slice_of(item->id.data, item->id.size));
+    if (item->ignored.size > 0)
+        json_put_text(w, "ignored", slice_of(item->ignored.data, item->ignored.size));
+    bytes_fini(&item->id);
+    bytes_fini(&item->ignored);
     if (item->bindings > 0)
         json_put_u64(w, "bindings", item->bindings);
     if (item->is_operator)
@@ -99,6 +106,8 @@ run_item(const struct command *batch,
         .planned = json_tree_get(request, "planned"),
         .has_dlq_item = json_tree_has(request, "dlq"),
         .is_dry_run = batch->options.is_dry_run,
+        .is_foreign = json_tree_has(request, "foreign"),
+        .exported = json_tree_get(request, "exported"),
         .tally = tally,
         .w = w,
     };

@@ -10,6 +10,7 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "ctl/cli/handlers.h"
+#include "ctl/commands/definitions/definitions_rabbitmq.h"
 #include "ctl/commands/definitions/definitions_remote.h"
 #include "ctl/commands/definitions/definitions_stamp.h"
 #include "ctl/transport/access_key.h"
@@ -74,7 +75,7 @@ fail_at(struct run *r,
         if (json_tree_has(node, path->children[i].text))
             node = json_tree_get(node, path->children[i].text);
     }
-    if (node != NULL)
+    if (node != NULL && !r->file.is_foreign)
         (void)snprintf(line, sizeof line, ":%u", node->line);
     if (r->error_count++ < ERRORS_MAX)
         (void)ctl_fail(r->o, code, "%s%s: %.*s: %s", r->path, line,
@@ -97,6 +98,7 @@ report_change(struct run *r, const struct definition *d, const struct json_node 
 {
     const struct json_node *changes = json_tree_get(result, "changes");
     const char *action = json_tree_get(result, "action")->text;
+    const char *name = d->id != NULL ? d->id : d->node->key;
     r->change_count++;
     if (r->o->is_json) {
         json_object_begin(&r->w, NULL);
@@ -104,12 +106,12 @@ report_change(struct run *r, const struct definition *d, const struct json_node 
         json_put_string(&r->w, "kind", d->section->noun);
         if (d->section->has_parents)
             json_put_string(&r->w, "of", d->parent);
-        json_put_string(&r->w, "name", d->node->key);
+        json_put_string(&r->w, "name", name);
         json_put_tree(&r->w, "members", changes);
         json_object_end(&r->w);
         return;
     }
-    bytes_printf(&r->report, "%s %s %s%s%s\n", action, d->section->noun, d->node->key,
+    bytes_printf(&r->report, "%s %s %s%s%s\n", action, d->section->noun, name,
                  d->section->has_parents ? " of " : "", d->parent);
     for (uint32_t i = 0; i < changes->count; i++) {
         const struct json_node *c = &changes->children[i];
@@ -123,8 +125,37 @@ report_change(struct run *r, const struct definition *d, const struct json_node 
 }
 
 static void
+report_skipped(struct run *r)
+{
+    static const char *const parts[][3] = {
+        {"kind", "skip ", ""}, {"name", " ", ""}, {"reason", ": ", "\n"}};
+    for (size_t at = 0; at < r->file.skipped.size;) {
+        if (r->o->is_json)
+            json_object_begin(&r->w, NULL);
+        for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+            struct slice text = slice_from_text((const char *)r->file.skipped.data + at);
+            at += text.size + 1;
+            if (r->o->is_json) {
+                json_put_text(&r->w, parts[i][0], text);
+            } else {
+                bytes_put_text(&r->report, parts[i][1]);
+                printable_put_inline(&r->report, text);
+                bytes_put_text(&r->report, parts[i][2]);
+            }
+        }
+        if (r->o->is_json)
+            json_object_end(&r->w);
+    }
+}
+
+static void
 print_report(struct run *r)
 {
+    if (r->o->is_json && r->file.is_foreign) {
+        json_array_end(&r->w);
+        json_array_begin(&r->w, "skipped");
+    }
+    report_skipped(r);
     if (r->o->is_json) {
         json_array_end(&r->w);
         if (r->code != CTL_DONE) {
@@ -221,6 +252,11 @@ read_file(struct run *r)
                            "%s: %s", r->path, strerror(st == ST_IO ? errno : EFBIG));
     else if (!definitions_parse(slice_of(text.data, text.size), &r->file, &error))
         r->code = ctl_fail(r->o, CTL_USAGE, "%s:%u: %s", r->path, error.line, error.text);
+    else if (r->file.is_foreign && r->o->is_prune)
+        r->code = ctl_fail(r->o, CTL_USAGE,
+                           "%s: --prune would delete the access keys, which a file from RabbitMQ "
+                           "lacks: apply it without --prune, and edit a new export",
+                           r->path);
     bytes_fini(&text);
     for (size_t i = 0; i < r->file.count; i++) {
         r->file.items[i].is_selected = true;
@@ -233,11 +269,45 @@ read_file(struct run *r)
 
 /* --- Passes --- */
 
+/* Lists what the dry run of a foreign object has found to be unsupported. Returns true if that is the
+ * whole object. A conflict with the cluster or a missing permission remains an error. */
+static bool
+skip_unsupported(struct run *r, struct definition *d, const struct json_node *result)
+{
+    const struct json_node *failure = json_tree_get(result, "failure");
+    const struct references refs = definition_references(d);
+    const struct json_node *entry =
+        d->section->is_list ? d->node : json_tree_get(d->node, "declaration");
+    bool is_exchange = d->section->stage == STAGE_TOPICS;
+    long code = strtol(json_tree_get(failure, "exit")->text, NULL, 10);
+    const char *reason = code == CTL_USAGE ? json_tree_get(failure, "error")->text : NULL;
+    if (code == CTL_NOT_FOUND)
+        reason = "its source or destination is missing (RabbitMQ exports no internal exchanges)";
+    for (size_t i = 0; d->section->is_list && i < refs.count; i++) {
+        const char *name = name_plain_text(refs.names[i]);
+        const struct definition *end =
+            definitions_find_item(&r->file, name != refs.names[i] ? "topics" : "queues", name);
+        if (end != NULL && end->is_excluded)
+            reason = "its source or destination is skipped";
+    }
+    d->is_excluded = reason != NULL;
+    if (d->is_excluded)
+        definitions_skip(&r->file, is_exchange ? "exchange" : d->section->noun, entry, reason);
+    else if (json_tree_has(result, "ignored"))
+        definitions_skip(&r->file, is_exchange ? "arguments of exchange" : "arguments of queue",
+                         entry, json_tree_get(result, "ignored")->text);
+    return d->is_excluded;
+}
+
 static bool
 result_cb(const struct definitions_pass *pass, struct definition *d, const struct json_node *result)
 {
     struct run *r = pass->ctx;
     const struct json_node *failure = json_tree_get(result, "failure");
+    if (pass->file->is_foreign && pass->is_dry_run && skip_unsupported(r, d, result))
+        return true;
+    if (d->id == NULL && json_tree_has(result, "id"))
+        d->id = mem_copy_text(json_tree_get(result, "id")->text);
     if (failure->type == JSON_OBJECT) {
         long code = strtol(json_tree_get(failure, "exit")->text, NULL, 10);
         fail_at(r, d, json_tree_get(result, "path"), code != 0 ? (enum ctl_exit)code : CTL_FAILED,
@@ -283,6 +353,19 @@ is_skipped(const struct run *r, const struct json_node *key)
     return false;
 }
 
+/* Marks the list entries of the cluster that the file has too. */
+static void
+exclude_listed(struct run *r)
+{
+    for (size_t i = 0; i < r->file.count; i++) {
+        const struct definition *d = &r->file.items[i];
+        struct definition *live =
+            d->id != NULL ? definitions_find_item(&r->live, d->section->name, d->id) : NULL;
+        if (live != NULL)
+            live->is_excluded = true;
+    }
+}
+
 /* Selects what --prune deletes. If the cluster has an operator's key, one must remain. */
 static void
 select_deletions(struct run *r)
@@ -304,7 +387,7 @@ select_deletions(struct run *r)
                 ctl_note(r->o, "--prune keeps the key %s, because %s", d->node->key,
                          is_removable ? "the file has no usable key with the admin permission on *"
                                       : "this command uses it");
-        } else if (is_removable) {
+        } else if (is_removable && !d->is_excluded) {
             d->is_selected = r->o->is_prune;
             extra++;
         }
@@ -372,10 +455,13 @@ check(struct run *r)
 {
     run_pass(r, &r->file, true);
     check_bindings(r);
+    if (r->file.is_foreign)
+        return;
     if (r->code == CTL_DONE && (r->is_diff || r->o->is_prune || r->has_changed_keys))
         r->code = definitions_fetch(&r->remote, true, &r->live);
     if (r->code != CTL_DONE)
         return;
+    exclude_listed(r);
     select_deletions(r);
     for (size_t i = 0; r->o->is_prune && i < r->file.count; i++)
         check_references(r, &r->file.items[i]);

@@ -3,6 +3,8 @@
 
 #include "base/mem.h"
 #include "base/text/text.h"
+#include "base/text/virtual_host.h"
+#include "ctl/commands/definitions/definitions_rabbitmq.h"
 
 #include <stdio.h>
 
@@ -19,6 +21,44 @@ refer(struct references *r, const char *prefix, const char *name)
     r->count += is_new;
 }
 
+bool
+definitions_store_name(const struct json_node *entry,
+                       const struct json_node *name,
+                       bool is_topic,
+                       char out[STORED_NAME_BYTES + 1])
+{
+    struct bytes raw = {0};
+    struct slice host;
+    bytes_put_text(&raw, name->text);
+    bool is_valid =
+        base64_decode(slice_from_text(json_tree_get(name, "base64")->text), &raw) == ST_OK &&
+        raw.size > 0 && raw.size <= ORIGINAL_NAME_BYTES &&
+        virtual_host_parse(slice_from_text(json_tree_get(entry, "vhost")->text), &host);
+    if (is_valid)
+        (void)virtual_host_store_name(host, slice_of(raw.data, raw.size), is_topic, out);
+    bytes_fini(&raw);
+    return is_valid;
+}
+
+static void
+refer_original(struct references *r,
+               const struct json_node *entry,
+               const struct json_node *name,
+               bool is_topic)
+{
+    char stored[STORED_NAME_BYTES + 1];
+    if (definitions_store_name(entry, name, is_topic, stored))
+        refer(r, "", stored);
+}
+
+/* Refers to the queue or exchange that an argument of the declaration names. */
+static void
+refer_argument(struct references *r, const struct definition *d, const char *name, bool is_topic)
+{
+    const struct json_node *entry = json_tree_get(d->node, "declaration");
+    refer_original(r, entry, json_tree_get(json_tree_get(entry, "arguments"), name), is_topic);
+}
+
 static const char *
 dead_target_of(const struct json_node *queue)
 {
@@ -30,6 +70,24 @@ queue_references_cb(const struct definition *d, struct references *r)
 {
     refer(r, "", d->owner != NULL ? d->owner->key : "");
     refer(r, "", dead_target_of(d->node));
+    size_t count = r->count;
+    refer_argument(r, d, "x-dead-letter-exchange", true);
+    if (r->count == count)
+        refer_argument(r, d, "x-dead-letter-routing-key", false);
+}
+
+static void
+topic_references_cb(const struct definition *d, struct references *r)
+{
+    refer_argument(r, d, "alternate-exchange", true);
+}
+
+static void
+binding_references_cb(const struct definition *d, struct references *r)
+{
+    refer_original(r, d->node, json_tree_get(d->node, "source"), true);
+    refer_original(r, d->node, json_tree_get(d->node, "destination"),
+                   strcmp(json_tree_get(d->node, "destination_type")->text, "exchange") == 0);
 }
 
 static void
@@ -48,10 +106,12 @@ schedule_references_cb(const struct definition *d, struct references *r)
 
 const struct file_section FILE_SECTIONS[] = {
     {"keys", "key", STAGE_KEYS, .has_secrets = true},
-    {"topics", "topic", STAGE_TOPICS, .references_cb = NULL},
+    {"topics", "topic", STAGE_TOPICS, .references_cb = topic_references_cb},
     {"queues", "queue", STAGE_QUEUES, .references_cb = queue_references_cb},
     {"subscriptions", "subscription", STAGE_SUBSCRIPTIONS, .has_parents = true,
      .references_cb = subscription_references_cb},
+    {"bindings", "binding", STAGE_NEW_SUBSCRIPTIONS, .is_list = true,
+     .references_cb = binding_references_cb},
     {"schedules", "schedule", STAGE_SCHEDULES, .has_parents = true,
      .references_cb = schedule_references_cb},
     {.name = NULL},
@@ -78,8 +138,30 @@ const struct json_node *
 definitions_find(const struct definitions *file, const struct definition *d)
 {
     const struct json_node *group = json_tree_get(&file->root, d->section->name);
+    if (d->section->is_list && d->node->key[0] == '\0')
+        return group->type == JSON_ARRAY ? d->node : NULL;
     return member_or_null(d->section->has_parents ? json_tree_get(group, d->parent) : group,
                           d->node->key);
+}
+
+struct definition *
+definitions_find_item(const struct definitions *file, const char *section, const char *name)
+{
+    const struct file_section *s = FILE_SECTIONS;
+    while (strcmp(s->name, section) != 0)
+        s++;
+    for (size_t low = 0, high = file->count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        struct definition *d = &file->items[middle];
+        int order = d->section != s ? (int)(d->section - s) : strcmp(d->node->key, name);
+        if (order == 0)
+            return d;
+        if (order < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return NULL;
 }
 
 /* Returns the dedicated queue whose dead-letter queue has this name, or NULL. */
@@ -143,11 +225,12 @@ fail(struct json_tree_error *error, const struct json_node *node, const char *ru
     return false;
 }
 
-/* Checks that the node and its members are objects. */
+/* Checks that the node and its members are objects. A list may also be an array. */
 static bool
-check_objects(const struct json_node *node, struct json_tree_error *error)
+check_objects(const struct json_node *node, bool is_list, struct json_tree_error *error)
 {
-    const struct json_node *wrong = node->type != JSON_OBJECT ? node : NULL;
+    const struct json_node *wrong =
+        node->type == JSON_OBJECT || (is_list && node->type == JSON_ARRAY) ? NULL : node;
     for (uint32_t i = 0; wrong == NULL && i < node->count; i++)
         if (node->children[i].type != JSON_OBJECT)
             wrong = &node->children[i];
@@ -163,10 +246,10 @@ check_section(const struct json_node *node, struct json_tree_error *error)
         bytes_printf(&rule, "%s %s", s == FILE_SECTIONS ? "unknown section: the sections are" : ",",
                      s->name);
     bytes_put_u8(&rule, 0);
-    bool is_valid =
-        s->name != NULL ? check_objects(node, error) : fail(error, node, (const char *)rule.data);
+    bool is_valid = s->name != NULL ? check_objects(node, s->is_list, error)
+                                    : fail(error, node, (const char *)rule.data);
     for (uint32_t i = 0; is_valid && s->has_parents && i < node->count; i++)
-        is_valid = check_objects(&node->children[i], error);
+        is_valid = check_objects(&node->children[i], false, error);
     bytes_fini(&rule);
     return is_valid;
 }
@@ -190,6 +273,8 @@ definitions_parse(struct slice text, struct definitions *file, struct json_tree_
         return false;
     if (file->root.type != JSON_OBJECT)
         return fail(ret_error, &file->root, "the file must contain a JSON object");
+    if (!definitions_convert_rabbitmq(file, ret_error))
+        return false;
     for (uint32_t i = 0; i < file->root.count; i++)
         if (!check_section(&file->root.children[i], ret_error))
             return false;
@@ -206,8 +291,11 @@ definitions_parse(struct slice text, struct definitions *file, struct json_tree_
 void
 definitions_fini(struct definitions *file)
 {
-    for (size_t i = 0; i < file->count; i++)
+    for (size_t i = 0; i < file->count; i++) {
         mem_free_secret(file->items[i].secret);
+        mem_free(file->items[i].id);
+    }
+    bytes_fini(&file->skipped);
     mem_free(file->items);
     json_tree_fini(&file->root);
 }
@@ -217,8 +305,12 @@ definitions_fini(struct definitions *file)
 void
 definition_put_path(const struct definition *d, struct bytes *out)
 {
-    bytes_printf(out, "%s.%s%s%s", d->section->name, d->parent, d->section->has_parents ? "." : "",
-                 d->node->key);
+    if (d->section->is_list && d->node->key[0] == '\0')
+        bytes_printf(out, "%s.%s -> %s", d->section->name, json_tree_get(d->node, "source")->text,
+                     json_tree_get(d->node, "destination")->text);
+    else
+        bytes_printf(out, "%s.%s%s%s", d->section->name, d->parent,
+                     d->section->has_parents ? "." : "", d->node->key);
 }
 
 static void
@@ -254,6 +346,10 @@ definition_put_item(const struct definitions *file,
         put_planned(file, d, w);
         if (has_dlq_item(file, d))
             json_put_bool(w, "dlq", true);
+        if (file->is_foreign)
+            json_put_bool(w, "foreign", true);
+    } else if (d->section->is_list) {
+        json_put_tree(w, "exported", json_tree_get(d->node, "definition"));
     }
     json_object_end(w);
 }

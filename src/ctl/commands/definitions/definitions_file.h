@@ -38,6 +38,8 @@ struct file_section {
     enum stage stage;
     bool has_parents; /* True if the objects are grouped by their topic or target. */
     bool has_secrets;
+    /* True if the file has an array, whose objects get their names from the leader. */
+    bool is_list;
     void (*references_cb)(const struct definition *d, struct references *r); /* May be NULL. */
 };
 
@@ -53,16 +55,21 @@ struct definition {
     bool is_first;                 /* True for the first object of its parent. */
     /* The state of a diff or apply. */
     uint32_t bindings; /* The leader's "bindings" for a new subscription, otherwise 0. */
+    char *id;          /* The leader's name for an object of a list. Owned, or NULL. */
     enum stage stage;  /* Valid if is_changed is set. */
     bool is_selected;
     bool is_changed;
     bool is_reported;
+    bool is_excluded; /* True if it cannot be applied, or if --prune must keep this list entry. */
 };
 
 struct definitions {
     struct json_node root;
     struct definition *items; /* In the order of FILE_SECTIONS, and then of their names. */
     size_t count;
+    bool is_foreign; /* True if RabbitMQ has exported the file. */
+    /* Three C strings for each part of such a file that is not applied: kind, name and reason. */
+    struct bytes skipped;
 };
 
 /* Parses a file into the zeroed *file. Returns false and fills in ret_error if its syntax or
@@ -81,6 +88,17 @@ const struct json_node *definitions_find(const struct definitions *file,
 /* Returns the queue or topic with this stored name, or NULL. For the dead-letter queue of a
  * dedicated queue, returns the dedicated queue. */
 const struct json_node *definitions_find_queue(const struct definitions *file, const char *stored);
+
+/* Returns the item with this name in a section without parents, or NULL. */
+struct definition *
+definitions_find_item(const struct definitions *file, const char *section, const char *name);
+
+/* Writes the stored name for an original name in the "vhost" of `entry`. Returns false if the host
+ * or the name is invalid. */
+bool definitions_store_name(const struct json_node *entry,
+                            const struct json_node *name,
+                            bool is_topic,
+                            char out[STORED_NAME_BYTES + 1]) MUST_USE;
 
 /* Returns the references of an object, without duplicates. */
 struct references definition_references(const struct definition *d);

@@ -76,7 +76,7 @@ request(struct definitions_remote *r,
 
 /* Returns a row as three consecutive C strings: the parent, the name and the JSON value. */
 static char *
-pack_row(const struct json_node *row, bool is_outline)
+pack_row(const struct file_section *s, const struct json_node *row, bool is_outline)
 {
     const struct json_node *definition = json_tree_get(row, "definition");
     struct bytes out = {0};
@@ -89,6 +89,8 @@ pack_row(const struct json_node *row, bool is_outline)
         json_put_tree(&w, "removable", json_tree_get(row, "removable"));
         json_put_tree(&w, "operator", json_tree_get(row, "operator"));
         json_put_tree(&w, "dedicated", json_tree_get(definition, "dedicated"));
+        if (s->is_list)
+            json_put_tree(&w, "definition", definition);
         json_object_end(&w);
     } else {
         json_put_tree(&w, NULL, definition);
@@ -114,21 +116,22 @@ compare_rows_cb(const void *left, const void *right)
 /* Writes the rows, grouped by their parents. An object that was deleted and created between two
  * pages can have two rows. */
 static void
-put_rows(struct json_writer *w, const struct file_section *s, char **rows, size_t count)
+put_rows(
+    struct json_writer *w, const struct file_section *s, bool is_array, char **rows, size_t count)
 {
     if (count > 0)
         qsort(rows, count, sizeof *rows, compare_rows_cb);
-    json_object_begin(w, s->name);
+    (is_array ? json_array_begin : json_object_begin)(w, s->name);
     for (size_t i = 0; i < count; i++) {
         const char *name = next_string(rows[i]);
         if (s->has_parents && (i == 0 || strcmp(rows[i - 1], rows[i]) != 0))
             json_object_begin(w, rows[i]);
         if (i == 0 || compare_rows_cb(&rows[i - 1], &rows[i]) != 0)
-            json_put_raw(w, name, slice_from_text(next_string(name)));
+            json_put_raw(w, is_array ? NULL : name, slice_from_text(next_string(name)));
         if (s->has_parents && (i + 1 == count || strcmp(rows[i], rows[i + 1]) != 0))
             json_object_end(w);
     }
-    json_object_end(w);
+    (is_array ? json_array_end : json_object_end)(w);
 }
 
 static enum ctl_exit
@@ -149,13 +152,14 @@ fetch_section(struct definitions_remote *r,
         r->is_partial |= json_tree_has(&page, "partial");
         rows = mem_realloc(rows, (count + list->count + 1) * sizeof *rows);
         for (uint32_t i = 0; i < list->count; i++)
-            rows[count++] = pack_row(&list->children[i], is_outline);
+            rows[count++] = pack_row(s, &list->children[i], is_outline);
         (void)snprintf(next, sizeof next, "%s", json_tree_get(&page, "next")->text);
         r->options.given[OPTION_AFTER] = next[0] != '\0';
         json_tree_fini(&page);
     } while (code == CTL_DONE && next[0] != '\0');
     r->options.after = NULL;
-    put_rows(w, s, rows, count);
+    if (count > 0 || !s->is_list)
+        put_rows(w, s, s->is_list && !is_outline, rows, count);
     while (count > 0)
         mem_free(rows[--count]);
     mem_free(rows);

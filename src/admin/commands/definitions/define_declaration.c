@@ -1,0 +1,237 @@
+/* Converts JSON to the request that a client's declaration would produce. */
+#include "admin/commands/definitions/define_declaration.h"
+
+#include "base/text/text.h"
+#include "broker/admin/metadata.h"
+#include "broker/tenant/grants.h"
+#include "diagnostics/declared.h"
+#include "rpc/exchange.h"
+
+bool
+item_parse_text(const struct json_node *node,
+                uint8_t buffer[ORIGINAL_NAME_BYTES],
+                struct slice *ret_text)
+{
+    const struct json_node *encoded = json_tree_get(node, "base64");
+    struct bytes raw = {0};
+    *ret_text = slice_from_text(node->text);
+    if (encoded->type != JSON_STRING)
+        return node->type == JSON_STRING && ret_text->size <= ORIGINAL_NAME_BYTES;
+    bool is_valid = base64_decode(slice_from_text(encoded->text), &raw) == ST_OK &&
+                    raw.size <= ORIGINAL_NAME_BYTES;
+    if (is_valid && raw.size > 0)
+        *ret_text = slice_of(memcpy(buffer, raw.data, raw.size), raw.size);
+    bytes_fini(&raw);
+    return is_valid;
+}
+
+bool
+item_read_host(struct item *item,
+               const struct json_node *object,
+               const char *const *members,
+               struct slice *ret_host)
+{
+    const struct json_node *host = json_tree_get(object, "vhost");
+    for (uint32_t i = 0; !item->is_foreign && i < object->count; i++) {
+        const char *const *known = members;
+        while (*known != NULL && strcmp(*known, object->children[i].key) != 0)
+            known++;
+        if (*known == NULL)
+            return item_fail(item, EXIT_USAGE, "unknown member '%s': see holdfast-definitions(5)",
+                             strlen(object->children[i].key) < 64 ? object->children[i].key
+                                                                  : "...");
+    }
+    return ((host->type == JSON_STRING || !json_tree_has(object, "vhost")) &&
+            virtual_host_parse(slice_from_text(host->text), ret_host)) ||
+           item_fail(item, EXIT_USAGE, "%s", VIRTUAL_HOST_RULE);
+}
+
+static struct argument
+argument_of(const struct json_node *node, uint8_t buffer[ORIGINAL_NAME_BYTES])
+{
+    struct argument a = {.type = ARGUMENT_OTHER, .number = node->type == JSON_TRUE};
+    if (node->type == JSON_TRUE || node->type == JSON_FALSE)
+        a.type = ARGUMENT_BOOLEAN;
+    else if (item_parse_text(node, buffer, &a.text))
+        a.type = ARGUMENT_TEXT;
+    else if (node->type == JSON_NUMBER && json_plain_integer(a.text, &a.number) == ST_OK)
+        a.type = ARGUMENT_INTEGER;
+    return a;
+}
+
+static bool
+read_flag(struct item *item, const char *name, bool *ret_flag)
+{
+    enum json_type type = item_at(item, "declaration", name)->type;
+    *ret_flag = type == JSON_TRUE;
+    return *ret_flag || type == JSON_FALSE || type == JSON_NULL ||
+           item_fail(item, EXIT_USAGE, "the value must be true or false");
+}
+
+/* Lists an unknown argument of a foreign item, and fails any other item. */
+static bool
+ignore_argument(struct item *item, const char *name)
+{
+    int size = (int)utf8_prefix(slice_from_text(name), 64).size;
+    if (!item->is_foreign)
+        return item_fail(item, EXIT_USAGE, "unknown argument '%.*s'", size, name);
+    if (item->ignored.size < OPTIONS_ERROR_BYTES)
+        bytes_printf(&item->ignored, "%s %.*s", item->ignored.size > 0 ? "," : "Holdfast ignores",
+                     size, name);
+    return true;
+}
+
+static bool
+check_argument(struct item *item, struct argument_error error)
+{
+    (void)item_at(item, "declaration", NULL);
+    return error.name == NULL || item_fail(item, EXIT_USAGE, "%s %s", error.name, error.rule);
+}
+
+static bool
+read_queue(struct item *item, struct slice host, struct slice name, struct api_request *r)
+{
+    struct queue_declaration d = {.host = host};
+    uint8_t buffers[QUEUE_ARGUMENTS + 2][ORIGINAL_NAME_BYTES];
+    size_t used = 0;
+    const struct json_node *type = item_at(item, "declaration", "type");
+    const struct json_node *arguments = item_at(item, "declaration", "arguments");
+    if (slice_begins_with(name, GENERATED_NAME_PREFIX))
+        r->flags = 0;
+    /* RabbitMQ 3 exports the name of an Erlang module, which adds nothing to x-queue-type. */
+    if (type->type == JSON_STRING && !slice_begins_with(slice_from_text(type->text), "rabbit_"))
+        (void)declaration_add_argument(&d, slice_from_text("x-queue-type"),
+                                       argument_of(type, buffers[used++]));
+    for (uint32_t i = 0; i < arguments->count; i++) {
+        const struct json_node *m = &arguments->children[i];
+        if (declaration_add_argument(&d, slice_from_text(m->key), argument_of(m, buffers[used])))
+            used++;
+        else if (!ignore_argument(item, m->key))
+            return false;
+    }
+    return read_flag(item, METADATA_DURABLE, &d.is_durable) &&
+           read_flag(item, METADATA_AUTO_DELETE, &d.is_auto_delete) &&
+           check_argument(item, declaration_put_queue(r, &d));
+}
+
+static bool
+read_exchange(struct item *item, struct slice host, struct slice name, struct api_request *r)
+{
+    struct exchange_declaration d = {
+        .host = host, .type = slice_from_text(item_at(item, "declaration", "type")->text)};
+    uint8_t buffers[2][ORIGINAL_NAME_BYTES];
+    const struct json_node *arguments = item_at(item, "declaration", "arguments");
+    for (uint32_t i = 0; i < arguments->count; i++) {
+        const struct json_node *m = &arguments->children[i];
+        if (strcmp(m->key, METADATA_ALTERNATE) == 0)
+            d.alternate = argument_of(m, buffers[0]);
+        else if (strcmp(m->key, METADATA_DELAYED_TYPE) == 0)
+            d.delayed_type = argument_of(m, buffers[1]);
+        else if (!ignore_argument(item, m->key))
+            return false;
+    }
+    if (!read_flag(item, METADATA_DURABLE, &d.is_durable) ||
+        !read_flag(item, METADATA_AUTO_DELETE, &d.is_auto_delete) ||
+        !read_flag(item, METADATA_INTERNAL, &d.is_internal))
+        return false;
+    if (routing_standard_type(name) != ROUTING_NONE &&
+        declaration_standard_difference(name, &d) == NULL)
+        r->flags = 0;
+    return check_argument(item, declaration_put_exchange(r, &d));
+}
+
+static bool
+compare(struct item *item, const struct queue *old, struct slice changes)
+{
+    struct metadata_entry entry;
+    if (!declared_exists(old) && item->is_foreign && old->topic == NULL) {
+        bytes_clear(&item->ignored);
+        bytes_put_text(&item->ignored,
+                       "the queue was created in another way, and keeps its settings");
+        return true;
+    }
+    if (!declared_exists(old))
+        return item_fail(item, EXIT_REFUSED, "'%s' exists without a declaration: delete it first",
+                         item->name);
+    if (!broker_metadata_differs(old, changes, &entry))
+        return true;
+    struct slice name = declaration_argument_name(entry.name);
+    return item_fail(item, EXIT_REFUSED,
+                     "%.*s differs and cannot be changed: specify the current value, or delete "
+                     "'%s' first",
+                     (int)name.size, (const char *)name.data, item->name);
+}
+
+static bool
+prepare(struct item *item, const char *stored, struct slice changes, struct bytes *ret_map)
+{
+    const struct json_node *declaration = item_at(item, "declaration", NULL);
+    struct bytes text = {0};
+    json_tree_print(declaration, false, &text);
+    item_compare(item, NULL, "declaration", slice_from_text(""), slice_of(text.data, text.size));
+    bytes_fini(&text);
+    if (!item_check_code(item, broker_metadata_prepare_declared(item->broker, changes, ret_map)))
+        return false;
+    if (grants_allow_forwarding(item->broker, slice_from_text(stored),
+                                slice_of(ret_map->data, ret_map->size)))
+        return true;
+    command_refuse(item->command, FAILURE_DENIED,
+                   "the key needs the publish permission on the dead-letter or alternate exchange, "
+                   "and consume on the declared object");
+    return false;
+}
+
+static bool
+check_name(struct item *item, const char *stored, const struct api_request *r)
+{
+    struct slice wanted = name_plain(slice_of(r->queue, r->queue_size));
+    if (r->flags & API_MUST_EXIST)
+        return item_fail(item, EXIT_USAGE, "the prefix '" STANDARD_NAME_PREFIX "' is reserved");
+    return slice_equal_text(wanted, name_plain_text(stored)) ||
+           item_fail(item, EXIT_USAGE,
+                     "a definition with this vhost and name must be called '%.*s'",
+                     (int)wanted.size, (const char *)wanted.data);
+}
+
+bool
+item_read_declaration(struct item *item,
+                      const char *stored,
+                      const struct queue *old,
+                      struct bytes *ret_map)
+{
+    bool is_topic = name_is_topic(slice_from_text(stored));
+    const char *const members[] = {"vhost",
+                                   "name",
+                                   "type",
+                                   "arguments",
+                                   METADATA_DURABLE,
+                                   METADATA_AUTO_DELETE,
+                                   is_topic ? METADATA_INTERNAL : NULL,
+                                   NULL};
+    uint8_t buffer[ORIGINAL_NAME_BYTES];
+    struct slice host = {0}, name;
+    if (!json_tree_has(item->definition, "declaration"))
+        return true;
+    const struct json_node *declaration = item_at(item, "declaration", NULL);
+    enum json_type arguments = json_tree_get(declaration, "arguments")->type;
+    if (json_tree_has(item->definition, "dedicated"))
+        return item_fail(item, EXIT_USAGE, "a dedicated queue cannot have a declaration");
+    if (!item_read_host(item, declaration, members, &host))
+        return false;
+    if (!item_parse_text(json_tree_get(declaration, "name"), buffer, &name) || name.size == 0 ||
+        !utf8_is_valid(name))
+        return item_fail(item, EXIT_USAGE, "\"name\" must have 1 to 255 bytes of UTF-8");
+    if (arguments != JSON_OBJECT && arguments != JSON_NULL)
+        return item_fail(item, EXIT_USAGE, "\"arguments\" must be an object");
+    struct api_request *r = declaration_new(API_DECLARE, 0, host, name, is_topic);
+    if (r == NULL)
+        return item_check_code(item, FAILURE_NO_MEMORY);
+    bool is_done =
+        (is_topic ? read_exchange(item, host, name, r) : read_queue(item, host, name, r)) &&
+        check_name(item, stored, r);
+    struct slice changes = slice_of(r->changes.data, r->changes.size);
+    is_done = is_done &&
+              (old != NULL ? compare(item, old, changes) : prepare(item, stored, changes, ret_map));
+    rpc_free(&r->rpc);
+    return is_done;
+}

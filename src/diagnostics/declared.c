@@ -1,0 +1,105 @@
+/* Reads declarations back from the metadata. */
+#include "diagnostics/declared.h"
+
+#include "base/text/printable.h"
+#include "base/text/text.h"
+#include "protocol/content/content.h"
+#include "queue/topic/topic.h"
+#include "rpc/declaration.h"
+
+#define ARGUMENTS_SHOWN_BYTES 1024
+
+static const char *const FLAGS[] = {METADATA_DURABLE, METADATA_EXCLUSIVE, METADATA_AUTO_DELETE,
+                                    METADATA_INTERNAL, NULL};
+
+bool
+declared_exists(const struct queue *q)
+{
+    return q != NULL && metadata_has(metadata_slice(q->metadata), METADATA_HOST);
+}
+
+struct slice
+declared_name(const struct queue *q)
+{
+    return metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
+}
+
+void
+declared_put_text(struct json_writer *w, const char *key, struct slice text)
+{
+    if (text.size == 0 || (utf8_is_valid(text) && memchr(text.data, 0, text.size) == NULL)) {
+        json_put_text(w, key, text);
+        return;
+    }
+    json_put_raw(w, key, slice_from_text("{\"base64\":\""));
+    base64_encode(text, bytes_extend(w->out, base64_encoded_size(text.size)));
+    bytes_put_text(w->out, "\"}");
+}
+
+static void
+put_attribute(struct json_writer *w, struct slice map, const char *name)
+{
+    struct slice value;
+    if (metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(name), &value))
+        declared_put_text(w, name, value);
+}
+
+static void
+put_arguments(struct json_writer *w, const char *key, struct slice map)
+{
+    json_object_begin(w, key);
+    put_attribute(w, map, METADATA_ALTERNATE);
+    put_attribute(w, map, METADATA_DELAYED_TYPE);
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++) {
+        struct argument a;
+        const char *name = declaration_read_argument(map, i, &a);
+        if (a.type == ARGUMENT_INTEGER)
+            json_put_i64(w, name, a.number);
+        else if (a.type == ARGUMENT_BOOLEAN)
+            json_put_bool(w, name, a.number != 0);
+        else if (a.type == ARGUMENT_TEXT)
+            declared_put_text(w, name, a.text);
+    }
+    json_object_end(w);
+}
+
+void
+declared_put(struct json_writer *w, const struct queue *q)
+{
+    struct slice map = metadata_slice(q->metadata);
+    if (!declared_exists(q))
+        return;
+    json_object_begin(w, "declaration");
+    put_attribute(w, map, METADATA_HOST);
+    declared_put_text(w, "name", declared_name(q));
+    put_attribute(w, map, METADATA_ROUTING_TYPE);
+    for (const char *const *flag = FLAGS; *flag != NULL; flag++)
+        if (metadata_has(map, *flag))
+            json_put_bool(w, *flag, true);
+    put_arguments(w, "arguments", map);
+    json_object_end(w);
+}
+
+/* --- Bindings --- */
+
+void
+declared_format_arguments(struct bytes *out, struct slice table)
+{
+    content_put_table(out, table);
+}
+
+void
+declared_describe_binding(struct bytes *out, struct binding binding)
+{
+    struct bytes json = {0};
+    bytes_put_u8(out, '\'');
+    printable_put_inline(out, binding.key);
+    bytes_put_text(out, binding.arguments.size > 0 ? "' " : "'");
+    if (binding.arguments.size > ARGUMENTS_SHOWN_BYTES) {
+        bytes_printf(out, "with %zu bytes of arguments", binding.arguments.size);
+    } else if (binding.arguments.size > 0) {
+        content_put_table(&json, binding.arguments);
+        printable_put_inline(out, slice_of(json.data, json.size));
+    }
+    bytes_fini(&json);
+}
