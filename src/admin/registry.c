@@ -2,6 +2,8 @@
 #include "admin/registry.h"
 
 #include "admin/authz.h"
+#include "base/mem.h"
+#include "base/text/virtual_host.h"
 
 #include <string.h>
 
@@ -31,17 +33,87 @@ command_parse(struct command *command, const struct command_def *def)
     return false;
 }
 
+/* --- Original names --- */
+
+/* Returns the object whose original name, after the prefix of its host, is `name`. Returns NULL if
+ * there is none, or if the caller must not learn of it. */
+static const struct queue *
+find_original(const struct command *command, const char *name, bool is_topic)
+{
+    char stored[STORED_NAME_BYTES + 1];
+    struct slice rest = slice_from_text(name), host = slice_of(name, strcspn(name, "."));
+    if (host.size == 0 || host.size > VIRTUAL_HOST_BYTES || rest.size <= ORIGINAL_NAME_BYTES)
+        host.size = 0; /* The stored name is the same for every division. */
+    else
+        rest = slice_from_text(name + host.size + 1);
+    if (rest.size > ORIGINAL_NAME_BYTES)
+        return NULL;
+    const struct queue *q =
+        state_queue_by_name(replica_state(command->node->replica),
+                            virtual_host_store_name(host, rest, is_topic, stored));
+    return q != NULL && caller_has(command, ACCESS_ANY, q->name) ? q : NULL;
+}
+
+/* If `name`, which may be NULL, is an original name, replaces it in argv and returns the stored
+ * name. Otherwise returns NULL. An existing stored name always means itself. */
+static char *
+replace_original(struct command *command, const char *name, bool is_topic)
+{
+    const struct state *s = replica_state(command->node->replica);
+    if (name == NULL ||
+        (is_topic ? state_topic_by_name : state_queue_by_name)(s, slice_from_text(name)) != NULL)
+        return NULL;
+    const struct queue *q = find_original(command, name, is_topic);
+    if (q == NULL && name_is_topic(slice_from_text(name)))
+        q = find_original(command, name_plain_text(name), true);
+    for (size_t i = 2; q != NULL && i < command->argc; i++) {
+        char *word = command->argv[i];
+        struct bytes replaced = {0};
+        if (strchr(word, '\0') != strchr(name, '\0'))
+            continue;
+        int offset = (int)(name - word); /* The word can be --queue=NAME. */
+        bytes_printf(&replaced, "%.*s%s%c", offset, word,
+                     is_topic ? name_plain_text(q->name) : q->name, 0);
+        mem_free(word);
+        command->argv[i] = (char *)replaced.data;
+        return command->argv[i] + offset;
+    }
+    return NULL;
+}
+
+/* Lets the handlers and their permission checks see only stored names. holdfastctl uses the names
+ * of its internal commands in files and on other clusters too, so they stay as they are. */
+static void
+replace_original_names(struct command *command, const struct command_def *def)
+{
+    struct options *o = &command->options;
+    const char **options[] = {&o->queue, &o->subscription, &o->topic};
+    bool is_topic = strcmp(def->noun, "topic") == 0;
+    char *stored;
+    if (def->is_argv_only)
+        return;
+    for (size_t i = 0; i < sizeof options / sizeof options[0]; i++)
+        if ((stored = replace_original(command, *options[i], options[i] == &o->topic)) != NULL)
+            *options[i] = stored;
+    if ((is_topic || strcmp(def->noun, "queue") == 0 || strcmp(def->noun, "subscription") == 0) &&
+        command->arg_count > 0 &&
+        (stored = replace_original(command, command->args[0], is_topic)) != NULL)
+        command->args[0] = stored;
+}
+
 void
 command_run(struct command *command)
 {
     const struct command_def *def = command_definition(command);
     command->allows_fenced = def != NULL && def->allows_fenced;
-    if (def == NULL) /* holdfastctl matches this message to detect an older node. */
+    if (def == NULL) { /* holdfastctl matches this message to detect an older node. */
         command_fail(command, EXIT_USAGE, "there is no command '%s %s'",
                      command->argc > 0 ? command->argv[0] : "",
                      command->argc > 1 ? command->argv[1] : "");
-    else if (caller_admit(command, &def->permission) && command_parse(command, def))
+    } else if (caller_admit(command, &def->permission) && command_parse(command, def)) {
+        replace_original_names(command, def);
         command->node->command_handlers->bindings[def - COMMANDS].run_cb(command);
+    }
 }
 
 void

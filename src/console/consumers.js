@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { SECOND, ago, count, duration, now, number } from "./format.js";
 import { amount, button, confirmAction, section, table } from "./parts.js";
 
-const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP", sqs: "SQS", smq: "SMQ" };
+const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP", amqp091: "AMQP 0-9-1", sqs: "SQS", smq: "SMQ" };
 
 /** SQS and SMQ consumers poll and have no session. */
 const genericName = ({ session, protocol }) => (session ? `Consumer ${session}` : `${PROTOCOLS[protocol]} consumer`);
@@ -26,6 +26,9 @@ function nameCell(consumer) {
   const { session, client_name, address, state, since_ms, until_ms, last_seen_ms } = consumer;
   const notes = [
     client_name && session && `consumer ${session}`,
+    consumer.channel && `channel ${consumer.channel}`,
+    consumer.consumer_tag && `tag ${consumer.consumer_tag}`,
+    consumer.role,
     state === "connected" && `connected for ${duration(now() - since_ms)}`,
     state === "polling" && `last request ${ago(last_seen_ms)}`,
   ];

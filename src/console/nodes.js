@@ -7,7 +7,13 @@ import { pager } from "./pager.js";
 import { amount, head, mark, queueLink, section, table } from "./parts.js";
 import { advice } from "./problems.js";
 
-const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP", sqs: "SQS, SNS or SMQ", admin: "Admin API" };
+const PROTOCOLS = {
+  websocket: "WebSocket",
+  amqp: "AMQP",
+  amqp091: "AMQP 0-9-1",
+  sqs: "SQS, SNS or SMQ",
+  admin: "Admin API",
+};
 const LIST = new Intl.ListFormat("en-GB");
 
 const isDown = (node) => node.role === "unreachable";
@@ -106,13 +112,18 @@ const problemItem = (problem) =>
     h("p", h("b", problem.node ? `Node ${problem.node}` : "Cluster"), `: ${problem.text}`, h("small", advice(problem))),
   );
 
+const channels = ({ name, vhost, channels: open, blocked }) => [
+  vhost && h("small", [name, `vhost ${vhost}`, count(open, "channel")].filter(Boolean).join(", ")),
+  blocked && h("small.warn", "Publishing is blocked"),
+];
+
 function connectionTable(rows, empty) {
   const protocol = (row) => [PROTOCOLS[row.protocol] ?? row.protocol, !row.tls && [" ", h("span.badge", "no TLS")]];
   const key = (row) => row.access_key ?? (row.queue ? h("span.soft", "Queue password") : amount(null));
   return table({
     label: "Connections",
     columns: [
-      { title: "Address", kind: "name", cell: (row) => [row.address, h("small.narrow", protocol(row))] },
+      { title: "Address", kind: "name", cell: (row) => [row.address, h("small.narrow", protocol(row)), channels(row)] },
       { title: "Protocol", kind: "mid", cell: protocol },
       { title: "Access key", cell: key },
       { title: "Queue", kind: "mid", cell: (row) => (row.queue ? queueLink(row.queue) : amount(null)) },

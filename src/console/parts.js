@@ -23,7 +23,12 @@ export function mark(severity = "fine") {
 export const head = (...children) => h("div.head", children);
 export const section = (title, extra, ...children) => h("section", head(h("h2", title), extra), children);
 export const amount = (n, severity) => h("span", { class: n ? severity : "zero" }, n == null ? "–" : number(n));
-export const queueLink = (name) => h("a", { href: route(...targetParts(name)) }, name);
+export const queueLink = (name, original) => h("a", { href: route(...targetParts(name)) }, shownName(name, original));
+
+/** Returns the name that an AMQP 0-9-1 client has declared, isolated from the direction of the text around it. */
+export const shownName = (name, original) => (original?.trim() ? h("bdi", original) : name);
+/** Returns a line with the stored name, if shownName() differs from it. */
+export const storedName = (name, original) => original && original !== name && h("small", `Stored as ${name}`);
 
 /** Returns a description list of [name, value] pairs. Pairs without a value are omitted. */
 export function detailList(pairs) {

@@ -9,7 +9,7 @@ import { h } from "./dom.js";
 import { capitalize, count, number, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
-import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
+import { amount, confirmAction, button, head, localButton, mainButton, mark, section, shownName } from "./parts.js";
 import { advice } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
@@ -140,7 +140,7 @@ export function queueScreen(name) {
     const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || ownsOnlyTopic);
     return [
       head(
-        h("div.title", h("h1", name), badges(queue)),
+        h("div.title", h("h1", shownName(name, queue.original_name)), badges(queue)),
         localButton("Connect", () => openConnectDialog(name, queue.kind)),
         maySend && button("Send a test message", () => openTestMessageDialog(name)),
         queue.kind !== "dlq" && newScheduleButton(name),

@@ -7,7 +7,19 @@ import { openNewQueueDialog } from "./create.js";
 import { h } from "./dom.js";
 import { count, duration, number, rate, route, size } from "./format.js";
 import { pager } from "./pager.js";
-import { amount, buttonRow, filterField, head, mainButton, mark, queueLink, section, table } from "./parts.js";
+import {
+  amount,
+  buttonRow,
+  filterField,
+  head,
+  mainButton,
+  mark,
+  queueLink,
+  section,
+  shownName,
+  storedName,
+  table,
+} from "./parts.js";
 import { draw, refresh } from "./screen.js";
 
 export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_ms) : amount(null));
@@ -22,10 +34,11 @@ export const badges = (queue) => [
   queue.topic && h("span.badge", { title: `A subscription of the topic ${queue.topic}` }, "Subscription"),
   !queue.topic && queue.binding_count > 1 && h("span.badge", `${queue.binding_count} topics`),
   isPaused(queue) && h("span.badge.paused", "Paused"),
+  storedName(queue.queue, queue.original_name),
 ];
 
 function nameCell(queue) {
-  const link = h("a.row", { href: route("queue", queue.queue) }, queue.queue);
+  const link = h("a.row", { href: route("queue", queue.queue) }, shownName(queue.queue, queue.original_name));
   return h("div.marked", mark(queue.severity), h("div", link, " ", badges(queue)));
 }
 
@@ -70,7 +83,8 @@ export function queueTable({ isBrief = false } = {}) {
 
   function compare(a, b) {
     const { field } = sortedBy;
-    return field === "queue" ? a.queue.localeCompare(b.queue) : (b[field] ?? 0) - (a[field] ?? 0);
+    const name = (row) => row.original_name ?? row.queue;
+    return field === "queue" ? name(a).localeCompare(name(b)) : (b[field] ?? 0) - (a[field] ?? 0);
   }
 
   return {
@@ -112,7 +126,7 @@ function allQueuesScreen() {
     table({
       label: "Queues",
       columns: [
-        { title: "Queue", kind: "name", cell: (row) => [queueLink(row.queue), " ", badges(row)] },
+        { title: "Queue", kind: "name", cell: (row) => [queueLink(row.queue, row.original_name), " ", badges(row)] },
         { title: "Messages", kind: "n", cell: (row) => amount(row.messages) },
         { title: "In flight", kind: "n mid", cell: (row) => amount(row.unacknowledged) },
         { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },

@@ -2,7 +2,18 @@
 import { runCommand, may, maySee } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, route, topicName } from "./format.js";
-import { amount, button, confirmAction, field, form, section, selectField, table } from "./parts.js";
+import {
+  amount,
+  button,
+  confirmAction,
+  field,
+  form,
+  section,
+  selectField,
+  shownName,
+  storedName,
+  table,
+} from "./parts.js";
 import { openReplayDialog } from "./replay.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
@@ -10,7 +21,8 @@ const FORM_TEXTS = { raw: "Raw SNS delivery", sns: "Delivered in the SNS envelop
 
 export const ownsTopic = (topic) => may(topicName(topic), "manage", "admin");
 
-function filterText({ kinds, prefix, policy, policy_scope, selector }) {
+function filterText({ kinds, prefix, policy, policy_scope, selector, binding_keys }) {
+  if (binding_keys) return ["Binding keys: ", h("code", binding_keys)];
   if (selector) return ["JMS selector: ", h("code", selector)];
   if (policy) return [`Filter policy on the ${policy_scope}: `, h("code", policy)];
   const conditions = [kinds && `kinds ${kinds}`, prefix && `subject prefix ${prefix}`];
@@ -109,7 +121,13 @@ export function subscriptionButtons(row, label, replay) {
 /** Returns the section of the queue screen that lists the queue's topics, or null if the queue has none. */
 export function topicsOfQueue({ queue, bindings, binding_count: all }) {
   if (bindings.length === 0) return null;
-  const link = (topic) => (maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, topic) : topic);
+  const link = ({ topic, original_source: original }) => {
+    const name = shownName(topic, original);
+    return [
+      maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, name) : name,
+      storedName(topic, original),
+    ];
+  };
   const replay = ({ topic }) =>
     action(async () => {
       const details = maySee(topicName(topic)) ? await runCommand("topic/inspect", { name: topic }) : undefined;
@@ -121,7 +139,7 @@ export function topicsOfQueue({ queue, bindings, binding_count: all }) {
     table({
       label: "Topics",
       columns: [
-        { title: "Topic", kind: "name", cell: (row) => h("div", link(row.topic), subscriptionNotes(row)) },
+        { title: "Topic", kind: "name", cell: (row) => h("div", link(row), subscriptionNotes(row)) },
         { title: "Missed", kind: "n mid", cell: (row) => amount(row.missed, "warn") },
         { kind: "do", cell: (row) => subscriptionButtons(row, `${queue} from ${row.topic}`, replay(row)) },
       ],

@@ -1,11 +1,14 @@
-// The tags of a queue or topic, and the SQS and SNS attributes that are stored without having an effect.
+// The declaration and the tags of a queue or topic, and the SQS and SNS attributes that have no effect.
 import { h } from "./dom.js";
 import { section } from "./parts.js";
 
-export function tagList({ tags, attributes_without_effect: stored }) {
+export function tagList({ declaration, tags, attributes_without_effect: stored }) {
   const item = ([name, value]) => h("li.setting.tag", h("span", name), h("b", value));
   const entries = Object.entries(tags);
+  const text = ([name, value]) => [name, typeof value === "string" && value ? value : JSON.stringify(value)];
+  const declared = ({ arguments: more, ...fields }) => Object.entries({ ...fields, ...more }).map(text);
   return [
+    declaration && section("Declaration", null, h("ul", declared(declaration).map(item))),
     entries.length > 0 && section("Tags", null, h("ul", entries.map(item))),
     stored.length > 0 &&
       section(

@@ -1,18 +1,46 @@
 // The list of topics, and the screen for one topic with its subscriptions and archive.
-import { runCommand, may, maySomewhere } from "./api.js";
+import { runCommand, may, maySee, maySomewhere } from "./api.js";
 import { openConnectDialog } from "./connect.js";
 import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
 import { count, number, rate, route, size, topicName } from "./format.js";
 import { pager } from "./pager.js";
-import { amount, button, head, localButton, mainButton, mark, queueLink, section, table } from "./parts.js";
+import {
+  amount,
+  button,
+  head,
+  localButton,
+  mainButton,
+  mark,
+  queueLink,
+  section,
+  shownName,
+  storedName,
+  table,
+} from "./parts.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
 import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
 import { isRecent, taskList } from "./tasks.js";
 import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
+
+const exchangeBadge = ({ exchange_type: type }) => type && h("span.badge", `Exchange: ${type}`);
+
+const topicCell = (row) => [
+  h("a.row", { href: route("topic", row.topic) }, shownName(row.topic, row.original_name)),
+  row.exchange_type && [" ", exchangeBadge(row)],
+  storedName(row.topic, row.original_name),
+];
+
+const UNROUTABLE = { title: "Unroutable", kind: "n", cell: (row) => amount(row.unroutable, "warn") };
+
+/** Returns the names of a subscription's queue or exchange. Only a visible one gets a link. */
+function destination({ subscription: name, original_destination: original }, hasCounters) {
+  const isVisible = hasCounters || (name.startsWith(topicName("")) && maySee(name));
+  return [(isVisible ? queueLink : shownName)(name, original), storedName(name, original)];
+}
 
 export function topicsScreen() {
   const list = pager("topic/list", "topics");
@@ -24,9 +52,10 @@ export function topicsScreen() {
       table({
         label: "Topics",
         columns: [
-          { title: "Topic", kind: "name", cell: ({ topic }) => h("a.row", { href: route("topic", topic) }, topic) },
+          { title: "Topic", kind: "name", cell: topicCell },
           { title: "Subscriptions", kind: "n", cell: (row) => amount(row.subscriptions) },
           { title: "Published", kind: "n mid", cell: (row) => amount(row.published) },
+          page.rows.some((row) => row.exchange_type) && UNROUTABLE,
           { title: "Archived", kind: "n", cell: (row) => amount(row.archive_messages) },
           { title: "Size", kind: "n mid", cell: (row) => size(row.archive_bytes ?? 0) },
         ],
@@ -40,7 +69,7 @@ export function topicsScreen() {
 }
 
 function subscriptionName(row) {
-  const name = row.kind ? queueLink(row.queue) : row.queue; // The kind is absent if the queue is missing or hidden.
+  const name = destination(row, row.kind); // The kind is absent if the queue is missing or hidden.
   return h("div.marked", mark(row.queue_missing ? "warn" : row.severity), h("div", name, subscriptionNotes(row)));
 }
 
@@ -48,11 +77,12 @@ function subscriptions(topic) {
   const { topic: name, subscriptions: rows, subscription_count: all } = topic;
   const buttons = (row) => subscriptionButtons(row, row.queue, () => openReplayDialog(row.queue, name, topic));
   return section(
-    "Subscriptions",
-    ownsTopic(name) && [
-      maySomewhere("manage", "admin") && button("Bind a queue", () => openBindDialog({ topic: name })),
-      maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
-    ],
+    topic.exchange_type ? "Bindings" : "Subscriptions",
+    !topic.exchange_type &&
+      ownsTopic(name) && [
+        maySomewhere("manage", "admin") && button("Bind a queue", () => openBindDialog({ topic: name })),
+        maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
+      ],
     table({
       label: "Subscriptions",
       columns: [
@@ -79,7 +109,7 @@ function subscriptions(topic) {
 export function subscriptionsScreen(topic) {
   const list = pager("subscription/list", "subscriptions", { topic });
   const title = `Subscriptions of ${topic}`;
-  const name = (row) => [row.messages == null ? row.subscription : queueLink(row.subscription), subscriptionNotes(row)];
+  const name = (row) => [destination(row, row.messages != null), subscriptionNotes(row)];
   const view = (page) =>
     h(
       "div.column",
@@ -121,7 +151,12 @@ export function topicScreen(name) {
     return h(
       "div.column",
       head(
-        h("h1", name),
+        h(
+          "div.title",
+          h("h1", shownName(name, topic.original_name)),
+          exchangeBadge(topic),
+          storedName(name, topic.original_name),
+        ),
         localButton("Connect", () => openConnectDialog(name, "topic")),
         may(topicName(name), "publish") &&
           button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
@@ -130,7 +165,7 @@ export function topicScreen(name) {
       h(
         "p.lead",
         topic.in > 0 ? `${rate(topic.in)} messages are published per second. ` : "No messages are being published. ",
-        archive,
+        topic.exchange_type ? `${count(topic.unroutable, "message was", "messages were")} unroutable.` : archive,
       ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),

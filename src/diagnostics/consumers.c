@@ -7,6 +7,8 @@
 #include "broker/admin/operate.h"
 #include "broker/delivery/selective.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/standby.h"
+#include "diagnostics/declared.h"
 #include "diagnostics/sample.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
@@ -97,6 +99,8 @@ consumer_find_pollers(const struct queue *q, uint64_t now_ms)
 const char *
 consumer_protocol(const struct consumer_row *row)
 {
+    if (row->identity->channel != 0)
+        return "amqp091";
     if (row->session != NULL)
         return row->session->is_link ? "amqp" : "websocket";
     return row->identity->via == VIA_SMQ ? "smq" : "sqs";
@@ -138,9 +142,12 @@ consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now
     const struct session *x = row->session;
     json_object_begin(w, NULL);
     json_put_string(w, "queue", x != NULL ? x->queue->name : row->poller->queue->name);
+    declared_put_alias(w, "original_name", x != NULL ? x->queue : row->poller->queue);
     if (x != NULL) {
+        uint64_t prefetch;
+        put_known(w, "role", standby_describe(x, &prefetch));
         json_put_u64(w, "session", x->number);
-        json_put_u64(w, "capacity", x->capacity);
+        json_put_u64(w, "capacity", prefetch > 0 ? min_u64(prefetch, x->capacity) : x->capacity);
         json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));
         if (x->is_saved)
             json_put_u64(w, "until_ms", session_deadline_ms(x));
@@ -154,6 +161,9 @@ consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now
     json_put_string(w, "state", consumer_state(row));
     if (row->identity->address[0] != '\0')
         json_put_text(w, "address", shown_address(row->identity->address));
+    if (row->identity->channel != 0)
+        json_put_u64(w, "channel", row->identity->channel);
+    put_known(w, "consumer_tag", row->identity->tag);
     put_known(w, "client_name", row->identity->name);
     put_known(w, "client_library", row->identity->library);
     put_known(w, "access_key", row->identity->access_key);

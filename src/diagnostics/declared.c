@@ -4,6 +4,7 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "protocol/content/content.h"
+#include "queue/forward_fields.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 
@@ -80,6 +81,85 @@ declared_put(struct json_writer *w, const struct queue *q)
     json_object_end(w);
 }
 
+/* --- Views --- */
+
+void
+declared_put_summary(struct json_writer *w, const struct queue *q)
+{
+    struct slice map = metadata_slice(q->metadata);
+    if (!declared_exists(q))
+        return;
+    json_put_text(w, "vhost", metadata_attribute(map, METADATA_HOST));
+    json_put_text(w, "original_name", declared_name(q));
+    if (!topic_is_exchange(q))
+        return;
+    json_put_text(w, "exchange_type", metadata_attribute(map, METADATA_ROUTING_TYPE));
+    json_put_u64(w, "unroutable", q->totals.unroutable);
+}
+
+static bool
+has_alias(const struct queue *q)
+{
+    return q != NULL && !slice_equal_text(declared_name(q), name_plain_text(q->name));
+}
+
+void
+declared_put_alias(struct json_writer *w, const char *key, const struct queue *q)
+{
+    if (has_alias(q))
+        json_put_text(w, key, declared_name(q));
+}
+
+static void
+put_quoted(struct bytes *out, const char *before, struct slice text)
+{
+    bytes_printf(out, "%s'", before);
+    printable_put_inline(out, text);
+    bytes_put_u8(out, '\'');
+}
+
+void
+declared_describe_alias(struct bytes *out, const struct queue *q)
+{
+    if (!has_alias(q))
+        return;
+    put_quoted(out, " (", declared_name(q));
+    bytes_put_u8(out, ')');
+}
+
+void
+declared_describe(struct bytes *out, const struct queue *q)
+{
+    struct slice map = metadata_slice(q->metadata);
+    struct forward_target target;
+    struct bytes arguments = {0};
+    struct json_writer w;
+    if (!declared_exists(q))
+        return;
+    put_quoted(out, "\ndeclared as ", declared_name(q));
+    put_quoted(out, " in vhost ", metadata_attribute(map, METADATA_HOST));
+    if (topic_is_exchange(q))
+        put_quoted(out, ", exchange of type ", metadata_attribute(map, METADATA_ROUTING_TYPE));
+    for (const char *const *flag = FLAGS; *flag != NULL; flag++)
+        if (metadata_has(map, *flag))
+            bytes_printf(out, ", %s", *flag);
+    json_write_begin(&w, &arguments);
+    put_arguments(&w, NULL, map);
+    if (arguments.size > strlen("{}")) {
+        bytes_put_text(out, "\narguments ");
+        printable_put_inline(out, slice_of(arguments.data, arguments.size));
+    }
+    bytes_fini(&arguments);
+    if (!forward_target_get(map, &target))
+        return;
+    if (target.exchange.size > 0)
+        put_quoted(out, "\ndead letters go to the exchange ", target.exchange);
+    else
+        bytes_put_text(out, "\ndead letters go to the default exchange");
+    if (target.has_key)
+        put_quoted(out, " with the routing key ", target.key);
+}
+
 /* --- Bindings --- */
 
 void
@@ -88,18 +168,31 @@ declared_format_arguments(struct bytes *out, struct slice table)
     content_put_table(out, table);
 }
 
-void
-declared_describe_binding(struct bytes *out, struct binding binding)
+static void
+describe_binding(struct bytes *out, struct binding binding)
 {
     struct bytes json = {0};
-    bytes_put_u8(out, '\'');
-    printable_put_inline(out, binding.key);
-    bytes_put_text(out, binding.arguments.size > 0 ? "' " : "'");
+    put_quoted(out, out->size > 0 ? ", " : "", binding.key);
     if (binding.arguments.size > ARGUMENTS_SHOWN_BYTES) {
-        bytes_printf(out, "with %zu bytes of arguments", binding.arguments.size);
+        bytes_printf(out, " with %zu bytes of arguments", binding.arguments.size);
     } else if (binding.arguments.size > 0) {
+        bytes_put_u8(&json, ' ');
         content_put_table(&json, binding.arguments);
         printable_put_inline(out, slice_of(json.data, json.size));
     }
     bytes_fini(&json);
+}
+
+void
+declared_describe_bindings(struct bytes *out, struct slice filter, size_t max_bytes)
+{
+    struct slice rest = bindings_list(filter);
+    struct bytes line = {0};
+    struct binding binding;
+    while (line.size <= max_bytes && bindings_next(&rest, &binding))
+        describe_binding(&line, binding);
+    bytes_put_slice(out, utf8_prefix(slice_of(line.data, line.size), max_bytes));
+    if (line.size > max_bytes)
+        bytes_put_text(out, "...");
+    bytes_fini(&line);
 }

@@ -17,10 +17,20 @@ struct slice declared_name(const struct queue *q);
 void declared_put_text(struct json_writer *w, const char *key, struct slice text);
 /* Writes the member "declaration" of holdfast-definitions(5), if q has one. */
 void declared_put(struct json_writer *w, const struct queue *q);
+/* If q has a declaration, writes "vhost" and "original_name", and the type and the counter of
+ * unroutable messages of an exchange. */
+void declared_put_summary(struct json_writer *w, const struct queue *q);
+/* Writes the original name of q, which may be NULL, if it differs from the stored name. */
+void declared_put_alias(struct json_writer *w, const char *key, const struct queue *q);
+/* Appends the same name as printable text in parentheses. */
+void declared_describe_alias(struct bytes *out, const struct queue *q);
+/* Appends lines that describe the declaration of q, if it has one. */
+void declared_describe(struct bytes *out, const struct queue *q);
 
 /* Appends the arguments of a binding as a JSON object, which does not preserve all types. */
 void declared_format_arguments(struct bytes *out, struct slice table);
-/* Appends the key and the arguments of a binding as printable text. */
-void declared_describe_binding(struct bytes *out, struct binding binding);
+/* Appends the keys and arguments of a FILTER_BINDINGS text as one printable line. After max_bytes,
+ * the line ends with "...". */
+void declared_describe_bindings(struct bytes *out, struct slice filter, size_t max_bytes);
 
 #endif

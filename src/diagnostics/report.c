@@ -6,6 +6,7 @@
 #include "broker/admin/operate.h"
 #include "broker/work.h"
 #include "diagnostics/consumers.h"
+#include "diagnostics/declared.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/problem_text.h"
@@ -343,6 +344,7 @@ static void
 put_row(struct report *r, const struct queue *q, const struct monitored_queue *sq)
 {
     json_put_string(&r->w, "queue", q->name);
+    declared_put_summary(&r->w, q);
     put_subscription_summary(r, q);
     put_counters(r, q, sq);
 }
@@ -385,6 +387,15 @@ traffic_score(const struct monitored_queue *sq)
            (messages < UINT32_MAX ? messages : UINT32_MAX);
 }
 
+static bool
+has_in_name(const struct queue *q, const char *match)
+{
+    if (strstr(q->name, match) != NULL)
+        return true;
+    struct slice original = declared_name(q);
+    return memmem(original.data, original.size, match, strlen(match)) != NULL;
+}
+
 static void
 survey_queue(struct report *r,
              const struct queue *q,
@@ -401,7 +412,7 @@ survey_queue(struct report *r,
                                       .queue = q->number});
     if (f->task_ms != 0)
         ranking_offer(&y->tasks, (struct ranked){.score = f->task_ms, .queue = q->number});
-    if (match == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
+    if (match == NULL || !has_in_name(q, match) || !is_listed(r, q))
         return;
     const struct monitored_queue sq = monitor_read(r->monitor, stored);
     sum_add(&y->total, &sq);
@@ -593,6 +604,7 @@ report_topic(struct report *r, const struct queue *q)
 {
     const struct monitored_queue sq = resample(r, q);
     json_put_string(&r->w, "topic", name_plain_text(q->name));
+    declared_put_summary(&r->w, q);
     if (rates_has_rates(&sq.rates))
         rates_put_rate(&r->w, "in", rates_rate(&sq.rates, FLOW_IN));
     json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);

@@ -3,6 +3,7 @@
 
 #include "base/text/text.h"
 #include "base/topic_name.h"
+#include "diagnostics/declared.h"
 #include "queue/metadata_fields.h"
 #include "queue/topic/topic.h"
 
@@ -48,6 +49,14 @@ subscription_put(struct json_writer *w, const struct subscription *sub, size_t p
     const struct subscription_fields *f = &sub->fields;
     json_put_text(w, "subscription", f->queue);
     json_put_string(w, "topic", name_plain_text(sub->topic->name));
+    declared_put_alias(w, "original_source", sub->topic);
+    declared_put_alias(w, "original_destination", subscription_receiver(sub));
+    if (f->options.language == FILTER_BINDINGS) {
+        struct bytes keys = {0};
+        declared_describe_bindings(&keys, f->options.filter, policy_bytes);
+        json_put_text(w, "binding_keys", slice_of(keys.data, keys.size));
+        bytes_fini(&keys);
+    }
     json_put_string(w, "state", subscription_state_name(sub));
     if (sub->fields.grantor.size > 0 && !grantor_is_operator(sub->fields.grantor))
         json_put_text(w, "grantor", sub->fields.grantor);

@@ -2,6 +2,7 @@
 // them is slow. Each test creates its own queues, and verifies the effect of a button with holdfastctl or a client.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
+import { closeAll, connect, consume, openChannel, publish } from "../e2e/amqp091/support.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { Tab, isFull, launch } from "./browser.mjs";
 import { Queue, runSnippet } from "./clients.mjs";
@@ -622,6 +623,25 @@ describe("the console", () => {
     await tab.sees("Its subscribed queues remain, but lose their lag.");
     await tab.answer(/^Delete it with/);
     ctl("queue", "delete", "board", "--yes");
+  });
+
+  it("shows exchanges, bindings and channels under their original names, as text", async (t) => {
+    t.after(closeAll);
+    const [exchange, queue] = ["Shop:<b>Paid</b>", "<img src=x>@host"];
+    const channel = await openChannel(await connect(served.amqp, { vhost: "shop" }));
+    await channel.assertExchange(exchange, "topic", { autoDelete: true });
+    await channel.assertQueue(queue, { exclusive: true, deadLetterExchange: "retry" });
+    await channel.bindQueue(queue, exchange, "<i>.#");
+    await consume(channel, queue, { consumerTag: "worker" });
+    await publish(channel, exchange, "other", "a");
+    await tab.visit("topics", "Exchange: topic");
+    await tab.link(exchange).click();
+    for (const text of ["1 message was unroutable", "'<i>.#'", "Stored as shop.Shop__b_Paid"]) await tab.sees(text);
+    await tab.examineIfFull("exchange");
+    await tab.link(queue).click();
+    for (const text of ["channel 1, tag worker", "x-dead-letter-exchange", exchange]) await tab.sees(text);
+    await tab.examineIfFull("declared-queue");
+    await tab.visit("nodes", "vhost shop, 1 channel");
   });
 
   it("shows the tags of a queue as text", async () => {

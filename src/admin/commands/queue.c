@@ -8,6 +8,7 @@
 #include "admin/commands/topic.h"
 #include "admin/page.h"
 #include "broker/delivery/dead_letters.h"
+#include "diagnostics/declared.h"
 #include "diagnostics/report.h"
 #include "queue/fence.h"
 #include "queue/message/ledger.h"
@@ -30,6 +31,7 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
     broker_queue_live(replica_broker(command->node->replica), q, &live);
     live.columns[STATS_DELAYED] -= live.retrying;
     json_put_string(w, "queue", q->name);
+    declared_put_summary(w, q);
     json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
     const char *purpose = reserved_name_purpose(slice_from_text(q->name));
     if (purpose != NULL)
@@ -203,6 +205,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
     put_queue(&w, command, q);
     bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), name_plain_text(q->name),
                  q->tier == TIER_DEV ? "dev" : "standard");
+    declared_describe(&command->text, q);
     describe_purpose(command, slice_from_text(q->name));
     if (q->is_paused)
         bytes_printf(&command->text, "\ndelivery is paused: 'queue resume %s' resumes it", q->name);

@@ -16,6 +16,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
+#include "diagnostics/declared.h"
 
 #include <string.h>
 
@@ -267,6 +268,11 @@ describe_options(struct bytes *text,
     const struct filter_parts parts = filter_parts_of(options);
     struct slice kinds = parts.kinds.size > 0 ? parts.kinds : slice_from_text("(all)");
     struct slice prefix = parts.prefix.size > 0 ? parts.prefix : slice_from_text("(none)");
+    if (options->language == FILTER_BINDINGS) {
+        bytes_put_text(text, "binding keys ");
+        declared_describe_bindings(text, options->filter, policy_bytes);
+        return;
+    }
     bytes_printf(text, "form %s, ", delivery_form_name(options->form));
     if (parts.selector.size > 0) {
         bytes_put_text(text, "selector ");
@@ -294,8 +300,14 @@ static void
 describe(struct bytes *text, const struct subscription *sub, bool is_of_topic, size_t policy_bytes)
 {
     struct slice fallback = sub->fields.options.fallback;
-    bytes_printf(text, "\n%s %s, ", is_of_topic ? "queue" : "topic",
-                 is_of_topic ? subscription_queue_name(sub) : topic_name_of(sub));
+    const struct queue *end = is_of_topic ? subscription_receiver(sub) : sub->topic;
+    bytes_printf(text, "\n%s %s",
+                 topic_is_exchange(end) ? "exchange"
+                 : is_of_topic          ? "queue"
+                                        : "topic",
+                 is_of_topic ? name_plain_text(subscription_queue_name(sub)) : topic_name_of(sub));
+    declared_describe_alias(text, end);
+    bytes_put_text(text, ", ");
     describe_options(text, &sub->fields.options, policy_bytes);
     bytes_printf(text, "\n  %s: lag %llu, missed %llu", subscription_state_name(sub),
                  (unsigned long long)subscription_lag(sub),

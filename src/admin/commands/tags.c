@@ -5,6 +5,7 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "broker/admin/metadata.h"
+#include "diagnostics/declared.h"
 
 #include <string.h>
 
@@ -59,6 +60,7 @@ has_attribute(const struct queue *q, const char *name)
 void
 command_put_metadata(struct json_writer *w, const struct queue *q)
 {
+    declared_put(w, q);
     put_entries(w, "tags", q, METADATA_TAG);
     put_entries(w, "attributes", q, METADATA_ATTRIBUTE);
     json_array_begin(w, "attributes_without_effect");

@@ -10,6 +10,7 @@
 #include "base/text/plural.h"
 #include "broker/time_lag.h"
 #include "broker/topic/topics.h"
+#include "diagnostics/declared.h"
 
 #include <string.h>
 
@@ -33,8 +34,6 @@ put_topic(const struct command *command, struct json_writer *w, const struct que
     json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "subscriptions", q->topic->subscription_count);
     json_put_u64(w, "published", q->topic->end.sequence - 1);
-    if (topic_is_exchange(q))
-        json_put_u64(w, "unroutable", q->totals.unroutable);
     json_put_u64(w, "archive_messages", archived(q->topic));
     json_put_u64(w, "archive_bytes", topic_archive_bytes(q->topic));
     json_put_u64(w, "archive_since_ms", topic_replayable_since_ms(q, now_ms(command)));
@@ -65,6 +64,7 @@ list_topic(struct page *p, const struct name_entry *e)
         return;
     json_object_begin(&p->w, NULL);
     put_topic(p->command, &p->w, e->queue);
+    declared_put_summary(&p->w, e->queue);
     json_object_end(&p->w);
 }
 

@@ -126,3 +126,16 @@ standby_check(const struct leader_queue *lq)
     }
     return count == consumers_count(lq) ? NULL : "the count of passive links is wrong";
 }
+
+const char *
+standby_describe(const struct session *x, uint64_t *ret_prefetch)
+{
+    const struct consumer *consumer = consumer_of(x);
+    *ret_prefetch = 0;
+    if (consumer == NULL)
+        return "";
+    if (consumer_is_passive(consumer))
+        return "passive";
+    *ret_prefetch = consumer->credit.window;
+    return consumer->is_standby ? "standby" : is_exclusive(consumer) ? "exclusive" : "";
+}

@@ -16,9 +16,14 @@
 struct broker;
 struct consumer;
 struct leader_queue;
+struct session;
 
 /* Returns the number of the queue's consumers, including saved sessions and those on standby. */
 uint64_t consumers_count(const struct leader_queue *lq);
+
+/* Returns "passive", "standby" or "exclusive" for such a session, and otherwise "". Also stores its
+ * prefetch count, which is 0 if it has none. Any node may call this function. */
+const char *standby_describe(const struct session *x, uint64_t *ret_prefetch);
 
 /* Returns FAILURE_EXCLUSIVE_CONSUMER if a new consuming link with these options conflicts with a
  * connected consumer or with dispatch=single-active, and otherwise 0. */

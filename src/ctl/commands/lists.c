@@ -1,6 +1,7 @@
 /* Prints a node's lists of queues, members, sessions and other objects as tables that
  * fit the terminal. */
 #include "base/text/plural.h"
+#include "base/text/printable.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
@@ -25,6 +26,8 @@ enum cell {
     /* Like CELL_OPTIONAL and CELL_TIME, but the column is omitted if no row has a value. */
     CELL_RARE_TEXT,
     CELL_RARE_TIME,
+    /* A rare value of any type. On a terminal, which is too narrow, it is shown below its row. */
+    CELL_DETAIL,
 };
 
 struct column {
@@ -33,7 +36,7 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 11
+#define COLUMNS_MAX 14
 
 struct list {
     const char *words[2];
@@ -54,8 +57,10 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"resident", "resident_bytes", CELL_NUMBER},
                                     {"disk", "disk_bytes", CELL_NUMBER},
                                     {"kind", "kind", CELL_TEXT},
-                                    {"paused", "paused", CELL_FLAG}},
-                                   11};
+                                    {"paused", "paused", CELL_FLAG},
+                                    {"vhost", "vhost", CELL_DETAIL},
+                                    {"declared as", "original_name", CELL_DETAIL}},
+                                   13};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},
@@ -75,8 +80,12 @@ static const struct list SESSIONS = {{"consumer", "list"},
                                       {"name", "client_name", CELL_OPTIONAL},
                                       {"address", "address", CELL_OPTIONAL},
                                       {"library", "client_library", CELL_OPTIONAL},
-                                      {"access key", "access_key", CELL_OPTIONAL}},
-                                     10};
+                                      {"access key", "access_key", CELL_OPTIONAL},
+                                      {"channel", "channel", CELL_DETAIL},
+                                      {"tag", "consumer_tag", CELL_DETAIL},
+                                      {"role", "role", CELL_DETAIL},
+                                      {"queue declared as", "original_name", CELL_DETAIL}},
+                                     14};
 static const struct list CONNECTIONS = {{"client", "list"},
                                         "connections",
                                         {{"node", "node", CELL_NUMBER},
@@ -85,8 +94,12 @@ static const struct list CONNECTIONS = {{"client", "list"},
                                          {"address", "address", CELL_OPTIONAL},
                                          {"access key", "access_key", CELL_OPTIONAL},
                                          {"queue", "queue", CELL_OPTIONAL},
-                                         {"age", "age_ms", CELL_DURATION}},
-                                        7};
+                                         {"age", "age_ms", CELL_DURATION},
+                                         {"vhost", "vhost", CELL_DETAIL},
+                                         {"channels", "channels", CELL_DETAIL},
+                                         {"blocked", "blocked", CELL_DETAIL},
+                                         {"name", "name", CELL_DETAIL}},
+                                        11};
 static const struct list LOGINS = {{"login", "list"},
                                    "logins",
                                    {{"queue", "queue", CELL_TEXT},
@@ -138,8 +151,12 @@ static const struct list TOPICS = {{"topic", "list"},
                                     {"published", "published", CELL_NUMBER},
                                     {"archived", "archive_messages", CELL_NUMBER},
                                     {"bytes", "archive_bytes", CELL_NUMBER},
-                                    {"since (UTC)", "archive_since_ms", CELL_TIME}},
-                                   6};
+                                    {"since (UTC)", "archive_since_ms", CELL_TIME},
+                                    {"type", "exchange_type", CELL_DETAIL},
+                                    {"unroutable", "unroutable", CELL_DETAIL},
+                                    {"vhost", "vhost", CELL_DETAIL},
+                                    {"declared as", "original_name", CELL_DETAIL}},
+                                   10};
 
 static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                           "subscriptions",
@@ -150,8 +167,11 @@ static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                            {"lag", "lag", CELL_NUMBER},
                                            {"dead", "dead_letter", CELL_NUMBER},
                                            {"missed", "missed", CELL_NUMBER},
-                                           {"form", "form", CELL_TEXT}},
-                                          8};
+                                           {"form", "form", CELL_TEXT},
+                                           {"source", "original_source", CELL_DETAIL},
+                                           {"destination", "original_destination", CELL_DETAIL},
+                                           {"binding keys", "binding_keys", CELL_DETAIL}},
+                                          11};
 
 /* The tables of "status". */
 static const struct list STATUS_NODES = {{"overview", "show"},
@@ -176,10 +196,40 @@ static const struct list STATUS_QUEUES = {{"overview", "show"},
 
 #define STATUS_PROBLEMS_MAX 4
 
+/* A text can come from a client, which must not be able to add a line. */
+static void
+format_detail(struct bytes *out, const struct json_member *m)
+{
+    struct bytes raw = {0};
+    if (m == NULL || m->type == JSON_FALSE || m->type == JSON_TRUE)
+        bytes_put_text(&raw, m != NULL && m->type == JSON_TRUE ? "yes" : "-");
+    else
+        json_unescape_loosely(m->value, &raw);
+    printable_put_inline(out, slice_of(raw.data, raw.size));
+    bytes_fini(&raw);
+}
+
+static void
+put_details_below(struct grid *g, const struct json_object *row, const struct list *l)
+{
+    struct bytes line = {0};
+    for (const struct column *c = l->columns; c < l->columns + l->count; c++) {
+        const struct json_member *m = json_find(row, c->key);
+        if (c->kind != CELL_DETAIL || m == NULL || m->type == JSON_FALSE)
+            continue;
+        bytes_printf(&line, "%s%s ", line.size > 0 ? ", " : "", c->header);
+        format_detail(&line, m);
+    }
+    if (line.size > 0)
+        grid_put_remark(g, slice_of(line.data, line.size));
+    bytes_fini(&line);
+}
+
 static void
 put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 {
     char time[TERMINAL_TIME_BYTES];
+    struct bytes detail = {0};
     uint64_t number = reply_u64(row, c->key);
     bool is_present = json_find(row, c->key) != NULL;
     switch (c->kind) {
@@ -191,6 +241,11 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
             grid_put_u64(g, number);
         else
             grid_put_text(g, "-");
+        break;
+    case CELL_DETAIL:
+        format_detail(&detail, json_find(row, c->key));
+        grid_put(g, slice_of(detail.data, detail.size));
+        bytes_fini(&detail);
         break;
     case CELL_OPTIONAL:
     case CELL_RARE_TEXT:
@@ -219,14 +274,17 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 
 /* Returns the list without its rare columns that no row has, which leaves room for the others. */
 static struct list
-without_unused_columns(const struct list *l, struct slice rows)
+without_unused_columns(const struct list *l, struct slice rows, size_t width)
 {
     struct list shown = *l;
     struct json_object row;
     json_object_init(&row);
     shown.count = 0;
     for (const struct column *c = l->columns; c < l->columns + l->count; c++) {
-        bool is_shown = c->kind != CELL_RARE_TEXT && c->kind != CELL_RARE_TIME;
+        bool is_shown =
+            c->kind != CELL_RARE_TEXT && c->kind != CELL_RARE_TIME && c->kind != CELL_DETAIL;
+        if (c->kind == CELL_DETAIL && width > 0)
+            continue;
         for (struct slice rest = rows, element; !is_shown && reply_next(&rest, &element);)
             is_shown =
                 json_parse(&row, element) == JSON_IS_OBJECT && json_find(&row, c->key) != NULL;
@@ -251,7 +309,9 @@ make_table(const struct list *l, struct control_reply *a)
     json_object_init(&row);
     (void)json_parse(&document, slice_of(a->json.data, a->json.size));
     struct slice rest = reply_array(&document, l->array);
-    const struct list shown = without_unused_columns(l, rest);
+    size_t width = terminal_width(STDOUT_FILENO);
+    const struct list *all = l;
+    const struct list shown = without_unused_columns(l, rest, width);
     l = &shown;
     for (size_t i = 0; i < l->count; i++)
         right_mask |=
@@ -259,13 +319,17 @@ make_table(const struct list *l, struct control_reply *a)
     grid_init(&g, l->count, right_mask);
     for (size_t i = 0; i < l->count; i++)
         grid_put_text(&g, l->columns[i].header);
-    while (reply_next(&rest, &element))
-        if (json_parse(&row, element) == JSON_IS_OBJECT)
-            for (size_t i = 0; i < l->count; i++)
-                put_cell(&g, &row, &l->columns[i]);
+    while (reply_next(&rest, &element)) {
+        if (json_parse(&row, element) != JSON_IS_OBJECT)
+            continue;
+        for (size_t i = 0; i < l->count; i++)
+            put_cell(&g, &row, &l->columns[i]);
+        if (width > 0)
+            put_details_below(&g, &row, all);
+    }
     if (g.cells > l->count) {
         bytes_clear(&a->text);
-        grid_write(&g, terminal_width(STDOUT_FILENO), &a->text);
+        grid_write(&g, width, &a->text);
         /* The reply's "note" never contains JSON escapes, so it can be printed as it
          * is. */
         struct slice note = reply_text(&document, "note");
