@@ -1,0 +1,216 @@
+// Tests how definitions files and the admin commands treat declared queues, exchanges and bindings.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, afterEach, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
+import { Cluster, program, root, until } from "../lib/harness.mjs";
+import { closeAll, connect, consume, openChannel, publish } from "./support.mjs";
+
+let cluster, initial;
+const channel = async (vhost) =>
+  openChannel(await connect(cluster.info.nodes[0].amqp_login, { vhost, key: cluster.info.access_key }));
+const ctl = (...args) => cluster.ctl(1, ...args);
+
+function write(name, text) {
+  writeFileSync(join(cluster.dir, name), text);
+  return join(cluster.dir, name);
+}
+
+function run(...args) {
+  const target = args.includes("--url") ? [] : ["--socket", cluster.info.nodes[0].socket];
+  return spawnSync(program("ctl", "holdfastctl"), [...args, ...target], { encoding: "utf8", maxBuffer: 1 << 26 });
+}
+
+function ok(...args) {
+  const { status, stdout, stderr } = run(...args);
+  assert.equal(status, 0, stderr + stdout);
+  return stdout;
+}
+
+const file = (content) => write("file.json", JSON.stringify(content));
+const exported = () => JSON.parse(ok("definitions", "export"));
+
+function apply(content, ...args) {
+  const out = ok("definitions", "apply", file(content), ...args);
+  ok("definitions", "diff", file(content), ...args);
+  return out;
+}
+
+function refused(content, pattern, ...args) {
+  const { stderr } = run("definitions", "apply", file(content), ...args);
+  assert.match(stderr, pattern);
+  assert.match(stderr, /nothing was changed/);
+}
+
+function using(name, allow) {
+  const key = write(name, ok("key", "create", name, "--allow", allow, "--json"));
+  return ["--url", cluster.info.nodes[0].admin, "--ca", cluster.info.ca, "--key-file", key];
+}
+
+const declared = (name, more) => ({ [name]: { declaration: { name, ...more } } });
+
+before(async () => {
+  cluster = await Cluster.up({ nodes: 1 });
+  initial = exported();
+});
+
+afterEach(async () => {
+  await closeAll();
+  apply(initial, "--prune");
+});
+
+after(() => cluster?.down());
+
+test("an export restores declarations, settings and bindings exactly", async () => {
+  const [shop, other] = [await channel("shop"), await channel("/")];
+  const typed = { "x-match": "any", small: 1, raw: Buffer.from([255]) };
+  async function declare() {
+    await shop.assertExchange("Order:Paid", "topic", { alternateExchange: "lost\0" });
+    await shop.assertExchange("lost\0", "headers", { internal: true, durable: false });
+    await shop.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "direct" } });
+    await shop.assertQueue("a@b", { messageTtl: 2 ** 37, deadLetterExchange: "", deadLetterRoutingKey: "c.fifo" });
+    await shop.assertQueue("c.fifo", { arguments: { "x-single-active-consumer": true, "x-delivery-limit": -1 } });
+    await shop.bindQueue("a@b", "Order:Paid", "eu.#");
+    await shop.bindQueue("a@b", "amq.direct", "\0");
+    await shop.bindQueue("c.fifo", "lost\0", "", typed);
+    await shop.bindQueue("c.fifo", "lost\0", "", { region: "eu", n: 100000, list: [true, null, 0.5] });
+    await shop.bindExchange("Order:Paid", "later", "eu.de");
+    await other.bindQueue("demo", "shop.Order:Paid", "us");
+  }
+  await declare();
+  ctl("queue", "set", "shop.c.fifo", "max-length=7");
+  const first = exported();
+  assert.deepEqual(first.queues["shop.c.fifo"].settings, { "max-length": 7 });
+  assert.deepEqual([first.bindings.length, first.subscriptions], [6, {}]);
+  assert.ok(first.bindings.some((binding) => binding.arguments?.region === "eu"));
+  assert.equal(apply(first, "--prune"), "no changes\n");
+
+  apply(initial, "--prune");
+  ctl("topic", "delete", "shop.amq.direct", "--yes");
+  assert.deepEqual(exported(), initial);
+  apply(first);
+  assert.deepEqual(exported(), first);
+  for (const key of ["eu.de", "eu.fr"]) await publish(shop, "later", key, "a");
+  await publish(shop, "Order:Paid", "asia", "b", { headers: { small: 1 } });
+  for (const queue of ["a@b", "c.fifo"]) assert.equal((await shop.purgeQueue(queue)).messageCount, 1);
+  await declare();
+  assert.deepEqual(exported(), first);
+  await assert.rejects((await channel("shop")).assertQueue("a@b"), { code: 406 });
+
+  await shop.bindQueue("a@b", "Order:Paid", "extra");
+  assert.equal(apply(first), "no changes\n");
+  assert.match(apply(first, "--prune"), /^delete binding .* "extra"\n1 change applied/);
+  apply({ queues: { "shop.c.fifo": {} } });
+  assert.deepEqual(exported().queues["shop.c.fifo"], { declaration: first.queues["shop.c.fifo"].declaration });
+});
+
+test("the bindings of one pair may exceed a page and a request", async () => {
+  const ch = await channel();
+  await ch.assertExchange("x", "fanout");
+  for (let i = 0; i < 8; i++) await ch.bindQueue("demo", "x", `${i}`, { large: "\x01".repeat(60000) });
+  const first = exported();
+  assert.equal(first.bindings.length, 8);
+  await ch.deleteExchange("x");
+  apply(first);
+  assert.deepEqual(exported(), first);
+});
+
+test("a wrong declaration or binding changes nothing", () => {
+  const topics = declared("x", { type: "headers" });
+  const queues = declared("q", { arguments: { "x-dead-letter-exchange": "x" } });
+  const bound = (more) => ({ topics, bindings: [{ source: "x", destination: "demo", ...more }] });
+  refused({ queues: declared("a b") }, /must be called 'a_b-[0-9a-f]{32}'/);
+  refused({ queues: declared("q", { arguments: { "x-message-ttl": "1" } }) }, /x-message-ttl must be an integer/);
+  refused({ queues: declared("q", { arguments: { "x-ttl": 1 } }) }, /unknown argument 'x-ttl'/);
+  refused({ queues: declared("q", { exclusive: true }) }, /unknown member 'exclusive'/);
+  refused({ queues: declared("demo") }, /exists without a declaration/);
+  refused({ topics: declared("amq.topic", { type: "fanout", durable: true }) }, /is reserved/);
+  refused({ topics: { x: { ...topics.x, settings: { "archive-max-bytes": "1GiB" } } } }, /exchange/);
+  refused({ topics, subscriptions: { x: { demo: {} } } }, /use the section "bindings"/);
+  refused(bound({ arguments: { "x-match": "most" } }), /file.json:1: bindings.x -> demo: .*x-match/);
+  refused(bound({ destination: "none" }), /there is no queue 'none'/);
+  apply({ topics, queues });
+  refused({ queues: declared("q") }, /x-dead-letter-exchange differs/);
+  refused({ queues }, /needs 'topics\/x', which --prune would delete/, "--prune");
+});
+
+test("a file needs the permissions of a client, and takes over from a revoked key", async () => {
+  const queues = declared("t-q", { arguments: { "x-dead-letter-exchange": "x" } });
+  const bindings = [{ source: "x", destination: "t-q" }];
+  apply({ topics: declared("x", { type: "fanout" }) });
+  const tenant = using("tenant", "t-*:admin,consume x:manage");
+  refused({ queues }, /needs the publish permission/, ...tenant);
+  refused({ queues: declared("t-q"), bindings }, /needs consume on the source/, ...tenant);
+  ctl("key", "set", "tenant", "--allow", "t-*:admin,consume x:manage,publish,consume");
+  apply({ queues, bindings }, ...tenant);
+  ctl("key", "delete", "tenant", "--yes");
+  await until(() => /exchange is suspended/.test(ok("queue", "show", "t-q")));
+  assert.match(apply({ queues, bindings }), /change queue t-q\n.*owner.*\nchange binding/);
+  assert.doesNotMatch(ok("queue", "show", "t-q"), /suspended/);
+});
+
+test("a file from RabbitMQ adds what is supported, and lists the rest", async () => {
+  const rabbit = JSON.parse(readFileSync(join(root, "tests/fuzz/corpus/definitions/rabbitmq")));
+  rabbit.queues.push({ name: "a\nb", vhost: "a.b" });
+  rabbit.exchanges.push({ name: "hash", vhost: "/", type: "x-consistent-hash" });
+  refused(rabbit, /--prune would delete the access keys/, "--prune");
+  const { changes, skipped } = JSON.parse(apply(rabbit, "--json"));
+  assert.equal(changes.length, 5);
+  assert.deepEqual(skipped.map(({ kind, name }) => `${kind} ${name.split(" in vhost")[0]}`).sort(), [
+    "arguments of queue 'a b'",
+    "binding 'Shop.Contracts:OrderPaid' -> 'lost' with key 'k'",
+    "binding 'amq.topic' -> 's' with key 'a.#'",
+    "binding 'lost' -> 'q' with key ''",
+    "exchange 'hash'",
+    "global parameter 'cluster_tags'",
+    "permission 'guest'",
+    "policy 'ttl'",
+    "queue 'a\nb'",
+    "queue 's'",
+    "user 'guest'",
+  ]);
+  const shop = await channel("shop");
+  await shop.assertQueue("a b", { messageTtl: 5000, deadLetterExchange: "", deadLetterRoutingKey: "q" });
+  await publish(shop, "amq.topic", "a.b", "a");
+  assert.equal((await shop.purgeQueue("q")).messageCount, 1);
+  ctl("queue", "set", "shop.q", "max-length=7");
+  assert.match(apply(rabbit), /^(skip .*\n){11}no changes\n$/);
+  rabbit.queues.push({ name: "shop.q", vhost: "/" });
+  refused(rabbit, /duplicate name 'shop.q': a vhost is a name prefix/);
+});
+
+test("the commands show and accept original names, which cannot control the terminal", async () => {
+  const [queue, shown] = ["a@b\n\x1b[2J", "a@b\\u000a\\u001b[2J"];
+  const shop = await channel("shop");
+  await shop.assertExchange("A:B", "direct");
+  await shop.assertQueue(queue, { deadLetterExchange: "A:B" });
+  await shop.bindQueue(queue, "A:B", "red\n", { n: 1 });
+  await shop.prefetch(5);
+  await consume(shop, queue, { consumerTag: "worker", exclusive: true });
+  await publish(shop, "A:B", "blue", "a");
+  function prints(args, ...parts) {
+    const text = ok(...args).replace(/ +/g, " ");
+    for (const part of parts) assert.ok(text.includes(part), `${part} is not in ${text}`);
+  }
+  const [name, keys] = [`shop.${queue}`, `'red\\u000a' {"n":1}`];
+  prints(["queue", "list"], shown);
+  prints(["queue", "show", name], `'${shown}' in vhost 'shop', durable`, "go to the exchange 'A:B'", keys);
+  prints(["topic", "list"], "A:B", "direct 1");
+  prints(["topic", "show", "shop.A:B"], "type 'direct'", "unroutable 1", `('${shown}'), binding keys ${keys}`);
+  prints(["subscription", "list", "--topic=shop.A:B"], "A:B", shown, keys);
+  prints(["consumer", "list", name], "amqp091", "1 worker exclusive");
+  await until(() => / shop +1 /.test(ok("client", "list")));
+  ok("msg", "list", "--queue", name);
+
+  const api = new Api(cluster, 1); // It checks each reply against the OpenAPI document.
+  const { queue: stored, sessions } = await api.ok("queue/inspect", { name });
+  assert.equal(sessions[0].capacity, 5);
+  assert.equal((await api.ok("queue/show", { name: stored })).original_name, queue);
+  for (const verb of ["show", "inspect"])
+    assert.equal((await api.ok(`topic/${verb}`, { name: "shop.A:B" })).unroutable, 1);
+  for (const noun of ["topic", "subscription"]) await api.ok(`${noun}/list`);
+  assert.ok(!run("queue", "show", name, ...using("other", "other:admin")).stderr.includes(stored));
+  ok("queue", "delete", name, "--yes", ...using("owner", `${stored}:admin`));
+});
