@@ -47,7 +47,7 @@ virtual_host_store_name(struct slice host,
                         bool is_topic,
                         char out[STORED_NAME_BYTES + 1])
 {
-    uint8_t full[VIRTUAL_HOST_BYTES + 1 + ORIGINAL_NAME_BYTES];
+    uint8_t full[VIRTUAL_HOST_BYTES + 1 + ORIGINAL_NAME_BYTES] = {0};
     size_t max_bytes = is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES;
     size_t start = is_topic ? TOPIC_NAME_PREFIX_BYTES : 0;
     size_t size = host.size;
