@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"
+#include "rpc/declaration.h"
 #include "rpc/transaction.h"
 
 #include <stdlib.h>
@@ -35,6 +36,15 @@ gateway_client_find(struct gateway *g, uint64_t conn)
     if (node == NULL)
         return NULL;
     return g->last_client = CONTAINER_OF(node, struct gateway_client, in_map);
+}
+
+/* A registration is the last client of its connection, or the only one. */
+struct gateway_client *
+gateway_client_find_registration(struct gateway *g, uint64_t conn)
+{
+    uint64_t first = rpc_connection(conn);
+    struct gateway_client *last = gateway_client_find(g, rpc_client_id(first, RPC_CLIENTS - 1));
+    return last != NULL ? last : gateway_client_find(g, first);
 }
 
 static struct gateway_client *
@@ -423,7 +433,7 @@ record_login(struct gateway_client *client,
     s->type = login->type;
     s->is_link = login->link.name_size > 0;
     s->is_presettled = login->link.is_presettled;
-    s->link_options = login->link.options;
+    s->link_options |= login->link.options;
     s->consumer_kind = consumer_kind_of(login);
     s->session = replied->reply.id;
     if (s->role == ROLE_SUBSCRIBER && client->identity == NULL)
@@ -475,6 +485,14 @@ record_reply(struct gateway *g,
         client->phase = GATEWAY_CLIENT_ENDED;
 }
 
+static void
+record_creation(struct gateway *g, const struct api_request *pending)
+{
+    struct gateway_client *owner = gateway_client_find_registration(g, pending->rpc.conn);
+    if (owner != NULL && declaration_is_exclusive(pending))
+        owner->reattach_state.link_options |= LINK_CREATES_NODE;
+}
+
 /* Completes the request `pending` and passes its reply to the network thread. `replied`
  * is the RPC message that contains the reply. It is `pending` itself if the reply was
  * decoded into it, or a copy if this node's own broker handled the request. */
@@ -487,6 +505,8 @@ reply(struct gateway *g,
     if (pending->kind != RPC_API_REQUEST)
         record_reply(g, client, (struct request *)(void *)pending,
                      (struct request *)(void *)replied);
+    else if (CONTAINER_OF(replied, struct api_request, rpc)->is_new)
+        record_creation(g, CONTAINER_OF(pending, struct api_request, rpc));
     unlink_pending(g, pending);
     if (pending != replied)
         rpc_free(pending);

@@ -3,11 +3,16 @@
  * The leader sends each reply directly to the gateway, and also stores a copy in the
  * Raft log if the request changed the log. The gateway saves these copies as its node
  * applies the entries, but uses them only after a failover. It discards them when the
- * leader reports that it has sent all output up to their entry. */
+ * leader reports that it has sent all output up to their entry.
+ *
+ * A connection must not outlive its exclusive queues. A leader that gives up such a connection
+ * closes it at the next contact. That leader may fail first, so it also logs a record without
+ * replies that has the connection's id. */
 #include "gateway/internal.h"
 
 #include "base/mem.h"
 #include "rpc/api_request.h"
+#include "rpc/connection_id.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -27,6 +32,12 @@ struct logged_reply {
 static void
 store_record(struct gateway *g, uint64_t index, const struct record_logged_replies *record)
 {
+    uint64_t conn;
+    if (record->items.size == 0 && connection_id_to_number(g->options.id, record->gateway, &conn)) {
+        struct gateway_client *owner = gateway_client_find_registration(g, conn);
+        if (owner != NULL)
+            owner->has_lost_queue = true;
+    }
     if (record->gateway != g->options.id || index <= g->delivered_index || g->status.clients == 0)
         return;
     struct logged_reply *r = mem_alloc(sizeof *r + record->items.size);
@@ -168,16 +179,24 @@ waits_for_command(struct gateway_client *client)
     return false;
 }
 
+static bool
+owns_queues(const struct gateway_client *client)
+{
+    const struct reattach_state *s = &client->reattach_state;
+    return !s->is_link && (s->link_options & LINK_CREATES_NODE);
+}
+
 /* Disconnects the clients whose requests or presettled deliveries have an unknown
- * outcome. */
+ * outcome, or who may have lost an exclusive queue. */
 static void
 disconnect_unresolved(struct gateway *g)
 {
     bool is_blind = g->missed_replies_index > g->delivered_index;
     LIST_FOREACH_SAFE (node, &g->clients) {
         struct gateway_client *client = gateway_client_of(node);
-        bool may_miss = !list_is_empty(&client->pending) || client->reattach_state.is_presettled;
-        if ((is_blind && may_miss) || waits_for_command(client))
+        bool may_miss = !list_is_empty(&client->pending) || client->reattach_state.is_presettled ||
+                        owns_queues(client);
+        if ((is_blind && may_miss) || client->has_lost_queue || waits_for_command(client))
             gateway_client_disconnect(g, client);
     }
     g->missed_replies_index = 0;
@@ -192,7 +211,9 @@ attach_all(struct gateway *g)
 {
     LIST_FOREACH (node, &g->clients) {
         const struct gateway_client *client = gateway_client_of(node);
-        if (client->phase == GATEWAY_CLIENT_OPEN)
+        /* The leader waits for reattaches, but not for the retry of an owner's login. */
+        if (client->phase == GATEWAY_CLIENT_OPEN ||
+            (client->phase == GATEWAY_CLIENT_LOGGING_IN && owns_queues(client)))
             gateway_client_put_reattach(g, client);
         if (client->is_closed && list_is_empty(&client->pending))
             gateway_client_put_closed(g, client);

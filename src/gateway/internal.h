@@ -35,6 +35,7 @@ struct gateway_client {
     bool is_timed_out;       /* See signal.is_timed_out. */
     bool is_orderly;         /* See signal.is_orderly. */
     bool is_node_loss;       /* See signal.is_node_loss. */
+    bool has_lost_queue;     /* A leader has given up this owner of an exclusive queue. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
     /* For a consumer, its identity (rpc/identity.h), which the gateway sends to a new
@@ -126,6 +127,10 @@ pending_of(struct list_node *node)
 
 /* Returns the client with this connection id, or NULL. */
 struct gateway_client *gateway_client_find(struct gateway *g, uint64_t conn);
+
+/* Returns the client that has registered the connection of `conn` with the leader, or NULL. It has
+ * the option LINK_CREATES_NODE once the connection has declared an exclusive queue. */
+struct gateway_client *gateway_client_find_registration(struct gateway *g, uint64_t conn);
 
 /* Returns the client's pending request with this sequence number, or NULL. */
 struct rpc_msg *gateway_client_find_request(struct gateway_client *client, uint32_t number);

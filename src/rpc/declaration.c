@@ -64,6 +64,18 @@ declaration_set(struct api_request *r, enum setting_id id, uint64_t value)
         r->setting_count++;
 }
 
+bool
+declaration_is_exclusive(const struct api_request *r)
+{
+    struct reader changes = reader_of(slice_of(r->changes.data, r->changes.size));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&changes, &change, &entry))
+        if (slice_equal(entry.name, slice_from_text(METADATA_EXCLUSIVE)))
+            return change == METADATA_SET;
+    return false;
+}
+
 /* --- The arguments of a queue --- */
 
 enum argument_id {

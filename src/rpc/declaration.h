@@ -28,6 +28,8 @@ void declaration_put(struct api_request *r, const char *attribute, const struct 
 void declaration_put_flag(struct api_request *r, const char *attribute, bool is_set);
 /* Sets the initial value of a setting. */
 void declaration_set(struct api_request *r, enum setting_id id, uint64_t value);
+/* Returns true if the request declares an exclusive queue. */
+bool declaration_is_exclusive(const struct api_request *r);
 
 /* The value of a queue argument, from a field table or from JSON. */
 struct argument {

@@ -45,9 +45,8 @@ struct link_client {
     uint32_t held_count;
     /* For a connection that declares an exclusive queue: */
     bool is_declarer;
+    bool has_declared;
     uint64_t declarations;
-    uint64_t asked_us;    /* When the last declaration was sent. */
-    uint64_t declared_us; /* When the last successful declaration was sent, or 0. */
     struct window_link window;
 };
 

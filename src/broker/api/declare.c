@@ -34,18 +34,6 @@ changes_of(const struct api_request *r)
     return slice_of(r->changes.data, r->changes.size);
 }
 
-static bool
-wants_exclusive(const struct api_request *r)
-{
-    struct reader changes = reader_of(changes_of(r));
-    struct metadata_entry entry;
-    enum metadata_change change;
-    while (metadata_next_change(&changes, &change, &entry))
-        if (slice_equal(entry.name, slice_from_text(METADATA_EXCLUSIVE)))
-            return change == METADATA_SET;
-    return false;
-}
-
 /* --- Permissions --- */
 
 /* The queues that an operator's key creates have no owner (operate_creator()). */
@@ -133,7 +121,7 @@ create(struct broker *b, struct api_request *r)
     if (!may_create(b, r))
         return FAILURE_AUTO_CREATE;
     unsigned code = broker_metadata_prepare_declared(b, changes_of(r), &map);
-    if (code == 0 && wants_exclusive(r))
+    if (code == 0 && declaration_is_exclusive(r))
         temporary_put_owner(b, &map, &r->rpc);
     if (code == 0)
         code = create_with(b, r, slice_of(map.data, map.size));
@@ -156,7 +144,7 @@ compare(struct broker *b, const struct queue *q, struct api_request *r)
         return FAILURE_EXCLUSIVE_QUEUE;
     if (r->flags & API_IS_PASSIVE)
         return 0;
-    if (wants_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
+    if (declaration_is_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
         return FAILURE_EXCLUSIVE_QUEUE;
     if (!metadata_has(map, METADATA_HOST) || !broker_metadata_differs(q, changes_of(r), &entry))
         return 0;
@@ -250,7 +238,7 @@ postpone(struct broker *b, struct leader_queue *lq, struct api_request *r)
         return park_api(b, lq, r, OWNER_WAIT_MS);
     }
     if (temporary_is_locked(b, lq->queue, &r->rpc))
-        return wants_exclusive(r) && temporary_is_owner_silent(b, lq->queue) &&
+        return declaration_is_exclusive(r) && temporary_is_owner_silent(b, lq->queue) &&
                park_api(b, lq, r, OWNER_WAIT_MS);
     if (!trim_is_pending(lq))
         return false;

@@ -6,6 +6,7 @@
 #include "broker/client/temporary.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "rpc/connection_id.h"
 #include "rpc/link_options.h"
 
 #define RETRY_MS 50 /* The interval at which a waiting registration is tried again. */
@@ -22,7 +23,7 @@ struct connection {
     uint64_t deadline_ms;  /* The monotonic time at which that wait ends. */
     struct timer retry;
     bool is_chain_intact; /* False after a reattach, because the last result is unknown. */
-    struct list queues; /* See connection_queues(). */
+    struct list queues;   /* See connection_queues(). */
 };
 
 static int
@@ -58,13 +59,10 @@ connections_init(struct connections *set)
     tree_init(&set->by_container, order_by_container);
 }
 
-/* The result is unique because a gateway's id is random and the gateway never reuses a
- * connection number. Multiplying by an odd constant spreads the connection numbers over
- * all 64 bits and keeps them distinct. */
 uint64_t
 connection_id(const struct broker *b, uint16_t origin, uint64_t conn)
 {
-    return origin_gateway(b, origin) + rpc_connection(conn) * UINT64_C(0x9e3779b97f4a7c15);
+    return connection_id_of(origin_gateway(b, origin), conn);
 }
 
 static struct connection *
@@ -202,6 +200,9 @@ connection_reattach(struct broker *b, const struct reattach *attach)
 {
     bool is_sole = attach->state.link_options & LINK_SOLE_CONNECTION;
     if (is_sole && find_holder(b, &attach->state.session) != NULL)
+        return false;
+    /* The connection's exclusive queues have ended with the wait. */
+    if ((attach->state.link_options & LINK_CREATES_NODE) && !b->is_awaiting_gateways)
         return false;
     struct connection *c = connection_new(b, &attach->rpc, &attach->state.session);
     if (is_sole)

@@ -236,12 +236,29 @@ temporary_has_ended(struct broker *b, const struct leader_queue *lq)
     return lq->lifetime != NULL && left_ms(b, lq) == 0;
 }
 
+/* If the owner of an ending queue may still be connected, makes its gateway close it after a
+ * failover (gateway/failover.c). */
+static void
+log_lost_owner(struct broker *b, const struct leader_queue *lq)
+{
+    struct record record = {.type = RECORD_LOGGED_REPLIES};
+    if (!has_flag(lq->queue, METADATA_EXCLUSIVE) || lq->lifetime->is_owner_closed ||
+        owner_left_ms(b, lq) > 0)
+        return;
+    record.logged_replies.items = slice_from_text("");
+    (void)get_number(lq->queue, METADATA_CONNECTION, &record.logged_replies.gateway);
+    batch_begin(b, true);
+    batch_add(b, NULL, &record);
+}
+
 bool
 temporary_delete_if_ended(struct broker *b, struct leader_queue *lq)
 {
     uint64_t batch;
-    return temporary_has_ended(b, lq) &&
-           broker_delete_queue(b, slice_from_text(lq->queue->name), &batch) == ST_OK;
+    if (!temporary_has_ended(b, lq))
+        return false;
+    log_lost_owner(b, lq);
+    return broker_delete_queue(b, slice_from_text(lq->queue->name), &batch) == ST_OK;
 }
 
 /* Makes the end of the owning connection schedule a check. */

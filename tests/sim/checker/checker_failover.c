@@ -163,6 +163,9 @@ failover_closed_by_node(struct sim *s, const struct sim_conn *c)
     s->counts.closed++;
     if (n->is_reported_gone || s->now_us + 1000 >= n->accepted_us + FAILOVER_WAIT_US)
         return;
+    if (n->is_recovering && s->clients[c->client].link.is_declarer &&
+        (c->was_dropped || is_late(s, c, FAILOVER_WAIT_US)))
+        return;
     if (n->is_recovering &&
         (c->may_be_abandoned || n->has_skipped_entries || has_long_reading(&s->clients[c->client])))
         return;

@@ -72,7 +72,8 @@ create(struct sim *s, struct sim_client *c)
         r->login->node.request = NODE_NAMED;
     }
     c->link.is_declarer = sim_chance(s, 400);
-    c->link.declarations = c->link.declared_us = 0;
+    c->link.declarations = 0;
+    c->link.has_declared = false;
     if (c->link.is_declarer) {
         r->login->link = (struct link_fields){0};
         r->login->node.request = NODE_CONNECTION;
@@ -100,7 +101,6 @@ declare(struct sim *s, struct sim_client *c)
     if (c->conn->answers != c->link.declarations + 1)
         return;
     c->link.declarations++;
-    c->link.asked_us = s->now_us;
     (void)snprintf(name, sizeof name, "exclusive@%llu", (unsigned long long)c->conn->number);
     struct queue_declaration d = {.host = slice_from_text(""), .is_exclusive = true};
     struct api_request *r =
@@ -114,22 +114,23 @@ declare(struct sim *s, struct sim_client *c)
 void
 temporary_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
 {
-    bool is_lost =
-        c->link.declared_us != 0 && reply->is_new && !c->conn->was_dropped &&
-        !commits_may_be_undone(s) &&
-        s->now_us + sim_clock_gain_us(s) < c->link.declared_us + LIMIT_FAILOVER_WAIT_MS * 1000;
+    bool is_lost = c->link.has_declared && reply->is_new && !commits_may_be_undone(s);
     if (is_lost || reply->code == FAILURE_EXCLUSIVE_QUEUE)
         sim_violation(s, "exclusive-kept: connection %llu has lost its queue",
                       (unsigned long long)c->conn->number);
     if (reply->code == 0)
-        c->link.declared_us = c->link.asked_us;
+        c->link.has_declared = true;
 }
 
 void
 temporary_wake(struct sim *s, struct sim_client *c)
 {
     c->is_gone = s->now_us >= c->leave_us;
-    if (c->is_gone || s->now_us > c->link.heard_us + c->timeout_us || sim_chance(s, 100))
+    /* An owner waits for its reply, so that it outlasts a leader that gives it up. */
+    bool is_waiting =
+        c->conn != NULL && c->link.has_declared && c->conn->answers == c->link.declarations;
+    if (c->is_gone ||
+        (!is_waiting && (s->now_us > c->link.heard_us + c->timeout_us || sim_chance(s, 100))))
         client_drop(s, c);
     if (c->is_gone)
         return;

@@ -1,10 +1,12 @@
 /* Tests the gateways and the leader's side of request forwarding: timeouts,
  * unresponsive nodes and body references. */
 #include "base/mem.h"
+#include "broker/gateways.h"
 #include "broker/tenant/contention.h"
 #include "broker/topic/topics.h"
 #include "gateway/internal.h"
 #include "replica/internal.h"
+#include "rpc/declaration.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"
 
@@ -121,6 +123,50 @@ START_TEST(a_brief_link_failure_closes_no_client)
     rig_run(100); /* An idle Raft log may send nothing until its next heartbeat. */
     expect_reported(HOME, "1:ok");
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 2);
+}
+END_TEST
+
+/* Registers a connection of HOME, and declares a queue on its first channel. */
+static void
+declare(uint64_t conn, const char *name, bool is_exclusive)
+{
+    struct request *login = rig_request(RPC_LOGIN, rpc_client_id(conn, RPC_CLIENTS - 1));
+    struct api_request *r = declaration_new(API_DECLARE, rpc_client_id(conn, 1),
+                                            slice_from_text(""), slice_from_text(name), false);
+    login->login->node.request = NODE_CONNECTION;
+    r->flags |= API_MAY_CREATE;
+    declaration_put_flag(r, METADATA_EXCLUSIVE, is_exclusive);
+    rig_send(HOME, login);
+    rig_send(HOME, r);
+    rig_run(100);
+}
+
+enum { OWNER_IN_TIME, OWNER_UNANSWERED, OWNER_DROPPED, OWNER_LATE };
+
+START_TEST(a_connection_keeps_its_exclusive_queue_or_is_closed)
+{
+    declare(1, "shared", false);
+    if (_i == OWNER_UNANSWERED)
+        rig->loses[OLD][HOME] = LOSES_CHANNEL;
+    declare(2, "private", true);
+    if (_i == OWNER_DROPPED) {
+        rig->loses[HOME][OLD] = rig->loses[OLD][HOME] = LOSES_CHANNEL;
+        replica_peer_down(rig_replica(OLD), HOME, false, rig->three.now_ms);
+        rig_run(2 * LIMIT_PROBE_MS);
+    }
+    if (_i == OWNER_LATE)
+        rig->loses[HOME][OTHER] = LOSES_CHANNEL;
+    rig_fail_over(OTHER);
+    if (_i == OWNER_LATE)
+        broker_await_gateways(replica_broker(rig_replica(OTHER)), false);
+    rig->loses[HOME][OTHER] = LOSES_NOTHING;
+    rig_run(2000);
+    const char *reported = rig_reported(HOME);
+    const struct state *s = replica_state(rig_replica(OTHER));
+    ck_assert_int_eq(state_queue_by_name(s, slice_from_text("private")) == NULL,
+                     _i >= OWNER_DROPPED);
+    ck_assert_int_eq(strstr(reported, "2:close") != NULL, _i >= OWNER_DROPPED);
+    ck_assert_ptr_null(strstr(reported, "1:close"));
 }
 END_TEST
 
@@ -638,6 +684,7 @@ gateway_leader_suite(void)
                         CUT_BOTH + 1);
     tcase_add_test(t, requests_of_a_node_that_cannot_hear_the_leader_get_no_messages);
     tcase_add_test(t, a_forwarded_receive_reports_a_backlog_until_the_last_message);
+    tcase_add_loop_test(t, a_connection_keeps_its_exclusive_queue_or_is_closed, 0, OWNER_LATE + 1);
     tcase_add_test(t, deliveries_pause_at_once_when_the_link_goes_down);
     tcase_add_loop_test(t, only_replies_that_were_never_sent_are_released, 0, 2);
     tcase_add_test(t, link_deliveries_that_were_never_sent_do_not_count);
