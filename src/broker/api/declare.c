@@ -227,14 +227,16 @@ undeclare(struct broker *b, struct api_request *r)
     return api_code_of(broker_delete_queue(b, name_of(r), &batch));
 }
 
-/* Parks a declaration whose result is about to change, and returns true in that case. A client
+/* Parks a request whose result is about to change, and returns true in that case. A client
  * that has lost its node declares its exclusive queue again, often before the leader has given up
  * the old connection. */
 static bool
 postpone(struct broker *b, struct leader_queue *lq, struct api_request *r)
 {
+    if (r->operation == API_UNDECLARE)
+        return temporary_awaits_forwarding(b, lq) && park_api(b, lq, r, OWNER_WAIT_MS);
     if (temporary_has_ended(b, lq)) {
-        temporary_check_soon(b, lq); /* A parked request must not delete a queue itself. */
+        temporary_check_soon(b, lq); /* A parked declaration must not delete a queue itself. */
         return park_api(b, lq, r, OWNER_WAIT_MS);
     }
     if (temporary_is_locked(b, lq->queue, &r->rpc))
@@ -252,7 +254,7 @@ api_declare(struct broker *b, struct api_request *r)
     const struct queue *q = state_queue_by_name(b->state, name_of(r));
     if (q != NULL && b->parking.current == NULL && temporary_delete_if_ended(b, leader_queue_of(q)))
         q = NULL;
-    if (q != NULL && r->operation == API_DECLARE && postpone(b, leader_queue_of(q), r))
+    if (q != NULL && postpone(b, leader_queue_of(q), r))
         return;
     unsigned code = r->operation == API_DECLARE ? declare_execute(b, r) : undeclare(b, r);
     api_finish(b, r, code, batch_required_for_read(b));

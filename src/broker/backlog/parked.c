@@ -275,8 +275,8 @@ queue_of_handles(const struct broker *b, const struct parked *p)
  * receipt handles still has to wait, the loop therefore skips all later requests with
  * receipt handles for the same queue.
  *
- * The iteration is safe because a retry can remove only its own entry from the list. A
- * request that can be parked never frees a client or a queue. */
+ * The iteration is safe because a retry can remove only its own entry from the list. Only
+ * API_UNDECLARE frees clients and their entries, so the turn ends when such a request has run. */
 void
 parked_retry(struct broker *b)
 {
@@ -293,8 +293,12 @@ parked_retry(struct broker *b)
         struct leader_queue *lq = queue_of_handles(b, parked_of(node));
         if (lq != NULL && lq->handles_pass == parking->pass)
             continue;
+        uint64_t queue_count = b->state->queue_count;
         if (retry(b, parked_of(node)) && lq != NULL)
             lq->handles_pass = parking->pass;
+        parking->is_in_pass = b->state->queue_count < queue_count;
+        if (parking->is_in_pass)
+            break;
     }
     if (!list_is_empty(&parking->requests))
         timer_set(b, &parking->timer, b->clock.time_ms);

@@ -6,7 +6,9 @@
 #include "broker/admin/metadata.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/link.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/standby.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
@@ -20,6 +22,7 @@
 
 #define WORD_DIGITS 16
 #define CHECK_MS    1000
+#define SOON_MS     20
 #define NEVER       UINT64_MAX
 
 struct lifetime {
@@ -202,6 +205,16 @@ owner_left_ms(struct broker *b, const struct leader_queue *lq)
     return b->is_awaiting_gateways && !lq->lifetime->is_owner_closed ? CHECK_MS : 0;
 }
 
+/* Between two batches of expired messages, only the timer shows that more will follow. */
+bool
+temporary_awaits_forwarding(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct timer *trim = queue_timer_peek(lq, TIMER_TRIM);
+    return forward_is_flowing(lq->queue) ||
+           (queue_forwards(lq->queue) && timer_is_set(trim) &&
+            trim->node.at <= b->clock.time_ms + (trim_is_pending(lq) ? SOON_MS : 1));
+}
+
 /* The consumers that await a reattach are counted, so these lifetimes need not wait for it. */
 static uint64_t
 unused_left_ms(const struct broker *b, const struct leader_queue *lq)
@@ -215,6 +228,9 @@ unused_left_ms(const struct broker *b, const struct leader_queue *lq)
         return 0;
     if (!get_number(lq->queue, METADATA_EXPIRES_MS, &expires_ms))
         return NEVER;
+    /* A delay queue keeps its messages even while their destination is full. */
+    if (lq->forwarder != NULL || temporary_awaits_forwarding(b, lq))
+        return CHECK_MS / 4;
     return min_u64(excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms), DAY_MS);
 }
 
@@ -255,7 +271,7 @@ bool
 temporary_delete_if_ended(struct broker *b, struct leader_queue *lq)
 {
     uint64_t batch;
-    if (!temporary_has_ended(b, lq))
+    if (!temporary_has_ended(b, lq) || temporary_awaits_forwarding(b, lq))
         return false;
     log_lost_owner(b, lq);
     return broker_delete_queue(b, slice_from_text(lq->queue->name), &batch) == ST_OK;
@@ -282,10 +298,10 @@ temporary_check(struct broker *b, struct leader_queue *lq)
     if (queue_is_fenced(lq->queue) || lq->poll_count > 0)
         lq->lifetime->used_mono_ms = b->clock.mono_ms;
     uint64_t wait_ms = left_ms(b, lq);
-    if (wait_ms == 0)
-        (void)temporary_delete_if_ended(b, lq);
-    else if (wait_ms != NEVER)
-        timer_set(b, queue_timer(lq, TIMER_LIFETIME), b->clock.time_ms + wait_ms);
+    if (wait_ms == NEVER || (wait_ms == 0 && temporary_delete_if_ended(b, lq)))
+        return;
+    timer_set(b, queue_timer(lq, TIMER_LIFETIME),
+              b->clock.time_ms + (wait_ms > 0 ? wait_ms : SOON_MS));
 }
 
 /* --- Events --- */

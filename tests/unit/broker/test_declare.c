@@ -113,14 +113,20 @@ declare(const char *name, struct queue_declaration d)
     return result();
 }
 
+static void
+add(struct queue_declaration *d, const char *name, int64_t number, const char *text)
+{
+    struct argument value = {ARGUMENT_INTEGER, .number = number};
+    if (text != NULL)
+        value = (struct argument){ARGUMENT_TEXT, .text = TEXT(text)};
+    (void)declaration_add_argument(d, TEXT(name), value);
+}
+
 static struct queue_declaration
 with(const char *name, int64_t number, const char *text)
 {
     struct queue_declaration d = PLAIN;
-    struct argument value = {ARGUMENT_INTEGER, .number = number};
-    if (text != NULL)
-        value = (struct argument){ARGUMENT_TEXT, .text = TEXT(text)};
-    (void)declaration_add_argument(&d, TEXT(name), value);
+    add(&d, name, number, text);
     return d;
 }
 
@@ -413,6 +419,38 @@ START_TEST(a_queue_with_a_backlog_can_be_deleted_and_declared_at_once)
 }
 END_TEST
 
+enum { ENDS_UNUSED, ENDS_CLOSED, ENDS_DELETED };
+
+START_TEST(a_queue_forwards_its_expired_messages_before_it_ends)
+{
+    struct queue_declaration d = with("x-message-ttl", 5000, NULL);
+    d.is_exclusive = _i == ENDS_CLOSED;
+    add(&d, "x-dead-letter-exchange", 0, "");
+    add(&d, "x-dead-letter-routing-key", 0, "demo");
+    if (_i == ENDS_UNUSED) {
+        add(&d, "x-expires", 6000, NULL);
+        set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    }
+    log_in(REGISTRATION, 0);
+    ck_assert_uint_eq(declare("q", d), 0);
+    publish_many((struct publication){.queue = "q"}, 100);
+    run_for(100, 10);
+    ck_assert_uint_gt(find("q")->counts.paged, 0);
+    after(6000);
+    if (_i == ENDS_CLOSED)
+        log_out(REGISTRATION);
+    if (_i == ENDS_DELETED)
+        submit(API_UNDECLARE, "q", 0, NULL);
+    for (int i = 0; i < 300 && find("q") != NULL; i++) {
+        if (i == 100)
+            set_setting(&w, SETTING_MAX_MESSAGES, 100);
+        tick(20);
+    }
+    ck_assert_ptr_null(find("q"));
+    ck_assert_uint_eq(demo()->counts.messages, 100);
+}
+END_TEST
+
 Suite *
 suite_declare(void)
 {
@@ -432,6 +470,8 @@ suite_declare(void)
     tcase_add_test(tc, a_queue_expires_after_its_last_use);
     tcase_add_test(tc, concurrent_purges_count_the_backlog_and_spare_messages_in_flight);
     tcase_add_test(tc, a_queue_with_a_backlog_can_be_deleted_and_declared_at_once);
+    tcase_add_loop_test(tc, a_queue_forwards_its_expired_messages_before_it_ends, 0,
+                        ENDS_DELETED + 1);
     suite_add_tcase(suite, tc);
     return suite;
 }
