@@ -232,9 +232,10 @@ declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
     declaration_put_flag(r, METADATA_AUTO_DELETE, d->is_auto_delete);
     for (enum argument_id id = 0; id < QUEUE_ARGUMENTS; id++)
         put_argument(r, id, &a[id]);
-    if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT && d->host.size > 0)
-        put_change(r, METADATA_DEFAULT, METADATA_FORWARD_PREFIX,
-                   slice_of(r->queue, d->host.size + 1));
+    /* Two hosts can name the same queue, but mean different exchanges. */
+    const struct slice prefix = slice_of(r->queue, d->host.size + 1);
+    if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT)
+        declaration_put(r, METADATA_FORWARD_PREFIX, d->host.size > 0 ? &prefix : NULL);
     put_settings(r, a);
     return (struct argument_error){NULL, NULL};
 }

@@ -20,7 +20,8 @@ virtual_host_parse(struct slice text, struct slice *ret_host)
         if (!name_allows_byte(text.data[i]) || text.data[i] == '.')
             return false;
     *ret_host = text;
-    return text.size <= VIRTUAL_HOST_BYTES &&
+    /* The host "amq" could create and delete the standard exchanges of the default host. */
+    return text.size <= VIRTUAL_HOST_BYTES && !slice_equal(text, slice_from_text("amq")) &&
            !slice_equal(text, slice_of(RESERVED_PREFIX, RESERVED_DOT));
 }
 
