@@ -201,7 +201,9 @@ declare_adapt_import(struct broker *b, const struct queue *q)
         if (metadata_has(metadata_slice(q->metadata), METADATA_HOST))
             broker_metadata_set_attribute(b, q, METADATA_HOST, slice_from_text("/"));
     }
-    /* The restored messages of an auto-delete queue wait for a new consumer. */
+    /* The restored messages of an exclusive or auto-delete queue wait for a new consumer. */
+    broker_metadata_set_attribute(b, q, METADATA_EXCLUSIVE, slice_of(NULL, 0));
+    broker_metadata_set_attribute(b, q, METADATA_CONNECTION, slice_of(NULL, 0));
     broker_metadata_set_attribute(b, q, METADATA_HAD_CONSUMER, slice_of(NULL, 0));
     temporary_check_soon(b, leader_queue_of(q));
 }

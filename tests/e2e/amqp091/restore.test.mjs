@@ -1,0 +1,72 @@
+// Tests that a backup has the declarations, bindings and paged-out messages of AMQP 0-9-1 clients.
+import assert from "node:assert/strict";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { Cluster, printed, until } from "../lib/harness.mjs";
+import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
+
+const BODIES = Array.from({ length: 20 }, (_, i) => String(i).padEnd(500));
+const DELAY = { messageTtl: 1, expires: 600000, deadLetterExchange: "Shop:Dead", deadLetterRoutingKey: "late" };
+let cluster, key, ch;
+const path = (name) => join(cluster.dir, name);
+const ctl = (line, ...more) => cluster.ctl(1, ...line.split(" "), ...more);
+const open = async () => openChannel(await connect(cluster.info.nodes[0].amqp_login, { key, vhost: "shop" }));
+
+async function declare() {
+  await ch.assertExchange("Shop:In", "topic", { alternateExchange: "amq.fanout" });
+  await ch.assertExchange("Shop:Dead", "direct", { internal: true });
+  await ch.assertQueue("delay@shop", DELAY);
+  await ch.assertQueue("full", { maxLength: 1, overflow: "reject-publish" });
+  await ch.assertQueue("other", { autoDelete: true });
+}
+
+before(async () => {
+  cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 2048 } });
+  key = { id: "shop", secret: ctl("key create shop --allow shop.*:publish,consume").secret };
+  ch = await open();
+  await declare();
+  await ch.assertQueue("private", { exclusive: true });
+  await ch.bindExchange("amq.match", "Shop:In", "order.#");
+  await ch.bindQueue("delay@shop", "amq.match", "", { size: 1 });
+  await ch.bindQueue("full", "Shop:Dead", "late");
+  await ch.bindQueue("other", "amq.fanout", "");
+  await publish(ch, "", "private", "mine");
+  for (const body of BODIES) await publish(ch, "Shop:In", "order.paid", body, { headers: { size: 1 } });
+  await until(() => {
+    const { backlog_segments, dead_letter } = ctl("backup --yes", path("backup"));
+    return backlog_segments > 0 && dead_letter === BODIES.length - 1;
+  });
+  await closeAll();
+  await cluster.command("stop", "1");
+  const config = path("node1/holdfast.conf");
+  writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, "$&-restored"));
+  rmSync(path("node1/data"), { recursive: true });
+  printed("restore", path("backup"), "--config", config);
+  await cluster.command("start", "1");
+  ch = await until(open);
+});
+
+after(async () => {
+  await closeAll();
+  cluster?.down();
+});
+
+test("a restored cluster forwards the pending dead letters, and routes and expires as before", async () => {
+  await publish(ch, "Shop:In", "unbound", "alternate");
+  assert.equal(String((await get(ch, "other")).content), "alternate");
+  await publish(ch, "Shop:In", "order", "new", { headers: { size: 1 } });
+  const messages = await (await consume(ch, "full", { noAck: true })).take(BODIES.length + 1);
+  assert.deepEqual(
+    messages.map(({ content, properties }) => [String(content), properties.headers["x-first-death-queue"]]),
+    [...BODIES, "new"].map((body) => [body, "delay@shop"]),
+  );
+  await assert.rejects((await open()).assertQueue("delay@shop"), { code: 406 });
+  await declare();
+});
+
+test("an exclusive queue returns only if it is restored by name", async () => {
+  await assert.rejects((await open()).checkQueue("private"), { code: 404 });
+  ctl("queue restore shop.private", path("backup"));
+  assert.equal(String((await get(ch, "private")).content), "mine");
+});
