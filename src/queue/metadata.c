@@ -56,6 +56,25 @@ attributes_of(struct slice map)
     return slice_of(map.data, size);
 }
 
+uint64_t
+metadata_number(struct slice map, const char *name)
+{
+    struct slice text = metadata_attribute(map, name);
+    uint64_t value = 0;
+    for (size_t i = 0; i < text.size; i++)
+        value = 10 * value + (text.data[i] & 15u);
+    return value;
+}
+
+bool
+metadata_is_short_lived(struct slice map, struct slice stored_name)
+{
+    uint64_t expires_ms = metadata_number(map, METADATA_EXPIRES_MS);
+    return slice_begins_with(stored_name, SUBSCRIBER_PREFIX) ||
+           metadata_has(map, METADATA_CONNECTION) || metadata_has(map, METADATA_AUTO_DELETE) ||
+           (expires_ms > 0 && expires_ms <= TRANSIENT_EXPIRES_MAX_MS);
+}
+
 struct blob *
 metadata_swap(struct state *s, struct queue *q, struct blob *map)
 {
@@ -64,7 +83,7 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
     q->metadata = map;
     if (q->topic != NULL)
         topic_load_routing(q);
-    q->is_transient = metadata_is_transient(metadata_slice(map), slice_from_text(q->name));
+    q->is_transient = metadata_is_short_lived(metadata_slice(map), slice_from_text(q->name));
     s->metadata_bytes += growth;
     if (growth != 0)
         account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);

@@ -62,11 +62,8 @@ put_number(struct bytes *map, const char *name, uint64_t value)
 static bool
 get_number(const struct queue *q, const char *name, uint64_t *ret_value)
 {
-    struct slice text = metadata_attribute(metadata_slice(q->metadata), name);
-    *ret_value = 0;
-    for (size_t i = 0; i < text.size; i++)
-        *ret_value = 10 * *ret_value + (text.data[i] & 15u);
-    return text.size > 0;
+    *ret_value = metadata_number(metadata_slice(q->metadata), name);
+    return metadata_has(metadata_slice(q->metadata), name);
 }
 
 static bool
@@ -309,7 +306,8 @@ temporary_check(struct broker *b, struct leader_queue *lq)
 void
 temporary_check_soon(struct broker *b, struct leader_queue *lq)
 {
-    if (!lq->queue->is_transient && !name_is_durable(slice_from_text(lq->queue->name)))
+    if (!lq->queue->is_transient && !name_is_durable(slice_from_text(lq->queue->name)) &&
+        !metadata_has(metadata_slice(lq->queue->metadata), METADATA_EXPIRES_MS))
         return;
     if (lq->lifetime == NULL) {
         lq->lifetime = mem_alloc(sizeof *lq->lifetime);

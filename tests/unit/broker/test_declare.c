@@ -383,6 +383,17 @@ START_TEST(a_queue_expires_after_its_last_use)
 }
 END_TEST
 
+START_TEST(a_queue_with_a_long_expiry_is_not_transient)
+{
+    declare("q", with("x-expires", 3600000 + 1, NULL));
+    const void *event = events_newest(w.state);
+    after(3600000);
+    ck_assert(!find("q")->is_transient);
+    after(1);
+    ck_assert(find("q") == NULL && events_newest(w.state) != event);
+}
+END_TEST
+
 /* --- Backlogs on disk --- */
 
 static void
@@ -468,6 +479,7 @@ suite_declare(void)
     tcase_add_test(tc, a_client_of_a_lost_leader_gets_its_exclusive_name_again);
     tcase_add_loop_test(tc, a_new_leader_knows_whether_an_auto_delete_queue_had_a_consumer, 0, 3);
     tcase_add_test(tc, a_queue_expires_after_its_last_use);
+    tcase_add_test(tc, a_queue_with_a_long_expiry_is_not_transient);
     tcase_add_test(tc, concurrent_purges_count_the_backlog_and_spare_messages_in_flight);
     tcase_add_test(tc, a_queue_with_a_backlog_can_be_deleted_and_declared_at_once);
     tcase_add_loop_test(tc, a_queue_forwards_its_expired_messages_before_it_ends, 0,
