@@ -21,20 +21,6 @@ struct forward_target {
     bool has_key; /* If false, each message keeps its own routing key. */
 };
 
-/* Appends the changes that store the target to an encoded list of changes. */
-static inline void
-forward_target_put(struct bytes *changes, const struct forward_target *t)
-{
-    metadata_put_change(changes, METADATA_SET, METADATA_ATTRIBUTE,
-                        slice_from_text(METADATA_FORWARD_EXCHANGE), t->exchange);
-    if (t->prefix.size > 0)
-        metadata_put_change(changes, METADATA_SET, METADATA_ATTRIBUTE,
-                            slice_from_text(METADATA_FORWARD_PREFIX), t->prefix);
-    if (t->has_key)
-        metadata_put_change(changes, METADATA_SET, METADATA_ATTRIBUTE,
-                            slice_from_text(METADATA_FORWARD_KEY), t->key);
-}
-
 /* Stores the target, which borrows from the map, in *ret. Returns false if there is no valid one. */
 static inline bool
 forward_target_get(struct slice map, struct forward_target *ret)

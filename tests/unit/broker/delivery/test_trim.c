@@ -24,14 +24,8 @@ start(int is_paged, enum setting_id id, uint64_t value)
 static void
 enable_forwarding(void)
 {
-    struct bytes changes = {0};
-    struct bytes map = {0};
-    forward_target_put(&changes, &(struct forward_target){.exchange = slice_from_text("missing")});
-    ck_assert_uint_eq(
-        broker_metadata_prepare(w.b, demo(), slice_of(changes.data, changes.size), &map), 0);
-    broker_metadata_store(w.b, demo(), slice_of(map.data, map.size));
-    bytes_fini(&changes);
-    bytes_fini(&map);
+    broker_metadata_set_attribute(w.b, demo(), METADATA_FORWARD_EXCHANGE,
+                                  slice_from_text("missing"));
 }
 
 static void

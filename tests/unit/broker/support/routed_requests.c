@@ -19,9 +19,9 @@ routed_queue(const char *name, const char *exchange, const char *key)
     r->flags |= API_MAY_CREATE;
     declaration_set(r, SETTING_RETENTION_SECS, 0);
     declaration_set(r, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
-    if (exchange != NULL)
-        forward_target_put(&r->changes, &(struct forward_target){text(""), text(exchange),
-                                                                 text(key), key != NULL});
+    const struct slice values[] = {text(exchange), text(key)};
+    declaration_put(r, METADATA_FORWARD_EXCHANGE, exchange != NULL ? &values[0] : NULL);
+    declaration_put(r, METADATA_FORWARD_KEY, key != NULL ? &values[1] : NULL);
     return r;
 }
 
