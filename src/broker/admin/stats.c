@@ -29,7 +29,7 @@ leader_queue_live(const struct broker *b,
     const uint64_t *logged_in = lq->logged_in[QUEUE_DISTRIBUTE];
     columns[STATS_MESSAGES] = counts->messages;
     columns[STATS_PUBLISHERS] = logged_in[ROLE_PUBLISHER];
-    columns[STATS_SUBSCRIBERS] = logged_in[ROLE_SUBSCRIBER];
+    columns[STATS_SUBSCRIBERS] = excess_u64(logged_in[ROLE_SUBSCRIBER], lq->passive_links);
     columns[STATS_SAVED_SESSIONS] = counts->saved_sessions;
     columns[STATS_ADMINS] = logged_in[ROLE_ADMIN];
     columns[STATS_IN_FLIGHT] = counts->in_flight;
@@ -313,7 +313,8 @@ broker_queue_live(const struct broker *b, const struct queue *q, struct queue_li
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->tasks;
     ret_live->rate_limited_until_ms = throttle_limited_until_ms(b, lq);
-    ret_live->unresponsive_consumers = lq->unresponsive;
+    ret_live->unresponsive_consumers =
+        (uint32_t)min_u64(lq->unresponsive, ret_live->columns[STATS_SUBSCRIBERS]);
     ret_live->polls = lq->poll_count;
     ret_live->ready_consumers = lq->ready_consumers.count + lq->ready_selective;
 }
