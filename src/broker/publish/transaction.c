@@ -123,7 +123,9 @@ check_settlements(struct commit *x)
         const struct settle_fields *settle = &x->t->settlements[i].settle;
         const struct client *c = consumer_client(x, i);
         const struct message *m = c == NULL ? NULL : settle_find_delivery(c, settle);
-        if (m == NULL && settle->may_have_ended)
+        /* A message that still exists would be processed a second time. */
+        if (m == NULL && settle->may_have_ended &&
+            (c == NULL || queue_message(c->lq->queue, &settle->id) == NULL))
             continue;
         code = m == NULL ? FAILURE_DELIVERY_ENDED : settle_check_outcome(c, m, settle);
         x->is_sync = x->is_sync || (m != NULL && m->fields.durability == 2);

@@ -161,6 +161,7 @@ amqp091_consumers_free(struct amqp091_channel *ch)
     LIST_FOREACH_SAFE (node, &cs->links)
         link_free(CONTAINER_OF(node, struct amqp091_link, in_links));
     bytes_fini(&cs->reply_address);
+    bytes_fini(&cs->deferred);
     mem_free(cs->unsettled);
     mem_free(cs);
     ch->consumers = NULL;

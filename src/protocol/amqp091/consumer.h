@@ -34,6 +34,7 @@ struct amqp091_link {
     bool is_for_gets;
     bool is_presettled;
     bool has_ended;       /* True if the broker no longer has the link. */
+    bool has_timed_out;   /* True if the ack timeout has requeued one of its messages. */
     bool no_wait;         /* From the latest basic.consume or basic.cancel. */
     uint64_t received;    /* The number of deliveries from the broker. */
     uint32_t capacity;    /* The broker's limit on unsettled deliveries. */
@@ -60,8 +61,10 @@ struct amqp091_consumers {
     struct amqp091_unsettled *unsettled;
     uint32_t first, end, count, capacity;
 
-    uint64_t handled_tag;  /* All tags up to this one are settled or in the open transaction. */
-    uint64_t enlisted_max; /* The highest tag in the open transaction, or 0. */
+    uint64_t handled_tag; /* All tags up to this one are settled or deferred. */
+    /* The settlements that wait for a commit or for earlier publishes, in the client's order. */
+    struct bytes deferred;
+    size_t released;                 /* The number of entries of `deferred` that are done. */
     struct amqp091_link *reply_link; /* The consumer of direct replies, or NULL. */
     struct bytes reply_address;
 };

@@ -211,6 +211,7 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DRAINED && link->phase == AMQP091_LINK_GETTING) {
         on_drained(link, complete);
     } else if (rpc->kind == RPC_REVOCATION) {
+        link->has_timed_out |= ((const struct revocation *)complete)->cause == REVOKED_TIMED_OUT;
         amqp091_link_set_revoked(link, link->revoked + 1);
     } else if (rpc->kind == RPC_CLOSE) {
         on_close(link, rpc->is_revoked);

@@ -95,6 +95,9 @@ struct amqp091_channel {
     enum amqp091_channel_phase phase;
     /* The requests and publishes that await a reply. */
     uint32_t pending_requests;
+    /* The publishes that were queued for the broker, and those with a result that has closed neither
+     * the channel nor the connection. A settlement waits for the publishes before it. */
+    uint64_t publishes_begun, publishes_ended;
     /* Set by a method that waits for something other than a reply, such as a delivery. The channel
      * handles no frame until the field is cleared. */
     bool is_suspended;
@@ -262,6 +265,8 @@ void amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc);
 bool amqp091_consumers_send(struct amqp091_channel *ch);
 /* Sends the settlements that have been collected since the last call. */
 void amqp091_consumers_flush(struct amqp091 *a);
+/* Collects the settlements that no longer wait for a publish. */
+void amqp091_consumers_release(struct amqp091_channel *ch);
 /* Ends all links of the channel, frees ch->consumers and sets it to NULL. */
 void amqp091_consumers_free(struct amqp091_channel *ch);
 /* Adds the settlements of the open transaction to t, and returns 0 or an error code. It is called

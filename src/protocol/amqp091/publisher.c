@@ -96,6 +96,10 @@ conclude(struct publish *p)
     s->pending_bytes -= PUBLISH_BYTES;
     s->unconfirmed -= is_unconfirmed(p);
     amqp091_count_replies(p->channel, 1);
+    if (!p->channel->drops_publishes && p->channel->connection->stream->ending == ENDING_NONE)
+        p->channel->publishes_ended++;
+    if (p->channel->consumers != NULL)
+        amqp091_consumers_release(p->channel);
     publish_free(p);
 }
 
@@ -186,6 +190,7 @@ enqueue(struct publish *p)
     a->stream->pending_bytes += memory_of(p);
     a->stream->unconfirmed += is_unconfirmed(p);
     p->channel->pending_requests++;
+    p->channel->publishes_begun++;
 }
 
 void
@@ -523,6 +528,7 @@ amqp091_publisher_replied(struct amqp091 *a, const struct request *r)
             on_result(p, t->sends[i].result, t->sends[i].code, &run);
     }
     send_confirms(&run);
+    amqp091_consumers_flush(a);
     if (a->stream->ending == ENDING_NONE)
         amqp091_publisher_flush(a);
 }

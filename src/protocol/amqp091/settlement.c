@@ -2,7 +2,10 @@
  *
  * The tags are in a sorted array. A settlement leaves a gap, and the gaps are closed when the array
  * is full, so a delivery needs no allocation. The settlements that arrive together reach the broker
- * as client batches (rpc/client_batch.h), with or without `multiple`. */
+ * as client batches (rpc/client_batch.h), with or without `multiple`.
+ *
+ * A settlement is deferred until the channel's earlier publishes have their results. A worker that
+ * publishes its output and then acks its input would otherwise lose both if the publish failed. */
 #include "protocol/amqp091/consumer.h"
 
 #include "base/mem.h"
@@ -20,8 +23,13 @@ struct amqp091_unsettled {
     struct amqp091_link *link; /* NULL for a gap. */
     struct uuid id;
     uint32_t delivery_seq;
-    bool is_enlisted; /* True if the open transaction settles the delivery with `outcome`. */
+    bool is_deferred; /* True if a deferred settlement gives the delivery `outcome`. */
     uint8_t outcome;
+};
+
+struct deferred {
+    uint64_t tag;
+    uint64_t publishes; /* The channel's publishes_begun when the client settled the tag. */
 };
 
 /* --- Requests --- */
@@ -132,7 +140,7 @@ lower_bound(const struct amqp091_consumers *cs, uint64_t tag)
 static bool
 is_open(const struct amqp091_unsettled *u)
 {
-    return u->link != NULL && !u->is_enlisted;
+    return u->link != NULL && !u->is_deferred;
 }
 
 /* Turns the entry into a gap, which may free its link. The caller must call tidy(). */
@@ -162,18 +170,19 @@ tidy(struct amqp091_channel *ch)
     amqp091_release_held(ch);
 }
 
-/* Settles the open entries with indexes from `from` to `to` - 1, or adds them to the transaction. */
+/* Settles the open entries with indexes from `from` to `to` - 1, or defers their settlement. */
 static void
 settle_range(
-    struct amqp091_channel *ch, uint32_t from, uint32_t to, enum outcome outcome, bool enlists)
+    struct amqp091_channel *ch, uint32_t from, uint32_t to, enum outcome outcome, bool defers)
 {
     struct amqp091_consumers *cs = ch->consumers;
     for (uint32_t i = from; i < to; i++) {
         struct amqp091_unsettled *u = &cs->unsettled[i];
-        if (is_open(u) && enlists) {
-            u->is_enlisted = true;
+        if (is_open(u) && defers) {
+            u->is_deferred = true;
             u->outcome = (uint8_t)outcome;
-            cs->enlisted_max = max_u64(cs->enlisted_max, u->tag);
+            const struct deferred d = {u->tag, ch->publishes_begun};
+            bytes_put(&cs->deferred, &d, sizeof d);
         } else if (is_open(u)) {
             amqp091_link_settle(u->link, &u->id, outcome);
             forget(cs, u);
@@ -182,14 +191,14 @@ settle_range(
     tidy(ch);
 }
 
-/* Works like settle_range() for all tags up to `tag`. It skips what an earlier call has enlisted, so
+/* Works like settle_range() for all tags up to `tag`. It skips what an earlier call has deferred, so
  * that the cost of a transaction is linear. */
 static void
-settle_up_to(struct amqp091_channel *ch, uint64_t tag, enum outcome outcome, bool enlists)
+settle_up_to(struct amqp091_channel *ch, uint64_t tag, enum outcome outcome, bool defers)
 {
     struct amqp091_consumers *cs = ch->consumers;
     settle_range(ch, lower_bound(cs, cs->handled_tag + 1), lower_bound(cs, tag + 1), outcome,
-                 enlists);
+                 defers);
     cs->handled_tag = max_u64(cs->handled_tag, tag);
 }
 
@@ -200,9 +209,10 @@ amqp091_on_settle(struct amqp091_channel *ch, const struct amqp091_method *m)
     enum outcome outcome = m->id == AMQP091_BASIC_ACK ? OUTCOME_ACK
                            : m->requeue               ? OUTCOME_FAILED
                                                       : OUTCOME_REJECT;
+    bool defers = ch->is_transacted || ch->publishes_ended < ch->publishes_begun;
     if (m->multiple && m->delivery_tag == 0) {
         if (cs != NULL)
-            settle_up_to(ch, cs->last_tag, outcome, ch->is_transacted);
+            settle_up_to(ch, cs->last_tag, outcome, defers);
         return;
     }
     uint32_t at = cs == NULL ? 0 : lower_bound(cs, m->delivery_tag);
@@ -211,9 +221,9 @@ amqp091_on_settle(struct amqp091_channel *ch, const struct amqp091_method *m)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "unknown delivery tag %" PRIu64,
                      m->delivery_tag);
     else if (m->multiple)
-        settle_up_to(ch, m->delivery_tag, outcome, ch->is_transacted);
+        settle_up_to(ch, m->delivery_tag, outcome, defers);
     else
-        settle_range(ch, at, at + 1, outcome, ch->is_transacted);
+        settle_range(ch, at, at + 1, outcome, defers);
 }
 
 void
@@ -229,21 +239,53 @@ amqp091_on_recover(struct amqp091_channel *ch, const struct amqp091_method *m)
         amqp091_send_ok(ch, m, AMQP091_BASIC_RECOVER_OK);
 }
 
-/* --- Transactions --- */
+/* --- Deferred settlements --- */
+
+/* Returns the deferred settlement with this index, or NULL after the last one. */
+static const struct deferred *
+deferred_at(const struct amqp091_consumers *cs, size_t index)
+{
+    const struct deferred *all = (const void *)cs->deferred.data;
+    return index < cs->deferred.size / sizeof *all ? &all[index] : NULL;
+}
+
+void
+amqp091_consumers_release(struct amqp091_channel *ch)
+{
+    struct amqp091_consumers *cs = ch->consumers;
+    const struct deferred *d;
+    if (ch->is_transacted || cs->deferred.size == 0)
+        return;
+    while ((d = deferred_at(cs, cs->released)) != NULL && d->publishes <= ch->publishes_ended) {
+        struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
+        amqp091_link_settle(u->link, &u->id, (enum outcome)u->outcome);
+        forget(cs, u);
+        cs->released++;
+    }
+    size_t left_bytes = cs->deferred.size - cs->released * sizeof *d;
+    if (left_bytes <= cs->deferred.size / 2) {
+        struct bytes left = {0};
+        if (d != NULL)
+            bytes_put(&left, d, left_bytes);
+        bytes_fini(&cs->deferred);
+        cs->deferred = left;
+        cs->released = 0;
+    }
+    tidy(ch);
+}
 
 unsigned
 amqp091_consumers_prepare(struct amqp091_channel *ch, struct transaction *t)
 {
     const struct amqp091_consumers *cs = ch->consumers;
+    const struct deferred *d;
     unsigned code = 0;
-    for (uint32_t i = cs->first, end = lower_bound(cs, cs->enlisted_max + 1); i < end && code == 0;
-         i++) {
-        const struct amqp091_unsettled *u = &cs->unsettled[i];
-        if (!u->is_enlisted)
-            continue;
+    for (size_t i = 0; code == 0 && (d = deferred_at(cs, i)) != NULL; i++) {
+        const struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
+        /* After a timeout, another consumer may have processed the message. */
         const struct settle_fields settle = {.id = u->id,
                                              .has_id = true,
-                                             .may_have_ended = true,
+                                             .may_have_ended = !u->link->has_timed_out,
                                              .outcome = (enum outcome)u->outcome,
                                              .delivery_seq = u->delivery_seq};
         code =
@@ -256,12 +298,14 @@ void
 amqp091_consumers_conclude(struct amqp091_channel *ch, bool is_committed)
 {
     struct amqp091_consumers *cs = ch->consumers;
-    for (uint32_t i = cs->first, end = lower_bound(cs, cs->enlisted_max + 1); i < end; i++) {
-        struct amqp091_unsettled *u = &cs->unsettled[i];
-        if (u->is_enlisted && is_committed)
+    const struct deferred *d;
+    for (size_t i = 0; (d = deferred_at(cs, i)) != NULL; i++) {
+        struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
+        u->is_deferred = false;
+        if (is_committed)
             forget(cs, u);
-        u->is_enlisted = false;
     }
-    cs->handled_tag = cs->enlisted_max = 0;
+    bytes_fini(&cs->deferred);
+    cs->handled_tag = 0;
     tidy(ch);
 }

@@ -110,6 +110,51 @@ START_TEST(a_commit_succeeds_after_the_queue_is_deleted)
 }
 END_TEST
 
+START_TEST(a_commit_fails_after_an_ack_timeout)
+{
+    set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
+    SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_GET, DEMO);
+    EXPECT("1:tx.select-ok 1:basic.get-ok(1) 'a'");
+    world_tick(&r->world, 2000);
+    if (_i) {
+        SEND(r, 2, BASIC_CONSUME, DEMO, .no_ack = true);
+        rig_run(r);
+    }
+    rig091_publish(r, 1, "", "demo", "c");
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
+    SEND(r, 1, TX_COMMIT);
+    ck_assert_ptr_nonnull(strstr(rig091_output(r), "1:channel.close(406)"));
+}
+END_TEST
+
+START_TEST(an_ack_takes_effect_only_if_the_publishes_before_it_succeed)
+{
+    static const char *const outputs[] = {"", "1:channel.close(404)", "0:connection.close(506)"};
+    consume_both();
+    SEND(r, 1, BASIC_CANCEL, TAG, .no_wait = true);
+    EXPECT("");
+    set_setting(SETTING_MAX_MESSAGES, _i == 2 ? 3 : 4);
+    rig091_publish(r, 1, "", "demo", "c");
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 2);
+    rig091_publish(r, 1, _i == 1 ? "missing" : "", "demo", "d");
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    EXPECT(outputs[_i]);
+    ck_assert_uint_eq(world_queue(&r->world)->totals.acked, _i == 0 ? 2 : 1);
+}
+END_TEST
+
+START_TEST(a_get_is_no_consumer_in_the_statistics)
+{
+    struct queue_live live;
+    consume_both();
+    SEND(r, 2, BASIC_GET, DEMO);
+    EXPECT("2:basic.get-empty");
+    broker_queue_live(r->world.b, world_queue(&r->world), &live);
+    ck_assert_uint_eq(live.columns[STATS_SUBSCRIBERS], 1);
+}
+END_TEST
+
 START_TEST(deliveries_in_transit_precede_cancel_ok)
 {
     SEND(r, 1, BASIC_CONSUME, DEMO, TAG, .no_ack = _i);
@@ -210,6 +255,9 @@ suite_consumers(void)
     tcase_add_loop_test(tc, a_hundred_acks_need_two_requests_and_no_credit, 0, 2);
     tcase_add_test(tc, a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them);
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
+    tcase_add_loop_test(tc, a_commit_fails_after_an_ack_timeout, 0, 2);
+    tcase_add_loop_test(tc, an_ack_takes_effect_only_if_the_publishes_before_it_succeed, 0, 3);
+    tcase_add_test(tc, a_get_is_no_consumer_in_the_statistics);
     tcase_add_loop_test(tc, deliveries_in_transit_precede_cancel_ok, 0, 2);
     tcase_add_test(tc, a_client_that_does_not_read_gets_bounded_output);
     tcase_add_test(tc, a_get_is_not_limited_by_the_capacity_of_its_link);
