@@ -131,7 +131,9 @@ put_list(const struct reply *reply, struct bytes *out)
         at = put_column(at, message_frame_size(view));
         at = put_column(at, view->fields.delay_secs);
         at = put_column(at, view->fields.durability);
-        at = put_column(at, body_public_type(view->fields.type));
+        /* Only a conversion finds out whether the body of an AMQP message is text. */
+        bool is_amqp = view->fields.attributes_kind == ATTRIBUTES_AMQP091;
+        at = put_column(at, is_amqp ? BODY_AMQP : body_public_type(view->fields.type));
         at = put_column(at, view->fields.received_ms / 1000);
         out->size = (size_t)(at - out->data);
         if (reply->is_detailed)

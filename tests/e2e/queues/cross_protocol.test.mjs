@@ -395,6 +395,13 @@ for (const from of ["websocket", "amqp"]) {
   });
 }
 
+test("a listing does not call the body of an AMQP 0-9-1 message text", async () => {
+  await PROTOCOLS.amqp091.send({ body: BYTES });
+  const { csv } = await admin.ask({ cmd: "getmsgs", count: 10 });
+  await PROTOCOLS.amqp091.receive();
+  assert.match(csv, /,3,\d+$/m);
+});
+
 test("dedup ids are shared between protocols", async () => {
   await PROTOCOLS.websocket.send({ body: "first", dedupid: KEY });
   await PROTOCOLS.amqp.send({ body: "second", message_annotations: { "x-opt-dedup-id": KEY } });
