@@ -35,8 +35,6 @@ dispatch_has_ack_timeout(const struct sim *s)
 static uint64_t
 max_deliveries(const struct sim *s)
 {
-    if (windows_are_simulated(s))
-        return 0;
     return s->options.world % 7 < 3 ? 1 + s->options.world % 7 : LINKS_DELIVERIES;
 }
 
@@ -104,7 +102,8 @@ dispatch_check_delivery(struct sim *s, const struct message *m)
     if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
     if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && message_attempts(m) >= LINKS_DELIVERIES &&
-        m->delivery.shared_losses == 0 && !windows_are_simulated(s))
+        m->delivery.shared_losses == 0 &&
+        (retry_has_explicit_limit(m->queue) || !windows_are_simulated(s)))
         sim_violation(s, "max-deliveries: a message gets delivery %u without a shared loss",
                       m->deliveries + 1);
 }
@@ -160,7 +159,9 @@ __wrap_session_end_link(struct broker *b, struct client *c)
     if (mutant_breaks(BROKEN_NODE_LOSS))
         c->consumer->link_end = LINK_END_CLIENT_LOST;
     __real_session_end_link(b, c);
-    if (received > 1 && q->counts.dead > dead)
+    /* For AMQP 0-9-1, an explicit limit counts every return (decision 212). */
+    bool counts_all = windows_are_simulated(checker_world()) && retry_has_explicit_limit(q);
+    if (received > 1 && q->counts.dead > dead && !counts_all)
         sim_violation(checker_world(),
                       "shared-loss: a link with %u messages ends and dead-letters some", received);
 }
