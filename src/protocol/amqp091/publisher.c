@@ -190,7 +190,10 @@ enqueue(struct publish *p)
     a->stream->pending_bytes += memory_of(p);
     a->stream->unconfirmed += is_unconfirmed(p);
     p->channel->pending_requests++;
-    p->channel->publishes_begun++;
+    /* The settlements before the publish go first. Those after it are deferred. */
+    if (p->channel->publishes_begun++ == p->channel->publishes_ended &&
+        p->channel->consumers != NULL)
+        amqp091_consumers_flush(a);
 }
 
 void

@@ -144,6 +144,16 @@ START_TEST(an_ack_takes_effect_only_if_the_publishes_before_it_succeed)
 }
 END_TEST
 
+START_TEST(an_ack_makes_space_for_the_publish_after_it)
+{
+    consume_both();
+    set_setting(SETTING_MAX_MESSAGES, 2);
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
+    rig091_publish(r, 1, "", "demo", "c");
+    EXPECT("1:basic.deliver(3) 'c'");
+}
+END_TEST
+
 START_TEST(a_get_is_no_consumer_in_the_statistics)
 {
     struct queue_live live;
@@ -257,6 +267,7 @@ suite_consumers(void)
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
     tcase_add_loop_test(tc, a_commit_fails_after_an_ack_timeout, 0, 2);
     tcase_add_loop_test(tc, an_ack_takes_effect_only_if_the_publishes_before_it_succeed, 0, 3);
+    tcase_add_test(tc, an_ack_makes_space_for_the_publish_after_it);
     tcase_add_test(tc, a_get_is_no_consumer_in_the_statistics);
     tcase_add_loop_test(tc, deliveries_in_transit_precede_cancel_ok, 0, 2);
     tcase_add_test(tc, a_client_that_does_not_read_gets_bounded_output);
