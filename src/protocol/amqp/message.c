@@ -4,6 +4,7 @@
 
 #include "base/json/json.h"
 #include "base/text/text.h"
+#include "base/text/virtual_host.h"
 #include "encoding/amqp091_block.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
@@ -400,6 +401,16 @@ put_symbol_or_null(struct bytes *out, struct slice value)
     amqp_put_symbol(out, symbol);
 }
 
+/* The address of a direct reply becomes the name of its temporary queue. */
+static void
+put_reply_to(struct bytes *out, struct slice address)
+{
+    char name[STORED_NAME_BYTES + 1];
+    if (slice_begins_with(address, DIRECT_REPLY_NAME "."))
+        address = virtual_host_store_target(slice_of(NULL, 0), address, name);
+    put_string_or_null(out, address);
+}
+
 /* `own` has the properties of an AMQP 0-9-1 message, and is empty for any other message. */
 static void
 put_properties(struct bytes *out,
@@ -418,7 +429,7 @@ put_properties(struct bytes *out,
     put_id(out, own->values[AMQP091_PROPERTY_USER_ID], true);
     amqp_put_nulls(out, 1); /* to */
     put_string_or_null(out, type.size > 0 ? type : kind);
-    put_string_or_null(out, own->values[AMQP091_PROPERTY_REPLY_TO]);
+    put_reply_to(out, own->values[AMQP091_PROPERTY_REPLY_TO]);
     put_id(out, correlation_id.value, correlation_id.type == ATTRIBUTE_BINARY);
     put_symbol_or_null(out, find_attribute(c, AMQP_CONTENT_TYPE_NAME).value);
     put_symbol_or_null(out, own->values[AMQP091_PROPERTY_CONTENT_ENCODING]);

@@ -3,7 +3,9 @@
 #include "protocol/content/to_amqp091.h"
 
 #include "base/json/json.h"
+#include "base/reserved_name.h"
 #include "base/text/text.h"
+#include "base/text/virtual_host.h"
 #include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
 
@@ -18,6 +20,7 @@
 struct derived {
     struct amqp091_properties properties;
     struct bytes headers;
+    struct bytes reply_to;
     char message_id[UUID_TEXT_SIZE];
     char expiration[sizeof "18446744073709551615"];
     uint8_t timestamp[8];
@@ -97,6 +100,18 @@ read_attribute(struct derived *d, const struct attribute *a)
     put_header(&d->headers, a);
 }
 
+/* A client of AMQP 0-9-1 can reach a temporary queue only as the address of a direct reply. */
+static void
+set_reply_to(struct derived *d, struct slice address)
+{
+    if (slice_begins_with(address, TEMPORARY_QUEUE_PREFIX)) {
+        bytes_put_text(&d->reply_to, DIRECT_REPLY_NAME ".");
+        bytes_put_slice(&d->reply_to, slice_after(address, strlen(TEMPORARY_QUEUE_PREFIX)));
+        address = slice_of(d->reply_to.data, d->reply_to.size);
+    }
+    (void)set_text(d, AMQP091_PROPERTY_REPLY_TO, address);
+}
+
 /* Reads the properties section (AMQP 1.0, section 3.2.4). The user-id is left out, because 0-9-1
  * consumers rely on the server to have verified it. */
 static void
@@ -117,7 +132,7 @@ read_sections(struct derived *d, struct slice message)
     }
     amqp_skip(&f, 2); /* user-id, to */
     (void)set_text(d, AMQP091_PROPERTY_TYPE, amqp_next(&f).data);
-    (void)set_text(d, AMQP091_PROPERTY_REPLY_TO, amqp_next(&f).data);
+    set_reply_to(d, amqp_next(&f).data);
     amqp_skip(&f, 2); /* The correlation-id and the content-type are attributes. */
     (void)set_text(d, AMQP091_PROPERTY_CONTENT_ENCODING, amqp_next(&f).data);
     amqp_skip(&f, 1); /* absolute-expiry-time */
@@ -151,4 +166,5 @@ content_to_amqp091(struct content *c,
     }
     amqp091_properties_put(out, &d.properties, new_headers);
     bytes_fini(&d.headers);
+    bytes_fini(&d.reply_to);
 }

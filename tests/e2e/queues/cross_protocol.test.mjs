@@ -77,6 +77,7 @@ const REQUEST = {
   amqp: { message_id: "m", reply_to: "r", subject: "t", content_encoding: "utf-8", creation_time: new Date(7000) },
   amqp091: { messageId: "m", replyTo: "r", type: "t", contentEncoding: "utf-8", timestamp: 7 },
 };
+const TEMPORARY = { amqp: { reply_to: "_amqp.temp.0a" }, amqp091: { replyTo: "amq.rabbitmq.reply-to.0a" } };
 const TRACE = "\tat Shop.pay(Shop.java:1)\n".repeat(2000);
 const TRACED = attributes({ trace: string(TRACE) }, { trace: TRACE });
 const NUMBERS = attributes({ a: number("-7"), b: number("2.5"), c: string("true") }, { a: -7, b: 2.5, c: true });
@@ -167,6 +168,7 @@ const TABLE = [
   ],
   ["an empty body", { amqp091: { body: "" } }, text("")],
   ["the properties of a request", REQUEST, REQUEST],
+  ["a temporary reply address", TEMPORARY, TEMPORARY],
   [
     "the route and properties of 0-9-1",
     { amqp091: REQUEST.amqp091 },
@@ -397,7 +399,7 @@ for (const from of ["websocket", "amqp"]) {
 
 test("a listing does not call the body of an AMQP 0-9-1 message text", async () => {
   await PROTOCOLS.amqp091.send({ body: BYTES });
-  const { csv } = await admin.ask({ cmd: "getmsgs", count: 10 });
+  const { csv } = await admin.ask({ cmd: "getmsgs", after: "", count: 10 });
   await PROTOCOLS.amqp091.receive();
   assert.match(csv, /,3,\d+$/m);
 });
