@@ -33,7 +33,9 @@ amqp091_on_publish(struct amqp091_channel *ch, const struct amqp091_method *m)
     amqp091_block_put(&ch->content, &(struct amqp091_block){.exchange = m->exchange,
                                                             .routing_key = m->routing_key});
     ch->connection->parts_bytes += ch->content.size;
-    ch->is_mandatory = m->mandatory;
+    /* As in RabbitMQ, a direct reply counts as routed even if its consumer has ended. */
+    ch->is_mandatory = m->mandatory && (m->exchange.size > 0 ||
+                                        !slice_begins_with(m->routing_key, DIRECT_REPLY_NAME "."));
     ch->expected_frame = AMQP091_FRAME_HEADER;
     if (ch->connection->partial == NULL)
         ch->connection->partial = ch;
