@@ -177,7 +177,7 @@ prepare(struct item *item, const char *stored, struct slice changes, struct byte
         return true;
     command_refuse(item->command, FAILURE_DENIED,
                    "the key needs the publish permission on the dead-letter or alternate exchange, "
-                   "and consume on the declared object");
+                   "and consume on this object if it can read that exchange");
     return false;
 }
 

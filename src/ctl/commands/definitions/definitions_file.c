@@ -138,8 +138,8 @@ const struct json_node *
 definitions_find(const struct definitions *file, const struct definition *d)
 {
     const struct json_node *group = json_tree_get(&file->root, d->section->name);
-    if (d->section->is_list && d->node->key[0] == '\0')
-        return group->type == JSON_ARRAY ? d->node : NULL;
+    if (group->type == JSON_ARRAY) /* Only the array's own objects have no name. */
+        return d->node->key[0] == '\0' ? d->node : NULL;
     return member_or_null(d->section->has_parents ? json_tree_get(group, d->parent) : group,
                           d->node->key);
 }
