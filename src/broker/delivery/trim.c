@@ -6,6 +6,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/forward.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
 
@@ -155,6 +156,15 @@ await_page_in(struct pass *p, struct backlog_segment *g)
     return !g->leader.is_unreadable;
 }
 
+/* A burst can be paged out before its dispatch. Its messages must not be trimmed while a consumer
+ * is ready for them. */
+static bool
+consumer_awaits_page_in(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->queue->counts.paged > 0 && leader_queue_has_demand(lq) &&
+           leader_queue_accepts_any(lq) && throttle_allows(lq) && page_in_is_expected(b, lq);
+}
+
 /* Handles a head that is the first message of g. The manifest has only a bound for the message's
  * own time to live, so the message may be paged in before it expires. */
 static void
@@ -168,7 +178,8 @@ expire_front(struct pass *p, struct backlog_segment *g)
     uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms), g->max_ttl_end_ms);
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
-    } else if (forwards || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms) {
+    } else if (forwards || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||
+               (at_ms == g->front.ready_ms && consumer_awaits_page_in(p->b, p->lq))) {
         (void)await_page_in(p, g);
     } else if (may_remove(p)) {
         p->fronts[g->stream.priority] = NULL;
@@ -294,6 +305,9 @@ trim(struct broker *b, struct leader_queue *lq, bool may_drop)
 bool
 trim_step(struct broker *b, struct leader_queue *lq)
 {
+    if (!lq->has_surplus && !queue_is_fenced(lq->queue) &&
+        (lq->offered.order != lq->queue->next_order || consumer_awaits_page_in(b, lq)))
+        dispatch_soon(b, lq);
     bool awaits_dispatch =
         list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]);
     trim(b, lq, lq->has_surplus || !awaits_dispatch);
@@ -339,6 +353,7 @@ trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete)
 {
     const struct queue *q = lq->queue;
     const struct message *first = waiting_first(q);
+    is_complete = is_complete && (lq->has_surplus || !consumer_awaits_page_in(b, lq));
     if (is_complete)
         end_offer(b, lq);
     if (lq->has_surplus)
@@ -346,6 +361,6 @@ trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete)
     if (is_complete && (lq->pager.is_trimming || may_have_surplus(q) ||
                         (first != NULL && message_ttl_end_ms(first) <= b->clock.time_ms)))
         trim(b, lq, true);
-    else if (trim_has_ttl(q) && waiting_length(q).messages > 0)
+    else if (may_have_surplus(q) || (trim_has_ttl(q) && waiting_length(q).messages > 0))
         timer_advance(b, queue_timer(lq, TIMER_TRIM), b->clock.time_ms + CHECK_MS);
 }

@@ -437,6 +437,31 @@ START_TEST(a_declared_queue_without_an_exchange_deletes_what_any_consumer_reject
 }
 END_TEST
 
+START_TEST(a_ready_consumer_gets_a_burst_that_is_paged_out_before_its_dispatch)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_setting(&w, _i ? SETTING_MESSAGE_TTL_MS : SETTING_MAX_LENGTH, 0);
+    declare(routed_queue("work", "", "demo"));
+    struct request *r = world_request(RPC_LOGIN, rpc_client_id(9, 1));
+    r->login->role = ROLE_SUBSCRIBER;
+    r->login->link = (struct link_fields){4, "demo", .options = LINK_MANY_UNSETTLED};
+    world_send(&w, r);
+    r = world_request(RPC_CAPACITY, rpc_client_id(9, 1));
+    r->credit = (struct credit_fields){.limit = 50};
+    world_send(&w, r);
+    for (unsigned i = 0; i < 60; i++) {
+        publish(&w, (struct publication){.queue = "work"});
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+    }
+    tick(1);
+    ck_assert_uint_gt(demo()->counts.paged, 20);
+    run_for(2000, 25);
+    ck_assert_uint_eq(demo()->counts.in_flight, 50);
+    ck_assert_uint_eq(demo()->counts.messages, 50);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -455,6 +480,8 @@ suite_forward(void)
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
     tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
     tcase_add_test(c, a_declared_queue_without_an_exchange_deletes_what_any_consumer_rejects);
+    tcase_add_loop_test(c, a_ready_consumer_gets_a_burst_that_is_paged_out_before_its_dispatch, 0,
+                        2);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
     tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
     tcase_add_loop_test(
