@@ -67,7 +67,7 @@ metadata_number(struct slice map, const char *name)
 }
 
 bool
-metadata_is_short_lived(struct slice map, struct slice stored_name)
+metadata_is_transient(struct slice map, struct slice stored_name)
 {
     uint64_t expires_ms = metadata_number(map, METADATA_EXPIRES_MS);
     return slice_begins_with(stored_name, SUBSCRIBER_PREFIX) ||
@@ -83,7 +83,7 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
     q->metadata = map;
     if (q->topic != NULL)
         topic_load_routing(q);
-    q->is_transient = metadata_is_short_lived(metadata_slice(map), slice_from_text(q->name));
+    q->is_transient = metadata_is_transient(metadata_slice(map), slice_from_text(q->name));
     s->metadata_bytes += growth;
     if (growth != 0)
         account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);

@@ -10,7 +10,7 @@
 
 /* The size of an encoded entry without its name and value. */
 #define METADATA_ENTRY_HEADER_BYTES 9
-#define TRANSIENT_EXPIRES_MAX_MS    3600000 /* See metadata_is_short_lived(). */
+#define TRANSIENT_EXPIRES_MAX_MS    3600000 /* See metadata_is_transient(). */
 
 /* Replaces or inserts an entry. If is_removal is true, removes the entry with that name instead.
  * The entry may borrow from the map. */
@@ -21,7 +21,7 @@ uint64_t metadata_number(struct slice map, const char *name);
 
 /* Computes queue.is_transient. A queue that can be unused for over an hour can hold a backlog, so
  * it needs metrics and audit events like a permanent one. */
-bool metadata_is_short_lived(struct slice map, struct slice stored_name);
+bool metadata_is_transient(struct slice map, struct slice stored_name);
 
 /* --- Internal to src/queue --- */
 

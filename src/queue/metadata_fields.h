@@ -203,15 +203,6 @@ metadata_original_name(struct slice map, struct slice stored_name)
     return name.size > 0 ? name : name_without_host(stored_name, metadata_host(map));
 }
 
-/* Computes queue.is_transient. */
-static inline bool
-metadata_is_transient(struct slice map, struct slice stored_name)
-{
-    return slice_begins_with(stored_name, SUBSCRIBER_PREFIX) ||
-           metadata_has(map, METADATA_CONNECTION) || metadata_has(map, METADATA_AUTO_DELETE) ||
-           metadata_has(map, METADATA_EXPIRES_MS);
-}
-
 /* Precedes a grantor (broker/tenant/grants.h) that acted as the operator. */
 #define GRANTOR_OPERATOR_MARK '*'
 

@@ -348,7 +348,7 @@ struct queue {
      * that stores or validates the flag reads it. Other code calls queue_owns_dlq(),
      * queue_has_archive_backlog() or queue_is_topic_controlled(). */
     bool is_dedicated;
-    /* True if the queue ends when its clients stop using it (broker/client/temporary.h). The value
+    /* True if the queue ends soon after its last use (broker/client/temporary.h). The value
      * follows from the name and the metadata. */
     bool is_transient;
     struct daily_tasks daily_tasks;

@@ -74,7 +74,7 @@ static bool
 is_transient(const struct broker *b, const struct record *record)
 {
     if (record->type == RECORD_QUEUE_CREATE)
-        return metadata_is_short_lived(record->create.metadata, record->create.name);
+        return metadata_is_transient(record->create.metadata, record->create.name);
     const struct queue *q = state_queue(b->state, record->queue);
     return q != NULL && q->is_transient;
 }
