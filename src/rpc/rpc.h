@@ -256,7 +256,7 @@ struct settle_fields {
     bool has_retry;
     /* If set, the message is not delivered to this AMQP link again. */
     bool is_undeliverable_here;
-    /* If set, a transaction skips this settlement if the delivery is no longer in flight. */
+    /* If set, a transaction skips this settlement if the message no longer exists. */
     bool may_have_ended;
     enum outcome outcome;
     uint64_t retry_ms;
