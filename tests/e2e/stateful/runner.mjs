@@ -107,7 +107,8 @@ export class Runner {
   /** Returns the actions that run between two rounds, in their order. Requests of the previous round may still be in flight. */
   disruptions() {
     const { nodes } = this;
-    const how = (random) => random.pick(["stop", "kill"]);
+    // A short run has only one restart, so it takes the harder kind.
+    const how = (random) => (this.options.short ? "kill" : random.pick(["stop", "kill"]));
     const restart = async (some, random) => {
       await nodes.stop(some, how(random));
       await nodes.startStopped();
