@@ -101,7 +101,7 @@ static const struct argument_info {
     const char *words[2];  /* The values of a text, if they are limited. */
     const char *attribute; /* The stored name, if it differs. */
 } ARGUMENTS[QUEUE_ARGUMENTS] = {
-    [QUEUE_TYPE] = {"x-queue-type", ARGUMENT_TEXT, "must be 'classic' or 'quorum'",
+    [QUEUE_TYPE] = {QUEUE_TYPE_ARGUMENT, ARGUMENT_TEXT, "must be 'classic' or 'quorum'",
         .words = {"classic", "quorum"}},
     [EXPIRES] = {METADATA_EXPIRES_MS, ARGUMENT_INTEGER,
         "must be an integer from 1 to 315360000000", .min = 1, .max = WAIT_TTL_MAX_MS},
@@ -231,7 +231,10 @@ declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
     declaration_put_flag(r, METADATA_EXCLUSIVE, d->is_exclusive);
     declaration_put_flag(r, METADATA_AUTO_DELETE, d->is_auto_delete);
     for (enum argument_id id = 0; id < QUEUE_ARGUMENTS; id++)
-        put_argument(r, id, &a[id]);
+        if (id == QUEUE_TYPE && d->has_any_type)
+            put_change(r, METADATA_DEFAULT, QUEUE_TYPE_ARGUMENT, slice_from_text(QUEUE_TYPE_ANY));
+        else
+            put_argument(r, id, &a[id]);
     /* Two hosts can name the same queue, but mean different exchanges. */
     const struct slice prefix = slice_of(r->queue, d->host.size + 1);
     if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT)

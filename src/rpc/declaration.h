@@ -44,13 +44,17 @@ struct argument {
     struct slice text; /* Borrowed. */
 };
 
-#define QUEUE_ARGUMENTS 11
+#define QUEUE_ARGUMENTS     11
+#define QUEUE_TYPE_ARGUMENT "x-queue-type"
+/* This stored type matches every declaration. Only a definitions file can set it. */
+#define QUEUE_TYPE_ANY      "any"
 
 struct queue_declaration {
     struct slice host;
     bool is_durable;
     bool is_exclusive;
     bool is_auto_delete;
+    bool has_any_type;
     struct argument arguments[QUEUE_ARGUMENTS];
 };
 

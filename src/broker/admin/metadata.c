@@ -8,6 +8,7 @@
 #include "broker/tenant/change_rate.h"
 #include "queue/metadata.h"
 #include "queue/topic/bookmark.h"
+#include "rpc/declaration.h"
 
 static struct slice
 contents(const struct bytes *buffer)
@@ -202,6 +203,10 @@ broker_metadata_differs(const struct queue *q,
         struct slice value;
         bool exists = metadata_find(map, ret_entry->kind, ret_entry->name, &value);
         bool is_equal = exists && slice_equal(value, ret_entry->value);
+        if (exists && ret_entry->kind == METADATA_ATTRIBUTE &&
+            slice_equal_text(ret_entry->name, QUEUE_TYPE_ARGUMENT) &&
+            slice_equal_text(value, QUEUE_TYPE_ANY))
+            continue;
         if ((change == METADATA_SET && !is_equal) ||
             (change == METADATA_RESET && exists && !is_equal) ||
             (change == METADATA_REMOVE && exists))

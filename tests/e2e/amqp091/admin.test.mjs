@@ -181,6 +181,19 @@ test("a file from RabbitMQ adds what is supported, and lists the rest", async ()
   refused(rabbit, /duplicate name 'shop.q': a vhost is a name prefix/);
 });
 
+test("an imported queue matches its clients, whatever the default queue type was", async () => {
+  const typed = (type) => ({ arguments: type ? { "x-queue-type": type } : {} });
+  const ch = await channel();
+  await ch.assertQueue("early");
+  apply({ queues: ["early", "q"].map((name) => ({ name, vhost: "/", durable: true, ...typed("quorum") })) });
+  const first = exported();
+  await ch.deleteQueue("q");
+  apply(first);
+  for (const type of [null, "quorum", "classic"]) await ch.assertQueue("q", typed(type));
+  await assert.rejects(ch.assertQueue("q", { maxLength: 1 }), { code: 406 });
+  await assert.rejects((await channel()).assertQueue("early", typed("quorum")), { code: 406 });
+});
+
 test("the commands show and accept original names, which cannot control the terminal", async () => {
   const [queue, shown] = ["a@b\n\x1b[2J", "a@b\\u000a\\u001b[2J"];
   const shop = await channel("shop");

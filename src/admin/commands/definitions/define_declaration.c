@@ -91,7 +91,8 @@ check_argument(struct item *item, struct argument_error error)
 static bool
 read_queue(struct item *item, struct slice host, struct slice name, struct api_request *r)
 {
-    struct queue_declaration d = {.host = host};
+    /* An export does not show whether the clients state the type or rely on a default. */
+    struct queue_declaration d = {.host = host, .has_any_type = item->is_foreign};
     uint8_t buffers[QUEUE_ARGUMENTS + 2][ORIGINAL_NAME_BYTES];
     size_t used = 0;
     const struct json_node *type = item_at(item, "declaration", "type");
@@ -100,11 +101,14 @@ read_queue(struct item *item, struct slice host, struct slice name, struct api_r
         r->flags = 0;
     /* RabbitMQ 3 exports the name of an Erlang module, which adds nothing to x-queue-type. */
     if (type->type == JSON_STRING && !slice_begins_with(slice_from_text(type->text), "rabbit_"))
-        (void)declaration_add_argument(&d, slice_from_text("x-queue-type"),
+        (void)declaration_add_argument(&d, slice_from_text(QUEUE_TYPE_ARGUMENT),
                                        argument_of(type, buffers[used++]));
     for (uint32_t i = 0; i < arguments->count; i++) {
         const struct json_node *m = &arguments->children[i];
-        if (declaration_add_argument(&d, slice_from_text(m->key), argument_of(m, buffers[used])))
+        if (strcmp(m->key, QUEUE_TYPE_ARGUMENT) == 0 && strcmp(m->text, QUEUE_TYPE_ANY) == 0)
+            d.has_any_type = true;
+        else if (declaration_add_argument(&d, slice_from_text(m->key),
+                                          argument_of(m, buffers[used])))
             used++;
         else if (!ignore_argument(item, m->key))
             return false;

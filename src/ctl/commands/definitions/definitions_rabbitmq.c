@@ -48,15 +48,11 @@ definitions_skip(struct definitions *file,
 static void
 check_host(struct definitions *file, const struct json_node *entry)
 {
-    const char *type = json_tree_get(json_tree_get(entry, "metadata"), "default_queue_type")->text;
     struct slice host;
     if (!virtual_host_parse(slice_from_text(json_tree_get(entry, "name")->text), &host))
         definitions_skip(file, "vhost", entry, VIRTUAL_HOST_RULE);
     if (json_tree_get(entry, "limits")->count > 0)
         definitions_skip(file, "limits of vhost", entry, "use the quotas of an access key");
-    if (strcmp(type, "quorum") == 0 || strcmp(type, "stream") == 0)
-        definitions_skip(file, "default queue type of vhost", entry,
-                         "a declaration without x-queue-type matches only a classic queue");
 }
 
 static void
