@@ -194,6 +194,14 @@ test("an imported queue matches its clients, whatever the default queue type was
   await assert.rejects((await channel()).assertQueue("early", typed("quorum")), { code: 406 });
 });
 
+test("the export of a single host is imported into that host", () => {
+  const queues = [{ name: "q", zone: 1 }];
+  const bindings = [{ source: "x", destination: "q" }];
+  const exchanges = [{ name: "x", type: "direct" }];
+  const out = apply({ original_vhost_name: "shop", metadata: { tags: [] }, queues, exchanges, bindings });
+  assert.match(out, /create binding shop.x -> shop.q ""\n3 changes applied/);
+});
+
 test("the commands show and accept original names, which cannot control the terminal", async () => {
   const [queue, shown] = ["a@b\n\x1b[2J", "a@b\\u000a\\u001b[2J"];
   const shop = await channel("shop");

@@ -55,6 +55,25 @@ check_host(struct definitions *file, const struct json_node *entry)
         definitions_skip(file, "limits of vhost", entry, "use the quotas of an access key");
 }
 
+/* Returns a shallow copy of the entry, whose children are in the empty buffer. The export of a
+ * single host names that host only once, so this function adds it. */
+static struct json_node
+with_host(const struct json_node *root, struct json_node entry, struct bytes *buffer)
+{
+    static char key[] = "vhost";
+    struct json_node host = *json_tree_get(root, "original_vhost_name");
+    if (host.type != JSON_STRING || entry.type != JSON_OBJECT || json_tree_has(&entry, key))
+        return entry;
+    host.key = key;
+    /* Members are sorted, and no known member follows this one. */
+    for (uint32_t i = 0; i < entry.count && strcmp(entry.children[i].key, key) < 0; i++)
+        bytes_put(buffer, &entry.children[i], sizeof host);
+    bytes_put(buffer, &host, sizeof host);
+    entry.children = (void *)buffer->data;
+    entry.count = (uint32_t)(buffer->size / sizeof host);
+    return entry;
+}
+
 static void
 put_section(struct definitions *file,
             struct json_writer *w,
@@ -64,7 +83,9 @@ put_section(struct definitions *file,
     bool is_list = strcmp(l->section, "bindings") == 0;
     (is_list ? json_array_begin : json_object_begin)(w, l->section);
     for (uint32_t i = 0; i < list->count; i++) {
-        const struct json_node *entry = &list->children[i];
+        struct bytes members = {0};
+        const struct json_node copy = with_host(&file->root, list->children[i], &members);
+        const struct json_node *entry = &copy;
         char stored[STORED_NAME_BYTES + 1];
         if (!definitions_store_name(entry, json_tree_get(entry, is_list ? "source" : "name"),
                                     strcmp(l->section, "queues") != 0, stored)) {
@@ -76,6 +97,7 @@ put_section(struct definitions *file,
             json_put_tree(w, "declaration", entry);
             json_object_end(w);
         }
+        bytes_fini(&members);
     }
     (is_list ? json_array_end : json_object_end)(w);
 }
@@ -91,7 +113,7 @@ convert_list(struct definitions *file, struct json_writer *w, const struct json_
     for (uint32_t i = 0; l->section == NULL && i < list->count; i++)
         if (strcmp(list->key, "vhosts") == 0)
             check_host(file, &list->children[i]);
-        else
+        else if (strcmp(list->key, "metadata") != 0)
             definitions_skip(file, l->kind != NULL ? l->kind : list->key, &list->children[i],
                              l->reason);
 }
