@@ -115,6 +115,23 @@ test("the bindings of one pair may exceed a page and a request", async () => {
   await ch.deleteExchange("x");
   apply(first);
   assert.deepEqual(exported(), first);
+
+  // A client removes an earlier row, and then the last row, before the next page is read.
+  const api = new Api(cluster, 1);
+  const page = (...args) => api.ok("definitions/page", { argv: ["bindings", ...args] });
+  const { rows, next } = await page();
+  for (const [removed, expected] of [0, rows.length - 1].map((i) => [i, i ? 1 : rows.length])) {
+    await ch.unbindQueue("demo", "x", `${removed}`, { large: "\x01".repeat(60000) });
+    assert.equal((await page("--after", next)).rows[0].definition.routing_key, `${expected}`);
+  }
+});
+
+test("a binding between hosts can be exported and applied, whatever its names are", async () => {
+  const [shop, other] = [await channel("shop"), await channel("/")];
+  await shop.assertExchange("x", "direct");
+  await other.assertQueue("shop.");
+  await other.bindQueue("shop.", "shop.x", "");
+  assert.equal(apply(exported(), "--prune"), "no changes\n");
 });
 
 test("a wrong declaration or binding changes nothing", () => {

@@ -18,6 +18,8 @@
 #define JSON_ARGUMENTS_BYTES 1024
 #define JSON_ARGUMENTS_DEPTH 8
 
+#define HASH_BITS 48 /* See next_part(). */
+
 /* --- Arguments and ids --- */
 
 /* Appends the children of an object or array as fields. Integers get the width that most clients
@@ -116,40 +118,23 @@ put_id(struct bytes *out, const char *source, const char *destination, struct bi
 
 /* --- Export --- */
 
-/* Returns a host in which both ends have a name. */
-static struct slice
-common_host(const struct queue *from, const struct queue *to)
-{
-    struct slice host = metadata_host(metadata_slice(from->metadata));
-    struct slice name = name_plain(slice_from_text(to->name));
-    return name_without_host(name, host).size < name.size ? host : slice_from_text("");
-}
-
-static void
-put_end(struct json_writer *w, const char *key, const struct queue *q, struct slice host)
-{
-    struct slice own = metadata_host(metadata_slice(q->metadata));
-    struct bytes full = {0};
-    bytes_printf(&full, TOPIC_NAME_PREFIX "%.*s%s", (int)own.size, (const char *)own.data,
-                 own.size > 0 ? "." : "");
-    bytes_put_slice(&full, declared_name(q));
-    declared_put_text(w, key, name_without_host(slice_of(full.data, full.size), host));
-    bytes_fini(&full);
-}
-
+/* Ends in different hosts may have no original names in a common host, so they get stored names. */
 static void
 put_row(struct page *p, const struct queue *from, const struct queue *to, struct binding binding)
 {
-    struct slice host = common_host(from, to);
+    struct slice host = metadata_host(metadata_slice(from->metadata));
+    bool is_local = slice_equal(host, metadata_host(metadata_slice(to->metadata)));
     struct bytes id = {0};
     put_id(&id, from->name, to->name, binding);
     item_row_begin(p, "", slice_of(id.data, id.size),
                    caller_has(p->command, ACCESS_ADMIN, to->name));
     bytes_fini(&id);
     json_object_begin(&p->w, "definition");
-    json_put_text(&p->w, "vhost", host.size > 0 ? host : slice_from_text("/"));
-    put_end(&p->w, "source", from, host);
-    put_end(&p->w, "destination", to, host);
+    json_put_text(&p->w, "vhost", is_local && host.size > 0 ? host : slice_from_text("/"));
+    declared_put_text(&p->w, "source",
+                      is_local ? declared_name(from) : name_plain(slice_from_text(from->name)));
+    declared_put_text(&p->w, "destination",
+                      is_local ? declared_name(to) : name_plain(slice_from_text(to->name)));
     json_put_string(&p->w, "destination_type", to->topic != NULL ? "exchange" : "queue");
     declared_put_text(&p->w, "routing_key", binding.key);
     if (binding.arguments.size > 0)
@@ -158,7 +143,19 @@ put_row(struct page *p, const struct queue *from, const struct queue *to, struct
     json_object_end(&p->w);
 }
 
-/* The part of a row consists of the subscription's slot and the binding's number in the filter. */
+/* Reads the next binding and returns the part of its row, or 0 at the end. A part consists of the
+ * slot and a hash, because the position of a binding changes when a client removes another one. */
+static uint64_t
+next_part(uint64_t slot, struct slice *rest, struct binding *ret)
+{
+    struct slice all = *rest;
+    if (!bindings_next(rest, ret))
+        return 0;
+    return slot << HASH_BITS | map_hash(all.data, all.size - rest->size) >> (64 - HASH_BITS) | 1;
+}
+
+/* Continues after the last row of the previous page. If that binding is gone or the leader has
+ * changed, repeats the subscription's rows. holdfastctl removes the duplicates. */
 static void
 rows_cb(struct page *p, const struct name_entry *e)
 {
@@ -170,14 +167,20 @@ rows_cb(struct page *p, const struct name_entry *e)
                 WORK_DECISION_STEPS + WORK_VISIT_STEPS * q->topic->subscription_count);
     for (uint32_t i = 0; i < q->topic->subscription_count; i++)
         slots[q->topic->subscriptions[i]->fields.slot] = q->topic->subscriptions[i];
-    for (uint64_t slot = p->listed_part >> 32; slot < LIMIT_SUBSCRIPTIONS; slot++) {
+    uint64_t last = p->listed_part, part;
+    p->listed_part = 0;
+    for (uint64_t slot = last >> HASH_BITS; slot < LIMIT_SUBSCRIPTIONS; slot++) {
         const struct subscription *sub = slots[slot];
         const struct queue *to = sub != NULL ? subscription_receiver(sub) : NULL;
         struct binding binding;
         if (to == NULL || sub->fields.options.language != FILTER_BINDINGS || !item_is_exported(to))
             continue;
         struct slice rest = bindings_list(sub->fields.options.filter);
-        for (uint64_t part = slot << 32 | 1; !p->has_more && bindings_next(&rest, &binding); part++)
+        for (struct slice after = rest;
+             last != 0 && (part = next_part(slot, &after, &binding)) != 0;)
+            rest = part == last ? after : rest;
+        last = 0;
+        while (!p->has_more && (part = next_part(slot, &rest, &binding)) != 0)
             if (page_add(p, part))
                 put_row(p, q, to, binding);
     }

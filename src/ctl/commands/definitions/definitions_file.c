@@ -336,7 +336,7 @@ definition_put_item(const struct definitions *file,
     json_object_begin(w, NULL);
     json_put_string(w, "section", d->section->name);
     json_put_string(w, "parent", d->parent);
-    json_put_string(w, "name", d->node->key);
+    json_put_string(w, "name", d->section->is_list ? "" : d->node->key);
     if (d->is_first)
         json_put_bool(w, "first", true);
     if (d->secret != NULL)
