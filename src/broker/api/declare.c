@@ -197,8 +197,11 @@ declare_adapt_import(struct broker *b, const struct queue *q)
     if (host.size <= VIRTUAL_HOST_BYTES && name.size <= ORIGINAL_NAME_BYTES)
         (void)virtual_host_store_name(host, name, q->topic != NULL, stored);
     if (strcmp(stored, q->name) != 0) {
+        size_t size = name_without_host(slice_from_text(q->name), host).size;
+        bool has_left_host =
+            host.size > 0 && (size == 0 || size == strlen(name_plain_text(q->name)));
         broker_metadata_set_attribute(b, q, METADATA_ORIGINAL_NAME, slice_of(NULL, 0));
-        if (metadata_has(metadata_slice(q->metadata), METADATA_HOST))
+        if (has_left_host)
             broker_metadata_set_attribute(b, q, METADATA_HOST, slice_from_text("/"));
     }
     /* The restored messages of an exclusive or auto-delete queue wait for a new consumer. */

@@ -134,6 +134,16 @@ test("a binding between hosts can be exported and applied, whatever its names ar
   assert.equal(apply(exported(), "--prune"), "no changes\n");
 });
 
+test("an export can be applied after a restore under another name", async () => {
+  await (await channel("shop")).assertQueue("q", { deadLetterExchange: "x" });
+  const backup = join(cluster.dir, "q.backup");
+  ok("backup", backup, "--queue", "shop.q");
+  for (const name of ["shop.copy", "copy"]) ok("queue", "restore", "shop.q", backup, "--as", name);
+  const all = exported();
+  assert.equal(apply(all), "no changes\n");
+  assert.deepEqual(all.queues["shop.copy"].declaration, { ...all.queues["shop.q"].declaration, name: "copy" });
+});
+
 test("a wrong declaration or binding changes nothing", () => {
   const topics = declared("x", { type: "headers" });
   const queues = declared("q", { arguments: { "x-dead-letter-exchange": "x" } });

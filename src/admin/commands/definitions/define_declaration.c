@@ -5,6 +5,7 @@
 #include "broker/admin/metadata.h"
 #include "broker/tenant/grants.h"
 #include "diagnostics/declared.h"
+#include "queue/forward_fields.h"
 #include "rpc/exchange.h"
 
 bool
@@ -145,7 +146,7 @@ read_exchange(struct item *item, struct slice host, struct slice name, struct ap
 }
 
 static bool
-compare(struct item *item, const struct queue *old, struct slice changes)
+compare(struct item *item, const struct queue *old, struct slice host, struct slice changes)
 {
     struct metadata_entry entry;
     if (!declared_exists(old) && item->is_foreign && old->topic == NULL) {
@@ -158,6 +159,11 @@ compare(struct item *item, const struct queue *old, struct slice changes)
         return item_fail(item, EXIT_REFUSED, "'%s' exists without a declaration: delete it first",
                          item->name);
     if (!broker_metadata_differs(old, changes, &entry))
+        return true;
+    /* An object that was restored into another host keeps its target. These entries come last. */
+    if (slice_equal(host, metadata_host(metadata_slice(old->metadata))) &&
+        (slice_equal_text(entry.name, METADATA_FORWARD_PREFIX) ||
+         slice_equal_text(entry.name, METADATA_ALTERNATE_TOPIC)))
         return true;
     struct slice name = declaration_argument_name(entry.name);
     return item_fail(item, EXIT_REFUSED,
@@ -234,8 +240,8 @@ item_read_declaration(struct item *item,
         (is_topic ? read_exchange(item, host, name, r) : read_queue(item, host, name, r)) &&
         check_name(item, stored, r);
     struct slice changes = slice_of(r->changes.data, r->changes.size);
-    is_done = is_done &&
-              (old != NULL ? compare(item, old, changes) : prepare(item, stored, changes, ret_map));
+    is_done = is_done && (old != NULL ? compare(item, old, host, changes)
+                                      : prepare(item, stored, changes, ret_map));
     rpc_free(&r->rpc);
     return is_done;
 }
