@@ -4,7 +4,6 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "protocol/content/content.h"
-#include "queue/forward_fields.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 
@@ -131,7 +130,6 @@ void
 declared_describe(struct bytes *out, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);
-    struct forward_target target;
     struct bytes arguments = {0};
     struct json_writer w;
     if (!declared_exists(q))
@@ -150,14 +148,6 @@ declared_describe(struct bytes *out, const struct queue *q)
         printable_put_inline(out, slice_of(arguments.data, arguments.size));
     }
     bytes_fini(&arguments);
-    if (!forward_target_get(map, &target))
-        return;
-    if (target.exchange.size > 0)
-        put_quoted(out, "\ndead letters go to the exchange ", target.exchange);
-    else
-        bytes_put_text(out, "\ndead letters go to the default exchange");
-    if (target.has_key)
-        put_quoted(out, " with the routing key ", target.key);
 }
 
 /* --- Bindings --- */

@@ -158,6 +158,7 @@ test("a wrong declaration or binding changes nothing", () => {
   refused({ topics, subscriptions: { x: { demo: {} } } }, /use the section "bindings"/);
   refused(bound({ arguments: { "x-match": "most" } }), /file.json:1: bindings.x -> demo: .*x-match/);
   refused(bound({ destination: "none" }), /there is no queue 'none'/);
+  refused(bound({ destination: "a\nb" }), /x -> a\\u000ab: /);
   apply({ topics, queues });
   refused({ queues: declared("q") }, /x-dead-letter-exchange differs/);
   refused({ queues }, /needs 'topics\/x', which --prune would delete/, "--prune");
@@ -244,7 +245,7 @@ test("the commands show and accept original names, which cannot control the term
   }
   const [name, keys] = [`shop.${queue}`, `'red\\u000a' {"n":1}`];
   prints(["queue", "list"], shown);
-  prints(["queue", "show", name], `'${shown}' in vhost 'shop', durable`, "go to the exchange 'A:B'", keys);
+  prints(["queue", "show", name], `'${shown}' in vhost 'shop', durable`, '"x-dead-letter-exchange":"A:B"', keys);
   prints(["topic", "list"], "A:B", "direct 1");
   prints(["topic", "show", "shop.A:B"], "type 'direct'", "unroutable 1", `('${shown}'), binding keys ${keys}`);
   prints(["subscription", "list", "--topic=shop.A:B"], "A:B", shown, keys);

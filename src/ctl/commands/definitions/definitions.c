@@ -64,7 +64,7 @@ fail_at(struct run *r,
 {
     const struct json_node *node = definitions_find(&r->file, d);
     char rule[1024], line[16] = "";
-    struct bytes where = {0};
+    struct bytes where = {0}, shown = {0};
     va_list args;
     va_start(args, format);
     (void)vsnprintf(rule, sizeof rule, format, args);
@@ -77,13 +77,14 @@ fail_at(struct run *r,
     }
     if (node != NULL && !r->file.is_foreign)
         (void)snprintf(line, sizeof line, ":%u", node->line);
+    printable_put_inline(&shown, utf8_prefix(slice_of(where.data, where.size), 400));
     if (r->error_count++ < ERRORS_MAX)
-        (void)ctl_fail(r->o, code, "%s%s: %.*s: %s", r->path, line,
-                       (int)utf8_prefix(slice_of(where.data, where.size), 400).size,
-                       (const char *)where.data, rule);
+        (void)ctl_fail(r->o, code, "%s%s: %.*s: %s", r->path, line, (int)shown.size,
+                       (const char *)shown.data, rule);
     if (r->code == CTL_DONE)
         r->code = code;
     bytes_fini(&where);
+    bytes_fini(&shown);
 }
 
 static void
