@@ -1,8 +1,11 @@
 // Tests how definitions files and the admin commands treat declared queues, exchanges and bindings.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { createConnection } from "node:net";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { after, afterEach, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
@@ -117,12 +120,17 @@ test("the bindings of one pair may exceed a page and a request", async () => {
   assert.deepEqual(exported(), first);
 
   // A client removes an earlier row, and then the last row, before the next page is read.
-  const api = new Api(cluster, 1);
-  const page = (...args) => api.ok("definitions/page", { argv: ["bindings", ...args] });
+  async function page(...args) {
+    const socket = createConnection(cluster.info.nodes[0].socket);
+    socket.write(`${JSON.stringify({ argv: ["definitions", "page", "bindings", ...args] })}\n`);
+    const [line] = await once(createInterface({ input: socket }), "line");
+    socket.destroy();
+    return JSON.parse(line).json;
+  }
   const { rows, next } = await page();
-  for (const [removed, expected] of [0, rows.length - 1].map((i) => [i, i ? 1 : rows.length])) {
+  for (const removed of [0, rows.length - 1]) {
     await ch.unbindQueue("demo", "x", `${removed}`, { large: "\x01".repeat(60000) });
-    assert.equal((await page("--after", next)).rows[0].definition.routing_key, `${expected}`);
+    assert.equal((await page("--after", next)).rows[0].definition.routing_key, `${removed ? 1 : rows.length}`);
   }
 });
 
