@@ -553,6 +553,8 @@ publish_each(struct commit *x)
             continue;
         send->result = SEND_FAILED;
         send->code = (uint16_t)code;
+        if (i > 0 && code == FAILURE_TRANSACTION_SIZE)
+            continue; /* No rejection: the protocol repeats the rest in another request. */
         x->b->refusals[code - FAILURE_FIRST]++;
         if (queue_of(x, i) != NULL)
             rejections_add(x->b, queue_of(x, i)->queue, code, 1);
