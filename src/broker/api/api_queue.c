@@ -13,6 +13,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/name_walk.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
 
@@ -224,14 +225,16 @@ api_queue_change(struct broker *b,
 {
     struct record_settings_set set = {.count = 0};
     struct bytes map = {0};
+    *ret_batch = batch_required_for_read(b);
     for (; set.count < request->setting_count; set.count++) {
+        if (request->settings[set.count].id == SETTING_ARCHIVE_DAYS && topic_is_exchange(q))
+            return FAILURE_IS_EXCHANGE;
         set.items[set.count].id = request->settings[set.count].id;
         set.items[set.count].value = request->settings[set.count].value;
     }
     unsigned code = prepare_metadata(b, q, request, &map);
     bool changes_map =
         code == 0 && !slice_equal(slice_of(map.data, map.size), metadata_slice(q->metadata));
-    *ret_batch = batch_required_for_read(b);
     if (changes_map)
         batch_pin(b);
     if (code == 0 && set.count > 0)

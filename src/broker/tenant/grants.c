@@ -160,8 +160,9 @@ grants_join_binding(struct broker *b, const struct subscription **sub)
     struct slice grantor = grants_current_grantor(b);
     if (grantor.size == 0 || !topic_is_exchange((*sub)->topic) || has_grantor(*sub, grantor))
         return 0;
+    /* A takeover removes the revoked grantors, which makes room. */
     if (list_grantors(*sub, all) == GRANTORS_MAX)
-        return FAILURE_BINDINGS;
+        return !is_granted(b, *sub) && broker_adopt_binding(b, sub) ? 0 : FAILURE_BINDINGS;
     *sub = store_grantors(b, *sub, grantor, false);
     return 0;
 }

@@ -184,7 +184,8 @@ topic_needed_from_except(const struct topic *t,
         const struct subscription *sub = t->subscriptions[i];
         const struct queue_task *replay =
             sub->queue == NULL ? NULL : task_running(sub->queue, TASK_REPLAY);
-        if (sub->fields.position.is_behind && (skips_cb == NULL || !skips_cb(ctx, sub)))
+        if (sub->fields.position.is_behind && sub->next_topic == NULL &&
+            (skips_cb == NULL || !skips_cb(ctx, sub)))
             from = min_u64(from, sub->fields.position.cursor.position);
         if (replay != NULL && replay->topic == sub->topic->number)
             from = min_u64(from, replay->cursor.position);
@@ -275,8 +276,8 @@ add_counts(struct state *s, const struct subscription *sub, uint64_t sign)
         sub->tenant->usage[QUOTA_QUEUES] += sign;
     if (sub->queue != NULL)
         sub->queue->subscription_count += (uint32_t)sign;
-    if (sub->queue != NULL)
-        queue_request_scan(sub->queue);
+    if (subscription_receiver(sub) != NULL)
+        queue_request_scan(subscription_receiver(sub));
 }
 
 /* q is the queue or topic that the subscription names, or NULL. */
@@ -531,8 +532,8 @@ subscription_seek(struct state *s,
         events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);
     sub->fields.position = *position;
     sub->topic->topic->may_have_lag |= position->is_behind;
-    if (sub->queue != NULL)
-        queue_request_scan(sub->queue);
+    if (subscription_receiver(sub) != NULL)
+        queue_request_scan(subscription_receiver(sub));
 }
 
 void

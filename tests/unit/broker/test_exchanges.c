@@ -337,6 +337,7 @@ START_TEST(a_revoked_link_between_exchanges_stops_until_a_key_repeats_it)
     run_timers();
     ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
     ck_assert_uint_eq(topic_archive_bytes(topic("a")->topic), 0);
+    ck_assert_uint_eq(topic_needed_from(topic("a")->topic), TOPIC_NOT_NEEDED);
     use_key("NEW", "a:consume b:publish");
     ck_assert_uint_eq(link_a_to_b(_i), 0);
     ck_assert_uint_eq(publish(), 1);
@@ -384,6 +385,9 @@ START_TEST(an_exchange_has_no_other_subscriptions_and_no_archive)
     api_subscription_put(&r->subscription, &(struct api_subscription){.sets = 0});
     ck_assert(execute(&n.w, r)->code == 0 && r->names.size == 0);
     rpc_free(&r->rpc);
+    r = api_request_new(API_TOPIC_SET, 1, TEXT("topics/a"), 0);
+    declaration_set(r, SETTING_ARCHIVE_DAYS, 30);
+    ck_assert_uint_eq(call(r), FAILURE_IS_EXCHANGE);
 }
 END_TEST
 
@@ -434,6 +438,25 @@ START_TEST(a_pair_depends_on_each_key_that_has_added_a_binding)
 }
 END_TEST
 
+START_TEST(a_new_key_can_replace_one_of_the_most_grantors)
+{
+    char id[16];
+    declare("a", false);
+    for (int i = 0; i <= 60; i++) {
+        (void)snprintf(id, sizeof id, "KEY%d", i);
+        use_key(id, "*:consume");
+        ck_assert_uint_eq(try_bind("a", "demo", id), i < 60 ? 0 : FAILURE_BINDINGS);
+    }
+    use_key("KEY7", "demo:consume");
+    user = "KEY60";
+    BIND("a", "demo", "new");
+    news_advance(&n, 5);
+    ck_assert_uint_eq(publish(), 1);
+    use_key("KEY0", "demo:consume");
+    ck_assert_uint_eq(publish(), 0);
+}
+END_TEST
+
 START_TEST(no_route_enters_a_fenced_queue_or_exchange)
 {
     static struct fence_group group = {.count = 1};
@@ -468,6 +491,7 @@ suite_exchanges(void)
     tcase_add_test(tc, connected_exchanges_move_together_and_their_bindings_are_frozen);
     tcase_add_loop_test(tc, a_pair_depends_on_each_key_that_has_added_a_binding, 0, 2);
     tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
+    tcase_add_test(tc, a_new_key_can_replace_one_of_the_most_grantors);
     suite_add_tcase(suite, tc);
     return suite;
 }
