@@ -83,8 +83,9 @@ read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
 static void
 read_subscriptions(struct queue_sample *f, const struct state *s, const struct queue *q)
 {
-    const struct subscription *sub =
-        q->subscription_count > 0 ? subscription_first_of(s, slice_from_text(q->name)) : NULL;
+    const struct subscription *sub = q->subscription_count > 0 || topic_is_exchange(q)
+                                         ? subscription_first_of(s, slice_from_text(q->name))
+                                         : NULL;
     f->is_paused = f->has_suspended_binding = false;
     f->lag = f->missed = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {

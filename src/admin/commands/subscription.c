@@ -613,9 +613,11 @@ handle_pause_or_resume(struct command *command)
     if (!is_pause && !broker_adopt_binding(broker_of(command), &sub)) {
         command_refuse(command, FAILURE_DENIED,
                        "cannot resume %s: the key that bound it has lost its "
-                       "permission. To take it over, you also need manage or admin on "
-                       "the queue, and publish on any fallback queue",
-                       subscription_queue_name(sub));
+                       "permission. To take it over, you also need %s",
+                       subscription_queue_name(sub),
+                       topic_is_exchange(sub->topic)
+                           ? "consume on the exchange, and publish or consume on the destination"
+                           : "manage or admin on the queue, and publish on any fallback queue");
         return;
     }
     broker_set_paused(broker_of(command), sub, is_pause);

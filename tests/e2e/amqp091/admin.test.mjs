@@ -271,3 +271,26 @@ test("the commands show and accept original names, which cannot control the term
   assert.ok(!run("queue", "show", name, ...using("other", "other:admin")).stderr.includes(stored));
   ok("queue", "delete", name, "--yes", ...using("owner", `${stored}:admin`));
 });
+
+test("a revocation that rejects publishes is reported with commands that end it", async () => {
+  const key = JSON.parse(ok("key", "create", "leaver", "--allow", "*:publish,consume", "--json"));
+  const leaver = await openChannel(await connect(cluster.info.nodes[0].amqp_login, { key }));
+  await leaver.assertExchange("events", "direct", { alternateExchange: "rest" });
+  for (const name of ["kept", "gone"]) {
+    await leaver.assertExchange(name, "fanout");
+    await leaver.bindExchange(name, "events", "k");
+  }
+  await closeAll();
+  const ch = await channel("/");
+  for (const name of ["kept", "gone"]) await ch.bindQueue((await ch.assertQueue(name)).queue, name, "");
+  ok("key", "delete", "leaver", "--yes");
+  const resume = "subscription resume topics/kept --topic events";
+  for (const part of [resume, "The alternate exchange is suspended"])
+    await until(() => run("problems", "--json").stdout.includes(part));
+  for (const command of [resume, "subscription unbind topics/gone --topic events --yes"]) {
+    await assert.rejects(publish(ch, "events", "k", "m"), /nacked/);
+    ok(...command.split(" "));
+  }
+  await publish(ch, "events", "k", "m");
+  assert.equal((await ch.purgeQueue("kept")).messageCount, 2);
+});
