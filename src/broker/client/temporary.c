@@ -29,6 +29,8 @@ struct lifetime {
     struct leader_queue *lq;
     struct list_node in_owner; /* The node in connection_queues(). */
     uint64_t used_mono_ms;
+    uint64_t ended_ms; /* When the queue began to wait only for its forwarding, or 0. */
+    bool is_forwarded; /* True once the messages that were dead or expired by then have left. */
     bool is_owner_closed;
 };
 
@@ -207,9 +209,35 @@ bool
 temporary_awaits_forwarding(const struct broker *b, const struct leader_queue *lq)
 {
     const struct timer *trim = queue_timer_peek(lq, TIMER_TRIM);
-    return forward_is_flowing(lq->queue) ||
-           (queue_forwards(lq->queue) && timer_is_set(trim) &&
-            trim->node.at <= b->clock.time_ms + (trim_is_pending(lq) ? SOON_MS : 1));
+    if (lq->forwarder != NULL)
+        return forward_is_running(lq);
+    return queue_forwards(lq->queue) && timer_is_set(trim) &&
+           trim->node.at <= b->clock.time_ms + (trim_is_pending(lq) ? SOON_MS : 1);
+}
+
+/* Begins or continues the wait of an ending queue for its forwarding, or returns false if that wait
+ * is over. Later dead letters do not prolong it, because steady publishes would do so forever. */
+static bool
+linger(const struct broker *b, struct lifetime *lifetime)
+{
+    if (lifetime->ended_ms == 0)
+        lifetime->ended_ms = b->clock.time_ms;
+    return !lifetime->is_forwarded;
+}
+
+void
+temporary_forwarded(struct leader_queue *lq)
+{
+    if (lq->lifetime != NULL && lq->lifetime->ended_ms != 0)
+        lq->lifetime->is_forwarded |= !trim_is_behind(lq, lq->lifetime->ended_ms);
+}
+
+static void
+renew(const struct broker *b, struct lifetime *lifetime)
+{
+    lifetime->used_mono_ms = b->clock.mono_ms;
+    lifetime->ended_ms = 0;
+    lifetime->is_forwarded = false;
 }
 
 /* The consumers that await a reattach are counted, so these lifetimes need not wait for it. */
@@ -225,10 +253,12 @@ unused_left_ms(const struct broker *b, const struct leader_queue *lq)
         return 0;
     if (!get_number(lq->queue, METADATA_EXPIRES_MS, &expires_ms))
         return NEVER;
+    uint64_t rest_ms = excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms);
     /* A delay queue keeps its messages even while their destination is full. */
-    if (lq->forwarder != NULL || temporary_awaits_forwarding(b, lq))
+    if (rest_ms == 0 && (lq->forwarder != NULL || temporary_awaits_forwarding(b, lq)) &&
+        linger(b, lq->lifetime))
         return CHECK_MS / 4;
-    return min_u64(excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms), DAY_MS);
+    return min_u64(rest_ms, DAY_MS);
 }
 
 static uint64_t
@@ -268,7 +298,8 @@ bool
 temporary_delete_if_ended(struct broker *b, struct leader_queue *lq)
 {
     uint64_t batch;
-    if (!temporary_has_ended(b, lq) || temporary_awaits_forwarding(b, lq))
+    if (!temporary_has_ended(b, lq) ||
+        (temporary_awaits_forwarding(b, lq) && linger(b, lq->lifetime)))
         return false;
     log_lost_owner(b, lq);
     return broker_delete_queue(b, slice_from_text(lq->queue->name), &batch) == ST_OK;
@@ -293,7 +324,7 @@ temporary_check(struct broker *b, struct leader_queue *lq)
     (void)subscriber_unbind_orphan(b, lq->queue);
     watch_owner(b, lq);
     if (queue_is_fenced(lq->queue) || lq->poll_count > 0)
-        lq->lifetime->used_mono_ms = b->clock.mono_ms;
+        renew(b, lq->lifetime);
     uint64_t wait_ms = left_ms(b, lq);
     if (wait_ms == NEVER || (wait_ms == 0 && temporary_delete_if_ended(b, lq)))
         return;
@@ -328,7 +359,7 @@ temporary_use(struct broker *b, struct leader_queue *lq)
 {
     if (lq->lifetime == NULL)
         return;
-    lq->lifetime->used_mono_ms = b->clock.mono_ms;
+    renew(b, lq->lifetime);
     temporary_check_soon(b, lq);
 }
 

@@ -58,8 +58,10 @@ void temporary_forget(struct leader_queue *lq);
 bool temporary_has_ended(struct broker *b, const struct leader_queue *lq);
 /* Returns true if a deletion now would lose messages that are about to be forwarded. */
 bool temporary_awaits_forwarding(const struct broker *b, const struct leader_queue *lq);
-/* If temporary_has_ended() and not temporary_awaits_forwarding(), deletes the queue, frees lq and
- * its clients, and returns true. */
+/* Reports that the queue has no further dead letter to forward for now. */
+void temporary_forwarded(struct leader_queue *lq);
+/* If temporary_has_ended() and no message from before that end awaits forwarding, deletes the queue,
+ * frees lq and its clients, and returns true. */
 bool temporary_delete_if_ended(struct broker *b, struct leader_queue *lq);
 /* Schedules a check of the queue's lifetime for the next iteration, if that lifetime is limited. */
 void temporary_check_soon(struct broker *b, struct leader_queue *lq);

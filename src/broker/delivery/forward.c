@@ -3,6 +3,7 @@
 #include "broker/delivery/forward.h"
 
 #include "base/mem.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/publish/successor.h"
@@ -132,10 +133,16 @@ forward_is_delay_queue(const struct queue *q)
 }
 
 bool
+forward_is_running(const struct leader_queue *lq)
+{
+    return lq->forwarder != NULL && lq->forwarder->pause_ms < PAUSE_MAX_MS;
+}
+
+bool
 forward_is_flowing(const struct queue *q)
 {
     const struct leader_queue *lq = leader_queue_peek(q);
-    return lq != NULL && lq->forwarder != NULL && lq->forwarder->pause_ms < PAUSE_MAX_MS &&
+    return lq != NULL && forward_is_running(lq) &&
            !timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY));
 }
 
@@ -256,5 +263,6 @@ forward_step(struct broker *b, struct leader_queue *lq)
     } else {
         timer_cancel(b, timer);
         forward_drop(lq);
+        temporary_forwarded(lq);
     }
 }

@@ -32,6 +32,8 @@ void forward_step(struct broker *b, struct leader_queue *lq);
 bool forward_is_delay_queue(const struct queue *q);
 /* Frees lq->forwarder. */
 void forward_drop(struct leader_queue *lq);
+/* Returns true if the queue has dead letters to try, and no destination has been full for long. */
+bool forward_is_running(const struct leader_queue *lq);
 /* Returns true if the queue's dead letters are about to leave, so that they are no problem. */
 bool forward_is_flowing(const struct queue *q);
 

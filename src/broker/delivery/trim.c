@@ -165,16 +165,24 @@ consumer_awaits_page_in(const struct broker *b, const struct leader_queue *lq)
            leader_queue_accepts_any(lq) && throttle_allows(lq) && page_in_is_expected(b, lq);
 }
 
+/* Returns the earliest time at which a pass may have to expire the first message of g. */
+static uint64_t
+front_end_ms(const struct queue *q, const struct backlog_segment *g)
+{
+    uint64_t at_ms = queue_ttl_end_ms(q, g->front.ready_ms);
+    /* The periodic search deletes other expired messages more cheaply. */
+    if (g->left.with_ttl > 0 && (g->has_wait_ttl || queue_forwards(q)))
+        at_ms = min_u64(at_ms, max_u64(g->min_ttl_end_ms, g->front.ready_ms));
+    return at_ms;
+}
+
 /* Handles a head that is the first message of g. The manifest has only a bound for the message's
  * own time to live, so the message may be paged in before it expires. */
 static void
 expire_front(struct pass *p, struct backlog_segment *g)
 {
     bool forwards = queue_forwards(p->q);
-    uint64_t at_ms = queue_ttl_end_ms(p->q, g->front.ready_ms);
-    /* The periodic search deletes other expired messages more cheaply. */
-    if (g->left.with_ttl > 0 && (g->has_wait_ttl || forwards))
-        at_ms = min_u64(at_ms, max_u64(g->min_ttl_end_ms, g->front.ready_ms));
+    uint64_t at_ms = front_end_ms(p->q, g);
     uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms), g->max_ttl_end_ms);
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
@@ -312,6 +320,22 @@ trim_step(struct broker *b, struct leader_queue *lq)
         list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]);
     trim(b, lq, lq->has_surplus || !awaits_dispatch);
     return !lq->has_surplus;
+}
+
+bool
+trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
+{
+    const struct queue *q = lq->queue;
+    for (const struct message *m = waiting_first(q); m != NULL;
+         m = waiting_first_of(q, m->fields.priority + 1))
+        if (message_ttl_end_ms(m) <= at_ms)
+            return true;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind != BACKLOG_DEAD && front_end_ms(q, g) <= at_ms)
+            return true;
+    }
+    return lq->has_surplus;
 }
 
 bool

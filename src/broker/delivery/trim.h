@@ -50,6 +50,8 @@ bool trim_spares(const struct message *m);
 
 /* Returns true if the queue's counters include messages that are about to be trimmed. */
 bool trim_is_pending(const struct leader_queue *lq);
+/* Returns true if the queue has a surplus, or may have a head that expired by cluster time at_ms. */
+bool trim_is_behind(const struct leader_queue *lq, uint64_t at_ms);
 
 /* Returns the number of ready messages, without those that max-length is about to drop. */
 uint64_t trim_ready_count(const struct broker *b, const struct leader_queue *lq);

@@ -462,6 +462,26 @@ START_TEST(a_queue_forwards_its_expired_messages_before_it_ends)
 }
 END_TEST
 
+START_TEST(steady_publishes_do_not_keep_an_ended_queue)
+{
+    struct queue_declaration d = with("x-message-ttl", 2, NULL);
+    d.is_exclusive = _i % 2 == ENDS_CLOSED;
+    add(&d, "x-dead-letter-exchange", 0, "");
+    add(&d, "x-dead-letter-routing-key", 0, _i < 2 ? "demo" : "missing");
+    if (!d.is_exclusive)
+        add(&d, "x-expires", 50, NULL);
+    log_in(REGISTRATION, 0);
+    ck_assert_uint_eq(declare("q", d), 0);
+    for (int i = 0; i < 400 && find("q") != NULL; i++) {
+        publish(&w, (struct publication){.queue = "q"});
+        if (i == 50)
+            log_out(REGISTRATION);
+        tick(1);
+    }
+    ck_assert_ptr_null(find("q"));
+}
+END_TEST
+
 Suite *
 suite_declare(void)
 {
@@ -484,6 +504,7 @@ suite_declare(void)
     tcase_add_test(tc, a_queue_with_a_backlog_can_be_deleted_and_declared_at_once);
     tcase_add_loop_test(tc, a_queue_forwards_its_expired_messages_before_it_ends, 0,
                         ENDS_DELETED + 1);
+    tcase_add_loop_test(tc, steady_publishes_do_not_keep_an_ended_queue, 0, 4);
     suite_add_tcase(suite, tc);
     return suite;
 }
