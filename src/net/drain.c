@@ -1,6 +1,6 @@
 /* Closes a thread's connections gradually before the node stops. Every TICK_MS, it
  * closes enough of them to keep the remaining number proportional to the remaining
- * time. */
+ * time. A connection with stream.unconfirmed publishes is spared until that time is over. */
 #include "net/drain.h"
 
 #include "net/conn/conn_steps.h"
@@ -21,6 +21,9 @@ finish_conns(struct worker *w, size_t count)
             break;
         if (c->state >= CONN_FLUSH)
             continue; /* Already closing. */
+        /* The leadership transfer before a drain makes such publishes need a retry. */
+        if (c->stream.unconfirmed > 0 && worker_now_ms(w) < w->drain_end_ms)
+            continue;
         if (c->state == CONN_SNIFF || c->state == CONN_TLS)
             conn_drop(c, "drain");
         else

@@ -55,6 +55,7 @@ on_line(struct stream *s, struct slice line)
         r->publish.body = blob_copy(rest);
         s->is_busy = true;
         s->is_retrying = line.data[0] == 'T';
+        s->unconfirmed = s->is_retrying;
         size_t size = s->is_retrying ? strtoul((const char *)rest.data, NULL, 10) : line.size;
         stream_send_request(s, r, size, 3);
     } else if (memcmp(line.data, "GET ", 4) == 0) {
@@ -103,6 +104,7 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         s->is_authenticated = s->is_authenticated || r->reply.code == 0;
     } else if (rpc->kind == RPC_PUBLISH) {
         s->is_busy = s->is_retrying = false;
+        s->unconfirmed = 0;
         /* tick() writes the reply. */
         s->due_ms = s->tick->now_ms;
     }

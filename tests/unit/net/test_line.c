@@ -126,6 +126,25 @@ START_TEST(drained_client_receives_the_final_output)
 }
 END_TEST
 
+START_TEST(drain_waits_for_unconfirmed_publishes)
+{
+    struct client idle;
+    send_text("SUB demo\n");
+    expect("ok 0\n");
+    client_login(&idle, rig.port, "publisher");
+    rig_hold(&rig);
+    send_text("TRY 1\n");
+    rig_await_held(&rig, 1);
+    pthread_mutex_lock(&rig.lock);
+    net_drain(rig.net, 600000);
+    pthread_mutex_unlock(&rig.lock);
+    client_expect_end(&idle);
+    client_free(&idle);
+    rig_release(&rig);
+    expect("ok\n");
+}
+END_TEST
+
 START_TEST(overlong_line_ends_the_connection)
 {
     static char much[5000];
@@ -200,6 +219,7 @@ suite_line(void)
     tcase_add_test(t, busy_protocol_receives_no_input);
     tcase_add_test(t, a_client_gets_heartbeats_while_its_input_is_not_read);
     tcase_add_test(t, drained_client_receives_the_final_output);
+    tcase_add_test(t, drain_waits_for_unconfirmed_publishes);
     tcase_add_test(t, overlong_line_ends_the_connection);
     tcase_add_test(t, tls_header_starts_tls);
     tcase_add_test(t, plaintext_after_the_tls_header_is_never_parsed);
