@@ -210,6 +210,8 @@ amqp091_on_settle(struct amqp091_channel *ch, const struct amqp091_method *m)
                            : m->requeue               ? OUTCOME_FAILED
                                                       : OUTCOME_REJECT;
     bool defers = ch->is_transacted || ch->publishes_ended < ch->publishes_begun;
+    /* A later publish must not reach a consumer before the requeued message. */
+    ch->runs_alone = defers && outcome == OUTCOME_FAILED;
     if (m->multiple && m->delivery_tag == 0) {
         if (cs != NULL)
             settle_up_to(ch, cs->last_tag, outcome, defers);

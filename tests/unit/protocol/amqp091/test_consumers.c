@@ -154,6 +154,16 @@ START_TEST(an_ack_makes_space_for_the_publish_after_it)
 }
 END_TEST
 
+START_TEST(a_publish_does_not_overtake_a_deferred_requeue)
+{
+    consume_both();
+    rig091_publish(r, 1, "", "demo", "c");
+    SEND(r, 1, BASIC_NACK, .delivery_tag = 1, .requeue = true);
+    rig091_publish(r, 1, "", "demo", "d");
+    EXPECT("1:basic.deliver(3) 'c' 1:basic.deliver(4) 'a' 1:basic.deliver(5) 'd'");
+}
+END_TEST
+
 START_TEST(a_late_direct_reply_is_not_returned)
 {
     rig091_publish(r, 1, "", DIRECT_REPLY_NAME ".0a", "c");
@@ -275,6 +285,7 @@ suite_consumers(void)
     tcase_add_loop_test(tc, a_commit_fails_after_an_ack_timeout, 0, 2);
     tcase_add_loop_test(tc, an_ack_takes_effect_only_if_the_publishes_before_it_succeed, 0, 3);
     tcase_add_test(tc, an_ack_makes_space_for_the_publish_after_it);
+    tcase_add_test(tc, a_publish_does_not_overtake_a_deferred_requeue);
     tcase_add_test(tc, a_late_direct_reply_is_not_returned);
     tcase_add_test(tc, a_get_is_no_consumer_in_the_statistics);
     tcase_add_loop_test(tc, deliveries_in_transit_precede_cancel_ok, 0, 2);
