@@ -152,6 +152,9 @@ __wrap_session_end_link(struct broker *b, struct client *c)
     const struct queue *q = c->lq->queue;
     uint64_t dead = q->counts.dead;
     uint32_t received = 0;
+    /* For AMQP 0-9-1, an explicit limit counts every return except a node's loss (decision 212). */
+    bool counts_all = c->policy->on_close == CLOSE_RESTORES && retry_has_explicit_limit(q) &&
+                      c->consumer->link_end != LINK_END_NODE_LOST;
     LIST_FOREACH (node, &c->consumer->session->unacked) {
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         received += m->sent_seq != 0 && !m->is_unseen;
@@ -159,8 +162,6 @@ __wrap_session_end_link(struct broker *b, struct client *c)
     if (mutant_breaks(BROKEN_NODE_LOSS))
         c->consumer->link_end = LINK_END_CLIENT_LOST;
     __real_session_end_link(b, c);
-    /* For AMQP 0-9-1, an explicit limit counts every return (decision 212). */
-    bool counts_all = windows_are_simulated(checker_world()) && retry_has_explicit_limit(q);
     if (received > 1 && q->counts.dead > dead && !counts_all)
         sim_violation(checker_world(),
                       "shared-loss: a link with %u messages ends and dead-letters some", received);
