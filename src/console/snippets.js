@@ -118,6 +118,39 @@ function amqp(target, url) {
   );
 }
 
+// A stored name reaches its queue or exchange from the default virtual host, whichever host has declared it.
+const amqp091 = ({ name, publishes, consumes }) =>
+  lines(
+    'import { connect } from "amqplib";',
+    "",
+    "const connection = await connect(process.env.AMQP_URL);",
+    "const channel = await connection.createConfirmChannel();",
+    publishes && [
+      `const body = Buffer.from('{"hello": "world"}');`,
+      consumes
+        ? `channel.sendToQueue("${name}", body, { persistent: true });`
+        : `channel.publish("${name}", "my.routing.key", body, { persistent: true });`,
+      "await channel.waitForConfirms();",
+    ],
+    consumes
+      ? [
+          "",
+          "await channel.prefetch(4);",
+          `await channel.consume("${name}", (message) => {`,
+          "  console.log(message.content.toString());",
+          "  channel.ack(message);",
+          "});",
+        ]
+      : "await connection.close();",
+  );
+
+const amqp091Environment = (target, url) =>
+  lines(
+    keyCommand(target),
+    `export AMQP_URL=${url.replace("//", "//my-app:SECRET@")}`,
+    "export NODE_EXTRA_CA_CERTS=ca.pem",
+  );
+
 const amqpEnvironment = (target) =>
   lines(keyCommand(target), "export HOLDFAST_ACCESS_KEY=my-app:SECRET", "export HOLDFAST_CA=ca.pem");
 
@@ -151,7 +184,13 @@ const CLIENTS = {
     setup: sqsEnvironment,
     code: sqs,
   },
-  AMQP: {
+  "AMQP 0-9-1": {
+    needs: "amqplib for Node.js",
+    listeners: { "amqp-tls-listen": "amqps" },
+    setup: amqp091Environment,
+    code: amqp091,
+  },
+  "AMQP 1.0": {
     needs: "Qpid Proton for Python",
     listeners: { "amqp-tls-listen": "amqps", "amqp-listen": "amqps" },
     setup: amqpEnvironment,

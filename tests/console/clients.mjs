@@ -1,7 +1,7 @@
 // Creates queues, publishers and consumers, so that the console has data to show.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { cpSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client, root, until } from "../e2e/lib/harness.mjs";
 
@@ -74,13 +74,14 @@ export async function runSnippet(cluster, { setup, code, isPython }, isDone) {
   const key = cluster.ctl(1, ...keyCommand.replaceAll("'", "").split(" ").slice(1));
   const file = join(cluster.dir, isPython ? "snippet.py" : "snippet.mjs");
   writeFileSync(file, code);
-  if (!isPython) {
+  if (!isPython && !existsSync(join(cluster.dir, "node_modules"))) {
     cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast"), { recursive: true });
-    symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(cluster.dir, "node_modules/ws"));
+    for (const name of ["ws", "amqplib"])
+      symlinkSync(join(root, "tests/e2e/node_modules", name), join(cluster.dir, "node_modules", name));
   }
   const variables = exports
     .join("\n")
-    .replace("=my-app:SECRET", `=my-app:${key.secret}`)
+    .replace("my-app:SECRET", `my-app:${key.secret}`)
     .replace("=SECRET", `=${key.secret}`)
     .replace("ca.pem", cluster.info.ca);
   const interpreter = isPython ? (process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3") : process.execPath;

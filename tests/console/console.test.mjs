@@ -284,8 +284,8 @@ describe("the console", () => {
   });
 
   it("shows connection code that publishes and consumes", ONLY_FULL, async () => {
-    for (const client of ["Python", "JavaScript", "SQS", "AMQP"]) {
-      const name = `with-${client}`;
+    for (const client of ["Python", "JavaScript", "SQS", "AMQP 0-9-1", "AMQP 1.0"]) {
+      const name = `with-${client.replace(/\W/g, "")}`;
       newQueue(name);
       await tab.visit(`queue/${name}`, "Connect a client");
       await tab.click(client);
@@ -293,7 +293,7 @@ describe("the console", () => {
         ["Setup", "Program"].map((region) => page.getByRole("region", { name: region }).textContent()),
       );
       const isAcknowledged = () => ctl("queue", "show", name).messages === 0;
-      await runSnippet(cluster, { setup, code, isPython: client !== "JavaScript" }, isAcknowledged);
+      await runSnippet(cluster, { setup, code, isPython: !code.startsWith("import {") }, isAcknowledged);
       ctl("queue", "delete", name, "--yes");
     }
   });
