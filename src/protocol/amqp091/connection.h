@@ -86,4 +86,12 @@ void amqp091_count_replies(struct amqp091_channel *ch, uint32_t count);
 /* Handles the reply to amqp091_call() or amqp091_sync(). */
 void amqp091_call_replied(struct amqp091_channel *ch, const struct rpc_msg *reply);
 
+/* Returns the id of the client's access key, or AMQP091_GUEST for an anonymous client. */
+static inline struct slice
+amqp091_user_name(const struct amqp091 *a)
+{
+    return a->user.id_size > 0 ? slice_of(a->user.id, a->user.id_size)
+                               : slice_from_text(AMQP091_GUEST);
+}
+
 #endif

@@ -64,9 +64,7 @@ complete(struct amqp091_channel *ch, struct slice body)
 static bool
 check_header(struct amqp091_channel *ch, const struct amqp091_header *h)
 {
-    const struct amqp_user *u = &ch->connection->user;
-    struct slice user =
-        u->id_size > 0 ? slice_of(u->id, u->id_size) : slice_from_text(AMQP091_GUEST);
+    struct slice user = amqp091_user_name(ch->connection);
     struct slice user_id = h->properties.values[AMQP091_PROPERTY_USER_ID];
     if (h->class_id != amqp091_method_info(AMQP091_BASIC_PUBLISH)->class_id)
         amqp091_fail(ch, AMQP091_UNEXPECTED_FRAME,

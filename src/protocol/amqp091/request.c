@@ -187,7 +187,7 @@ amqp091_refuse(struct amqp091_channel *ch, unsigned failure, const char *kind, s
         amqp091_fail(ch, code, "no %s '%.*s' in vhost '%s'", kind, AMQP091_TEXT(name), host);
     else if (failure == FAILURE_DENIED)
         amqp091_fail(ch, code, "access to %s '%.*s' in vhost '%s' refused for user '%.*s'", kind,
-                     AMQP091_TEXT(name), host, a->user.id_size, a->user.id);
+                     AMQP091_TEXT(name), host, AMQP091_TEXT(amqp091_user_name(a)));
     else
         amqp091_fail(ch, code, "%s '%.*s' in vhost '%s': %s", kind, AMQP091_TEXT(name), host,
                      failure_text(failure));

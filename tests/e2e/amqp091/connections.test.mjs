@@ -60,6 +60,11 @@ describe("with a stable leader", { concurrency: true }, () => {
     await until(async () => (await metrics()).includes('holdfast_auth_failures_total{protocol="amqp091"} 1\n'));
   });
 
+  test("a missing permission of an anonymous client names the user guest", async () => {
+    const channel = await openChannel(await connect(node.amqp));
+    await assert.rejects(channel.deleteQueue(cluster.info.queue), /403.* refused for user 'guest'/);
+  });
+
   test("after close-ok, the server leaves the first step of closing the socket to the client", async () => {
     for (const address of [node.amqp_login, node.amqps]) {
       const connection = await connect(address, { key: cluster.info.access_key, ca: readFileSync(cluster.info.ca) });
