@@ -41,7 +41,7 @@
 
 #define IN(protocol)  (1 << SETTING_IN_##protocol)
 #define IN_WEBSOCKETS (IN(WEBSOCKET) | IN(EXTENDED))
-#define IN_SESSIONS   (IN_WEBSOCKETS | IN(AMQP) | IN(AMQP_RESTRICTED))
+#define IN_SESSIONS   (IN_WEBSOCKETS | IN(AMQP) | IN(AMQP_RESTRICTED) | IN(AMQP091))
 #define IN_LEASES     (IN(SQS) | IN(SMQ))
 #define IN_ALL        (IN_SESSIONS | IN_LEASES)
 
@@ -121,10 +121,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         "Whether a message that has used up its deliveries or retries is "
         "dead-lettered or discarded."},
     [SETTING_ON_REJECT] = {"on-reject", SETTING_GROUP_DEAD_LETTERS, false,
-        OF_QUEUES, IN_WEBSOCKETS | IN(AMQP_RESTRICTED), GUARD_MANAGE,
+        OF_QUEUES, IN_WEBSOCKETS | IN(AMQP_RESTRICTED) | IN(AMQP091), GUARD_MANAGE,
         POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
         "Whether a message that a consumer rejects is dead-lettered or discarded. "
-        "AMQP consumers on a plain address always dead-letter it."},
+        "AMQP 1.0 consumers on a plain address always dead-letter it."},
     [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", SETTING_GROUP_DEAD_LETTERS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_TARGET, 0, QUEUE_NUMBER_LIMIT, 0, 0,
@@ -154,7 +154,8 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_MESSAGE_BYTES] = {"max-message-bytes", SETTING_GROUP_LIMITS, false,
         OF_ALL, IN_ALL & ~IN(WEBSOCKET),
         GUARD_MANAGE, 1, MIB, MIB, MIB,
-        "The maximum size of a message, including its attributes."},
+        "The maximum size of a message, including its attributes. In AMQP 0-9-1, only the "
+        "body counts."},
     [SETTING_DEFAULT_DURABILITY] = {"default-durability", SETTING_GROUP_PUBLISHING, false,
         OF_ALL, IN(EXTENDED) | IN_LEASES,
         GUARD_MANAGE, 0, 2, 2, 2,
@@ -274,7 +275,8 @@ static const struct setting_info table[SETTING_COUNT] = {
         "Whether a message at max-deliveries leaves the queue when its last lease "
         "ends (failure), or when it would next be delivered (delivery). auto is like "
         "failure, but marks max-deliveries as a default, which follows max-failures and "
-        "is suspended during a short outage of the consumers."},
+        "is suspended during a short outage of the consumers. A default does not limit "
+        "AMQP 0-9-1 consumers."},
     [SETTING_MESSAGE_TTL_MS] = {"message-ttl-ms", SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
@@ -341,6 +343,7 @@ setting_protocol_name(enum setting_protocol protocol)
         [SETTING_IN_SMQ] = "smq",
         [SETTING_IN_AMQP] = "amqp",
         [SETTING_IN_AMQP_RESTRICTED] = "amqp-restricted",
+        [SETTING_IN_AMQP091] = "amqp091",
     };
     return names[protocol];
 }

@@ -205,6 +205,7 @@ enum setting_protocol {
     SETTING_IN_SMQ,
     SETTING_IN_AMQP,
     SETTING_IN_AMQP_RESTRICTED, /* The addresses queues/NAME and topics/NAME. */
+    SETTING_IN_AMQP091,
     SETTING_PROTOCOLS
 };
 

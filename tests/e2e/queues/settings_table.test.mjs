@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
+import * as amqp091 from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import * as batch from "../lib/batch.mjs";
@@ -11,7 +12,7 @@ import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const HOUR_MS = 3600000;
-let cluster, leader, node, key, api, amqp;
+let cluster, leader, node, key, api, amqp, connection091;
 let queues = 0;
 const clients = [];
 
@@ -24,11 +25,13 @@ before(
     api = new Api(cluster, node.id, key);
     await until(async () => (await api.status("key/self")) === 200);
     amqp = await Connection.open(node.amqp, { key });
+    connection091 = await amqp091.connect(node.amqp, { key });
   },
   { timeout: 120000 },
 );
 afterEach(() => Promise.all(clients.splice(0).map((client) => client.drop())));
-after(() => {
+after(async () => {
+  await amqp091.closeAll();
   amqp?.end();
   return cluster?.down();
 });
@@ -123,6 +126,11 @@ const PUBLISHERS = [
     },
   ],
   ["amqp-restricted", "link", async (q, m) => errorOf((await amqp.sender(q)).send(amqpMessage(m)))],
+  [
+    "amqp091",
+    "publish",
+    async (q, m) => errorOf(amqp091.publish(await amqp091.openChannel(connection091), "", q, m.body)),
+  ],
 ];
 
 async function withMessage(queue) {
@@ -144,6 +152,11 @@ const failByAmqp = (prefix) => async (q, rejects) => {
     ...(rejects ? ["rejected"] : ["modified", { delivery_failed: true }]),
   );
 };
+async function failByAmqp091(q, rejects) {
+  const channel = await amqp091.openChannel(connection091);
+  channel.reject(await amqp091.get(channel, q, { noAck: false }), !rejects);
+  await channel.close();
+}
 
 /** The ways to fail one delivery. fail(queue, rejects) rejects the message if the protocol can, or else returns it. */
 const CONSUMERS = [
@@ -153,6 +166,7 @@ const CONSUMERS = [
   ["smq", "lease", (q) => smq("GET", q, "").then(() => leaseEnd(q))],
   ["amqp", "outcome", failByAmqp("")],
   ["amqp-restricted", "outcome", failByAmqp("queues/")],
+  ["amqp091", "reject", failByAmqp091],
 ];
 const leaseEnd = (q) => until(async () => !(await first(q, "in_flight")));
 
@@ -195,6 +209,7 @@ const ROWS = [
         return (await show(q)).dead_letter === 1;
       },
     ],
+    CONSUMERS.map(([protocol]) => protocol).filter((protocol) => protocol !== "amqp091"),
   ],
   [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
   [{ "retry-delay-secs": 3600 }, failing(async (_, q) => (await dueInMs(q)) > HOUR_MS / 2)],
@@ -235,6 +250,7 @@ for (const [rate, burst] of [
       (q) => smq("GET", q, "?numOfMessages=10"),
       (q) => amqp.receiver(q, { source: q, credit_window: 10 }),
       (q) => amqp.receiver(q, { snd_settle_mode: 1, credit_window: 10 }),
+      async (q) => amqp091.consume(await amqp091.openChannel(connection091), q),
     ];
     for (const receive of ways) {
       const q = await create({ [rate]: "1/h", [burst]: 2 });
@@ -263,7 +279,8 @@ test("content-dedup compares decoded bodies across protocols, unless a message h
 
 test("a delay that outlasts the message is rejected with both values, except in SQS and SMQ", async () => {
   const q = await create({ "retention-secs": 600 });
-  for (const [protocol, name, send] of PUBLISHERS) {
+  const delaying = PUBLISHERS.filter(([protocol]) => protocol !== "amqp091"); // It can delay only through an exchange.
+  for (const [protocol, name, send] of delaying) {
     assert.equal(await send(q, { body: "x", delay: 599, ttl: 600 }), undefined, name);
     const error = await send(q, { body: "x", delay: 700 });
     if (protocol === "sqs" || protocol === "smq") {
@@ -273,7 +290,7 @@ test("a delay that outlasts the message is rejected with both values, except in 
     assert.match(error, /retention-secs.* 700 s.* 600 s/, name);
     assert.match(await send(q, { body: "x", delay: 50, ttl: 50 }), /time to live.* 50 s.* 50 s/, name);
   }
-  assert.equal((await show(q)).messages, PUBLISHERS.length + 2);
+  assert.equal((await show(q)).messages, delaying.length + 2);
 });
 
 test("a topic applies content-dedup, and the retention of the subscriptions that match", async () => {
