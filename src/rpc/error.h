@@ -134,7 +134,8 @@ enum failure_kind {
     X(FAILURE_BINDING, 240, REQUEST,                                                   \
       "Invalid binding. Its arguments are too large or have an unknown x-match.")      \
     X(FAILURE_BINDINGS, 241, CONFLICT,                                                 \
-      "The bindings from one exchange to one destination may use at most 512 KiB.")    \
+      "The bindings from one exchange to one destination may use at most 512 KiB, "    \
+      "and come from at most 60 access keys.")                                         \
     X(FAILURE_TOPIC_INTERNAL, 242, REQUEST,                                            \
       "Cannot publish: the exchange is internal. Publish to an exchange that is "      \
       "bound to it.")                                                                  \
@@ -273,7 +274,8 @@ enum failure_kind {
     X(FAILURE_RANGE, 636, REQUEST,                                                     \
       "The time range must not start before the archive, in the future, or after "     \
       "its own end.")                                                                  \
-    X(FAILURE_PAUSED, 637, CONFLICT, "The subscription is paused. Resume it first.")   \
+    X(FAILURE_PAUSED, 637, CONFLICT,                                                   \
+      "The subscription or binding is paused. Resume it first.")                       \
     X(FAILURE_DAY_LIMIT, 638, CONFLICT,                                                \
       "The subscription has reached its daily (UTC) limit for tasks of this kind.")    \
     X(FAILURE_IN_USE, 639, CONFLICT,                                                   \
