@@ -12,15 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static uint64_t
-hash_conn(uint64_t conn)
-{
-    /* This node generated the id, so a client cannot provoke collisions and the hash
-     * needs no secret key. */
-    uint64_t x = conn * UINT64_C(0x9e3779b97f4a7c15);
-    return x ^ (x >> 32);
-}
-
 static bool
 has_conn(const void *key, const struct map_node *node)
 {
@@ -32,7 +23,7 @@ gateway_client_find(struct gateway *g, uint64_t conn)
 {
     if (g->last_client != NULL && g->last_client->conn == conn)
         return g->last_client;
-    struct map_node *node = map_find(&g->by_conn, hash_conn(conn), &conn, has_conn);
+    struct map_node *node = map_find(&g->by_conn, map_hash_serial(conn), &conn, has_conn);
     if (node == NULL)
         return NULL;
     return g->last_client = CONTAINER_OF(node, struct gateway_client, in_map);
@@ -53,7 +44,7 @@ client_new(struct gateway *g, uint64_t conn)
     struct gateway_client *client = mem_alloc(sizeof *client);
     *client = (struct gateway_client){.conn = conn, .phase = GATEWAY_CLIENT_API};
     list_init(&client->pending);
-    map_insert(&g->by_conn, &client->in_map, hash_conn(conn));
+    map_insert(&g->by_conn, &client->in_map, map_hash_serial(conn));
     list_push_back(&g->clients, &client->in_clients);
     g->status.clients++;
     return client;

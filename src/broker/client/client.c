@@ -25,8 +25,7 @@ struct client_name {
 static uint64_t
 hash_name(struct client_name name)
 {
-    uint64_t x = (name.id + ((uint64_t)name.origin << 24)) * UINT64_C(0x9e3779b97f4a7c15);
-    return x ^ (x >> 32);
+    return map_hash_serial(name.id + ((uint64_t)name.origin << 24));
 }
 
 static bool
