@@ -258,6 +258,7 @@ struct rlog {
     struct rlog_members members; /* The latest applied configuration. */
     uint64_t members_index;
     bool has_more_to_apply;
+    bool is_apply_deferred; /* See rlog_defer_apply(). */
 
     /* The values that role_cb last reported. */
     enum rlog_role reported_role;

@@ -323,6 +323,7 @@ rlog_tick(struct rlog *r, uint64_t now_ms)
     rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
+    r->is_apply_deferred = false;
     rlog_tick_sync(r);
     rlog_tick_detector(r);
     rlog_tick_election(r);

@@ -162,6 +162,10 @@ void rlog_close(struct rlog *r);
 /* Runs the timers that are due and continues to apply committed entries. */
 void rlog_tick(struct rlog *r, uint64_t now_ms);
 
+/* Postpones further calls of apply_cb until the next rlog_tick(), unless the waiting entries would
+ * overfill the cache. apply_cb may call it. */
+void rlog_defer_apply(struct rlog *r);
+
 /* Returns the absolute time in milliseconds at which rlog_tick() must next be called,
  * or UINT64_MAX if the log has stopped. */
 uint64_t rlog_deadline(const struct rlog *r);

@@ -276,7 +276,8 @@ apply_some(struct rlog *r)
         report_role(r);
         if (r->applied >= r->commit)
             break;
-        if (count >= RLOG_APPLY_ENTRIES || bytes >= RLOG_APPLY_BYTES) {
+        if (count >= RLOG_APPLY_ENTRIES || bytes >= RLOG_APPLY_BYTES ||
+            (r->is_apply_deferred && r->log.cached_bytes <= LIMIT_LOG_CACHE_BYTES)) {
             r->has_more_to_apply = true;
             break;
         }
@@ -294,6 +295,12 @@ apply_some(struct rlog *r)
         blob_put(e.blob);
     }
     evict_payloads(r);
+}
+
+void
+rlog_defer_apply(struct rlog *r)
+{
+    r->is_apply_deferred = true;
 }
 
 void

@@ -86,6 +86,7 @@ struct undo_record *
 undo_log_add(struct state *s, enum undo_kind kind)
 {
     struct undo_log *j = s->undo_log;
+    s->work_steps += WORK_CHANGE_STEPS;
     if (j == NULL)
         return NULL;
     if (j->count == 0)
@@ -93,7 +94,6 @@ undo_log_add(struct state *s, enum undo_kind kind)
     if (j->count == j->capacity)
         grow(j);
     j->count++;
-    s->work_steps += WORK_CHANGE_STEPS;
     struct undo_record *undo = at(j, j->count - 1);
     memset(undo, 0, sizeof *undo);
     undo->kind = kind;

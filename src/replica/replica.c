@@ -18,6 +18,9 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The work after which further entries are applied in the next iteration. */
+#define APPLY_STEPS (4 * WORK_TURN_STEPS)
+
 #define LEADER_TICK_MS 100 /* The maximum interval between a leader's iterations. */
 
 void
@@ -182,6 +185,9 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         return;
     }
     store_applied(r, entry);
+    /* A small entry can be much work, for example if it copies messages to many queues. */
+    if (work_turn_steps(r->broker) >= APPLY_STEPS)
+        rlog_defer_apply(r->rlog);
     if (r->state->has_transferred)
         r->transferred_index = entry->index;
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index)

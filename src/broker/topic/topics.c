@@ -384,7 +384,6 @@ topics_edit_filter(struct broker *b, const struct subscription *sub, struct slic
     if (is_blocked(sub->topic, false) || is_blocked(subscription_receiver(sub), false))
         return FAILURE_MOVING;
     options.filter = text;
-    work_charge(b, text.size);
     unsigned code =
         charge_options(b, &options, bindings_predicate_bytes(text),
                        text.size > old.size ? operate_creator(b) : NULL, &record.subscription);

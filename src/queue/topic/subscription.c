@@ -479,6 +479,7 @@ subscription_edit(struct state *s, struct subscription *sub, const struct subscr
         undo->subscription.now = sub;
     }
     splice_filter(s, sub, edit);
+    s->work_steps += sub->fields.options.filter.size;
 }
 
 void

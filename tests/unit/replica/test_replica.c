@@ -7,10 +7,13 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "broker/admin/audit.h"
+#include "broker/topic/exchanges.h"
+#include "broker/work.h"
 #include "queue/events.h"
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/internal.h"
+#include "rpc/exchange.h"
 #include "suites.h"
 #include "tests/unit/replica/three.h"
 
@@ -552,6 +555,35 @@ START_TEST(a_stalled_leader_announces_its_reason)
 }
 END_TEST
 
+START_TEST(small_entries_with_much_work_are_replayed_in_several_iterations)
+{
+    struct three t;
+    char key[201];
+    uint64_t steps = 0;
+    const struct binding_spec spec = {.source = slice_from_text("amq.direct"),
+                                      .destination = slice_from_text("q"),
+                                      .key = slice_of(key, sizeof key - 1)};
+    three_start(&t);
+    struct three_node *leader = leader_with_message(&t);
+    struct three_node *other = &t.nodes[leader->id % NODES];
+    for (int i = 0; i < 400; i++) {
+        (void)snprintf(key, sizeof key, "%-200d", i);
+        ck_assert_uint_eq(exchange_bind(replica_broker(leader->replica), &spec), 0);
+        three_run(&t, 1);
+    }
+    three_node_reopen(other);
+    for (int i = 0; i < 1000; i++) {
+        three_run(&t, 1);
+        struct work_report report = work_report(replica_broker(other->replica));
+        ck_assert_uint_lt(report.steps, 6 * WORK_TURN_STEPS);
+        steps += report.steps;
+    }
+    ck_assert_uint_gt(steps, 12 * WORK_TURN_STEPS);
+    ck_assert_uint_eq(other->replica->last_applied, leader->replica->last_applied);
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 replica_suite(void)
 {
@@ -579,6 +611,7 @@ replica_suite(void)
     tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
     tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
     tcase_add_test(t, a_transfer_logs_the_number_of_dropped_messages);
+    tcase_add_test(t, small_entries_with_much_work_are_replayed_in_several_iterations);
     suite_add_tcase(s, t);
     return s;
 }
