@@ -5,7 +5,8 @@
  * is thus admitted only if its sends would also be admitted one after another.
  *
  * The sends of a plain publish with has_send_results are independent. Each is checked and stored
- * before the next. */
+ * before the next. The request ends with its turn, which breaks the connection's chain. The other
+ * clients thus do not wait behind thousands of pipelined messages that each have many copies. */
 #include "broker/publish/transaction.h"
 
 #include "base/mem.h"
@@ -515,7 +516,7 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
     if (lq != NULL) {
         lq->used_ms = x->b->clock.time_ms;
         apply_defaults(x, lq->queue, publish);
-        if (!is_within_limits(x) ||
+        if ((i > 0 && !work_may_continue(x->b)) ||
             !publish_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
             return FAILURE_TRANSACTION_SIZE;
     }
@@ -532,9 +533,6 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
     if (code != 0)
         return code;
     store_send(x, i);
-    if (lq != NULL && lq->queue->topic != NULL)
-        x->copies += topic_is_exchange(lq->queue) ? route_latest(x->b)->count
-                                                  : lq->queue->topic->subscription_count;
     if (lq != NULL && lq->queue->topic == NULL && send->result == SEND_STORED)
         dispatch_soon(x->b, lq);
     return 0;

@@ -12,6 +12,9 @@
 #include "protocol/amqp091/exchange.h"
 #include "protocol/amqp091/queue.h"
 
+/* The work of a bind or unbind grows with the bindings, and all later requests wait for it. */
+#define PENDING_BINDS_MAX 8
+
 struct amqp091_channel *
 amqp091_channel_find(const struct amqp091 *a, uint32_t number)
 {
@@ -170,6 +173,20 @@ is_pipelined(enum amqp091_method_id id)
            id == AMQP091_BASIC_REJECT;
 }
 
+/* Returns the channel for which another bind or unbind must wait, or NULL. */
+static struct amqp091_channel *
+find_awaited_bind(const struct amqp091 *a)
+{
+    unsigned count = 0;
+    for (struct tree_node *n = tree_first(&a->channels); n != NULL; n = tree_next(n)) {
+        struct amqp091_channel *ch = CONTAINER_OF(n, struct amqp091_channel, in_connection.node);
+        if (ch->method.size > 0 && HANDLERS[ch->method_id] == amqp091_on_binding &&
+            ++count == PENDING_BINDS_MAX)
+            return ch;
+    }
+    return NULL;
+}
+
 static void
 on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct slice payload)
 {
@@ -185,6 +202,8 @@ on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct sli
         a->awaited = ch;
         return;
     }
+    if (HANDLERS[m->id] == amqp091_on_binding && (a->awaited = find_awaited_bind(a)) != NULL)
+        return;
     ch->runs_alone = runs_alone;
     ch->method_id = m->id;
     a->payload = payload;

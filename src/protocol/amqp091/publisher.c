@@ -407,7 +407,8 @@ retry(struct amqp091 *a, struct publish *p, unsigned code)
     } else if (code != FAILURE_CHAIN_BROKEN) {
         return false;
     }
-    publisher->window = 1;
+    if (list_is_empty(&publisher->failed))
+        publisher->window = 1;
     list_remove(&p->in_list);
     list_push_back(&publisher->failed, &p->in_list);
     a->stream->pending_bytes += body_bytes_of(p);
@@ -483,6 +484,17 @@ on_result(struct publish *p, enum send_result result, unsigned code, struct run 
     conclude(p);
 }
 
+/* Retries send i, which did not fit in the request's turn or log entry. The next request has as many
+ * sends as did fit. */
+static void
+on_cut_off(struct publish *p, const struct transaction *t, uint32_t i, struct run *run)
+{
+    struct amqp091_publisher *publisher = &p->channel->connection->publisher;
+    on_result(p, SEND_SKIPPED, t->sends[i].code, run);
+    if (t->sends[i].result == SEND_FAILED)
+        publisher->window = i;
+}
+
 static void
 on_commit_result(struct publish *commit, const struct request *r)
 {
@@ -525,8 +537,7 @@ amqp091_publisher_replied(struct amqp091 *a, const struct request *r)
         else if (r->reply.code != 0)
             on_result(p, i == 0 ? SEND_FAILED : SEND_SKIPPED, r->reply.code, &run);
         else if (i > 0 && t->sends[i].code == FAILURE_TRANSACTION_SIZE)
-            on_result(p, SEND_SKIPPED, t->sends[i].code,
-                      &run); /* It may fit in a log entry alone. */
+            on_cut_off(p, t, i, &run);
         else
             on_result(p, t->sends[i].result, t->sends[i].code, &run);
     }

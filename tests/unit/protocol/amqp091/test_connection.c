@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "broker/admin/operate.h"
 #include "broker/gateways.h"
+#include "broker/internal.h"
 #include "protocol/amqp091/internal.h"
 #include "rpc/reattach.h"
 #include "tests/unit/protocol/amqp091/rig.h"
@@ -360,6 +361,36 @@ START_TEST(stopping_node_tells_the_client_to_reconnect)
 }
 END_TEST
 
+START_TEST(publishes_beyond_a_turn_yield_and_keep_their_order)
+{
+    r->world.b->work.limits[WORK_REQUESTS].turn_steps = 1;
+    publish(2, "abc");
+    publish(2, "def");
+    publish(1, "g");
+    pass_one();
+    pass_one();
+    ck_assert_str_eq(stored(), "a");
+    EXPECT("1:basic.ack(1)");
+    ck_assert_str_eq(stored(), "abcdefg");
+    ck_assert_uint_eq(r->world.b->refusals[FAILURE_TRANSACTION_SIZE - FAILURE_FIRST], 0);
+}
+END_TEST
+
+START_TEST(few_binds_are_pending_at_once)
+{
+    unsigned pending = 0;
+    for (uint16_t channel = 3; channel <= 20; channel++) {
+        SEND(r, channel, CHANNEL_OPEN);
+        SEND(r, channel, QUEUE_BIND, .queue = LITERAL("demo"), .exchange = LITERAL("amq.direct"));
+    }
+    parse();
+    for (const struct mail *m = r->sockets.tick.to_core.first; m != NULL; m = m->next)
+        pending++;
+    ck_assert_uint_eq(pending, 8);
+    ck_assert_ptr_nonnull(strstr(rig091_output(r), "20:queue.bind-ok"));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -383,6 +414,8 @@ main(void)
     tcase_add_test(tc, transaction_takes_effect_at_its_commit);
     tcase_add_test(tc, methods_take_effect_in_order_without_waiting_for_replies);
     tcase_add_test(tc, revocation_applies_to_an_open_connection);
+    tcase_add_test(tc, publishes_beyond_a_turn_yield_and_keep_their_order);
+    tcase_add_test(tc, few_binds_are_pending_at_once);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
     srunner_add_suite(runner, suite_consumers());
