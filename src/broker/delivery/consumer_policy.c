@@ -61,6 +61,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .shows_delivery_count = true,
         .shows_acquired = true,
         .acquires_if_counted = true,
+        .leaves_memory = true,
         .ignores_defaults = true,
         .failed_keeps_position = true,
         .unseen_keeps_position = true,

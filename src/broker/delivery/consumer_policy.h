@@ -27,6 +27,9 @@ struct consumer_policy {
     /* The consumer is served round-robin if the queue has dispatch=auto. */
     bool prefers_turns;
     bool allows_zero_capacity;
+    /* The consumer's prefetch must leave memory for publishes. Its client would otherwise block in a
+     * publish, and never send the acks that free the memory. */
+    bool leaves_memory;
     /* Every delivery includes the delivery count. */
     bool shows_delivery_count;
     /* A delivery shows whether an earlier consumer has received the message. */

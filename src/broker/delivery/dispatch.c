@@ -26,7 +26,10 @@
 #include <assert.h>
 
 /* How long the drain of a passive link waits for a page-in that makes no progress. */
-#define DRAIN_WAIT_MS 10000
+#define DRAIN_WAIT_MS      10000
+/* A queue may have this much in flight, however little memory is left for publishes. */
+#define PREFETCH_MIN_BYTES (1u << 20)
+#define MEMORY_RECHECK_MS  250
 
 struct delivery *
 delivery_new(const struct client *c, struct blob *body, const struct message_fields *fields)
@@ -400,6 +403,21 @@ first_consumer(const struct leader_queue *lq)
     return CONTAINER_OF(first, struct consumer, in_ready);
 }
 
+/* Returns true if the consumer must not prefetch m, because the queue has twice as much in flight as
+ * the publisher of m may still store. */
+static bool
+must_leave_memory(const struct broker *b, const struct consumer *consumer, const struct message *m)
+{
+    const struct queue *q = m->queue;
+    if (!consumer->policy->leaves_memory || consumer->session->unacked_count == 0 ||
+        consumer_is_passive(consumer))
+        return false;
+    uint64_t bytes =
+        memory_queue_used_bytes(q) / (q->counts.messages - q->counts.paged) * q->counts.in_flight;
+    return bytes > PREFETCH_MIN_BYTES &&
+           bytes / 2 > memory_available(b, MEMORY_STORE, m->fields.account, q);
+}
+
 /* Offers m, the first message of the queue, to a consumer or a long poll. */
 static void
 deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
@@ -408,6 +426,9 @@ deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
     if (consumer == NULL) {
         lq->prefers_polls = false;
         polls_serve(b, lq);
+    } else if (must_leave_memory(b, consumer, m)) {
+        consumer_restrict(b, consumer, RESTRICTION_MEMORY, b->clock.time_ms + MEMORY_RECHECK_MS);
+        consumer_update(b, consumer);
     } else if (m->fields.key_size > 0 && selective_needs_group(consumer, m)) {
         /* Another link may own the message group of m. From now on, this link must
          * search for messages that it may receive (broker/delivery/selective.h). */

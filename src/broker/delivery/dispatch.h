@@ -27,6 +27,7 @@ enum restriction {
     /* The consumer's only message is suspected of crashing consumers. */
     RESTRICTION_SOLO,
     RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/delivery/ack_timeout.h). */
+    RESTRICTION_MEMORY,    /* See consumer_policy.leaves_memory. A settlement ends it. */
 };
 
 /* Assigns ready messages to consumers and long polls, and schedules another call if

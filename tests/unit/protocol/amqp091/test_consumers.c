@@ -1,5 +1,6 @@
 /* Tests the consumers, gets and settlements of AMQP 0-9-1 against a real broker. */
 #include "broker/admin/operate.h"
+#include "broker/internal.h"
 #include "protocol/amqp091/internal.h"
 #include "tests/unit/protocol/amqp091/rig.h"
 #include "tests/unit/protocol/amqp091/suites.h"
@@ -273,6 +274,26 @@ START_TEST(a_repeated_tag_or_a_recover_without_requeue_closes_the_connection)
 }
 END_TEST
 
+START_TEST(an_unlimited_prefetch_leaves_memory_for_publishes)
+{
+    static char body[100000];
+    const struct queue_counts *counts = &world_queue(&r->world)->counts;
+    memset(body, 'x', sizeof body - 1);
+    memory_init(&r->world.b->memory, 8u << 20);
+    SEND(r, 1, BASIC_CONSUME, DEMO);
+    for (int i = 0; i < 45; i++) {
+        rig091_publish(r, 2, "", "demo", body);
+        rig_run(r);
+    }
+    rig_wait(r, 1000);
+    ck_assert_uint_eq(counts->messages, 47);
+    ck_assert(counts->in_flight > 30 && counts->in_flight < 40);
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 30, .multiple = true);
+    rig_run(r);
+    ck_assert_uint_eq(counts->in_flight, 17);
+}
+END_TEST
+
 Suite *
 suite_consumers(void)
 {
@@ -296,6 +317,7 @@ suite_consumers(void)
     tcase_add_test(tc, a_channel_has_one_reply_consumer_without_acks);
     tcase_add_loop_test(tc, a_repeated_tag_or_a_recover_without_requeue_closes_the_connection, 0,
                         2);
+    tcase_add_test(tc, an_unlimited_prefetch_leaves_memory_for_publishes);
     suite_add_tcase(suite, tc);
     return suite;
 }
