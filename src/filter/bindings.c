@@ -16,6 +16,7 @@
 #define BINDING_FIXED_BYTES 5
 /* Reading this many bytes of words or table entries is one step (filter/view.h). */
 #define SCAN_STEP_BYTES     4
+#define ENTRY_STEPS         16 /* Decoding one table entry, however short it is. */
 
 /* The bits of an index into HEADER_MODES, which lists the values of "x-match". */
 enum { HEADERS_ANY = 1, HEADERS_WITH_X = 2, HEADERS_INVALID = 4 };
@@ -281,8 +282,11 @@ find_header(struct filter_view *view, struct slice name, struct amqp091_field *r
 {
     if (view->source.attributes_kind == ATTRIBUTES_AMQP091) {
         struct slice headers = amqp091_block_headers(view->source.attributes);
-        return view_spend(view, 4 + headers.size / SCAN_STEP_BYTES) &&
-               amqp091_table_find(headers, name, ret);
+        (void)view_spend(view, headers.size / SCAN_STEP_BYTES);
+        while (view_spend(view, ENTRY_STEPS) && amqp091_table_next(&headers, ret))
+            if (slice_equal(ret->name, name))
+                return true;
+        return false;
     }
     struct operand value = properties_find(view, name);
     *ret = (struct amqp091_field){.type = AMQP091_VOID};
@@ -304,7 +308,7 @@ matches_headers(struct filter_view *view, struct slice arguments, uint8_t mode)
     bool is_any = (mode & HEADERS_ANY) != 0;
     struct amqp091_field wanted, found;
     while (amqp091_table_next(&arguments, &wanted) &&
-           view_spend(view, 4 + wanted.data.size / STEP_BYTES)) {
+           view_spend(view, ENTRY_STEPS + wanted.data.size / STEP_BYTES)) {
         if (mode & HEADERS_WITH_X ? slice_equal(wanted.name, slice_from_text("x-match"))
                                   : slice_begins_with(wanted.name, "x-"))
             continue;

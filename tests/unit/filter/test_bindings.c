@@ -206,6 +206,14 @@ START_TEST(headers_are_compared_as_typed_values)
 }
 END_TEST
 
+START_TEST(short_headers_are_charged_by_their_number)
+{
+    bind_only(MATCH_HEADERS, "", TABLE(T_PDF));
+    ck_assert(!matches(message("", TABLE(N_2 N_2 N_2 N_2 N_2 N_2 N_2 N_2 N_2 N_2))));
+    ck_assert_uint_gt(steps, 160);
+}
+END_TEST
+
 START_TEST(other_protocols_route_by_subject_and_attributes)
 {
     static const uint8_t md5[16];
@@ -237,6 +245,7 @@ bindings_suite(void)
     tcase_add_test(c, all_patterns_of_four_words_agree_with_their_definition);
     tcase_add_test(c, many_wildcards_need_little_work);
     tcase_add_test(c, headers_are_compared_as_typed_values);
+    tcase_add_test(c, short_headers_are_charged_by_their_number);
     tcase_add_test(c, other_protocols_route_by_subject_and_attributes);
     suite_add_tcase(s, c);
     return s;
