@@ -526,7 +526,7 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
     if (code == 0)
         code = check_send(x, i);
     /* A length limit must not count the earlier sends for which a consumer is ready. */
-    if (code == 0 && send->code == FAILURE_LENGTH_LIMIT && !list_is_empty(&x->b->dirty)) {
+    if (code == 0 && send->result == SEND_OVERFLOWED && !list_is_empty(&x->b->dirty)) {
         dispatch_dirty(x->b);
         code = check_send(x, i);
     }

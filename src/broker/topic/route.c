@@ -125,6 +125,16 @@ check_queue(const struct walk *w, const struct queue *q, uint32_t delay_ms)
     return code != 0 ? code : publish_check_length(w->r->b, leader_queue_of(q), w->publish);
 }
 
+/* Returns the code of SEND_OVERFLOWED for a copy that q has rejected. See struct route_result. */
+static unsigned
+overflow_code(const struct queue *q, unsigned code)
+{
+    if (code != FAILURE_LENGTH_LIMIT)
+        return code;
+    struct slice declared = metadata_attribute(metadata_slice(q->metadata), "x-overflow");
+    return slice_equal_text(declared, "reject-publish") ? code : FAILURE_QUEUE_FULL;
+}
+
 static void
 add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subscription *sub)
 {
@@ -141,6 +151,8 @@ add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subsc
         w->code = publish_check_space(r->b, leader_queue_of(q), w->tenant, w->publish);
     else if (!r->options->allows_partial)
         w->code = code;
+    else
+        code = overflow_code(q, code);
     /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
     if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
         r->latest.full_code = code;
@@ -289,7 +301,9 @@ route_admit(const struct broker *b,
         bool is_full = options->allows_partial && !is_exchange &&
                        (code == FAILURE_QUEUE_FULL || code == FAILURE_LENGTH_LIMIT ||
                         code == publish_check_length(b, lq, publish));
-        return (struct route_result){is_full ? SEND_OVERFLOWED : SEND_FAILED, code, false};
+        if (is_full)
+            return (struct route_result){SEND_OVERFLOWED, overflow_code(lq->queue, code), false};
+        return (struct route_result){SEND_FAILED, code, false};
     }
     bool has_copies = !is_exchange || r->latest.copies > 0 || r->latest.is_awaited;
     if (is_exchange && r->latest.full_code != 0)

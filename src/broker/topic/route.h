@@ -34,6 +34,8 @@ struct route_options {
     void *ctx;
 };
 
+/* SEND_OVERFLOWED has FAILURE_LENGTH_LIMIT, which a publisher may ignore, only if the declaration of
+ * each full queue has asked for rejections. An operator's length limit gives FAILURE_QUEUE_FULL. */
 struct route_result {
     enum send_result result; /* Never SEND_SKIPPED. */
     unsigned code;           /* The error code for SEND_OVERFLOWED and SEND_FAILED. */

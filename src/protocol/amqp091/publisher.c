@@ -441,6 +441,14 @@ send_return(const struct publish *p)
                         block.properties, slice_of(stored.data, body_bytes));
 }
 
+static const char *
+rejection_text(unsigned code)
+{
+    return code == FAILURE_QUEUE_FULL
+               ? "A queue has reached its max-messages, max-length or max-length-bytes."
+               : failure_text(code);
+}
+
 /* Reports a final rejection. It is silent only if the queue's x-overflow has asked for it. */
 static void
 reject(const struct publish *p, unsigned code)
@@ -459,8 +467,8 @@ reject(const struct publish *p, unsigned code)
     } else if (code != FAILURE_LENGTH_LIMIT) {
         amqp091_close(ch->connection, AMQP091_BASIC_PUBLISH, AMQP091_RESOURCE_ERROR,
                       "a message for '%.*s' was rejected: %s", d->name_size, d->name,
-                      failure_text(code));
-        ch->connection->stream->close_detail = failure_text(code);
+                      rejection_text(code));
+        ch->connection->stream->close_detail = rejection_text(code);
     }
 }
 
@@ -513,7 +521,7 @@ on_commit_result(struct publish *commit, const struct request *r)
             send_return(p);
         else if (code == 0 && send->result == SEND_OVERFLOWED)
             amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "partial tx completion: %s",
-                         failure_text(send->code));
+                         rejection_text(send->code));
     }
     if (code != 0)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "%s", failure_text(code));

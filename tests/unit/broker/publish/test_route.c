@@ -1,4 +1,5 @@
 /* Tests publishes through exchanges, and the results of their sends. */
+#include "broker/admin/metadata.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/topic/exchanges.h"
@@ -223,13 +224,30 @@ START_TEST(a_full_queue_does_not_keep_the_message_from_others)
     add("demo", "3");
     add(X, "4");
     ck_assert_str_eq(commit(), "SSOO");
-    ck_assert_uint_eq(last_code, _i < 2 ? FAILURE_LENGTH_LIMIT : FAILURE_QUEUE_FULL);
+    ck_assert_uint_eq(last_code, FAILURE_QUEUE_FULL);
     ck_assert_uint_eq(world_queue(w)->totals.rejected[REJECTED_MAX_MESSAGES], 2);
     ck_assert_uint_eq(leader_queue_of(news_queue(&n, "out"))->admitted.messages, 0);
     /* Other protocols cannot report a partial result. */
-    ck_assert_uint_eq(news_publish_to(&n, X, "", "k", 1), last_code);
+    ck_assert_uint_eq(news_publish_to(&n, X, "", "k", 1),
+                      _i < 2 ? FAILURE_LENGTH_LIMIT : FAILURE_QUEUE_FULL);
     ck_assert_str_eq(bodies("demo"), "12");
     ck_assert_str_eq(bodies("out"), "14");
+}
+END_TEST
+
+START_TEST(a_declared_overflow_does_not_hide_the_limit_of_an_operator)
+{
+    for (int i = 0; i < 2; i++) {
+        const char *name = i == 0 ? "demo" : "out";
+        bind_to(X, name, "#");
+        news_set(&n, name, SETTING_MAX_LENGTH, 0);
+        if (_i == i || _i == 2)
+            broker_metadata_set_attribute(w->b, news_queue(&n, name), "x-overflow",
+                                          slice_from_text("reject-publish"));
+    }
+    add(X, "1");
+    ck_assert_str_eq(commit(), "O");
+    ck_assert_uint_eq(last_code, _i == 2 ? FAILURE_LENGTH_LIMIT : FAILURE_QUEUE_FULL);
 }
 END_TEST
 
@@ -523,6 +541,7 @@ suite_route(void)
     tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
     tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
     tcase_add_test(c, a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one);
+    tcase_add_loop_test(c, a_declared_overflow_does_not_hide_the_limit_of_an_operator, 0, 3);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,5 +1,6 @@
 /* Tests the handshake, the channels and the publishes of AMQP 0-9-1 against a real broker. */
 #include "base/mem.h"
+#include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
@@ -223,13 +224,16 @@ START_TEST(channel_error_drops_only_the_later_publishes_of_that_channel)
 }
 END_TEST
 
-START_TEST(full_queue_is_silent_only_with_a_length_limit)
+START_TEST(full_queue_is_silent_only_if_its_declaration_says_so)
 {
     set(_i == 0 ? SETTING_MAX_MESSAGES : SETTING_MAX_LENGTH, 1);
+    if (_i != 1)
+        broker_metadata_set_attribute(r->world.b, world_queue(&r->world), "x-overflow",
+                                      _i == 2 ? LITERAL("drop-head") : LITERAL("reject-publish"));
     publish(1, "ab");
     EXPECT("1:basic.ack(1) 1:basic.nack(2)");
     publish(2, "c");
-    EXPECT(_i == 0 ? "0:connection.close(506)" : "");
+    EXPECT(_i < 3 ? "0:connection.close(506)" : "");
 }
 END_TEST
 
@@ -406,7 +410,7 @@ main(void)
     tcase_add_test(tc, incomplete_messages_are_counted_and_bounded);
     tcase_add_test(tc, confirms_wait_for_the_commit_and_are_coalesced);
     tcase_add_test(tc, channel_error_drops_only_the_later_publishes_of_that_channel);
-    tcase_add_loop_test(tc, full_queue_is_silent_only_with_a_length_limit, 0, 2);
+    tcase_add_loop_test(tc, full_queue_is_silent_only_if_its_declaration_says_so, 0, 4);
     tcase_add_loop_test(tc, blocked_publisher_loses_nothing_before_its_close, 0, 2);
     tcase_add_loop_test(tc, pipelined_publish_does_not_overtake_a_rejected_one, 0, 2);
     tcase_add_test(tc, publish_waits_unread_while_the_tenant_retains_too_much);
