@@ -68,11 +68,40 @@ list_topic(struct page *p, const struct name_entry *e)
     json_object_end(&p->w);
 }
 
+static void
+put_unroutable(struct command *command, const char *stored, const char *shown, uint64_t messages)
+{
+    const char *prefix = command->options.prefix;
+    if (messages > 0 && caller_has(command, ACCESS_TO_SEE, stored) &&
+        (prefix == NULL || slice_begins_with(slice_from_text(shown), prefix)))
+        bytes_printf(&command->text, "%s%s: unroutable %llu%s", command->text.size > 0 ? "\n" : "",
+                     shown, (unsigned long long)messages,
+                     strcmp(stored, ALL_NAMES) == 0 ? " in all vhosts" : " before any binding");
+}
+
+/* Describes the exchanges that were not stored when they got a message, and so may have no row. */
+static void
+put_builtin_exchanges(struct command *command)
+{
+    const struct unroutable_totals *t = broker_unroutable(replica_broker(command->node->replica));
+    put_unroutable(command, ALL_NAMES, "amq.default", t->without_queue);
+    for (const struct unroutable_row *row = t->rows; row < t->rows + t->row_count; row++)
+        put_unroutable(command, row->topic, name_plain_text(row->topic), row->messages);
+    put_unroutable(command, ALL_NAMES, "(other standard exchanges)", t->unlisted);
+}
+
 void
 handle_topic_list(struct command *command)
 {
-    page_reply(&(struct page){.command = command, .is_of_topics = true, .rows_cb = list_topic},
-               "topics");
+    struct page p = {.command = command, .is_of_topics = true, .rows_cb = list_topic};
+    if (!page_write(&p, "topics"))
+        return;
+    json_object_end(&p.w);
+    if (page_is_empty_list(&p))
+        bytes_put_text(&command->text, "there are no topics");
+    if (!p.has_more)
+        put_builtin_exchanges(command);
+    command_reply_query(command);
 }
 
 /* --- Replays --- */

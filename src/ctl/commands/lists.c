@@ -328,8 +328,12 @@ make_table(const struct list *l, struct control_reply *a)
             put_details_below(&g, &row, all);
     }
     if (g.cells > l->count) {
-        bytes_clear(&a->text);
+        struct bytes text = a->text;
+        a->text = (struct bytes){0};
         grid_write(&g, width, &a->text);
+        if (all == &TOPICS && text.size > 0) /* The text describes exchanges that have no row. */
+            bytes_printf(&a->text, "\n%.*s", (int)text.size, (const char *)text.data);
+        bytes_fini(&text);
         /* The reply's "note" never contains JSON escapes, so it can be printed as it
          * is. */
         struct slice note = reply_text(&document, "note");

@@ -272,6 +272,17 @@ test("the commands show and accept original names, which cannot control the term
   ok("queue", "delete", name, "--yes", ...using("owner", `${stored}:admin`));
 });
 
+test("topic list shows the unroutable messages of built-in exchanges to those who may see them", async () => {
+  const [fresh, other] = [await channel("fresh"), await channel("zoo")];
+  for (const exchange of ["", "", "amq.topic"]) await publish(other, exchange, "none", "m");
+  await publish(fresh, "amq.direct", "none", "m");
+  const own = "fresh.amq.direct: unroutable 1 before any binding\n";
+  assert.equal(ok("topic", "list", ...using("fresh", "fresh.*:monitor")), `there are no topics\n${own}`);
+  assert.equal(ok("topic", "list", "--prefix=fresh."), own);
+  await other.assertExchange("x", "direct");
+  assert.match(ok("topic", "list"), /^zoo.x .*\namq.default: unroutable 2 in all vhosts\nzoo.amq.topic: unroutable 1 /m);
+});
+
 test("a revocation that rejects publishes is reported with commands that end it", async () => {
   const key = JSON.parse(ok("key", "create", "leaver", "--allow", "*:publish,consume", "--json"));
   const leaver = await openChannel(await connect(cluster.info.nodes[0].amqp_login, { key }));
