@@ -38,6 +38,7 @@ struct walk {
     struct filter_view view;
     uint64_t masks[2]; /* The message's mask without and with patterns, or 0 if not yet known. */
     unsigned code;     /* The error that has ended the walk, or 0. */
+    size_t via;        /* route_destination.via for the next destination. */
     bool is_past_stop; /* True while it looks for the queues behind the stopped bindings. */
 };
 
@@ -108,7 +109,7 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
         w->code = FAILURE_MOVING;
     if (topic->topic->routing.is_delayed && topic != w->start)
         delay_ms = bindings_delay_ms(&w->view);
-    struct route_destination next = {topic, delay_ms, 0};
+    struct route_destination next = {topic, delay_ms, 0, w->via};
     bytes_put(&w->r->topics, &next, sizeof next);
 }
 
@@ -156,11 +157,26 @@ add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subsc
     /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
     if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
         r->latest.full_code = code;
-    struct route_destination destination = {q, delay_ms, code};
+    struct route_destination destination = {q, delay_ms, code, 0};
     bytes_put(&r->destinations, &destination, sizeof destination);
     r->latest.copies += code == 0;
     if (++r->latest.count > LIMIT_ROUTE_QUEUES)
         w->code = FAILURE_ROUTE_SIZE;
+}
+
+/* Returns true if an alternate on the way would expose the message to its grantor in `to`. */
+static bool
+is_exposed(struct walk *w, const struct queue *to)
+{
+    const struct route_destination *topics = (void *)w->r->topics.data;
+    for (size_t via = w->via; via != 0; via = topics[via - 1].via) {
+        const struct queue *from = topics[via - 1].queue;
+        w->view.steps += BINDING_STEPS;
+        if (grants_would_expose(w->r->b, metadata_dead_grant(metadata_slice(from->metadata)),
+                                from->name, to->name))
+            return true;
+    }
+    return false;
 }
 
 /* Continues to the queue or topic `to`. The end of a stopped binding waits until the walk has tried
@@ -170,7 +186,7 @@ go_to(struct walk *w, struct route_destination to, const struct subscription *su
 {
     if (to.queue == NULL)
         return;
-    if (is_stopped && !w->is_past_stop)
+    if (!w->is_past_stop && (is_stopped || (to.queue->topic == NULL && is_exposed(w, to.queue))))
         bytes_put(&w->r->stopped, &to, sizeof to);
     else if (to.queue->topic == NULL)
         add_queue(w, to.queue, to.delay_ms, sub);
@@ -188,7 +204,7 @@ follow(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
     if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind))
         w->r->latest.is_awaited |= reach(w, sub->queue) && !is_excluded(w->r->options, sub->queue);
     else
-        go_to(w, (struct route_destination){subscription_receiver(sub), delay_ms, 0}, sub,
+        go_to(w, (struct route_destination){subscription_receiver(sub), delay_ms, 0, 0}, sub,
               is_stopped);
 }
 
@@ -202,12 +218,14 @@ spend(struct walk *w, uint64_t steps)
     return w->code == 0;
 }
 
+/* `number` is the position of `at` in router.topics, counted from 1. */
 static void
-visit(struct walk *w, struct route_destination at)
+visit(struct walk *w, struct route_destination at, size_t number)
 {
     const struct topic *t = at.queue->topic;
     bool has_patterns = t->routing.type == ROUTING_PATTERN;
     bool has_match = false;
+    w->via = at.via;
     if (w->masks[has_patterns] == 0)
         w->masks[has_patterns] = bindings_message_mask(&w->view, has_patterns);
     const uint64_t mask = w->masks[has_patterns];
@@ -224,8 +242,10 @@ visit(struct walk *w, struct route_destination at)
             follow(w, sub, at.delay_ms);
         has_match |= is_match;
     }
+    w->via = number;
     if (!has_match && t->routing.alternate.size > 0)
-        go_to(w, (struct route_destination){exchange_alternate(w->r->b, at.queue), at.delay_ms, 0},
+        go_to(w,
+              (struct route_destination){exchange_alternate(w->r->b, at.queue), at.delay_ms, 0, 0},
               NULL, grants_deny_alternate(w->r->b, at.queue));
     (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
 }
@@ -243,7 +263,8 @@ visit_all(struct walk *w)
 {
     for (size_t topics = 0, stopped = 0; w->code == 0;) {
         if (topics < w->r->topics.size) {
-            visit(w, take(&w->r->topics, &topics));
+            struct route_destination at = take(&w->r->topics, &topics);
+            visit(w, at, topics / sizeof at);
         } else if (stopped < w->r->stopped.size) {
             w->is_past_stop = true;
             go_to(w, take(&w->r->stopped, &stopped), NULL, true);

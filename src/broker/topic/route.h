@@ -59,6 +59,7 @@ struct route_destination {
     struct queue *queue;
     uint32_t delay_ms; /* The delay that a topic on the way has added. */
     unsigned code;     /* 0 if the queue gets a copy, or else the reason. */
+    size_t via; /* The last topic on the way that used its alternate, counted from 1, or 0. */
 };
 
 struct route {

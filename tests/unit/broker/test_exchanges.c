@@ -345,6 +345,21 @@ START_TEST(a_revoked_link_between_exchanges_stops_until_a_key_repeats_it)
 }
 END_TEST
 
+START_TEST(an_alternate_exposes_no_message_through_further_exchanges)
+{
+    declare("c", false);
+    BIND("c", "demo", "");
+    ck_assert_uint_eq(declare_alternate("b", "c"), 0);
+    use_key("KEY", "a:publish b:publish");
+    ck_assert_uint_eq(declare_alternate("a", "b"), 0);
+    ck_assert_uint_eq(publish(), 1);
+    use_key("KEY", "a:publish b:publish demo:consume");
+    ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
+    use_key("KEY", "a:consume b:publish demo:consume");
+    ck_assert_uint_eq(publish(), 1);
+}
+END_TEST
+
 START_TEST(an_ordinary_topic_keeps_its_permissions_and_binds_only_queues)
 {
     struct queue_spec spec;
@@ -492,6 +507,7 @@ suite_exchanges(void)
     tcase_add_loop_test(tc, a_pair_depends_on_each_key_that_has_added_a_binding, 0, 2);
     tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
     tcase_add_test(tc, a_new_key_can_replace_one_of_the_most_grantors);
+    tcase_add_test(tc, an_alternate_exposes_no_message_through_further_exchanges);
     suite_add_tcase(suite, tc);
     return suite;
 }
