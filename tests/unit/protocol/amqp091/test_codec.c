@@ -201,9 +201,9 @@ START_TEST(filters_see_properties_unless_a_header_hides_them)
         [AMQP091_PROPERTY_TYPE] = S("t"),
     }};
     ck_assert_int_eq(publish(&p), ST_OK);
-    ck_assert(
-        matches(FILTER_JMS_SELECTOR, "JMSCorrelationID = 'c' AND JMSMessageID = 'ID:m' AND JMSType "
-                                     "= 't' AND JMSPriority = 6 AND JMSTimestamp = 7000"));
+    ck_assert(matches(FILTER_JMS_SELECTOR,
+                      "JMSCorrelationID = 'c' AND JMSMessageID = 'ID:m' AND JMSType "
+                      "= 't' AND JMSPriority = 6 AND JMSTimestamp = 7000"));
     ck_assert(matches(FILTER_SNS_ATTRIBUTES, "{\"correlation-id\":[\"c\"],\"reply-to\":[7]}"));
     ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{\"reply-to\":[\"r\"]}"));
 }
