@@ -76,7 +76,8 @@ after(() => [source, target].forEach((cluster) => cluster?.down()));
 
 test("exchanges keep their names, flags and bindings in a restore and a move", async (t) => {
   t.after(rabbit.closeAll);
-  const open = async (cluster) => rabbit.openChannel(await rabbit.connect(cluster.info.nodes[0].amqp, { vhost: "shop" }));
+  const open = async (cluster) =>
+    rabbit.openChannel(await rabbit.connect(cluster.info.nodes[0].amqp, { vhost: "shop" }));
   const long = `Contracts:${"x".repeat(240)}`;
   async function declare(channel) {
     await channel.assertExchange("in", "topic", { alternateExchange: "rest" });

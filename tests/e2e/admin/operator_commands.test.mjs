@@ -276,6 +276,7 @@ test("queue set changes every setting, and reports the range of an invalid value
     "log-level": "debug",
     "on-exhausted": "discard",
     "on-reject": "discard",
+    "on-overflow": "drop-head",
     "content-dedup": "yes",
     "key-mode": "fair",
     "delivery-rate": "10/s",

@@ -280,7 +280,10 @@ test("topic list shows the unroutable messages of built-in exchanges to those wh
   assert.equal(ok("topic", "list", ...using("fresh", "fresh.*:monitor")), `there are no topics\n${own}`);
   assert.equal(ok("topic", "list", "--prefix=fresh."), own);
   await other.assertExchange("x", "direct");
-  assert.match(ok("topic", "list"), /^zoo.x .*\namq.default: unroutable 2 in all vhosts\nzoo.amq.topic: unroutable 1 /m);
+  assert.match(
+    ok("topic", "list"),
+    /^zoo.x .*\namq.default: unroutable 2 in all vhosts\nzoo.amq.topic: unroutable 1 /m,
+  );
 });
 
 test("a revocation that rejects publishes is reported with commands that end it", async () => {
