@@ -56,9 +56,13 @@ struct queue_sample {
     uint64_t high_share_ms;
     uint64_t failing_since_ms;
     uint64_t outage_ms;
+    uint64_t blocked; /* The result of failures_count_blocked(). */
     enum delivery_failure failure_cause;
     bool has_failed_message; /* True if a message that has failed will be delivered again. */
-    uint64_t blocked;        /* The result of failures_count_blocked(). */
+
+    bool forwards;       /* True if the queue has a dead-letter exchange. */
+    bool is_forwarding;  /* See forward_is_flowing(). */
+    bool is_delay_queue; /* See forward_is_delay_queue(). */
     /* When a background task (a redrive, move or replay) last ran on this queue, or 0
      * if never. */
     uint64_t task_ms;
@@ -81,9 +85,6 @@ struct queue_sample {
     /* True if a subscription, or dead-letter-queue, is suspended (broker/tenant/grants.h). */
     bool has_suspended_binding;
     bool has_suspended_target;
-    bool forwards;       /* True if the queue has a dead-letter exchange. */
-    bool is_forwarding;  /* See forward_is_flowing(). */
-    bool is_delay_queue; /* See forward_is_delay_queue(). */
     bool has_failing_schedule;
     /* For a topic, the number of its subscriptions whose queue does not exist. */
     uint32_t missing_queues;
