@@ -56,11 +56,10 @@ check_host(struct definitions *file, const struct json_node *entry)
 }
 
 /* Returns a shallow copy of the entry, whose children are in the empty buffer. The export of a
- * single host names that host only once, so this function adds it. */
+ * single host names that host only once, so this function adds it under the borrowed key. */
 static struct json_node
-with_host(const struct json_node *root, struct json_node entry, struct bytes *buffer)
+with_host(const struct json_node *root, struct json_node entry, char *key, struct bytes *buffer)
 {
-    static char key[] = "vhost";
     struct json_node host = *json_tree_get(root, "original_vhost_name");
     if (host.type != JSON_STRING || entry.type != JSON_OBJECT || json_tree_has(&entry, key))
         return entry;
@@ -80,11 +79,12 @@ put_section(struct definitions *file,
             const struct foreign_list *l,
             const struct json_node *list)
 {
+    char key[] = "vhost";
     bool is_list = strcmp(l->section, "bindings") == 0;
     (is_list ? json_array_begin : json_object_begin)(w, l->section);
     for (uint32_t i = 0; i < list->count; i++) {
         struct bytes members = {0};
-        const struct json_node copy = with_host(&file->root, list->children[i], &members);
+        const struct json_node copy = with_host(&file->root, list->children[i], key, &members);
         const struct json_node *entry = &copy;
         char stored[STORED_NAME_BYTES + 1];
         if (!definitions_store_name(entry, json_tree_get(entry, is_list ? "source" : "name"),
