@@ -399,13 +399,13 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
         !command_read_settings(command, command_kind_of(command, q), SETTINGS_TO_APPLY, ret_set))
         return NULL;
     for (uint32_t i = 0; i < ret_set->count; i++) {
-        if (ret_set->items[i].id == SETTING_ARCHIVE_MAX_BYTES && ret_set->items[i].value > 0 &&
-            topic_is_exchange(q)) {
+        enum setting_id id = ret_set->items[i].id;
+        if ((id == SETTING_ARCHIVE_DAYS || id == SETTING_ARCHIVE_MAX_BYTES) &&
+            ret_set->items[i].value != q->settings[id] && topic_is_exchange(q)) {
             command_fail_code(command, FAILURE_IS_EXCHANGE);
             return NULL;
         }
-        struct setting_permission needed =
-            command_setting_permission(command, q, ret_set->items[i].id);
+        struct setting_permission needed = command_setting_permission(command, q, id);
         if (!caller_require(command, needed.permissions, needed.name))
             return NULL;
     }

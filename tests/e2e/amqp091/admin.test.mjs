@@ -163,6 +163,7 @@ test("a wrong declaration or binding changes nothing", () => {
   refused({ queues: declared("demo") }, /exists without a declaration/);
   refused({ topics: declared("amq.topic", { type: "fanout", durable: true }) }, /is reserved/);
   refused({ topics: { x: { ...topics.x, settings: { "archive-max-bytes": "1GiB" } } } }, /exchange/);
+  refused({ topics: { x: { ...topics.x, settings: { "archive-days": 3 } } } }, /no archive/);
   refused({ topics, subscriptions: { x: { demo: {} } } }, /use the section "bindings"/);
   refused(bound({ arguments: { "x-match": "most" } }), /file.json:1: bindings.x -> demo: .*x-match/);
   refused(bound({ destination: "none" }), /there is no queue 'none'/);
@@ -270,6 +271,12 @@ test("the commands show and accept original names, which cannot control the term
   for (const noun of ["topic", "subscription"]) await api.ok(`${noun}/list`);
   assert.ok(!run("queue", "show", name, ...using("other", "other:admin")).stderr.includes(stored));
   ok("queue", "delete", name, "--yes", ...using("owner", `${stored}:admin`));
+});
+
+test("topic set rejects archive settings for an exchange", async () => {
+  await (await channel("/")).assertExchange("plain", "direct");
+  for (const setting of ["archive-days=3", "archive-max-bytes=1GiB"])
+    assert.match(run("topic", "set", "plain", setting).stderr, /no archive/);
 });
 
 test("topic list shows the unroutable messages of built-in exchanges to those who may see them", async () => {

@@ -359,7 +359,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
         if (!setting_exists_for(plan->kind, id) || (old == wanted[id] && !is_suspended))
             continue;
         const struct json_node *m = item_at(item, "settings", setting_info(id)->name);
-        if (id == SETTING_ARCHIVE_MAX_BYTES && (topic_is_exchange(q) || plan->declaration.size > 0))
+        if ((id == SETTING_ARCHIVE_DAYS || id == SETTING_ARCHIVE_MAX_BYTES) &&
+            (topic_is_exchange(q) || plan->declaration.size > 0))
             return item_check_code(item, FAILURE_IS_EXCHANGE);
         if (q != NULL && !check_change(item, q, id, wanted[id]))
             return false;
