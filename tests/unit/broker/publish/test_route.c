@@ -402,15 +402,30 @@ START_TEST(the_copies_of_a_message_and_of_a_transaction_are_limited)
     ck_assert(strcmp(commit(), "") == 0 && last_code == FAILURE_TRANSACTION_SIZE);
 
     /* Independent sends stop with their turn. Rejected copies count too, and keep the test fast. */
-    const size_t accepted = LIMIT_TRANSACTION_COPIES / (2 * LIMIT_ROUTE_QUEUES / 3) + 1;
+    const size_t accepted = WORK_TURN_STEPS / (WORK_VISIT_STEPS * (2 * LIMIT_ROUTE_QUEUES / 3)) + 1;
     set_paused(X, Y, true);
     set_paused(X, Z, true);
     for (size_t i = 0; i < accepted + 2; i++)
         add(X, "j");
     uint64_t rejected = news_queue(&n, X)->totals.rejected[REJECTED_INVALID];
-    ck_assert_ptr_nonnull(strstr(commit(), "OF-"));
+    ck_assert_ptr_nonnull(strstr(commit(), "OOF-"));
     ck_assert_uint_eq(news_queue(&n, X)->totals.rejected[REJECTED_INVALID], rejected);
     ck_assert_uint_eq(last_code, FAILURE_TRANSACTION_SIZE);
+}
+END_TEST
+
+START_TEST(resident_copies_reserve_the_disk_space_for_their_page_out)
+{
+    static const uint8_t zeros[10000];
+    const struct queue *q = world_queue(w);
+    bind_to(X, "demo", "#");
+    bind_to(X, "out", "#");
+    broker_set_free_space(w->b, STORE_BACKLOG, (struct disk_space){1000000, 1});
+    uint64_t free_bytes = disk_space_free_bytes(w->b, q);
+    amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
+    add(X, "1");
+    ck_assert_str_eq(commit(), "S");
+    ck_assert_uint_eq((free_bytes - disk_space_free_bytes(w->b, q)) / sizeof zeros, 2);
 }
 END_TEST
 
@@ -542,6 +557,7 @@ suite_route(void)
     tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
     tcase_add_test(c, a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one);
     tcase_add_loop_test(c, a_declared_overflow_does_not_hide_the_limit_of_an_operator, 0, 3);
+    tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
     suite_add_tcase(s, c);
     return s;
 }
