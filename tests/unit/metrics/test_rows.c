@@ -204,11 +204,12 @@ START_TEST(the_first_rejection_of_the_only_topic_is_counted)
         queues[i]->totals.received = 1000;
     scrape();
     ck_assert_ptr_null(row(topic->name));
-    topic->totals.rejected[0] = 1;
+    topic->totals.rejected[0] = topic->totals.unroutable = 1;
     scrape();
     ck_assert_ptr_nonnull(row(topic->name));
     const struct metrics_queue *other = row(TOPIC_NAME_PREFIX METRICS_OTHER);
     ck_assert(other != NULL && other->totals.rejected[0] == 1);
+    ck_assert_msg(other->totals.unroutable == 1, "HoldfastMessagesUnroutable");
 }
 END_TEST
 

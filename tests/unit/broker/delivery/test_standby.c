@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define MESSAGES 40
 
@@ -26,7 +27,9 @@ describe(FILE *out, const struct rpc_msg *rpc)
     const struct request *r = (const void *)rpc;
     uint32_t link = rpc_client(rpc->conn);
     if (rpc->kind == RPC_DELIVERY) {
-        long serial = strtol((const char *)d->body->data, NULL, 10);
+        char digits[16] = {0};
+        memcpy(digits, d->body->data, sizeof digits - 1);
+        long serial = strtol(digits, NULL, 10);
         ids[serial] = d->id;
         has_limit = d->has_delivery_limit;
         states[link].frames_sent = ++states[link].delivered;
