@@ -84,7 +84,7 @@ disk_space_free_bytes(const struct broker *b, const struct queue *q)
     uint64_t reserved_bytes = margin + state_stored_bytes(b->state);
     /* Page-out may lag far behind a fan-out, and then writes each copy in full. Archives are not
      * trimmed for that, because consumers may take the copies first. */
-    if (q->topic == NULL)
+    if (q->topic == NULL && b->pager.limits.budget_bytes > 0)
         reserved_bytes += account_unsharing_bytes(&b->state->accounts.sum);
     return margin == 0 ? UINT64_MAX : free_above(b, store_of(q), reserved_bytes);
 }

@@ -425,6 +425,9 @@ START_TEST(resident_copies_reserve_the_disk_space_for_their_page_out)
     amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
     add(X, "1");
     ck_assert_str_eq(commit(), "S");
+    w->b->pager.limits.budget_bytes = 0; /* Nothing is ever paged out. */
+    ck_assert_uint_eq((free_bytes - disk_space_free_bytes(w->b, q)) / sizeof zeros, 1);
+    w->b->pager.limits.budget_bytes = 1u << 20;
     ck_assert_uint_eq((free_bytes - disk_space_free_bytes(w->b, q)) / sizeof zeros, 2);
 }
 END_TEST
