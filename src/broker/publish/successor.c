@@ -83,13 +83,29 @@ is_starved(const struct survey *v)
            v->max_messages - (v->destinations == 1 ? v->last_dead : 0) < STARVED_MESSAGES;
 }
 
+/* An ordinary topic does not call excludes_cb(), so all of its subscriptions count here. */
+static bool
+is_exposed_by_topic(const struct survey *v, const struct queue *to)
+{
+    uint32_t count = to->topic == NULL || topic_is_exchange(to) ? 0 : to->topic->subscription_count;
+    work_charge(v->b, WORK_VISIT_STEPS * count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct subscription *sub = to->topic->subscriptions[i];
+        const struct queue *q = subscription_destination(v->b->state, sub);
+        if (grants_would_expose(v->b, v->grant, v->from->name,
+                                q != NULL ? q->name : subscription_queue_name(sub)))
+            return true;
+    }
+    return false;
+}
+
 static enum successor_verdict
 admit(struct broker *b, struct successor *s, struct survey *v)
 {
     const struct route_options options = {
         .allows_internal = true, .excludes_cb = excludes_cb, .ctx = v};
     if (publish_check_size(s->to->queue, &s->publish) != 0 ||
-        s->publish.fields.attributes_size > BLOCK_MAX_BYTES)
+        s->publish.fields.attributes_size > BLOCK_MAX_BYTES || is_exposed_by_topic(v, s->to->queue))
         return SUCCESSOR_UNROUTABLE;
     publish_apply_defaults(b, s->to->queue, &s->publish);
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */

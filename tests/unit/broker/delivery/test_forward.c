@@ -8,6 +8,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/topic/exchanges.h"
+#include "broker/topic/topics.h"
 #include "encoding/amqp091_death.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
@@ -337,6 +338,10 @@ START_TEST(a_publisher_cannot_divert_the_messages_of_others_to_itself)
 {
     begin(0, 0, KEY_MODE_NONE);
     set_key("app", "*:publish demo:consume topics/own:consume");
+    struct queue_spec ordinary;
+    world_spec(&ordinary, "x");
+    if (_i == 1)
+        ck_assert_uint_eq(broker_create_topic(w.b, &ordinary), 0);
     ck_assert_uint_eq(declare_as("app", routed_queue("q", "", "demo")), FAILURE_DENIED);
     ck_assert_uint_eq(declare_as("app", routed_queue("q", "own", NULL)), FAILURE_DENIED);
     ck_assert_uint_eq(declare_as("app", routed_exchange("e", "direct", "own")), FAILURE_DENIED);
@@ -475,7 +480,7 @@ suite_forward(void)
     tcase_add_loop_test(c, a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
-    tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
+    tcase_add_loop_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself, 0, 2);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
     tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
