@@ -51,7 +51,7 @@ declare(struct api_request *r)
 static void
 bind_fanout(const char *exchange, const char *queue)
 {
-    struct binding_spec spec = routed_binding(exchange, queue, "");
+    struct binding_spec spec = routed_binding(exchange, queue, "#");
     declare(routed_exchange(exchange, "fanout", NULL));
     ck_assert_uint_eq(exchange_bind(w.b, &spec), 0);
 }
