@@ -100,19 +100,19 @@ purge_step(struct broker *b, struct leader_queue *lq)
 void
 purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
 {
-    if (lq->purge != NULL)
-        api_refuse(b, end(lq), code);
+    if (lq->purge == NULL)
+        return;
+    queue_timer_cancel(b, lq, TIMER_PURGE);
+    lq->purged_ms = 0;
+    api_refuse(b, end(lq), code);
 }
 
 void
 purge_enforce(struct broker *b, struct leader_queue *lq)
 {
     unsigned code = lq->purge == NULL ? 0 : api_authorize(b, lq->queue, lq->purge->request);
-    if (code == 0)
-        return;
-    queue_timer_cancel(b, lq, TIMER_PURGE);
-    lq->purged_ms = 0; /* Another client may purge at once. */
-    api_refuse(b, end(lq), code);
+    if (code != 0)
+        purge_refuse(b, lq, code);
 }
 
 void

@@ -160,6 +160,20 @@ START_TEST(a_message_in_a_closed_queue_can_be_read_but_not_removed)
 }
 END_TEST
 
+START_TEST(closing_a_queue_ends_its_running_purge)
+{
+    send_many(w, LIMIT_BULK_MESSAGES + API_ENTRIES);
+    ck_assert_ptr_null(execute(w, demo_request(API_PURGE, 1, 0)));
+    ck_assert_int_eq(plan("demo").kind, OBSTACLE_NONE);
+    set_phase(1, FENCE_DRAINING);
+    set_phase(1, FENCE_CLOSED);
+    world_tick(w, 10);
+    struct api_request *reply = next_reply(w);
+    ck_assert_uint_eq(reply->code, FAILURE_MOVING);
+    rpc_free(&reply->rpc);
+}
+END_TEST
+
 Suite *
 suite_fence(void)
 {
@@ -173,6 +187,7 @@ suite_fence(void)
     tcase_add_test(tc, a_drained_queue_of_durability_0_can_leave_a_full_disk);
     tcase_add_test(tc, the_largest_group_moves_and_a_larger_one_is_rejected);
     tcase_add_test(tc, a_message_in_a_closed_queue_can_be_read_but_not_removed);
+    tcase_add_test(tc, closing_a_queue_ends_its_running_purge);
     suite_add_tcase(suite, tc);
     return suite;
 }
