@@ -126,8 +126,9 @@ admit(struct broker *b, struct successor *s, struct survey *v)
     return is_final ? SUCCESSOR_UNROUTABLE : SUCCESSOR_WAITS;
 }
 
-/* Copies m with a new address and further headers. Returns false if the allocation fails. */
-static bool
+/* Copies m with a new address and further headers. A copy that would lose attributes is
+ * unroutable, because it replaces the original. */
+static enum successor_verdict
 build(const struct message *m,
       const struct amqp091_block *address,
       struct slice headers,
@@ -138,7 +139,7 @@ build(const struct message *m,
     struct amqp091_properties p;
     struct bytes old = {0};
     struct bytes block = {0};
-    content_to_amqp091(&content, &m->id, m->body, &m->fields, headers, &old);
+    bool is_whole = content_to_amqp091(&content, &m->id, m->body, &m->fields, headers, &old);
     (void)amqp091_properties_read(slice_of(old.data, old.size), &p);
     p.values[AMQP091_PROPERTY_EXPIRATION] = (struct slice){0};
     amqp091_block_put(&block, address);
@@ -158,7 +159,7 @@ build(const struct message *m,
     content_fini(&content);
     bytes_fini(&old);
     bytes_fini(&block);
-    return has_memory;
+    return !is_whole ? SUCCESSOR_UNROUTABLE : has_memory ? SUCCESSOR_ADMITTED : SUCCESSOR_WAITS;
 }
 
 /* Sets s->to and s->tenant. Returns false if the target is missing or is not permitted. */
@@ -213,7 +214,9 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
     if (!amqp091_put_death(&headers, &old, &death, &survey.trail) ||
         (m->delivery.renewed_secs == 0 && is_on_trail(&survey.trail, 1, q)))
         verdict = SUCCESSOR_UNROUTABLE;
-    else if (build(m, &address, slice_of(headers.data, headers.size), &ret->publish))
+    else
+        verdict = build(m, &address, slice_of(headers.data, headers.size), &ret->publish);
+    if (verdict == SUCCESSOR_ADMITTED)
         verdict = admit(b, ret, &survey);
     if (verdict == SUCCESSOR_ADMITTED && old.is_forwarded &&
         publish_rate_admit(b, ret->tenant, 1, ret->publish.body->size, true) != 0)

@@ -471,10 +471,27 @@ put_attributes(struct bytes *out, const struct content *c)
     amqp_end(out, map, 2 * count);
 }
 
+/* Returns true if the body consists of the encoded body sections of an AMQP 1.0 message, as it does
+ * after a dead-letter exchange. Other sections could forge properties. */
+static bool
+has_encoded_body(const struct content *c)
+{
+    struct amqp_sections sections;
+    struct amqp_value section;
+    if (!slice_equal_text(find_attribute(c, CONTENT_BODY_ENCODING).value, "amqp"))
+        return false;
+    for (struct slice rest = c->body; amqp_read(&rest, &section);)
+        if (section.descriptor != AMQP_VALUE && section.descriptor != AMQP_SEQUENCE)
+            return false;
+    return c->body.size > 0 && amqp_sections_read(c->body, &sections);
+}
+
 static void
 put_body(struct bytes *out, const struct content *c)
 {
-    if (c->type == BODY_TEXT && utf8_is_valid(c->body)) {
+    if (has_encoded_body(c)) {
+        bytes_put_slice(out, c->body);
+    } else if (c->type == BODY_TEXT && utf8_is_valid(c->body)) {
         amqp_put_descriptor(out, AMQP_VALUE);
         amqp_put_string(out, c->body);
     } else {

@@ -87,7 +87,7 @@ amqp091_message_init(struct amqp091_message *m,
             (struct amqp091_block){.routing_key = f->envelope_size > 0 ? routing_key_of(d) : queue};
         m->block.exchange = utf8_prefix(envelope_of(d->body, f).topic, AMQP091_SHORT_BYTES);
     }
-    content_to_amqp091(&m->content, &d->id, d->body, f, new_headers, &m->properties);
+    (void)content_to_amqp091(&m->content, &d->id, d->body, f, new_headers, &m->properties);
     m->body = m->content.body;
     m->block.properties = slice_of(m->properties.data, m->properties.size);
 }

@@ -166,7 +166,7 @@ static void
 set_encoded(struct content *c, struct slice sections)
 {
     set_binary(c, sections);
-    add(c, slice_from_text("x-body-encoding"), slice_from_text("amqp"), ATTRIBUTE_TEXT);
+    add(c, slice_from_text(CONTENT_BODY_ENCODING), slice_from_text("amqp"), ATTRIBUTE_TEXT);
 }
 
 /* Returns the consecutive AmqpSequence sections of a message, from the section `first` on. */

@@ -32,6 +32,9 @@ struct attribute {
     bool is_property;
 };
 
+/* The attribute that has the value "amqp" if the body consists of encoded AMQP 1.0 sections. */
+#define CONTENT_BODY_ENCODING "x-body-encoding"
+
 /* A message in a protocol-neutral form. The slices point into the stored message,
  * body_buffer or text_buffer. */
 struct content {

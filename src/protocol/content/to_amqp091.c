@@ -26,6 +26,7 @@ struct derived {
     uint8_t timestamp[8];
     uint8_t delivery_mode;
     uint8_t priority;
+    bool has_omitted;
 };
 
 /* Sets a property. Returns false if the text cannot be a short string or is empty. */
@@ -70,9 +71,6 @@ static void
 put_header(struct bytes *out, const struct attribute *a)
 {
     int64_t number;
-    if (a->name.size > AMQP091_SHORT_BYTES ||
-        out->size + a->name.size + a->value.size > HEADERS_BYTES)
-        return;
     amqp091_put_short(out, a->name);
     if (a->type == ATTRIBUTE_BINARY)
         amqp091_put_bytes(out, NULL, a->value);
@@ -97,7 +95,11 @@ read_attribute(struct derived *d, const struct attribute *a)
             a->is_property)
             return;
     }
-    put_header(&d->headers, a);
+    if (a->name.size > AMQP091_SHORT_BYTES ||
+        d->headers.size + a->name.size + a->value.size > HEADERS_BYTES)
+        d->has_omitted = true;
+    else
+        put_header(&d->headers, a);
 }
 
 /* A client of AMQP 0-9-1 can reach a temporary queue only as the address of a direct reply. */
@@ -141,7 +143,7 @@ read_sections(struct derived *d, struct slice message)
         amqp091_set_number(d->timestamp, sizeof d->timestamp, created_ms / 1000);
 }
 
-void
+bool
 content_to_amqp091(struct content *c,
                    const struct uuid *id,
                    const struct blob *message,
@@ -167,4 +169,5 @@ content_to_amqp091(struct content *c,
     amqp091_properties_put(out, &d.properties, new_headers);
     bytes_fini(&d.headers);
     bytes_fini(&d.reply_to);
+    return !d.has_omitted && c->attribute_count < CONTENT_ATTRIBUTES;
 }

@@ -6,8 +6,9 @@
 #include "protocol/content/content.h"
 
 /* Initializes c like content_init_raw(), and appends the message's encoded properties to out. The
- * table new_headers is merged into the headers. The caller must call content_fini(). */
-void content_to_amqp091(struct content *c,
+ * table new_headers is merged into the headers. The caller must call content_fini(). Returns false
+ * if the headers may lack an attribute because of a size limit. */
+bool content_to_amqp091(struct content *c,
                         const struct uuid *id,
                         const struct blob *message,
                         const struct message_fields *fields,
