@@ -122,7 +122,7 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         return SUCCESSOR_ADMITTED;
     bool is_final = v->is_exposed || r.result == SEND_UNROUTABLE || v->is_oversized ||
                     r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
-                    r.code == FAILURE_REQUEST_SIZE;
+                    r.code == FAILURE_REQUEST_SIZE || failure_is_late_delay(r.code);
     return is_final ? SUCCESSOR_UNROUTABLE : SUCCESSOR_WAITS;
 }
 
@@ -150,7 +150,7 @@ build(const struct message *m,
     f->attributes_kind = ATTRIBUTES_AMQP091;
     if (p.values[AMQP091_PROPERTY_PRIORITY].size > 0)
         message_fields_set_rank(f, p.values[AMQP091_PROPERTY_PRIORITY].data[0]);
-    publish->uses_default_delay = publish->allows_late_delay = true;
+    publish->uses_default_delay = true;
     publish->counted_bytes = (uint32_t)content.body.size;
     bool has_memory = publish_set_parts(
         publish, &(struct publish_parts){.body = content.body,

@@ -39,7 +39,6 @@ amqp091_message_publish(const struct amqp091_block *block,
     fields->attributes_kind = ATTRIBUTES_AMQP091;
     fields->attributes_size = (uint32_t)amqp091_block_size(block);
     ret_publish->uses_default_delay = true;
-    ret_publish->allows_late_delay = true;
     ret_publish->counted_bytes = (uint32_t)body.size;
     ret_publish->body = blob_try_new(body.size + fields->attributes_size);
     if (ret_publish->body == NULL)

@@ -279,6 +279,18 @@ test("topic set rejects archive settings for an exchange", async () => {
     assert.match(run("topic", "set", "plain", setting).stderr, /no archive/);
 });
 
+test("a message whose delay outlasts the retention is not confirmed", async () => {
+  const ch = await channel("/");
+  await ch.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
+  await ch.assertQueue("brief");
+  await ch.bindQueue("brief", "later", "");
+  ok("queue", "set", "brief", "retention-secs=60");
+  const send = (ms) => publish(ch, "later", "", "m", { headers: { "x-delay": ms } });
+  await assert.rejects(send(61000), /nack/);
+  await send(59000);
+  await ch.deleteQueue("brief");
+});
+
 test("topic list shows the unroutable messages of built-in exchanges to those who may see them", async () => {
   const [fresh, other] = [await channel("fresh"), await channel("zoo")];
   for (const exchange of ["", "", "amq.topic"]) await publish(other, exchange, "none", "m");

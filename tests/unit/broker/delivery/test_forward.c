@@ -467,6 +467,19 @@ START_TEST(a_ready_consumer_gets_a_burst_that_is_paged_out_before_its_dispatch)
 }
 END_TEST
 
+START_TEST(a_dead_letter_stays_if_its_successor_would_expire_during_a_delay)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    set_setting(&w, SETTING_RETENTION_SECS, 60);
+    set_setting(&w, SETTING_DELAY_SECS, 61);
+    declare(expiring("q", "", "demo", 0));
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("q")->counts.dead, 1);
+    ck_assert_ptr_null(leader_queue_of(named("q"))->forwarder);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -492,6 +505,7 @@ suite_forward(void)
     tcase_add_loop_test(
         c, a_revocation_suspends_until_the_permission_returns_or_another_key_declares, 0, 2);
     tcase_add_test(c, a_delay_queue_on_disk_is_read_once_and_forwarded_in_order);
+    tcase_add_test(c, a_dead_letter_stays_if_its_successor_would_expire_during_a_delay);
     suite_add_tcase(s, c);
     return s;
 }
