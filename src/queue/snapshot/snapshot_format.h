@@ -4,6 +4,7 @@
 #define HF_QUEUE_SNAPSHOT_FORMAT_H
 
 #include "base/limits.h"
+#include "queue/message/message_fields.h"
 
 #include <stdint.h>
 
@@ -39,7 +40,7 @@ enum snapshot_frame {
     SNAPSHOT_TOPIC = 13,
     SNAPSHOT_SEGMENT = 14,
     SNAPSHOT_SUBSCRIPTION = 15,
-    /* A subscription's copy of a topic message, which shares most fields and its blob with a
+    /* A subscription's copy of a topic message, which shares its blob with a
      * copy earlier in the snapshot. */
     SNAPSHOT_COPY = 16,
     /* An audit event or a notification. Those of one series are in order. */
@@ -71,5 +72,18 @@ struct snapshot_counts {
     uint64_t blocks;
     uint64_t messages;
 };
+
+/* Copies the fields that describe a message's blob, which a SNAPSHOT_COPY frame omits. */
+static inline void
+snapshot_set_blob_fields(struct message_fields *to, const struct message_fields *from)
+{
+    to->body_size = from->body_size;
+    to->body_crc = from->body_crc;
+    to->key_size = from->key_size;
+    to->attributes_size = from->attributes_size;
+    to->attributes_kind = from->attributes_kind;
+    to->job_size = from->job_size;
+    to->envelope_size = from->envelope_size;
+}
 
 #endif

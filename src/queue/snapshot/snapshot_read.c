@@ -118,20 +118,16 @@ read_first_copy(const struct state *s, struct reader *r, uint8_t *ret_form)
 }
 
 /* Makes m share the blob of `first`. Both are copies of one topic message. m also gets the fields
- * of `first`, except for the delivery form, the delay and the priority. */
+ * that describe the blob. */
 static enum status
 share_blob(struct state *s, const struct message *first, uint8_t form, struct message *m)
 {
     if (first == NULL || share_of(first) == NULL || first->is_damaged != m->is_damaged)
         return ST_CORRUPT;
-    struct message_fields fields = first->fields;
-    fields.form = form & LATE_MASK(FORM_COUNT - 1);
-    fields.delay_secs = m->fields.delay_secs;
-    fields.priority = m->fields.priority;
-    fields.rank = m->fields.rank;
-    if (form >= FORM_COUNT || !record_envelope_is_valid(message_envelope(first), &fields))
+    snapshot_set_blob_fields(&m->fields, &first->fields);
+    m->fields.form = form & LATE_MASK(FORM_COUNT - 1);
+    if (form >= FORM_COUNT || !record_envelope_is_valid(message_envelope(first), &m->fields))
         return ST_CORRUPT;
-    m->fields = fields;
     message_hold_blob(s, m, blob_get(first->body));
     return ST_OK;
 }

@@ -148,17 +148,16 @@ write_frame(struct snapshot *snapshot, enum snapshot_frame type, struct slice ta
 }
 
 /* Writes a message. Of the copies of a topic message, only the first is written with
- * its fields and blob. */
+ * its blob and the fields that describe the blob. Any other field may differ between copies. */
 static void
 write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
 {
     struct shared_body *share = share_of(m);
     if (share != NULL && share->snapshot_generation == snapshot->state->snapshot_generation) {
         struct message bare = *m;
-        bare.fields = message_fields_default();
-        bare.fields.delay_secs = m->fields.delay_secs;
-        bare.fields.priority = m->fields.priority;
-        bare.fields.rank = m->fields.rank;
+        const struct message_fields none = {.body_size = 0};
+        snapshot_set_blob_fields(&bare.fields, &none);
+        bare.fields.form = FORM_NATIVE;
         queue_number_put(&snapshot->scratch, share->snapshot_queue);
         bytes_put(&snapshot->scratch, share->snapshot_id.b, UUID_SIZE);
         bytes_put_u8(&snapshot->scratch, (uint8_t)m->fields.form);
