@@ -461,6 +461,9 @@ store_send(const struct commit *x, uint32_t i)
     const struct transaction_target *target = &x->t->targets[send->target];
     struct leader_queue *lq = queue_of(x, i);
     uint64_t required_batch;
+    /* The retry of a rejected or returned message must not be confirmed as a duplicate. */
+    if (send->result != SEND_STORED && x->t->has_send_results)
+        send->publish.dedup_size = 0;
     if (lq == NULL)
         route_count_missing(x->b, slice_of(target->name, target->name_size));
     else if (send->result == SEND_STORED || topic_is_exchange(lq->queue))

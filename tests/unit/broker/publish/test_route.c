@@ -534,6 +534,25 @@ START_TEST(a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one)
 }
 END_TEST
 
+START_TEST(content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message)
+{
+    news_set(&n, X, SETTING_CONTENT_DEDUP, 1);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 0);
+    bind_to(X, "demo", "1");
+    t->is_plain_publish = _i == 0;
+    add(X, "1");
+    add(X, "2");
+    ck_assert_str_eq(commit(), "OU");
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 9);
+    bind_to(X, "demo", "2");
+    add(X, "1");
+    add(X, "2");
+    add(X, "1");
+    ck_assert_str_eq(commit(), "SSS");
+    ck_assert_str_eq(bodies("demo"), "12");
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -561,6 +580,8 @@ suite_route(void)
     tcase_add_test(c, a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one);
     tcase_add_loop_test(c, a_declared_overflow_does_not_hide_the_limit_of_an_operator, 0, 3);
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
+    tcase_add_loop_test(c, content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message,
+                        0, 2);
     suite_add_tcase(s, c);
     return s;
 }
