@@ -439,8 +439,10 @@ attempt(struct sim *s, struct injection d)
 {
     char text[160];
     fault_print(d.fault, text, sizeof text);
-    sim_log(s, "!! %s%s%.*s", text, d.who == NULL ? "" : ": n", d.who == NULL ? 0 : 1,
-            d.who == NULL ? "" : &"012345"[d.who->id]);
+    if (d.who == NULL)
+        sim_log(s, "!! %s", text);
+    else
+        sim_log(s, "!! %s: n%u", text, (unsigned)d.who->id);
     if (!inject(s, &d)) {
         sim_log(s, "!! skipped");
         s->counts.skipped++;
