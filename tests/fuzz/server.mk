@@ -25,7 +25,7 @@ tests_fuzz_fuzz_gateway_SOURCES = tests/fuzz/fuzz_gateway.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_gateway_LDADD = $(FUZZ_LIBS) $(GATEWAY_LIBS)
 tests_fuzz_fuzz_gateway_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
-check_PROGRAMS += tests/fuzz/fuzz-uses
-tests_fuzz_fuzz_uses_SOURCES = tests/fuzz/fuzz_uses.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_uses_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
-tests_fuzz_fuzz_uses_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+check_PROGRAMS += tests/fuzz/fuzz-peers
+tests_fuzz_fuzz_peers_SOURCES = tests/fuzz/fuzz_peers.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_peers_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
+tests_fuzz_fuzz_peers_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
