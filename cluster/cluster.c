@@ -300,6 +300,8 @@ add_peer(struct cluster *c, const struct rlog_member *member)
 void
 cluster_set_members(struct cluster *c, const struct rlog_members *members)
 {
+    uint64_t lost[LIMIT_PEERS];
+    uint32_t lost_count = 0;
     assert(members->count <= RLOG_MEMBERS_MAX);
     if (c->is_closing)
         return;
@@ -320,7 +322,8 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
         log_event(LOG_INFO, "peer.removed", "peer=%" PRIu64, id);
         c->peers[i] = c->peers[--c->peer_count];
         peer_close(p);
-        relay_remove_peer(&c->relay, id);
+        if (relay_remove_peer(&c->relay, id))
+            lost[lost_count++] = id;
         inbound_drop(&c->inbound, id);
     }
     for (uint32_t i = 0; i < members->count; i++) {
@@ -333,6 +336,9 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
         else
             add_peer(c, member);
     }
+    /* The callbacks come last, because they may call any function of this module. */
+    for (uint32_t i = 0; i < lost_count && !c->is_closing; i++)
+        report_down(c, lost[i], false);
 }
 
 enum status
@@ -475,7 +481,7 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
      * and the refused dial shows it at once that this node is gone. */
     listener_close(c->listener);
     for (uint32_t i = 0; i < c->peer_count; i++) {
-        relay_remove_peer(&c->relay, peer_id(c->peers[i]));
+        (void)relay_remove_peer(&c->relay, peer_id(c->peers[i]));
         peer_close(c->peers[i]);
     }
     c->peer_count = 0;

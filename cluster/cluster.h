@@ -24,8 +24,8 @@
  *   or the peer is disconnected, complete frames are dropped, and Raft resends them.
  *
  * All functions and callbacks run on the libuv loop of the core thread. A callback
- * never runs inside a function of this header, so it may call any of them, including
- * cluster_close() and cluster_set_members(). cluster_open() makes the process ignore
+ * may call any function of this header, including cluster_close(). Only cluster_set_members()
+ * runs a callback before it returns. cluster_open() makes the process ignore
  * SIGPIPE unless a handler is installed. */
 #ifndef HF_CLUSTER_CLUSTER_H
 #define HF_CLUSTER_CLUSTER_H
@@ -83,7 +83,7 @@ struct cluster_callbacks {
     /* Reports that frames can now be sent to the peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
     /* Reports that the connection to a peer was lost. Each up_cb is followed by one
-     * down_cb, unless cluster_set_members() removes the peer. This node first redials
+     * down_cb, at once if cluster_set_members() removes the peer. Otherwise this node first redials
      * the peer. If that connection is refused, the peer's process has ended, and
      * down_cb is called with was_refused set about 1 ms after the process ended.
      * Otherwise, down_cb is called at most 50 ms after the connection was lost. */

@@ -53,12 +53,14 @@ relay_add_peer(struct relay *r, uint64_t peer)
     *p = (struct relay_peer){.id = peer};
 }
 
-void
+bool
 relay_remove_peer(struct relay *r, uint64_t peer)
 {
     struct relay_peer *p = find_peer(r, peer);
     assert(p != NULL);
+    bool was_up = p->is_up;
     *p = (struct relay_peer){.id = 0};
+    return was_up;
 }
 
 bool

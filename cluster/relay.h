@@ -98,8 +98,9 @@ struct relay {
 
 /* Adds one of at most LIMIT_PEERS peers. */
 void relay_add_peer(struct relay *r, uint64_t peer);
-/* Removes a peer that was added. No callback follows for it. */
-void relay_remove_peer(struct relay *r, uint64_t peer);
+/* Removes a peer that was added. No callback follows for it. Returns true if the peer was last
+ * reported as up. */
+bool relay_remove_peer(struct relay *r, uint64_t peer);
 
 /* Reports that the direct link to the peer has opened. */
 void relay_direct_up(struct relay *r, uint64_t peer);

@@ -48,8 +48,8 @@ find_peer(struct gateway_leader *h, uint64_t peer)
     return NULL;
 }
 
-/* Returns the peer's slot, allocating one if necessary, or NULL if all are in use. Idle
- * slots are reused because the membership can change. */
+/* Returns the peer's slot, allocating one if necessary, or NULL if all are in use. The membership
+ * can change, so it reuses the slot of the peer that has been disconnected for longest. */
 static struct gateway_peer *
 get_peer(struct gateway_leader *h, uint64_t peer)
 {
@@ -58,13 +58,12 @@ get_peer(struct gateway_leader *h, uint64_t peer)
         found->peer = peer;
         return found;
     }
-    EACH_PEER (s, h) {
-        if (s->origin == 0 && !s->is_awaited) {
-            *s = (struct gateway_peer){.peer = peer, .serial = h->last_serial};
-            return s;
-        }
-    }
-    return NULL;
+    EACH_PEER (s, h)
+        if (s->origin == 0 && !s->is_up && (found == NULL || s->lost_ms < found->lost_ms))
+            found = s;
+    if (found != NULL)
+        *found = (struct gateway_peer){.peer = peer, .serial = h->last_serial};
+    return found;
 }
 
 static void

@@ -57,9 +57,9 @@ START_TEST(a_removed_member_is_disconnected_and_a_new_one_dialled)
     ck_assert(rig_run(&rig, 1000, is_only_two, NULL));
     rig_idle(&rig, 200);
     ck_assert(!rig_is_up(&rig, 3, 1));
-    ck_assert_uint_eq(rig.nodes[1].downs[3], 0);
+    ck_assert_uint_eq(rig.nodes[1].downs[3], 1);
+    ck_assert(!rig.nodes[1].was_refused[3]);
     ck_assert_uint_eq(rig.nodes[1].downs[2], 0);
-    rig.nodes[1].ups[3] = 0;
     cluster_set_members(rig.nodes[1].cluster, &options.members);
     ck_assert(rig_connect(&rig, 1, 3));
 }

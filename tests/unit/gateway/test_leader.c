@@ -5,6 +5,7 @@
 #include "broker/tenant/contention.h"
 #include "broker/topic/topics.h"
 #include "gateway/internal.h"
+#include "gateway/leader_internal.h"
 #include "replica/internal.h"
 #include "rpc/declaration.h"
 #include "suites.h"
@@ -669,6 +670,21 @@ START_TEST(a_request_that_fits_no_entry_is_rejected)
 }
 END_TEST
 
+START_TEST(former_members_do_not_displace_a_connected_peer)
+{
+    struct gateway_leader *h = rig_replica(HOME)->gateway_leader;
+    unsigned connected = 0;
+    for (uint64_t id = 10; id < 10 + 2 * LIMIT_PEERS; id++) {
+        gateway_leader_peer_up(h, id);
+        gateway_leader_peer_down(h, id, false, rig->three.now_ms);
+    }
+    gateway_leader_peer_up(h, 100);
+    EACH_PEER (s, h)
+        connected += s->is_up;
+    ck_assert_uint_eq(connected, NODES);
+}
+END_TEST
+
 Suite *
 gateway_leader_suite(void)
 {
@@ -707,6 +723,7 @@ gateway_leader_suite(void)
     tcase_add_test(t, login_and_topic_bodies_also_use_body_references);
     tcase_add_test(t, an_entry_with_an_unresolvable_body_reference_is_resent_inline);
     tcase_add_test(t, a_request_that_fits_no_entry_is_rejected);
+    tcase_add_test(t, former_members_do_not_displace_a_connected_peer);
     suite_add_tcase(s, t);
     return s;
 }
