@@ -15,8 +15,9 @@ rlog_store_entries(struct rlog *r, uint64_t index, const struct rlog_entry *entr
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
     /* Discard a snapshot whose installation is postponed (hold_cb). The caller chose
      * the data to sync before the installation by looking at the log, which did not
-     * have these entries yet (rule KEEP_COPY in docs/internals/raft.md). */
-    if (rlog_is_holding(r))
+     * have these entries yet (rule KEEP_COPY in docs/internals/raft.md). Also discard a
+     * partial snapshot that the log overtakes, because no leader will complete it. */
+    if (rlog_is_holding(r) || index + count > r->incoming.meta.index)
         rlog_drop_incoming(r);
     /* Drop the entries that are being replaced. Their writes may still complete, but
      * that cannot mark the new entries as stored. The disk identifies a write by its

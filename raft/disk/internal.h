@@ -221,8 +221,8 @@ struct disk {
     uint64_t next_segment;
     uint64_t offset; /* The append offset in the last segment. */
     uint64_t position;
-    /* The sequence number of the last record that existed when the disk was opened. The
-     * n-th record appended since then has the number number_base + n. */
+    /* The n-th record appended since the disk was opened has the number number_base + n, modulo
+     * 2^64. */
     uint64_t number_base;
     uint64_t synced_position;
     int read_fd;

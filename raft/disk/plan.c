@@ -301,6 +301,9 @@ op_incoming_install(void *ctx)
     d->segment_count = 0;
     d->first = d->incoming.index + 1;
     d->last = d->incoming.index;
+    /* The record numbers restart at 1, which is what the scan expects of an empty log. */
+    d->number_base = 0 - d->position;
+    d->synced_position = d->position;
     rotate(d);
     job = disk_job_new(JOB_BARRIER, 0);
     job->meta = copy_meta(&d->incoming);

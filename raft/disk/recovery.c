@@ -317,7 +317,7 @@ disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
     if (settle_segments(d, s, is_discarded) != 0)
         return fail(d, e, "log");
     fill_found(d, s, is_discarded);
-    d->number_base = s->number;
+    d->number_base = is_discarded ? 0 : s->number;
     d->next_segment = s->segment_count == 0 ? 1 : s->segments[s->segment_count - 1].number + 1;
     return ST_OK;
 }

@@ -258,9 +258,10 @@ accept_record(struct disk_scan *s,
         return "record out of sequence";
     if (h->number == 0 || h->index == 0 || h->term == 0 || h->synced >= h->number)
         return "invalid record header";
-    if (!s->has_record)
+    /* A record can replace entries whose segment has since been deleted. */
+    if (!s->has_record || h->index < s->first)
         s->first = h->index;
-    if (h->index < s->first || h->index > s->first + s->count)
+    if (h->index > s->first + s->count)
         return "entry out of sequence";
     s->count = h->index - s->first; /* Drop the entries that this record replaces. */
     if (s->count > 0 && s->entries[s->count - 1].term > h->term)

@@ -350,6 +350,7 @@ install(struct writer *w, struct disk_job *job)
         close(w->fd);
     w->fd = -1;
     w->synced = w->written;
+    w->number = 0; /* An empty log gets no sync marker. */
     if (is_failed(w))
         return;
     disk_snapshot_name(job->meta, name);

@@ -358,6 +358,102 @@ START_TEST(an_install_cancels_a_local_snapshot)
 }
 END_TEST
 
+static void
+install(void)
+{
+    offer();
+    for (unsigned n = 0; n < CHUNKS; n++)
+        chunk(n);
+    wait_for_install();
+}
+
+static void
+expect_only_snapshot(void)
+{
+    ck_assert_msg(diskrig_open(&g) == ST_OK, "%s", g.error.text);
+    ck_assert_uint_eq(status().first_index, 1001);
+    ck_assert_uint_eq(status().last_index, 1000);
+}
+
+START_TEST(a_clean_stop_after_an_install_leaves_a_valid_empty_log)
+{
+    append(3, 1, 1, 50, 40);
+    disk_rlog(g.disk)->ops->sync(g.disk); /* A sync marker becomes due. */
+    diskrig_await(&g, g.disk->synced_position == 50);
+    install();
+    diskrig_close(&g, true);
+    expect_only_snapshot();
+}
+END_TEST
+
+START_TEST(a_clean_stop_after_an_interrupted_install_leaves_a_valid_empty_log)
+{
+    char name[64];
+    size_t size;
+    ck_assert(diskrig_name(&g, "log", 0, name));
+    uint8_t *old = diskrig_read(&g, name, &size);
+    install();
+    diskrig_close(&g, false);
+    diskrig_write(&g, name, old, size);
+    mem_free(old);
+    expect_only_snapshot();
+    diskrig_close(&g, true);
+    expect_only_snapshot();
+}
+END_TEST
+
+START_TEST(a_power_cut_may_tear_the_first_record_after_an_install)
+{
+    char name[64];
+    size_t size;
+    install();
+    append(3, 1000, 3, 1, 1000);
+    diskrig_close(&g, false);
+    ck_assert(diskrig_name(&g, "log", 0, name));
+    uint8_t *bytes = diskrig_read(&g, name, &size);
+    size_t payload_at = SEGMENT_HEADER_BYTES + DISK_RECORD_HEADER_BYTES;
+    ck_assert_mem_eq(bytes + payload_at, "data", 4);
+    memset(bytes + payload_at, 0, size - payload_at);
+    diskrig_write(&g, name, bytes, size);
+    mem_free(bytes);
+    snprintf(g.boot_id, sizeof g.boot_id, "boot-2");
+    expect_only_snapshot();
+}
+END_TEST
+
+START_TEST(a_trimmed_log_may_begin_with_entries_that_were_replaced_from_a_lower_index)
+{
+    char name[64];
+    append(2, 1, 1, 10, 1);
+    restart(); /* Entry 12 begins a segment. */
+    append(2, 11, 2, 5, 1);
+    append(3, 5, 2, 20, 25);
+    diskrig_settle(&g);
+    diskrig_snapshot(&g, 100);
+    ck_assert(diskrig_name(&g, "log", 1, name));
+    disk_rlog(g.disk)->ops->trim(g.disk, 20);
+    diskrig_await(&g, !diskrig_exists(&g, name));
+    diskrig_close(&g, true);
+    ck_assert_msg(diskrig_open(&g) == ST_OK, "%s", g.error.text);
+    ck_assert_uint_eq(status().first_index, 6);
+    ck_assert_uint_eq(status().last_index, 25);
+    ck_assert_uint_eq(rlog_term_of(g.r, 12), 3);
+}
+END_TEST
+
+START_TEST(a_partial_snapshot_is_deleted_when_the_log_overtakes_it)
+{
+    offer_at(30);
+    chunk_of(0, 30);
+    diskrig_await(&g, diskrig_exists(&g, "snapshots/incoming.tmp"));
+    append(3, 1, 1, 20, 21);
+    ck_assert(g.r->incoming.is_active);
+    append(3, 21, 3, 20, 41);
+    ck_assert(!g.r->incoming.is_active);
+    diskrig_await(&g, !diskrig_exists(&g, "snapshots/incoming.tmp"));
+}
+END_TEST
+
 Suite *
 suite_disk_install(void)
 {
@@ -372,6 +468,11 @@ suite_disk_install(void)
     tcase_add_test(t, a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated);
     tcase_add_test(t, an_install_supersedes_a_blocked_write);
     tcase_add_test(t, an_install_cancels_a_local_snapshot);
+    tcase_add_test(t, a_clean_stop_after_an_install_leaves_a_valid_empty_log);
+    tcase_add_test(t, a_clean_stop_after_an_interrupted_install_leaves_a_valid_empty_log);
+    tcase_add_test(t, a_power_cut_may_tear_the_first_record_after_an_install);
+    tcase_add_test(t, a_trimmed_log_may_begin_with_entries_that_were_replaced_from_a_lower_index);
+    tcase_add_test(t, a_partial_snapshot_is_deleted_when_the_log_overtakes_it);
     suite_add_tcase(s, t);
     return s;
 }
