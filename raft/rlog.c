@@ -97,8 +97,9 @@ rlog_peer(struct rlog *r, uint64_t id)
         if (r->peers[i].id == 0)
             p = &r->peers[i];
     /* No slot in r->peers is free, so reuse the slot of a node that is no longer a
-     * member. Such a slot exists, because there are more slots than members. */
-    for (int i = 0; i < RLOG_PEERS_MAX && p == NULL; i++)
+     * member. Such a slot exists, because there are more slots than members. Prefer a
+     * disconnected node, because a connected one may be in a newer configuration. */
+    for (int i = 0; i < RLOG_PEERS_MAX && (p == NULL || p->is_connected); i++)
         if (rlog_server(r, r->peers[i].id) == NULL)
             p = &r->peers[i];
     assert(p != NULL);

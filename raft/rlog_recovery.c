@@ -55,6 +55,7 @@ rlog_is_new(const struct rlog *r, uint64_t restored_index)
            r->log.last <= index && raft_current_term(&r->raft) <= term;
 }
 
+/* Implements rule GATE_NEW in docs/internals/raft.md. */
 bool
 rlog_mark_empty(struct rlog *r, uint64_t restored_index)
 {

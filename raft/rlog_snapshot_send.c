@@ -15,6 +15,8 @@
 #include <assert.h>
 #include <string.h>
 
+#define ABANDONED_TIMEOUTS 10 /* Election timeouts without progress. */
+
 static void
 send_offer(struct rlog *r, struct rlog_peer *p)
 {
@@ -174,6 +176,15 @@ rlog_offer_resume(struct rlog *r, struct rlog_peer *p)
         send_offer(r, p);
 }
 
+/* Returns true if the transfer only keeps an obsolete snapshot on disk. The Raft library requests
+ * no newer snapshot for a peer that is down or was removed. */
+static bool
+is_abandoned(const struct rlog *r, const struct rlog_outgoing *out)
+{
+    return out->is_active && out->meta.index != r->snapshot.index &&
+           r->now_ms - out->progress_ms >= ABANDONED_TIMEOUTS * r->options.election_ms;
+}
+
 /* Repeats an offer after half an election timeout without progress. The peer then
  * replies with its offset. */
 void
@@ -182,6 +193,8 @@ rlog_tick_offers(struct rlog *r)
     uint64_t wait_ms = r->options.election_ms / 2;
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
         struct rlog_peer *p = &r->peers[i];
+        if (is_abandoned(r, &p->out))
+            rlog_offer_stop(r, p);
         if (!p->out.is_active || !p->is_connected)
             continue;
         send_chunks(r, p);

@@ -183,6 +183,30 @@ START_TEST(small_entries_are_evicted_according_to_their_memory_overhead)
 }
 END_TEST
 
+START_TEST(a_peer_that_dies_during_a_transfer_pins_no_old_snapshot)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = leave_follower_behind(rig, leader);
+    uint64_t index;
+    ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
+    while (rig->frames_sent[RLOG_FRAME_SNAPSHOT_CHUNK] == 0)
+        rig_run(rig, 1);
+    rig_stop(rig, n->id, false, true);
+    rig_run(rig, 10000);
+    ck_assert_int_eq(rig_submit(leader, 100, true, &index), ST_OK);
+    rig_converge(rig, index, 1000);
+    leader->snapshot_bytes = 1000;
+    rig_snapshot(rig, leader);
+    rig_run(rig, 30000);
+    for (const struct mem_snapshot *s = leader->disk.snapshots; s < leader->disk.snapshots + MEM_SNAPSHOTS; s++)
+        ck_assert(s->holds == 0 || s->meta.index == index);
+    ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
+    rig_converge(rig, index, 7000);
+    rig_free(rig);
+}
+END_TEST
+
 Suite *
 suite_snapshots(void)
 {
@@ -194,6 +218,7 @@ suite_snapshots(void)
     tcase_add_test(t, a_node_that_stops_while_it_restores_starts_with_the_new_snapshot);
     tcase_add_test(t, a_failed_restore_is_fatal);
     tcase_add_test(t, a_snapshot_is_sent_no_faster_than_its_rate);
+    tcase_add_test(t, a_peer_that_dies_during_a_transfer_pins_no_old_snapshot);
     tcase_add_test(t, small_entries_count_with_their_disk_overhead);
     tcase_add_test(t, small_entries_are_evicted_according_to_their_memory_overhead);
     suite_add_tcase(s, t);
