@@ -228,7 +228,7 @@ send_frame(struct channel *ch, struct gateway_header header)
 void
 channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms)
 {
-    if (now_ms < channel_deadline(ch))
+    if (now_ms + ch->heartbeat_ms / 2 < channel_deadline(ch))
         return;
     ch->sent_ms = now_ms;
     ch->writer.out = &ch->frame;
@@ -243,7 +243,7 @@ channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t 
 uint64_t
 channel_deadline(const struct channel *ch)
 {
-    return ch->is_due || may_send(ch) ? 0 : ch->sent_ms + ch->heartbeat_ms;
+    return ch->is_due || may_send(ch) ? 0 : ch->sent_ms + ch->heartbeat_ms * 5 / 4;
 }
 
 struct list_node *

@@ -99,7 +99,8 @@ struct channel {
 };
 
 /* Returns the heartbeat interval. Five heartbeats fit into both the election timeout
- * and LIMIT_PROBE_MS. */
+ * and LIMIT_PROBE_MS. A heartbeat may be a quarter of the interval early or late, so that an idle
+ * node can send it when it wakes up for a Raft heartbeat. */
 static inline uint64_t
 channel_heartbeat_ms(uint64_t election_ms)
 {
@@ -126,7 +127,7 @@ struct rpc_msg *channel_pop(struct channel *ch);
  * channel fills its own fields. */
 void channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms);
 
-/* Returns the monotonic time at which channel_flush() next has work, or 0 for
+/* Returns the monotonic time by which channel_flush() must be called, or 0 for
  * immediately. */
 uint64_t channel_deadline(const struct channel *ch);
 /* Returns the list node of the oldest message in ch->rpcs that has never been sent, or

@@ -170,7 +170,7 @@ START_TEST(a_message_is_retained_until_the_receiver_consumes_it)
     ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, 0);
     run_heartbeats(1);
     ck_assert(received_count == 3 && list_is_empty(&ends[GATEWAY_LEADER].channel.rpcs));
-    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel), now_ms + HEARTBEAT_MS);
+    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel), now_ms + HEARTBEAT_MS * 5 / 4);
 }
 END_TEST
 
@@ -342,6 +342,19 @@ START_TEST(invalid_frames_are_rejected)
 }
 END_TEST
 
+START_TEST(a_heartbeat_uses_a_wakeup_shortly_before_it_is_due)
+{
+    flush(GATEWAY);
+    now_ms += HEARTBEAT_MS * 3 / 4 - 1;
+    flush(GATEWAY);
+    ck_assert_uint_lt(ends[GATEWAY].channel.sent_ms, now_ms);
+    now_ms++;
+    flush(GATEWAY);
+    ck_assert_uint_eq(ends[GATEWAY].channel.sent_ms, now_ms);
+    transmit(GATEWAY);
+}
+END_TEST
+
 Suite *
 channel_suite(void)
 {
@@ -350,6 +363,7 @@ channel_suite(void)
     tcase_add_checked_fixture(t, set_up, tear_down);
     tcase_add_test(t, a_message_is_retained_until_the_receiver_consumes_it);
     tcase_add_test(t, a_heartbeat_reveals_a_lost_last_frame);
+    tcase_add_test(t, a_heartbeat_uses_a_wakeup_shortly_before_it_is_due);
     tcase_add_test(t, duplicate_resend_requests_cause_one_retransmission);
     tcase_add_test(t, the_receiver_buffers_at_most_one_window);
     tcase_add_test(t, a_backlogged_sender_still_advances_the_delivered_index);
