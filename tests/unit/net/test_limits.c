@@ -26,17 +26,26 @@ close_all(void)
     rig_close(&rig);
 }
 
-/* Asserts that the connection ends one to three seconds after start. */
+/* Sets a login timeout of one second, and returns the time. Call it after the handshake, which can
+ * take longer on a busy machine. */
+static uint64_t
+shorten_login_timeout(void)
+{
+    rig_set_queue(&rig, &(struct net_queue){.login_timeout_secs = 1});
+    return test_now_ms();
+}
+
+/* Asserts that the connection ends at least one second after start, and within three seconds of the
+ * time at which its timeout was set. */
 static void
-expect_timeout(uint64_t start)
+expect_timeout(uint64_t start, uint64_t set_ms)
 {
     if (client.ssl != NULL)
         client_expect_gone(&client);
     else
         ck_assert_uint_eq(client_read_plain(&client, (char[1]){0}, 1), 0);
-    uint64_t took = test_now_ms() - start;
-    ck_assert_uint_ge(took, 950);
-    ck_assert_uint_lt(took, 3000);
+    ck_assert_uint_ge(test_now_ms() - start, 950);
+    ck_assert_uint_lt(test_now_ms() - set_ms, 3000);
 }
 
 START_TEST(silent_connection_is_closed_at_the_login_timeout)
@@ -44,50 +53,52 @@ START_TEST(silent_connection_is_closed_at_the_login_timeout)
     open_with((struct net_queue){.login_timeout_secs = 1});
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
-    expect_timeout(start);
+    expect_timeout(start, start);
     close_all();
 }
 END_TEST
 
 START_TEST(tls_without_an_upgrade_is_closed_in_time)
 {
-    open_with((struct net_queue){.login_timeout_secs = 1});
+    open_with((struct net_queue){.login_timeout_secs = 300});
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
     client_tls(&client);
     ck_assert(client_send(&client, "GET / HTTP/1.1\r\n", 16));
-    expect_timeout(start);
+    uint64_t shortened = shorten_login_timeout();
+    expect_timeout(start, shortened);
     close_all();
 }
 END_TEST
 
 START_TEST(pings_do_not_extend_the_login_timeout)
 {
-    open_with((struct net_queue){.login_timeout_secs = 1});
+    open_with((struct net_queue){.login_timeout_secs = 300});
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost", "");
-    while (client_send_frame(&client, FRAME_PING, "", 0) && test_now_ms() < start + 5000)
+    uint64_t shortened = shorten_login_timeout();
+    while (client_send_frame(&client, FRAME_PING, "", 0) && test_now_ms() < shortened + 5000)
         if (client_read(&client).opcode == -1)
             break;
-    expect_timeout(start);
+    expect_timeout(start, shortened);
     close_all();
 }
 END_TEST
 
 START_TEST(slow_input_does_not_extend_the_login_timeout)
 {
-    open_with((struct net_queue){.login_timeout_secs = 1});
-    uint64_t start = test_now_ms();
+    open_with((struct net_queue){.login_timeout_secs = 300});
     client_connect(&client, rig.port);
     client_tls(&client);
-    while (client_send(&client, "G", 1) && test_now_ms() < start + 5000) {
+    uint64_t shortened = shorten_login_timeout();
+    while (client_send(&client, "G", 1) && test_now_ms() < shortened + 5000) {
         struct timespec nap = {.tv_nsec = 20000000};
         nanosleep(&nap, NULL);
         if (rig_counts(&rig).open_clients == 0)
             break;
     }
-    uint64_t took = test_now_ms() - start;
+    uint64_t took = test_now_ms() - shortened;
     ck_assert_uint_lt(took, 3000);
     close_all();
 }
