@@ -41,7 +41,6 @@ enum rlog_frame_kind {
 #define RLOG_WIRE_ENTRIES_MAX 1024 /* The maximum number of entries in a frame. */
 /* The exclusive upper bound of terms, indexes and sizes. */
 #define RLOG_WIRE_INDEX_MAX   (UINT64_C(1) << 62)
-#define RLOG_WIRE_HEADER_MAX  (48 + RLOG_WIRE_ENTRIES_MAX * 24)
 #define RLOG_META_BYTES_MAX   (56 + 16 + RLOG_MEMBERS_MAX * (8 + 128 + 1))
 
 /* The flags with which a follower reports the health of its disk. */
