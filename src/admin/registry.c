@@ -24,6 +24,8 @@ bool
 command_parse(struct command *command, const struct command_def *def)
 {
     char error[OPTIONS_ERROR_BYTES];
+    /* A command that runs again would otherwise append each list option to itself. */
+    memset(&command->options, 0, sizeof command->options);
     if (options_read(&command->options, SCOPE_SERVER, command->argc - 2, command->argv + 2,
                      command->args, &command->arg_count, error) &&
         command_check(def, SCOPE_SERVER, &command->options, command->arg_count, command->args,

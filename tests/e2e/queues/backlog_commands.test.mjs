@@ -49,6 +49,9 @@ test("the dlq commands find and redrive a subscription's paged-out dead letters"
   const ids = await t.publish(await t.pair("cms"), numbered(COUNT));
   await t.consume("cms", COUNT, { ack: 0, reason: "page 7 is missing" });
   await pagedOut("cms.dlq");
+  // The first command must wait for the disk, and then runs again with the same filter.
+  const first = await t.ask("msg search --queue cms --state dead --count 100 --filter", "text=page # is missing");
+  assert.equal(first.messages.length, COUNT);
   const groups = await t.json("dlq groups --queue cms");
   assert.deepEqual(
     [groups.scanned, groups.total, groups.top.map((g) => [g.text, g.count])],
