@@ -88,7 +88,7 @@ is_host_allowed(const struct dev *d, struct slice name)
 /* Returns true if origin names the listener itself. `host` is the Host header. Many WebSocket
  * libraries derive an Origin from the URL, with various schemes and sometimes without the port. */
 static bool
-is_own_origin(struct slice origin, struct slice host, bool is_websocket)
+is_own_origin(struct slice origin, struct slice host, bool may_omit_port)
 {
     struct slice name, host_name;
     const uint8_t *separator = memmem(origin.data, origin.size, "://", 3);
@@ -101,7 +101,7 @@ is_own_origin(struct slice origin, struct slice host, bool is_websocket)
     struct slice port = slice_after(origin, name.size);
     return (is_same_name(name, host_name) || is_listed(LOOPBACK_NAMES, name)) &&
            (slice_equal(port, slice_after(host, host_name.size)) ||
-            (is_websocket && port.size == 0));
+            (may_omit_port && port.size == 0));
 }
 
 static bool
@@ -118,12 +118,13 @@ is_cross_site(const struct http_request *r)
     if (site.data != NULL && !slice_equal_text(site, "same-origin") &&
         !slice_equal_text(site, "none"))
         return true;
+    /* A browser omits the port only for a page on port 80 or 443. */
+    bool is_browser = slice_begins_with(http_header(r, "user-agent"), "Mozilla/");
     if (origin.data != NULL)
-        return !is_own_origin(origin, http_header(r, "host"), is_websocket(r));
+        return !is_own_origin(origin, http_header(r, "host"), is_websocket(r) && !is_browser);
     /* A browser sends neither header for an image at a URL such as http://0.0.0.0:9503/?..., whose
      * query can hold a signed request. The page cannot change the User-Agent of such a request. */
-    return site.data == NULL && r->query.size > 0 &&
-           slice_begins_with(http_header(r, "user-agent"), "Mozilla/");
+    return site.data == NULL && r->query.size > 0 && is_browser;
 }
 
 static bool

@@ -314,6 +314,9 @@ test("every HTTP and WebSocket port rejects a foreign Host and cross-site reques
     { websocket: "/jobs" },
   );
   await checkRequests(node, [[{ origin: "http://localhost" }, "--allow-origin"]], { sqs: "/health" });
+  // A browser sends that origin for a page on port 80, and Chrome adds no Sec-Fetch-Site to a WebSocket.
+  const page = { origin: "http://localhost", "user-agent": "Mozilla/5.0" };
+  await checkRequests(node, [[page, "--allow-origin"]], { websocket: "/jobs" });
   // An image request to http://0.0.0.0 has only the User-Agent of a browser.
   await checkRequests(node, [[{ "user-agent": "Mozilla/5.0" }, "--allow-origin"]], { sqs: "/?Action=ListQueues" });
 
