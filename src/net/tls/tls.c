@@ -91,6 +91,19 @@ blame(struct tls_fault *fault, const char *file, const char *step)
     return false;
 }
 
+/* Makes a revocation list optional for each CA, and applies it whatever its dates are. Otherwise a
+ * list that nobody renews would lock out all clients. */
+static int
+verify_cb(int is_valid, X509_STORE_CTX *ctx)
+{
+    int error = X509_STORE_CTX_get_error(ctx);
+    if (error != X509_V_ERR_UNABLE_TO_GET_CRL && error != X509_V_ERR_CRL_HAS_EXPIRED &&
+        error != X509_V_ERR_CRL_NOT_YET_VALID)
+        return is_valid;
+    X509_STORE_CTX_set_error(ctx, X509_V_OK);
+    return 1;
+}
+
 /* Loads the CA for client certificates into a separate store, so that it does not
  * become part of the server's certificate chain. Also sets a session id context, which
  * OpenSSL requires to resume any session if the server asks for a certificate. */
@@ -99,9 +112,11 @@ load_authority(SSL_CTX *context, const char *ca_file)
 {
     static const unsigned char name[] = "holdfast";
     X509_STORE *store = X509_STORE_new();
-    bool is_valid = store != NULL && X509_STORE_load_file(store, ca_file) == 1 &&
-                    SSL_CTX_set1_verify_cert_store(context, store) == 1 &&
-                    SSL_CTX_set_session_id_context(context, name, sizeof name) == 1;
+    bool is_valid =
+        store != NULL && X509_STORE_load_file(store, ca_file) == 1 &&
+        X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL) == 1 &&
+        SSL_CTX_set1_verify_cert_store(context, store) == 1 &&
+        SSL_CTX_set_session_id_context(context, name, sizeof name) == 1;
     X509_STORE_free(store);
     SSL_CTX_set_max_cert_list(context, CLIENT_CHAIN_BYTES);
     return is_valid;
@@ -255,7 +270,7 @@ tls_accept(struct tls *t, int fd, struct tls_pace *pace, const struct net_listen
     }
     SSL_set_accept_state(ssl);
     if (listener->asks_certificate && t->ca_file != NULL)
-        SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+        SSL_set_verify(ssl, SSL_VERIFY_PEER, verify_cb);
     tls_pace_watch(pace, ssl);
     return ssl;
 }

@@ -2,7 +2,7 @@
 // tests/unit/protocol/amqp tests the frames in detail.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
@@ -242,6 +242,28 @@ test("a connection is valid as long as its secret, or as long as its key if it u
   await passMessage(certified);
   ctl("key", "delete", "kept", "--yes");
   await assert.rejects(passMessage(certified), /amqp:unauthorized-access/);
+});
+
+test("a revocation list in amqp-client-ca rejects only its certificates, even if it has expired", async () => {
+  const [unlisted, valid, revoked] = ["theirs", "ours", "ours"].map((authority) => certificate("shop", authority));
+  writeFileSync(`${dir}/ca.cnf`, "[ca]\ndefault_ca=ca\ndatabase=index\ndefault_md=sha256\n");
+  writeFileSync(`${dir}/index`, "");
+  const ca = (options) =>
+    execFileSync("openssl", `ca -config ca.cnf -cert ours.pem -keyfile ours.key ${options}`.split(" "), {
+      cwd: dir,
+      stdio: "pipe",
+    });
+  ca("-revoke shop.pem");
+  const list = ca("-gencrl -crl_lastupdate 20200101000000Z -crl_nextupdate 20200102000000Z");
+  writeFileSync(
+    `${dir}/trusted.pem`,
+    [readFileSync(`${dir}/ours.pem`), readFileSync(`${dir}/theirs.pem`), list].join(""),
+  );
+  const node = cluster.info.nodes.find((n) => n !== nodes.leader && n !== nodes.follower);
+  process.kill(node.pid, "SIGHUP");
+  await until(() => open(node.amqps, { tls: unlisted }));
+  await open(node.amqps, { tls: valid });
+  await assert.rejects(open(node.amqps, { tls: revoked }));
 });
 
 test("after amqp-client-ca is reloaded, TLS sessions of the old CA are not resumed", async () => {
