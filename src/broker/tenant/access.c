@@ -135,7 +135,10 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     if (old != NULL && old->fields.quotas.is_exempt && !record.access.quotas.is_exempt)
         b->queues.may_have_demotions = true;
     *ret_batch = operate_apply(b, &record);
-    authz_keys_changed(b);
+    if (old == NULL)
+        authz_key_added(b);
+    else
+        authz_keys_changed(b);
     return ST_OK;
 }
 

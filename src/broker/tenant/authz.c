@@ -354,3 +354,16 @@ authz_keys_changed(struct broker *b)
         (void)authz_enforce(b, lq);
     leader_queues_begin_pass(b);
 }
+
+void
+authz_key_added(struct broker *b)
+{
+    bool is_expiry_due = b->keys == NULL || b->keys->expires_ms <= b->clock.time_ms;
+    uint32_t count = is_expiry_due ? 0 : b->keys->count;
+    authz_drop_keys(b);
+    /* The new copy can also lack another key or secret, which has just expired. */
+    if (is_expiry_due || keys_of(b)->count <= count)
+        authz_keys_changed(b);
+    else
+        leader_queues_begin_pass(b);
+}

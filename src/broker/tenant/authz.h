@@ -87,6 +87,8 @@ void authz_enforce_stored(struct broker *b, struct leader_queue *lq);
  * access key has changed, when TIMER_SECRET fires, and when this node starts leading. The time is
  * linear in the number of active queues, clients, long polls and sessions. */
 void authz_keys_changed(struct broker *b);
+/* Works like authz_keys_changed() for a new key. That revokes nothing, so the pass is enough. */
+void authz_key_added(struct broker *b);
 /* Discards the broker's copy of the access keys. Call it when this node stops leading. */
 void authz_drop_keys(struct broker *b);
 

@@ -3,6 +3,7 @@
 
 #include "broker/admin/operate.h"
 #include "broker/jobs/schedules.h"
+#include "broker/work.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/world.h"
@@ -344,6 +345,29 @@ START_TEST(a_password_that_is_revoked_during_its_check_is_rejected)
 }
 END_TEST
 
+static uint64_t
+steps_of_new_key(struct world *w, const char *id)
+{
+    work_charge(w->b, WORK_TURN_STEPS);
+    uint64_t before = work_turn_steps(w->b);
+    ck_assert_int_eq(set_key(w, id, "s", "*:publish"), ST_OK);
+    return work_turn_steps(w->b) - before;
+}
+
+START_TEST(a_new_key_visits_no_clients_after_its_turn_has_ended)
+{
+    struct world w;
+    fixture_begin(&w);
+    uint64_t steps = steps_of_new_key(&w, "k");
+    for (uint64_t conn = 9; conn < 12; conn++)
+        log_in_with_key(&w, conn, ROLE_PUBLISHER);
+    ck_assert_uint_eq(closed_conns(&w), 0);
+    ck_assert_uint_le(steps_of_new_key(&w, "l"), steps);
+    ck_assert_uint_eq(closed_conns(&w), 0);
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(the_number_of_keys_is_limited)
 {
     struct world w;
@@ -443,6 +467,7 @@ suite_access(void)
     tcase_add_test(tcase, a_password_that_is_revoked_during_its_check_is_rejected);
     tcase_add_loop_test(tcase, a_new_leader_closes_the_clients_of_a_key_when_it_expires, 0, 2);
     tcase_add_test(tcase, the_use_of_a_key_is_recorded_rarely_and_rebuilds_no_key_set);
+    tcase_add_test(tcase, a_new_key_visits_no_clients_after_its_turn_has_ended);
     tcase_add_test(tcase, the_number_of_keys_is_limited);
     suite_add_tcase(suite, tcase);
     return suite;
