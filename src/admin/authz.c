@@ -120,6 +120,13 @@ caller_may_get_passwords(const struct command *command)
     return command->caller == NULL || !command->caller->is_temporary;
 }
 
+uint32_t
+caller_issuer(const struct command *command)
+{
+    const struct access_key *key = command->caller;
+    return key == NULL || key->quotas.is_exempt ? KEY_NONE : key->number;
+}
+
 bool
 caller_may_see(const struct command *command, const struct queue *q)
 {

@@ -26,6 +26,8 @@ bool caller_admit(struct command *command, const struct command_permission *need
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
 /* Returns false if the caller's access ends at some time, which a queue password would outlast. */
 bool caller_may_get_passwords(const struct command *command);
+/* Returns login_secret.issuer for a password that the command generates. */
+uint32_t caller_issuer(const struct command *command);
 /* Returns true if the caller may see q. Permission to see a topic includes the dedicated
  * queues that the topic controls (caller_controlling_topic()), but no other queue. */
 bool caller_may_see(const struct command *command, const struct queue *q);

@@ -581,6 +581,7 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
     out->create.owner = slice_from_text(q->tenant->id);
     out->create.tier = q->tier;
     memcpy(out->create.settings, q->settings, sizeof out->create.settings);
+    queue_disown_logins(state_queue(e->loaded->state, q->number));
     for (enum login_role role = 0; role < ROLE_COUNT; role++) {
         out->create.logins[role] = queue_login(q, role);
         out->previous_logins[role] = *queue_previous_login(q, role);

@@ -231,6 +231,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         if (q->topic != NULL)
             drop_unused_subscriptions(s, q->topic);
         backup_disown_schedules(s, q);
+        queue_disown_logins(state_queue(s, q->number));
     }
     const struct tree_node *key;
     while ((key = tree_first(&s->access)) != NULL) {

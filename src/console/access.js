@@ -145,7 +145,7 @@ function confirmRevoke(name) {
   confirmAction({
     title: `Revoke the key ${name}?`,
     text: [
-      "Programs that use this key lose access immediately. ",
+      "Programs that use this key, or a queue password that depends on it, lose access immediately. ",
       name === self.id && h("b", "You are signed in with this key and will be signed out."),
     ],
     verb: "Revoke the key",

@@ -146,6 +146,10 @@ get_queue(struct reader *r, struct import_queue *q)
     for (int i = 0; i < ROLE_COUNT; i++) {
         login_secret_decode(r, &q->create.logins[i]);
         login_secret_decode(r, &q->previous_logins[i].login);
+        /* The number of a key means nothing in another cluster. */
+        if (q->create.logins[i].issuer != KEY_NONE ||
+            q->previous_logins[i].login.issuer != KEY_NONE)
+            r->bad = true;
         q->previous_logins[i].until_ms = read_u64(r);
         if (q->previous_logins[i].until_ms >= RECORD_TIME_LIMIT)
             return ST_CORRUPT;

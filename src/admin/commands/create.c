@@ -234,6 +234,7 @@ make_logins(struct creation *c)
         command_login_name(c->name, (enum login_role)i, c->names[i]);
         if (auth_make_login(slice_from_text(c->names[i]), c->passwords[i], &c->logins[i]) != ST_OK)
             return false;
+        c->logins[i].issuer = caller_issuer(c->command);
     }
     return true;
 }

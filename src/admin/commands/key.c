@@ -17,6 +17,8 @@
 #include "base/text/text.h"
 #include "broker/admin/audit.h"
 #include "broker/tenant/access.h"
+#include "broker/tenant/grants.h"
+#include "broker/work.h"
 #include "node/members.h"
 #include "queue/tenant/access.h"
 
@@ -176,6 +178,35 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     mem_free_secret(secret);
 }
 
+/* Returns true if a new key would resume nothing that an earlier key with its id has set up.
+ * Otherwise the command has failed, or has yielded and will continue with the next queue. */
+static bool
+check_dependents(struct command *command, struct slice id)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    const struct state *s = replica_state(command->node->replica);
+    if (command->job == NULL)
+        command->job = mem_calloc(1, sizeof(uint64_t));
+    uint64_t *next = command->job;
+    for (const struct queue *q = state_queue_resume(s, *next); q != NULL;) {
+        const char *dependent = grants_find_dependent(b, q, id);
+        if (dependent != NULL) {
+            command_fail(command, EXIT_REFUSED,
+                         "the key '%s' could resume what an earlier key of that name has set up: "
+                         "choose another name, or use --force after you have reviewed 'problems' "
+                         "and %s of %s",
+                         command->args[0], dependent, q->name);
+            return false;
+        }
+        if ((q = state_queue_after(s, q)) != NULL && !work_may_continue(b)) {
+            *next = q->number;
+            command_yield(command);
+            return false;
+        }
+    }
+    return true;
+}
+
 void
 handle_key_create(struct command *command)
 {
@@ -195,7 +226,8 @@ handle_key_create(struct command *command)
                      command->args[0]);
         return;
     }
-    if (read_expiry(command, &key) && key_quotas_read(command, &key.quotas))
+    if (read_expiry(command, &key) && key_quotas_read(command, &key.quotas) &&
+        (command->options.is_forced || key.id.size == 0 || check_dependents(command, key.id)))
         set_key(command, &key, "");
 }
 

@@ -13,6 +13,7 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "queue/tenant/access.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -45,6 +46,10 @@ list_of_queue(struct page *p, const struct name_entry *e)
         json_put_string(w, "role", command_role_name((enum login_role)i));
         json_put_text(w, "username", name);
         json_put_u64(w, "connections", connected);
+        const struct stored_access *issuer = access_find_number(q->state, login.issuer);
+        if (login.issuer != KEY_NONE)
+            json_put_text(w, "issuer",
+                          issuer != NULL ? issuer->fields.id : slice_from_text("(deleted)"));
         json_object_end(w);
         bytes_printf(&command->text, "%s%-24s %-10s  %.*s  connections %llu",
                      command->text.size > 0 ? "\n" : "", q->name,
@@ -91,6 +96,7 @@ rotate(struct rotation *r)
     struct node *n = command->node;
     uint64_t batch = 0;
     enum status st = auth_make_login(slice_from_text(r->username), r->password, &r->set.login);
+    r->set.login.issuer = caller_issuer(command);
     if (st == ST_OK && r->keep_secs > 0)
         r->set.keep_until_ms =
             broker_cluster_time_ms(replica_broker(n->replica)) + r->keep_secs * 1000ull;
@@ -136,7 +142,7 @@ handle_login_rotate(struct command *command)
     r->command = command;
     r->role = r->set.role = (enum login_role)role;
     r->is_close = o->is_close;
-    r->keep_secs = (uint32_t)o->keep_secs;
+    r->keep_secs = login_is_revoked(q, &old) ? 0 : (uint32_t)o->keep_secs;
     (void)snprintf(r->queue, sizeof r->queue, "%s", q->name);
     if (old.username_size > 0)
         memcpy(r->username, old.username, old.username_size);

@@ -339,7 +339,9 @@ set_login(struct broker *b,
     for (unsigned i = 0; queues[i] != NULL; i++) {
         record.queue = queues[i]->number;
         record.login.login.revocations =
-            queue_login(queues[i], set->role).revocations + (ret_closed != NULL);
+            login_generation(queues[i], set->role) - 1 + (ret_closed != NULL);
+        const struct login_secret old = queue_login(queues[i], set->role);
+        record.login.keep_until_ms = login_is_revoked(queues[i], &old) ? 0 : set->keep_until_ms;
         *ret_batch = operate_apply(b, &record);
     }
     batch_unpin(b);

@@ -256,5 +256,9 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
         .username = slice_of(login->username, login->username_size),
         .password = slice_of(login->password, login->password_size),
     };
+    if (login_is_revoked(c->lq->queue, &ret_verify->secret))
+        ret_verify->secret = (struct login_secret){0}; /* This matches nothing. */
+    if (login_is_revoked(c->lq->queue, &previous->login))
+        ret_verify->previous = NULL;
     return true;
 }

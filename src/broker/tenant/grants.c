@@ -10,6 +10,7 @@
 #include "broker/tenant/authz.h"
 #include "broker/topic/topics.h"
 #include "queue/forward_fields.h"
+#include "queue/jobs/schedule.h"
 #include "queue/record/record_check.h"
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
@@ -336,6 +337,26 @@ grants_exist(const struct queue *q)
     return q->topic == NULL ? q->metadata != NULL &&
                                   (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 || queue_forwards(q))
                             : q->topic->subscription_count > 0 || names_exchange(q);
+}
+
+const char *
+grants_find_dependent(struct broker *b, const struct queue *q, struct slice id)
+{
+    uint32_t count = q->topic != NULL ? q->topic->subscription_count : 0;
+    work_charge(b, WORK_VISIT_STEPS * (1 + count));
+    for (uint32_t i = 0; i < count; i++)
+        if (has_grantor(q->topic->subscriptions[i], id))
+            return "a subscription";
+    for (const struct schedule *x = schedule_after(q, 0); x != NULL;
+         x = schedule_after(q, x->number)) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (slice_equal(x->fields.owner, id))
+            return "a schedule";
+    }
+    if (grants_exist(q) &&
+        slice_equal(metadata_dead_grant(metadata_slice(q->metadata)).grantor, id))
+        return q->topic != NULL ? "the alternate exchange" : "the dead-letter target";
+    return NULL;
 }
 
 /* --- Uses that precede the enforcement --- */

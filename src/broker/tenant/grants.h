@@ -80,6 +80,10 @@ void grants_refresh_dead_target(struct broker *b, const struct queue *q);
  * operator key. It visits all queues, but only once per demotion or leadership. */
 void grants_store_demotions(struct broker *b);
 
+/* Returns a static text such as "a schedule" if something of q depends on the key with this id, which
+ * need not exist. Otherwise returns NULL. Charges its work. */
+const char *grants_find_dependent(struct broker *b, const struct queue *q, struct slice id);
+
 /* Returns false if grants_enforce() has nothing to check in q. */
 bool grants_exist(const struct queue *q);
 

@@ -105,8 +105,9 @@ static const struct list LOGINS = {{"login", "list"},
                                    {{"queue", "queue", CELL_TEXT},
                                     {"role", "role", CELL_TEXT},
                                     {"username", "username", CELL_TEXT},
-                                    {"connections", "connections", CELL_NUMBER}},
-                                   4};
+                                    {"connections", "connections", CELL_NUMBER},
+                                    {"issuer", "issuer", CELL_RARE_TEXT}},
+                                   5};
 
 static const struct list KEYS = {{"key", "list"},
                                  "keys",

@@ -93,7 +93,16 @@ code_login_secret(struct record_codec c, struct login_secret *login)
     code_raw(c, login->username, login->username_size);
     code_raw(c, login->salt, LOGIN_SALT_BYTES);
     code_raw(c, login->hash, LOGIN_HASH_BYTES);
-    CODE_U32(c, login->revocations);
+    const uint32_t has_issuer = UINT32_C(1) << 31;
+    uint32_t word =
+        (login->revocations & ~has_issuer) | (login->issuer != KEY_NONE ? has_issuer : 0);
+    CODE_U32(c, word);
+    if (c.is_decoding)
+        login->revocations = word & ~has_issuer;
+    if ((word & has_issuer) != 0) {
+        CODE_U32(c, login->issuer);
+        code_require(c, login->issuer != KEY_NONE);
+    }
 }
 
 void

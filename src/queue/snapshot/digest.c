@@ -59,7 +59,7 @@ static uint64_t
 mix_login(uint64_t h, const struct login_secret *login)
 {
     h = digest_mix_bytes(h, slice_of(login->username, login->username_size));
-    h = digest_mix(h, login->revocations);
+    h = digest_mix(h, (uint64_t)login->issuer << 32 | login->revocations);
     h = digest_mix_bytes(h, slice_of(login->salt, LOGIN_SALT_BYTES));
     return digest_mix_bytes(h, slice_of(login->hash, LOGIN_HASH_BYTES));
 }

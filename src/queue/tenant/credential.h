@@ -12,8 +12,8 @@ struct credential {
     uint32_t key;
     /* Identifies the version of the secret or password with which the client logged in.
      * For an access key, it is record_access.generation of that secret, or 0 if the
-     * client used a certificate. For a queue password, it is 1 more than
-     * login_secret.revocations was at the time of the login. */
+     * client used a certificate. For a queue password, it is
+     * login_generation() at the time of the login. */
     uint32_t generation;
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "queue/model.h"
+#include "queue/tenant/access.h"
 
 struct login_secret
 queue_login(const struct queue *q, enum login_role role)
@@ -22,6 +23,37 @@ queue_previous_login(const struct queue *q, enum login_role role)
 {
     static const struct previous_login none;
     return q->previous_logins == NULL ? &none : &q->previous_logins[role];
+}
+
+bool
+login_is_revoked(const struct queue *q, const struct login_secret *login)
+{
+    return login->issuer != KEY_NONE && access_find_number(q->state, login->issuer) == NULL;
+}
+
+uint32_t
+login_generation(const struct queue *q, enum login_role role)
+{
+    const struct login_secret login = queue_login(q, role);
+    return 1 + login.revocations + login_is_revoked(q, &login) +
+           login_is_revoked(q, &queue_previous_login(q, role)->login);
+}
+
+void
+queue_disown_logins(struct queue *q)
+{
+    for (enum login_role role = 0; role < ROLE_COUNT; role++) {
+        struct login_secret login = queue_login(q, role);
+        struct previous_login previous = *queue_previous_login(q, role);
+        if (login_is_revoked(q, &login))
+            login = (struct login_secret){0};
+        if (login_is_revoked(q, &previous.login))
+            previous = (struct previous_login){0};
+        login.revocations = login_generation(q, role) - 1;
+        login.issuer = previous.login.issuer = KEY_NONE;
+        queue_store_login(q, role, &login);
+        queue_store_previous_login(q, role, &previous);
+    }
 }
 
 void

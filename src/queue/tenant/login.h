@@ -1,5 +1,8 @@
 /* Defines queue credentials as they are stored and replicated. record.c encodes and
- * decodes them. src/auth computes the hashes. */
+ * decodes them. src/auth computes the hashes.
+ *
+ * A password is revoked once the access key that generated it is deleted. That needs no record,
+ * because the number of a key is never used again (decision 227). */
 #ifndef HF_QUEUE_LOGIN_H
 #define HF_QUEUE_LOGIN_H
 
@@ -18,9 +21,10 @@ struct login_secret {
     char username[128];
     uint8_t salt[LOGIN_SALT_BYTES];
     uint8_t hash[LOGIN_HASH_BYTES];
-    /* How often the role's password was rotated with --close. Each such rotation revokes
-     * all earlier logins (queue/tenant/credential.h). */
+    /* How often the role's logins had been revoked when this password was stored. */
     uint32_t revocations;
+    /* The number of the access key that generated the password, or KEY_NONE for the operator. */
+    uint32_t issuer;
 };
 
 /* Replaced credentials that remain valid for a grace period. */
@@ -36,15 +40,19 @@ struct login_secret queue_login(const struct queue *q, enum login_role role);
 /* Returns the role's previous credentials, borrowed from q. Never returns NULL. */
 const struct previous_login *queue_previous_login(const struct queue *q, enum login_role role);
 
-/* Returns the credential.generation of a client that logs in with the role's password now. */
-static inline uint32_t
-login_generation(const struct queue *q, enum login_role role)
-{
-    return queue_login(q, role).revocations + 1;
-}
+/* Returns true if the issuer of `login`, which is a password of q, has been deleted. */
+bool login_is_revoked(const struct queue *q, const struct login_secret *login);
 
-/* Returns true if `credential` is still valid, and false if a password rotation with
- * --close has revoked it. `credential` must come from a login to this queue and role. */
+/* Returns the credential.generation of a client that logs in with the role's password now. It grows
+ * at a rotation with --close, and when the current or the previous password is revoked. */
+uint32_t login_generation(const struct queue *q, enum login_role role);
+
+/* Makes the passwords of q independent of the access keys, and erases the revoked ones. Adds no
+ * undo record, so it is only for the state of a loaded backup. */
+void queue_disown_logins(struct queue *q);
+
+/* Returns true unless `credential` has been revoked. It must come from a login to this queue and
+ * role. */
 static inline bool
 login_accepts(const struct queue *q, enum login_role role, struct credential credential)
 {

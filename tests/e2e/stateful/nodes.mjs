@@ -202,7 +202,7 @@ export class Nodes {
       await this.command(["key", "delete", name], EXIT_NOT_FOUND);
       // If the reply is lost in a failover, the retry finds that the key exists.
       const key = await this.command(
-        ["key", "create", name, ...quotas, "--allow", `${pattern}:publish,consume,inspect,manage,admin`],
+        ["key", "create", name, ...quotas, "--force", "--allow", `${pattern}:publish,consume,inspect,manage,admin`],
         EXIT_EXISTS,
       );
       if (key.secret) return key;

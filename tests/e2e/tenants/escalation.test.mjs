@@ -202,3 +202,69 @@ test("holdfastctl escapes a client's text, but pipes a body unchanged", async ()
   );
   assert.ok(onTerminal.includes("\\u001b]0;title\\u0007\\u009b\\u202e"), onTerminal);
 });
+
+/** Returns a publisher that has logged in with a password, or undefined if the password is rejected. */
+async function publisher(t, queue, { username, password }) {
+  const c = await Client.open(node.url + queue, cluster.ca);
+  t.after(() => c.drop());
+  return (await c.ask({ username, password, role: "publisher", queuetype: "distribute" })).code ? undefined : c;
+}
+const rotate = (client, queue, fields) => client.ok("login/rotate", { queue, role: "publisher", ...fields });
+
+test("deleting a key revokes the passwords that it generated, and nothing revives them", async (t) => {
+  const thief = await api.withKey("thief", "p-*:admin");
+  const created = (await thief.ok("queue/create", { name: "p-new" })).logins.publisher;
+  const honest = (await api.ok("queue/create", { name: "p-old" })).logins.publisher;
+  const rotated = await rotate(thief, "p-old", { keep: 3600 });
+  const kept = (await thief.ok("queue/create", { name: "p-kept" })).logins.publisher;
+  const successor = await rotate(api, "p-kept", { keep: 3600 });
+  const stolen = Object.entries({ "p-new": created, "p-old": rotated, "p-kept": kept });
+  const logInAll = () => Promise.all(stolen.map((entry) => publisher(t, ...entry)));
+  const clients = await logInAll();
+  await api.ok("key/delete", { name: "thief" });
+  await until(() => clients.every((c) => c.closeCode !== undefined));
+  assert.equal((await api.ok("login/list", { queue: "p-new" })).logins[0].issuer, "(deleted)");
+  const survivor = await publisher(t, "p-kept", successor);
+  assert.ok(await publisher(t, "p-old", honest));
+
+  await api.withKey("thief", "p-*:admin");
+  const renewed = await rotate(api, "p-new", { keep: 3600 });
+  assert.equal(renewed.keep_secs, 0);
+  assert.deepEqual((await logInAll()).filter(Boolean), []);
+  assert.ok(await publisher(t, "p-new", renewed));
+  await rotate(api, "p-kept");
+  await api.ok("key/delete", { name: "thief" });
+  assert.ok((await survivor.ask({ body: "x", durability: 1 })).id);
+});
+
+test("a restored password needs no key, and is valid only if it was at the time of the backup", async (t) => {
+  const maker = await api.withKey("maker", "made:admin");
+  const login = (await maker.ok("queue/create", { name: "made" })).logins.publisher;
+  const backups = (name) => {
+    cluster.ctl(leader, "backup", `${cluster.dir}/${name}-all`);
+    cluster.ctl(leader, "backup", `${cluster.dir}/${name}-one`, "--queue", "made");
+  };
+  backups("valid");
+  await api.ok("key/delete", { name: "maker" });
+  backups("revoked");
+  for (const name of ["valid-all", "valid-one", "revoked-all", "revoked-one"]) {
+    cluster.ctl(leader, "queue", "restore", "made", `${cluster.dir}/${name}`, "--as", name);
+    assert.equal(Boolean(await publisher(t, name, login)), name.startsWith("valid"), name);
+  }
+});
+
+test("a new key takes over what a deleted key of its name has set up only with --force", async () => {
+  await api.ok("queue/create", { name: "a-left" });
+  for (const [command, fields, expected] of [
+    ["schedule/create", { name: "s", queue: "a-left", every: "1h", body: "x" }, /a schedule of a-left/],
+    ["subscription/bind", { name: "a-left", topic: "a-topic" }, /a subscription of topics\/a-topic/],
+    ["queue/set", { name: "a-left", settings: { "dead-letter-queue": "a-queue" } }, /target of a-left/],
+  ]) {
+    const key = { name: command.replace("/", "-"), allow: "a-*:publish,manage" };
+    await (await api.withKey(key.name, key.allow)).ok(command, fields);
+    await api.ok("key/delete", { name: key.name });
+    assert.match((await api.ask("key/create", key)).json.error ?? "created", expected);
+    await api.ok("key/create", { ...key, force: true });
+  }
+  await until(async () => (await api.ok("subscription/show", { name: "a-left" })).state === "live");
+});

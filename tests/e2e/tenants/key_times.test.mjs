@@ -142,10 +142,11 @@ test("a key keeps its expiry in a move, and in a backup without secrets", async 
 
 test("a use in any protocol on a follower is recorded, and survives a failover and a restart", async () => {
   // Neither a wrong secret nor the password of a queue that the key owns is a use.
-  const { logins } = await (await create("unused", "own:admin")).ok("queue/create", { name: "own" });
+  await (await create("unused", "own:admin")).ok("queue/create", { name: "own" });
   await api.ok("key/delete", { name: "unused" });
   await create("unused", "own:admin");
-  await logIn("own", logins.publisher);
+  const { username, password } = await api.ok("login/rotate", { queue: "own", role: "publisher" });
+  await logIn("own", { username, password });
   assert.equal(await new Api(cluster, api.nodeId, { id: "unused", secret: "wrong" }).status("key/self"), 401);
 
   const uses = {
