@@ -24,9 +24,11 @@
 #define SMALL_LONG       0x55 /* The AMQP constructor of a long in one byte. */
 #define UNESCAPE_BYTES   64   /* The extra space that unescaping may reserve. */
 
+/* Returns true if the next attribute fits. Otherwise records its omission. */
 static bool
-has_capacity(const struct content *c)
+admit_attribute(struct content *c)
 {
+    c->has_omitted |= c->attribute_count == CONTENT_ATTRIBUTES;
     return c->attribute_count < CONTENT_ATTRIBUTES;
 }
 
@@ -61,7 +63,7 @@ read_json(struct content *c, struct slice object)
     json_walk_begin(&walk, object);
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
         return;
-    while (has_capacity(c) && json_walk_next(&walk, &item) && item.type == JSON_STRING)
+    while (json_walk_next(&walk, &item) && item.type == JSON_STRING && admit_attribute(c))
         add(c, unescape(c, item.key), unescape(c, item.raw), ATTRIBUTE_TEXT);
 }
 
@@ -72,7 +74,7 @@ read_sqs(struct content *c, struct slice block)
     struct sqs_block_attribute a;
     if (sqs_block_read(block, &sqs_block) != ST_OK)
         return;
-    while (has_capacity(c) && sqs_block_next(&sqs_block.attributes, &a)) {
+    while (sqs_block_next(&sqs_block.attributes, &a) && admit_attribute(c)) {
         bool is_number = slice_begins_with(a.type, "Number");
         add(c, a.name, a.value,
             a.is_binary ? ATTRIBUTE_BINARY
@@ -99,7 +101,7 @@ read_smq(struct content *c, struct slice block)
         [SMQ_TYPE_SYSTEM] = ATTRIBUTE_TEXT,
     };
     struct smq_property p;
-    while (has_capacity(c) && smq_block_next(&block, &p))
+    while (smq_block_next(&block, &p) && admit_attribute(c))
         if (p.type != SMQ_TYPE_SYSTEM || !has_attribute(c, p.name))
             add(c, p.name, p.value, types[p.type]);
 }
@@ -284,7 +286,8 @@ read_amqp_properties(struct content *c, const struct amqp_value *map)
     size_t count = f.left / 2 < CONTENT_ATTRIBUTES ? f.left / 2 : CONTENT_ATTRIBUTES;
     /* The two calls of add_field() need space too. */
     bytes_reserve(&c->text_buffer, (count == 0 ? 0 : count + 2) * NUMBER_BYTES);
-    for (; count > 0 && has_capacity(c); count--) {
+    c->has_omitted |= count < f.left / 2;
+    for (; count > 0 && admit_attribute(c); count--) {
         struct amqp_value name = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
         if (name.type == AMQP_STRING || name.type == AMQP_SYMBOL)
@@ -297,8 +300,8 @@ read_amqp_properties(struct content *c, const struct amqp_value *map)
 static void
 add_field(struct content *c, const char *name, const struct amqp_value *v)
 {
-    if ((v->data.size == 0 && v->type != AMQP_UNSIGNED) || !has_capacity(c) ||
-        has_attribute(c, slice_from_text(name)))
+    if ((v->data.size == 0 && v->type != AMQP_UNSIGNED) ||
+        has_attribute(c, slice_from_text(name)) || !admit_attribute(c))
         return;
     if (c->text_buffer.size == 0)
         bytes_reserve(&c->text_buffer, 2 * NUMBER_BYTES);
@@ -403,6 +406,7 @@ read_amqp091(struct content *c, struct slice block)
             bytes_put_u8(&c->text_buffer, 0);
         }
     }
+    c->has_omitted = count == CONTENT_ATTRIBUTES && amqp091_attributes_next(&first_pass, &f);
     bytes_reserve(&c->text_buffer, count * NUMBER_BYTES);
     const char *json = (const char *)c->text_buffer.data;
     for (; count > 0 && amqp091_attributes_next(&second_pass, &f); count--) {
@@ -555,7 +559,7 @@ content_init_raw(struct content *c,
 static void
 add_label(struct content *c, struct slice name, struct slice label)
 {
-    if (label.size == 0 || !has_capacity(c) || has_attribute(c, name))
+    if (label.size == 0 || has_attribute(c, name) || !admit_attribute(c))
         return;
     add(c, name, label, ATTRIBUTE_TEXT);
     sort_by_name(c);

@@ -52,6 +52,7 @@ struct content {
     /* The converted attributes, sorted by name and without duplicates. */
     struct attribute *attributes;
     size_t attribute_count;
+    bool has_omitted; /* True if the message has more than CONTENT_ATTRIBUTES. */
     struct bytes body_buffer;
     struct bytes text_buffer;
 };

@@ -169,5 +169,5 @@ content_to_amqp091(struct content *c,
     amqp091_properties_put(out, &d.properties, new_headers);
     bytes_fini(&d.headers);
     bytes_fini(&d.reply_to);
-    return !d.has_omitted && c->attribute_count < CONTENT_ATTRIBUTES;
+    return !d.has_omitted && !c->has_omitted;
 }
