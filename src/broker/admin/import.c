@@ -670,7 +670,7 @@ place_binding(struct import *x,
             store_bookmark(x->b, x->queues[0], frame, at.sequence);
     } else {
         struct subscription_position old = sub->fields.position;
-        struct subscription_position position = import_position(topic, frame, at.sequence);
+        struct subscription_position position = import_position(sub, is_new, frame, at.sequence);
         bool continues = import_topic_continues(topic, &frame->topic);
         uint64_t next = (old.is_behind ? old.cursor : topic->topic->end).sequence;
         if (!is_new && (!continues || next >= at.sequence)) {

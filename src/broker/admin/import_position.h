@@ -27,11 +27,13 @@ bool import_can_read_later(const struct queue *q,
                            const struct import_frame *frame,
                            uint64_t now_ms);
 
-/* Returns the position in `topic` for the subscription of an IMPORT_BINDING frame whose next
+/* Returns the position for `sub`, the subscription of an IMPORT_BINDING frame, whose next
  * message has this sequence number. Its `missed` counts only the messages from there on that the
- * topic lacks. */
-struct subscription_position
-import_position(const struct queue *topic, const struct import_frame *frame, uint64_t sequence);
+ * topic lacks. is_new is true if this frame has created `sub`. */
+struct subscription_position import_position(const struct subscription *sub,
+                                             bool is_new,
+                                             const struct import_frame *frame,
+                                             uint64_t sequence);
 
 /* Returns true if q, whose topic is missing, must not get the message of an IMPORT_UNREAD frame
  * until that topic is imported. */

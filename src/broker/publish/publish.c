@@ -239,6 +239,8 @@ publish_explain(const struct broker *b,
 {
     if (code == FAILURE_TIME_RANGE)
         (void)publish_check_time(b, publish->deliver_at_ms, ret_late);
+    else if (failure_is_late_delay(code) && topic_is_exchange(lq->queue))
+        *ret_late = route_latest(b)->late;
     else if (failure_is_late_delay(code))
         (void)check_delay(b, lq, &publish->fields, ret_late);
 }
@@ -388,7 +390,8 @@ publish_check_capacity(const struct broker *b,
     const struct message_fields *f = &publish->fields;
     if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 || publish->allows_late_delay)
         return code;
-    return check_delay(b, lq, f, &late);
+    /* The route of an exchange has checked each queue. */
+    return topic_is_exchange(q) ? 0 : check_delay(b, lq, f, &late);
 }
 
 unsigned

@@ -449,7 +449,8 @@ keep_route(struct commit *x, uint32_t i)
     x->routes[i] = route_keep(x->b);
     x->copies += x->routes[i].count;
     x->route_steps += x->routes[i].steps;
-    x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
+    x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies +
+                     (x->routes[i].is_awaited ? MATCHES_BYTES : 0);
     return is_within_limits(x) ? 0 : FAILURE_TRANSACTION_SIZE;
 }
 

@@ -182,7 +182,8 @@ admitted_bytes(const struct broker *b, const struct subscription *sub)
     const struct tenant *t = q->tenant;
     uint64_t spare_bytes = memory_available(b, MEMORY_SPARE, t->account, q);
     uint64_t bytes = min_u64(spare_bytes, storage_quota_left(b, t));
-    if (!subscription_has_consumers(b, sub))
+    /* A delay queue has no consumers, but passes its messages on to those of other queues. */
+    if (!subscription_has_consumers(b, sub) && !queue_forwards(q))
         return bytes;
     /* Dead letters keep a subscription from urgent memory, but they do not feed its consumers. */
     if (!subscription_is_short(b, sub))

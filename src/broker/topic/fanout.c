@@ -6,7 +6,8 @@
  *   skips the message and later catches up from the archive.
  * - A MATCHES record lists the subscriptions whose filters match. Followers never evaluate a
  *   filter, so nodes with different versions of the matcher still have the same state.
- * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). */
+ * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). Its
+ *   PUBLISH record lists the subscriptions that will read the message from the overflow. */
 #include "broker/topic/fanout.h"
 
 #include "base/mem.h"
@@ -113,8 +114,17 @@ matches_filter(const struct broker *b, struct subscription *sub, struct filter_v
     return is_match;
 }
 
-/* Evaluates a message against the filter of each subscription that is not behind the
- * topic, and stores the results in lq->matches. Returns the work for which the publisher
+/* Returns true if a match of the subscription would reject the message (fanout_retention_secs()). */
+static bool
+must_reject_delay(const struct subscription *sub, const struct message_fields *f)
+{
+    uint64_t secs = sub->queue == NULL ? 0 : sub->queue->settings[SETTING_RETENTION_SECS];
+    return secs != 0 && f->delay_secs >= secs && !sub->fields.position.is_suspended &&
+           !name_is_subscriber(sub->fields.queue);
+}
+
+/* Evaluates a message against the filter of each subscription that could receive or reject it
+ * now, and stores the results in lq->matches. Returns the work for which the publisher
  * pays, in the steps of filter/view.h. A value above FILTER_STEPS_MAX means that the
  * evaluation stopped early and lq->matches is incomplete. */
 static uint64_t
@@ -138,7 +148,7 @@ match_filters(const struct broker *b,
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
             continue;
         prefetch_after(t, i);
-        if (sub->fields.position.is_behind)
+        if (sub->fields.position.is_behind && !must_reject_delay(sub, &fields))
             continue;
         if (matches_filter(b, sub, &view) && !subscriber_rejects_publisher(b, sub))
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
@@ -275,20 +285,8 @@ fanout_check(const struct broker *b,
     return 0;
 }
 
-static uint64_t
-route_retention_secs(const struct broker *b)
-{
-    uint64_t shortest_secs = UINT64_MAX;
-    for (uint32_t i = 0; i < route_latest(b)->count; i++) {
-        const struct queue *q = route_queue(b, i);
-        if (q != NULL && q->settings[SETTING_RETENTION_SECS] != 0)
-            shortest_secs = min_u64(shortest_secs, q->settings[SETTING_RETENTION_SECS]);
-    }
-    return shortest_secs == UINT64_MAX ? 0 : shortest_secs;
-}
-
-/* A subscription that is behind counts only if it has no filter, because its filter is evaluated
- * later.
+/* A subscription that is behind counts only if it has no filter, or if match_filters() has
+ * evaluated that filter.
  *
  * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
  * other queues. The retention of a suspended subscription never counts, because its grantor has
@@ -299,12 +297,10 @@ fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
     const struct topic *t = lq->queue->topic;
     uint64_t shortest_secs = UINT64_MAX;
     uint64_t longest_secs = 0;
-    if (topic_is_exchange(lq->queue))
-        return route_retention_secs(b);
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        bool is_receiver =
-            t->filter_slots[i] == TOPIC_UNFILTERED || subscription_is_selected(t, i, lq->matches);
+        unsigned slot = t->filter_slots[i];
+        bool is_receiver = slot == TOPIC_UNFILTERED || (lq->matches[slot / 8] >> slot % 8 & 1) != 0;
         if (!is_receiver && !sub->fields.position.is_behind)
             continue;
         const struct queue *q = subscription_destination(b->state, sub);
@@ -328,7 +324,7 @@ fanout_max_bytes(const struct queue *topic, unsigned count)
     uint64_t subscriptions = topic->topic->subscription_count;
     uint64_t list_bytes = MATCHES_BYTES;
     if (topic_is_exchange(topic))
-        list_bytes = ROUTE_ENTRY_BYTES * min_u64(topic->state->queue_count, LIMIT_ROUTE_QUEUES);
+        list_bytes += ROUTE_ENTRY_BYTES * min_u64(topic->state->queue_count, LIMIT_ROUTE_QUEUES);
     else if (subscriptions == 0)
         return 0;
     return subscriptions * (BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) +
@@ -421,6 +417,7 @@ fanout_publish(struct broker *b,
     struct queue *q = lq->queue;
     const struct topic *t = q->topic;
     uint8_t envelope[ENVELOPE_BYTES];
+    uint8_t awaiting[MATCHES_BYTES];
     struct record record;
     struct record_publish *p = &record.publish;
     bool is_exchange = topic_is_exchange(q);
@@ -452,6 +449,8 @@ fanout_publish(struct broker *b,
     p->fields.envelope_size = (uint16_t)p->envelope.size;
     uint64_t max_bytes = overflow_archive_max_bytes(b, q);
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
+    if (is_exchange && p->location.is_archived)
+        p->awaiting = route_awaiting(b, awaiting);
 
     batch_begin(b, p->fields.durability == 2);
     if (is_exchange)

@@ -50,7 +50,7 @@ void fanout_trim(struct broker *b, struct leader_queue *lq);
 
 /* Returns the shortest retention-secs of the queues that will receive a message, or 0 if none of
  * them has one. A JMS subscriber counts only if no other queue would retain the message for longer.
- * fanout_check() must just have evaluated the filters for the message. */
+ * fanout_check() must just have evaluated the filters for the message. lq must not be an exchange. */
 uint64_t fanout_retention_secs(const struct broker *b, const struct leader_queue *lq);
 
 #endif

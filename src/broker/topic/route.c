@@ -109,21 +109,37 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
         w->code = FAILURE_MOVING;
     if (topic->topic->routing.is_delayed && topic != w->start)
         delay_ms = bindings_delay_ms(&w->view);
-    struct route_destination next = {topic, delay_ms, 0, w->via};
+    struct route_destination next = {topic, delay_ms, .via = w->via};
     bytes_put(&w->r->topics, &next, sizeof next);
+}
+
+/* Returns 0, or an error code if the copy would expire during its delay. */
+static unsigned
+check_delay(const struct walk *w, struct route_destination to)
+{
+    const struct message_fields *f = &w->publish->fields;
+    const uint64_t *settings = to.queue->settings;
+    uint64_t delay_ms = max_u64(max_u64(to.delay_ms, 1000 * settings[SETTING_DELAY_SECS]),
+                                message_fields_ready_ms(f) - f->received_ms);
+    if (delay_ms == 0 || w->publish->allows_late_delay)
+        return 0;
+    return publish_check_lifetime(delay_ms, settings[SETTING_RETENTION_SECS],
+                                  f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, &w->r->latest.late);
 }
 
 /* Returns 0, or the error code for which only this queue cannot get the message. */
 static unsigned
-check_queue(const struct walk *w, const struct queue *q, uint32_t delay_ms)
+check_queue(const struct walk *w, struct route_destination to, const struct subscription *sub)
 {
-    const struct message_fields *f = &w->publish->fields;
-    struct late_delay late;
-    unsigned code = w->is_past_stop ? FAILURE_PAUSED : 0;
-    if (code == 0 && delay_ms > 0 && !w->publish->allows_late_delay)
-        code = publish_check_lifetime(delay_ms, q->settings[SETTING_RETENTION_SECS],
-                                      f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, &late);
-    return code != 0 ? code : publish_check_length(w->r->b, leader_queue_of(q), w->publish);
+    unsigned code = w->is_past_stop ? FAILURE_PAUSED : check_delay(w, to);
+    if (code != 0 || to.awaiting != 0)
+        return code;
+    code = publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);
+    /* Such a queue cannot page out, so its share of the memory is a length limit. */
+    if (code == 0 && queue_has_archive_backlog(to.queue) &&
+        !subscription_has_capacity(w->r->b, sub))
+        return FAILURE_QUEUE_MEMORY;
+    return code;
 }
 
 /* Returns the code of SEND_OVERFLOWED for a copy that q has rejected. See struct route_result. */
@@ -137,16 +153,16 @@ overflow_code(const struct queue *q, unsigned code)
 }
 
 static void
-add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subscription *sub)
+add_queue(struct walk *w, struct route_destination to, const struct subscription *sub)
 {
     struct router *r = w->r;
+    const struct queue *q = to.queue;
     if (!reach(w, q) || is_excluded(r->options, q))
         return;
-    unsigned code = check_queue(w, q, delay_ms);
-    /* Such a queue cannot page out, so its share of the memory is a length limit. */
-    if (code == 0 && queue_has_archive_backlog(q) && !subscription_has_capacity(r->b, sub))
-        code = FAILURE_QUEUE_MEMORY;
-    if (queue_is_fenced(q))
+    unsigned code = check_queue(w, to, sub);
+    if (code == 0 && to.awaiting != 0)
+        r->latest.is_awaited = true;
+    else if (queue_is_fenced(q))
         w->code = FAILURE_MOVING;
     else if (code == 0)
         w->code = publish_check_space(r->b, leader_queue_of(q), w->tenant, w->publish);
@@ -157,9 +173,9 @@ add_queue(struct walk *w, struct queue *q, uint32_t delay_ms, const struct subsc
     /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
     if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
         r->latest.full_code = code;
-    struct route_destination destination = {q, delay_ms, code, 0};
-    bytes_put(&r->destinations, &destination, sizeof destination);
-    r->latest.copies += code == 0;
+    to.code = code;
+    bytes_put(&r->destinations, &to, sizeof to);
+    r->latest.copies += code == 0 && to.awaiting == 0;
     if (++r->latest.count > LIMIT_ROUTE_QUEUES)
         w->code = FAILURE_ROUTE_SIZE;
 }
@@ -189,7 +205,7 @@ go_to(struct walk *w, struct route_destination to, const struct subscription *su
     if (!w->is_past_stop && (is_stopped || (to.queue->topic == NULL && is_exposed(w, to.queue))))
         bytes_put(&w->r->stopped, &to, sizeof to);
     else if (to.queue->topic == NULL)
-        add_queue(w, to.queue, to.delay_ms, sub);
+        add_queue(w, to, sub);
     else
         add_topic(w, to.queue, to.delay_ms);
 }
@@ -201,11 +217,13 @@ follow(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
 {
     const struct subscription_position *position = &sub->fields.position;
     bool is_stopped = position->is_paused || grants_await_suspension(w->r->b, sub);
-    if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind))
-        w->r->latest.is_awaited |= reach(w, sub->queue) && !is_excluded(w->r->options, sub->queue);
-    else
-        go_to(w, (struct route_destination){subscription_receiver(sub), delay_ms, 0, 0}, sub,
-              is_stopped);
+    struct route_destination to = {subscription_receiver(sub), .delay_ms = delay_ms};
+    if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind)) {
+        to.awaiting = (uint16_t)(sub->fields.slot + 1);
+        add_queue(w, to, sub);
+    } else {
+        go_to(w, to, sub, is_stopped);
+    }
 }
 
 /* Charges work to the walk. Returns false if the walk must end. */
@@ -245,7 +263,8 @@ visit(struct walk *w, struct route_destination at, size_t number)
     w->via = number;
     if (!has_match && t->routing.alternate.size > 0)
         go_to(w,
-              (struct route_destination){exchange_alternate(w->r->b, at.queue), at.delay_ms, 0, 0},
+              (struct route_destination){exchange_alternate(w->r->b, at.queue),
+                                         .delay_ms = at.delay_ms},
               NULL, grants_deny_alternate(w->r->b, at.queue));
     (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
 }
@@ -350,7 +369,7 @@ struct queue *
 route_queue(const struct broker *b, uint32_t i)
 {
     const struct route_destination *d = destination_at(b->router, i);
-    return d->code == 0 ? d->queue : NULL;
+    return d->code == 0 && d->awaiting == 0 ? d->queue : NULL;
 }
 
 bool
@@ -375,7 +394,7 @@ route_log(struct broker *b, struct leader_queue *lq)
     bytes_clear(&r->encoded);
     for (uint32_t i = 0; i < r->latest.count; i++) {
         const struct route_destination *d = destination_at(r, i);
-        if (d->code != 0)
+        if (route_queue(b, i) == NULL)
             continue;
         route_entry_put(&r->encoded, (struct route_entry){d->queue->number, d->delay_ms});
         order = max_u64(order, d->queue->next_order);
@@ -389,6 +408,22 @@ route_log(struct broker *b, struct leader_queue *lq)
     topic_set_route(lq->queue->topic, record.route);
     batch_add(b, lq, &record);
     return order;
+}
+
+struct slice
+route_awaiting(const struct broker *b, uint8_t *out)
+{
+    size_t size = 0;
+    memset(out, 0, MATCHES_BYTES);
+    for (uint32_t i = 0; i < b->router->latest.count; i++) {
+        const struct route_destination *d = destination_at(b->router, i);
+        if (d->code != 0 || d->awaiting == 0)
+            continue;
+        unsigned slot = d->awaiting - 1u;
+        out[slot / 8] |= (uint8_t)(1u << slot % 8);
+        size = max_u64(size, slot / 8 + 1);
+    }
+    return slice_of(out, size);
 }
 
 struct route

@@ -34,8 +34,8 @@ subscription_destination(const struct state *s, const struct subscription *sub)
 
 /* While a subscription's queue is missing, its messages go to a fallback queue, which other
  * subscriptions may use too. Such a copy therefore needs an id of its own, even with
- * FORM_NATIVE. So does a copy from the overflow of an exchange: if its binding was added meanwhile,
- * the queue may already have the message through another exchange. */
+ * FORM_NATIVE. So does a copy from the overflow of an exchange: after a restore,
+ * the queue may already have the message through another binding. */
 struct uuid
 subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id)
 {
@@ -242,6 +242,10 @@ subscription_wants(struct subscription *sub,
     if (replay != NULL && replay->key_size > 0 &&
         !slice_equal(publish->key, slice_of(replay->key, replay->key_size)))
         return false;
+    unsigned slot = sub->fields.slot;
+    if (topic_is_exchange(sub->topic) && replay == NULL)
+        return slot / 8 < publish->awaiting.size &&
+               (publish->awaiting.data[slot / 8] >> slot % 8 & 1) != 0;
     if (sub->fields.options.language == FILTER_NONE)
         return true;
     struct envelope envelope = envelope_read(publish->envelope);

@@ -1,5 +1,7 @@
 /* Tests publishes through exchanges, and the results of their sends. */
+#include "broker/admin/import_position.h"
 #include "broker/admin/metadata.h"
+#include "broker/api/declare.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/topic/exchanges.h"
@@ -9,7 +11,9 @@
 #include "rpc/transaction.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/support/routed_requests.h"
 #include "tests/unit/broker/support/segment_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -22,6 +26,7 @@ static struct news n;
 static struct world *const w = &n.w;
 static struct transaction *t; /* The request that the test is building. */
 static struct bytes headers;
+static struct late_delay last_late;
 static unsigned last_code; /* The error code of the last request, or of its last send. */
 
 static void
@@ -103,6 +108,8 @@ commit(void)
     ck_assert_pstr_eq(world_check(w), NULL);
     for (struct rpc_msg *rpc; (rpc = world_rpc(w, &outgoing)) != NULL; rpc_free(rpc)) {
         const struct request *r = (const void *)rpc;
+        if (rpc->kind == RPC_TRANSACTION && failure_is_late_delay(r->reply.code))
+            last_late = r->reply.late;
         if (rpc->kind != RPC_TRANSACTION || (last_code = r->reply.code) != 0)
             continue;
         for (uint32_t i = 0; i < r->transaction->send_count; i++) {
@@ -303,6 +310,7 @@ START_TEST(only_the_copies_behind_a_delayed_exchange_are_delayed)
     add(X, "k");
     add(Z, "other");
     ck_assert_str_eq(commit(), "SSU");
+    (void)news_check_snapshot(&n); /* The copies of one message have different delays. */
     ck_assert_uint_eq(leader_queue_of(news_queue(&n, "out"))->delayed, 0);
     world_tick(w, 1499);
     ck_assert_uint_eq(leader_queue_of(world_queue(w))->delayed, _i < 2 ? 2 : 0);
@@ -517,6 +525,114 @@ START_TEST(a_catch_up_does_not_repeat_the_id_of_a_paged_out_message)
 }
 END_TEST
 
+START_TEST(a_catch_up_uses_the_bindings_at_the_time_of_each_publish)
+{
+    struct binding_spec first = routed_binding("x", "demo", "1");
+    declare(Z, "fanout", NULL, NULL);
+    bind_to(X, Z, "2");
+    bind_to(Z, "demo", "");
+    bind_to(X, "demo", "1");
+    bind_to(X, "out", "3");
+    set_paused(X, "demo", true);
+    set_paused(X, "out", true);
+    t->is_plain_publish = _i == 0;
+    add(X, "1");
+    add(X, "2");
+    add(X, "3");
+    ck_assert_str_eq(commit(), "SSS");
+    bind_to(X, "demo", "2");
+    bind_to(X, "demo", "3");
+    ck_assert_uint_eq(exchange_unbind(w->b, &first), 0);
+    world_commit(w);
+    world_fail_over(w);
+    set_paused(X, "demo", false);
+    set_paused(X, "out", false);
+    news_advance(&n, 5);
+    ck_assert_str_eq(bodies("demo"), "21");
+    ck_assert_str_eq(bodies("out"), "3");
+}
+END_TEST
+
+/* Bit 0 of _i pauses the binding, and bit 1 takes the delay from the queue. */
+START_TEST(only_a_queue_whose_retention_ends_during_the_delay_rejects_the_message)
+{
+    declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
+    bind_to(Z, "demo", "");
+    bind_to(Z, "out", "");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    set_paused(Z, "demo", _i % 2 == 1);
+    if (_i < 2)
+        amqp091_put_integer(&headers, "x-delay", 60000);
+    else
+        news_set(&n, "demo", SETTING_DELAY_SECS, 60);
+    add(Z, "1");
+    ck_assert_str_eq(commit(), "O");
+    ck_assert_uint_eq(last_code, FAILURE_DELAY_RETENTION);
+    t->has_send_results = false;
+    add(Z, "2");
+    ck_assert_str_eq(commit(), "");
+    ck_assert(last_late.delay_ms == 60000 && last_late.lifetime_ms == 60000);
+    set_paused(Z, "demo", false);
+    news_advance(&n, 5);
+    ck_assert_str_eq(bodies("demo"), "");
+    ck_assert_str_eq(bodies("out"), "1");
+}
+END_TEST
+
+START_TEST(the_retention_behind_a_paused_filter_of_an_ordinary_topic_counts_if_it_matches)
+{
+    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
+    bind_to(Z, "demo", "2");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    set_paused(Z, "demo", true);
+    add(Z, "1");
+    add(Z, "2");
+    t->sends[0].publish.fields.delay_secs = t->sends[1].publish.fields.delay_secs = 60;
+    ck_assert_str_eq(commit(), "SF");
+    ck_assert_uint_eq(last_code, FAILURE_DELAY_RETENTION);
+}
+END_TEST
+
+START_TEST(a_delay_queue_catches_up_although_the_overflow_has_used_up_its_quota)
+{
+    uint64_t count = 0;
+    struct api_request *r = routed_queue("delay", "", "demo");
+    declaration_set(r, SETTING_MESSAGE_TTL_MS, 0);
+    tenant_set_key(w, "app", 1u << 20);
+    tenant_act_as(w, "app");
+    ck_assert_uint_eq(declare_execute(w->b, r), 0);
+    rpc_free(&r->rpc);
+    bind_to(X, "delay", "#");
+    set_paused(X, "delay", true);
+    while (tenant_send(w, "app", X, 100000, NULL) == 0)
+        count++;
+    set_paused(X, "delay", false);
+    news_advance(&n, 50);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, count);
+}
+END_TEST
+
+/* In case 1, the backup precedes the second message. In case 2, the binding had another slot. */
+START_TEST(an_imported_binding_reads_an_overflow_only_with_the_slot_that_it_had_there)
+{
+    const struct queue *x = news_queue(&n, X);
+    bind_to(X, "demo", "#");
+    set_paused(X, "demo", true);
+    add(X, "1");
+    add(X, "2");
+    ck_assert_str_eq(commit(), "SS");
+    const struct import_frame frame = {.binding.slot = _i == 2,
+                                       .topic = {.origin_ms = import_origin_ms(x),
+                                                 .created_ms = x->created_ms,
+                                                 .end_sequence = _i == 1 ? 2 : 3,
+                                                 .last_ms = x->topic->last_ms}};
+    struct subscription_position p =
+        import_position(news_subscription(&n, "demo"), true, &frame, 1);
+    ck_assert_uint_eq(p.cursor.sequence, _i == 0 ? 1 : 3);
+    ck_assert_uint_eq(p.missed, _i == 0 ? 0 : 2);
+}
+END_TEST
+
 START_TEST(a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one)
 {
     struct schedule_fields f = {
@@ -577,6 +693,14 @@ suite_route(void)
     tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
     tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
     tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
+    tcase_add_loop_test(c, a_catch_up_uses_the_bindings_at_the_time_of_each_publish, 0, 2);
+    tcase_add_loop_test(c, only_a_queue_whose_retention_ends_during_the_delay_rejects_the_message,
+                        0, 4);
+    tcase_add_test(c,
+                   the_retention_behind_a_paused_filter_of_an_ordinary_topic_counts_if_it_matches);
+    tcase_add_test(c, a_delay_queue_catches_up_although_the_overflow_has_used_up_its_quota);
+    tcase_add_loop_test(
+        c, an_imported_binding_reads_an_overflow_only_with_the_slot_that_it_had_there, 0, 3);
     tcase_add_test(c, a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one);
     tcase_add_loop_test(c, a_declared_overflow_does_not_hide_the_limit_of_an_operator, 0, 3);
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
