@@ -116,6 +116,8 @@ struct leader_queue {
     bool has_copied;
     /* True while messages beyond a length limit remain to be dropped (broker/delivery/trim.h). */
     bool has_surplus;
+    /* True if a skipped dead letter may wait for a stopped binding (broker/delivery/forward.h). */
+    bool awaits_binding;
     uint32_t unresponsive; /* The number of clients with is_unresponsive. */
     /* The position in the queue's leases at which authz_enforce_leases() continues. It
      * consists of the expiry time of a lease and the order number of its message. */

@@ -61,9 +61,9 @@ struct memory_admission {
     /* The earlier sends of the transaction that is being checked, which count as stored. Zero at
      * any other time. */
     struct memory_charge pending;
-    /* True while a publish is checked that replaces a stored message, for destinations that have
-     * almost nothing to deliver. Nobody could free space without it, so it has the need
-     * MEMORY_PROGRESS, and neither max-stored-bytes nor the disk's limits apply. */
+    /* True while a publish is checked that replaces a stored message. It has the need
+     * MEMORY_PROGRESS, and the limits of broker/publish/successor.c take the place of
+     * max-stored-bytes and the disk's limits. */
     bool is_for_progress;
 };
 

@@ -254,8 +254,9 @@ unused_left_ms(const struct broker *b, const struct leader_queue *lq)
     if (!get_number(lq->queue, METADATA_EXPIRES_MS, &expires_ms))
         return NEVER;
     uint64_t rest_ms = excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms);
-    /* A delay queue keeps its messages even while their destination is full. */
-    if (rest_ms == 0 && (lq->forwarder != NULL || temporary_awaits_forwarding(b, lq)) &&
+    /* A delay queue keeps its messages even while their destination is full or paused. */
+    if (rest_ms == 0 &&
+        (lq->forwarder != NULL || lq->awaits_binding || temporary_awaits_forwarding(b, lq)) &&
         linger(b, lq->lifetime))
         return CHECK_MS / 4;
     return min_u64(rest_ms, DAY_MS);

@@ -67,8 +67,10 @@ static void
 spill(struct broker *b, struct leader_queue *lq)
 {
     struct forwarder *f = lq->forwarder;
-    if (f->pass == PASS_RETRY)
+    if (f->pass == PASS_RETRY) {
+        lq->awaits_binding = true; /* The pass has not seen all skipped messages. */
         retry_later(b, lq);
+    }
     for (size_t at = f->done_bytes; at < f->listed.size; at += UUID_SIZE) {
         struct uuid before;
         memcpy(&before, f->listed.data + at, UUID_SIZE);
@@ -112,6 +114,7 @@ forward_retry(struct broker *b, struct leader_queue *lq)
         retry_later(b, lq);
         return;
     }
+    lq->awaits_binding = false;
     f->pass = PASS_RETRY;
     f->seen = (struct uuid){{0}};
 }
@@ -153,7 +156,8 @@ examine(struct attempt *a, const struct message *m)
 {
     a->id = m->id;
     a->verdict = successor_admit(a->b, m, &a->successor);
-    if (a->verdict == SUCCESSOR_UNROUTABLE)
+    a->lq->awaits_binding |= a->verdict == SUCCESSOR_PAUSED;
+    if (a->verdict == SUCCESSOR_UNROUTABLE || a->verdict == SUCCESSOR_PAUSED)
         retry_later(a->b, a->lq);
 }
 
@@ -263,6 +267,7 @@ forward_step(struct broker *b, struct leader_queue *lq)
     } else {
         timer_cancel(b, timer);
         forward_drop(lq);
-        temporary_forwarded(lq);
+        if (!lq->awaits_binding)
+            temporary_forwarded(lq);
     }
 }

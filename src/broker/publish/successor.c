@@ -5,17 +5,24 @@
 #include "broker/publish/publish.h"
 #include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
+#include "broker/tenant/storage_quota.h"
+#include "broker/topic/overflow.h"
 #include "broker/topic/route.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/to_amqp091.h"
 #include "queue/forward_fields.h"
 
 /* A destination with fewer messages than this may be waiting for the successor. */
-#define STARVED_MESSAGES 16
+#define STARVED_MESSAGES  16
+/* The parts of its storage quota that a tenant can reach by successors with one copy, and by those
+ * that multiply. */
+#define MOVE_PERCENT      150
+#define GROWTH_PERCENT    200
+#define SMALL_DEATH_BYTES 2048 /* Added headers up to this size do not count as growth. */
 /* The properties must fit in one content header frame, together with x-delivery-count. */
-#define BLOCK_MAX_BYTES  131000
+#define BLOCK_MAX_BYTES   131000
 /* Forwarding may overdraw a rate quota by this time, so that publishers cannot starve it. */
-#define OVERDRAFT_MS     500
+#define OVERDRAFT_MS      500
 
 /* The values of `reason` in x-death. Dead letters with other reasons are not forwarded. */
 static const char *const REASONS[DEAD_REASONS] = {
@@ -33,10 +40,13 @@ struct survey {
     const struct publish_fields *publish;
     struct amqp091_trail trail;
     uint32_t destinations;
-    uint64_t max_messages; /* The most messages in one destination. */
-    uint64_t last_dead;    /* The number of dead letters in the last destination. */
-    bool is_oversized;     /* True if the message would not fit in a destination that was empty. */
-    bool is_exposed;       /* See grants_would_expose(). */
+    /* The destinations that accept any number of copies without an ack, as dead letters. */
+    uint32_t unbounded;
+    uint64_t max_alive; /* The most messages in one destination, without its dead letters. */
+    uint64_t max_dead;
+    size_t death_bytes; /* The size of the headers that forwarding has added. */
+    bool is_oversized;  /* True if the message would not fit in a destination that was empty. */
+    bool is_exposed;    /* See grants_would_expose(). */
 };
 
 static struct slice
@@ -57,16 +67,24 @@ is_on_trail(const struct amqp091_trail *trail, unsigned from, const struct queue
     return false;
 }
 
+static void
+add_destination(struct survey *v, const struct queue *q)
+{
+    v->is_exposed |= grants_would_expose(v->b, v->grant, v->from->name, q->name);
+    v->destinations++;
+    v->unbounded += queue_forwards(q) || q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 ||
+                    q->counts.dead >= STARVED_MESSAGES;
+    v->max_alive = max_u64(v->max_alive, q->counts.messages - q->counts.dead);
+    v->max_dead = max_u64(v->max_dead, q->counts.dead);
+}
+
 static bool
 excludes_cb(void *ctx, const struct queue *q)
 {
     struct survey *v = ctx;
     if (is_on_trail(&v->trail, 0, q))
         return true;
-    v->is_exposed |= grants_would_expose(v->b, v->grant, v->from->name, q->name);
-    v->destinations++;
-    v->max_messages = max_u64(v->max_messages, q->counts.messages);
-    v->last_dead = q->counts.dead;
+    add_destination(v, q);
     v->is_oversized |=
         v->publish->body->size + MESSAGE_COST_BYTES > q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
         (q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_REJECT &&
@@ -74,56 +92,80 @@ excludes_cb(void *ctx, const struct queue *q)
     return false;
 }
 
-/* A single destination may be full of its own dead letters, for example in a retry loop. With more
- * destinations those count, because the copies could otherwise multiply beyond every quota. */
-static bool
-is_starved(const struct survey *v)
+/* Adds the subscriptions of an ordinary topic, which does not call excludes_cb(). One that is behind
+ * evaluates its filter later, so it may get any message. */
+static void
+add_subscriptions(struct survey *v, const struct leader_queue *to)
 {
-    return v->destinations > 0 &&
-           v->max_messages - (v->destinations == 1 ? v->last_dead : 0) < STARVED_MESSAGES;
+    const struct topic *t = to->queue->topic;
+    work_charge(v->b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        const struct queue *q = subscription_destination(v->b->state, sub);
+        if (sub->fields.position.is_behind)
+            v->is_exposed |=
+                grants_would_expose(v->b, v->grant, v->from->name, subscription_queue_name(sub));
+        else if (q != NULL && subscription_is_selected(t, i, to->matches))
+            add_destination(v, q);
+    }
 }
 
-/* An ordinary topic does not call excludes_cb(), so all of its subscriptions count here. */
-static bool
-is_exposed_by_topic(const struct survey *v, const struct queue *to)
+static struct route_result
+route(const struct successor *s, struct survey *v, bool is_for_progress)
 {
-    uint32_t count = to->topic == NULL || topic_is_exchange(to) ? 0 : to->topic->subscription_count;
-    work_charge(v->b, WORK_VISIT_STEPS * count);
-    for (uint32_t i = 0; i < count; i++) {
-        const struct subscription *sub = to->topic->subscriptions[i];
-        const struct queue *q = subscription_destination(v->b->state, sub);
-        if (grants_would_expose(v->b, v->grant, v->from->name,
-                                q != NULL ? q->name : subscription_queue_name(sub)))
-            return true;
-    }
-    return false;
+    const struct route_options options = {
+        .allows_internal = true, .excludes_cb = excludes_cb, .ctx = v};
+    v->destinations = v->unbounded = 0;
+    v->b->memory.is_for_progress = is_for_progress;
+    struct route_result r = route_admit(v->b, s->to, s->tenant, &s->publish, &options);
+    v->b->memory.is_for_progress = false;
+    if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
+        return r;
+    add_subscriptions(v, s->to);
+    if (v->destinations == 0 && overflow_archive_max_bytes(v->b, s->to->queue) == 0)
+        r.result = SEND_UNROUTABLE;
+    return r;
+}
+
+/* Returns true if a successor may be published although the ordinary admission has failed with
+ * `code` (decision 222). Sets s->keeps_account. */
+static bool
+may_overdraw(struct successor *s, const struct survey *v, unsigned code)
+{
+    const struct broker *b = v->b;
+    const struct queue *to = s->to->queue;
+    bool is_archived = to->topic != NULL && overflow_archive_max_bytes(b, to) > 0;
+    if (code == FAILURE_QUOTA_STORED_BYTES && v->destinations == 1 && !is_archived &&
+        !memory_is_short(b) && storage_quota_is_within(b, s->tenant, to, MOVE_PERCENT))
+        return true;
+    if (v->max_alive >= STARVED_MESSAGES)
+        return false;
+    if (storage_quota_is_within(b, s->tenant, to, GROWTH_PERCENT))
+        return true;
+    s->keeps_account = true;
+    return !is_archived && v->unbounded <= 1 &&
+           (v->death_bytes <= SMALL_DEATH_BYTES || v->max_dead < STARVED_MESSAGES);
 }
 
 static enum successor_verdict
 admit(struct broker *b, struct successor *s, struct survey *v)
 {
-    const struct route_options options = {
-        .allows_internal = true, .excludes_cb = excludes_cb, .ctx = v};
     if (publish_check_size(s->to->queue, &s->publish) != 0 ||
-        s->publish.fields.attributes_size > BLOCK_MAX_BYTES || is_exposed_by_topic(v, s->to->queue))
+        s->publish.fields.attributes_size > BLOCK_MAX_BYTES)
         return SUCCESSOR_UNROUTABLE;
     publish_apply_defaults(b, s->to->queue, &s->publish);
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
-    struct route_result r = route_admit(b, s->to, s->tenant, &s->publish, &options);
-    if (r.result == SEND_FAILED) {
-        v->destinations = 0;
-        b->memory.is_for_progress = true;
-        r = route_admit(b, s->to, s->tenant, &s->publish, &options);
-        b->memory.is_for_progress = false;
-        if (r.result == SEND_STORED && !is_starved(v))
-            return SUCCESSOR_WAITS;
-    }
+    const struct route_result ordinary = route(s, v, false);
+    const struct route_result r = ordinary.result == SEND_FAILED ? route(s, v, true) : ordinary;
     if (r.result == SEND_STORED && !v->is_exposed)
-        return SUCCESSOR_ADMITTED;
-    bool is_final = v->is_exposed || r.result == SEND_UNROUTABLE || v->is_oversized ||
-                    r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
-                    r.code == FAILURE_REQUEST_SIZE || failure_is_late_delay(r.code);
-    return is_final ? SUCCESSOR_UNROUTABLE : SUCCESSOR_WAITS;
+        return ordinary.result == SEND_STORED || may_overdraw(s, v, ordinary.code)
+                   ? SUCCESSOR_ADMITTED
+                   : SUCCESSOR_WAITS;
+    if (v->is_exposed || r.result == SEND_UNROUTABLE || v->is_oversized ||
+        r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
+        r.code == FAILURE_REQUEST_SIZE || failure_is_late_delay(r.code))
+        return SUCCESSOR_UNROUTABLE;
+    return r.code == FAILURE_PAUSED ? SUCCESSOR_PAUSED : SUCCESSOR_WAITS;
 }
 
 /* Copies m with a new address and further headers. A copy that would lose attributes is
@@ -209,13 +251,13 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
                             .publish = &ret->publish};
     struct bytes headers = {0};
     enum successor_verdict verdict = SUCCESSOR_WAITS;
-    /* Ordinary topics and bindings that catch up ignore excludes_cb, so their cycles end here. An
-     * operator's redrive is no cycle. */
+    /* Ordinary topics ignore excludes_cb, so their cycles end here. A redrive is no cycle. */
     if (!amqp091_put_death(&headers, &old, &death, &survey.trail) ||
         (m->delivery.renewed_secs == 0 && is_on_trail(&survey.trail, 1, q)))
         verdict = SUCCESSOR_UNROUTABLE;
     else
         verdict = build(m, &address, slice_of(headers.data, headers.size), &ret->publish);
+    survey.death_bytes = headers.size;
     if (verdict == SUCCESSOR_ADMITTED)
         verdict = admit(b, ret, &survey);
     if (verdict == SUCCESSOR_ADMITTED && old.is_forwarded &&
@@ -232,11 +274,12 @@ successor_publish(struct broker *b, struct message *m, struct successor *s)
 {
     struct leader_queue *from = leader_queue_of(m->queue);
     const struct record_message fields = {.id = m->id, .removal = REMOVED_MOVED};
+    const struct tenant original = {.account = m->fields.account};
     uint64_t batch;
     batch_pin(b);
     message_remove(b->state, m, REMOVED_MOVED);
     batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
-    (void)publish_message(b, s->to, s->tenant, &s->publish, &batch);
+    (void)publish_message(b, s->to, s->keeps_account ? &original : s->tenant, &s->publish, &batch);
     batch_unpin(b);
     s->to->used_ms = b->clock.time_ms;
     if (s->to->queue->topic == NULL)

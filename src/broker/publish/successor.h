@@ -3,8 +3,9 @@
  *
  * The successor is an AMQP 0-9-1 message, whatever the protocol of the original was. It is
  * published with the permissions of the queue's grantor (broker/tenant/grants.h), and is charged to
- * that key. It passes the ordinary admission. Only the first successor of a message is exempt from
- * the rate quotas, because loops and fan-out can turn one publish into any number. */
+ * that key. Decision 222 describes how far it may exceed the ordinary admission. Only the first
+ * successor of a message is exempt from the rate quotas, because loops and fan-out can turn one
+ * publish into any number. */
 #ifndef HF_BROKER_SUCCESSOR_H
 #define HF_BROKER_SUCCESSOR_H
 
@@ -16,6 +17,7 @@ struct message;
 enum successor_verdict {
     SUCCESSOR_ADMITTED,
     SUCCESSOR_WAITS,      /* A destination is full or is moving, or space is short. */
+    SUCCESSOR_PAUSED,     /* A destination is behind a stopped binding. */
     SUCCESSOR_UNROUTABLE, /* The message has no permitted destination that can ever accept it. */
     SUCCESSOR_NONE,       /* The message is corrupt, or an operator has dead-lettered it. */
 };
@@ -23,6 +25,7 @@ enum successor_verdict {
 struct successor {
     struct leader_queue *to; /* A queue or topic. */
     struct tenant *tenant;
+    bool keeps_account; /* If set, the original's account is charged instead of `tenant`. */
     struct publish_fields publish;
 };
 

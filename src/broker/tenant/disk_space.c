@@ -145,6 +145,12 @@ exceeds_share(const struct broker *b, const struct queue *q, uint64_t size_bytes
 }
 
 bool
+disk_space_is_within_share(const struct broker *b, const struct queue *q, uint64_t size_bytes)
+{
+    return !b->is_full && !exceeds_share(b, q, size_bytes);
+}
+
+bool
 disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes)
 {
     const struct topic *t = q->topic;

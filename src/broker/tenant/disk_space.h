@@ -70,6 +70,9 @@ struct disk_budget {
  * if it is unknown. The space that the next snapshot needs does not count as free. */
 uint64_t disk_space_free_bytes(const struct broker *b, const struct queue *q);
 
+/* Returns true if the disks of q are not full, and size_bytes are within a tenant's share. */
+bool disk_space_is_within_share(const struct broker *b, const struct queue *q, uint64_t size_bytes);
+
 /* Returns the size up to which the queue or topic q counts as small, or UINT64_MAX if
  * the free space is unknown. A small queue or topic may use part of the margin that is
  * reserved for the Raft log, so it still accepts publishes when all other space is

@@ -30,6 +30,17 @@ storage_quota_left_to_deliver(const struct broker *b, const struct tenant *t)
     return excess_u64(max_bytes, account_memory_bytes(a) + a->bytes[ACCOUNT_BACKLOG]);
 }
 
+bool
+storage_quota_is_within(const struct broker *b,
+                        const struct tenant *t,
+                        const struct queue *q,
+                        unsigned percent)
+{
+    uint64_t limit = quota_get(&t->quotas, QUOTA_STORED_BYTES);
+    uint64_t bytes = account_stored_bytes(account_of(b, t)) * 100 / percent;
+    return (limit > QUOTA_MAX || bytes <= limit) && disk_space_is_within_share(b, q, bytes);
+}
+
 unsigned
 storage_quota_check_disk(const struct broker *b,
                          struct tenant *t,

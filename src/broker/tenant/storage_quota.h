@@ -24,6 +24,13 @@ uint64_t storage_quota_left(const struct broker *b, const struct tenant *t);
  * also be exceeded by a quarter, or by the largest possible message. */
 uint64_t storage_quota_left_to_deliver(const struct broker *b, const struct tenant *t);
 
+/* Returns true if the tenant uses at most this percentage of its max-stored-bytes, and of its share
+ * of the disks of q. */
+bool storage_quota_is_within(const struct broker *b,
+                             const struct tenant *t,
+                             const struct queue *q,
+                             unsigned percent);
+
 /* Returns 0 if the tenant's share of the disk has space for durable messages of cost_bytes in q.
  * Otherwise counts the rejection for the tenant and returns FAILURE_NO_DISK_SPACE. */
 unsigned storage_quota_check_disk(const struct broker *b,

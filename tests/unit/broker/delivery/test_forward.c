@@ -10,6 +10,7 @@
 #include "broker/topic/exchanges.h"
 #include "broker/topic/topics.h"
 #include "encoding/amqp091_death.h"
+#include "protocol/content/content.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/routed_requests.h"
@@ -220,12 +221,194 @@ START_TEST(a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains)
         continue;
     broker_set_disk_space(w.b, _i != 2);
     run_for(200, 10);
-    ck_assert_uint_eq(demo()->counts.messages, 16);
+    ck_assert_uint_eq(demo()->counts.messages, _i == 1 ? count : 16);
     for (unsigned round = 0; round < 100 && count > 0; round++) {
         count -= consume(10).count;
         run_for(300, 50);
     }
     ck_assert_uint_eq(count, 0);
+}
+END_TEST
+
+#define QUOTA_BYTES (1u << 20)
+
+static uint64_t
+stored_bytes(const char *key)
+{
+    return account_stored_bytes(account_find(&w.state->accounts, tenant_named(&w, key)->account));
+}
+
+static void
+create_ordinary(const char *name)
+{
+    struct queue_spec spec;
+    world_spec(&spec, name);
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+}
+
+static void
+pause_binding(const char *topic, const char *queue, bool is_paused)
+{
+    broker_set_paused(w.b, subscription_find(named(topic), slice_from_text(queue)), is_paused);
+}
+
+/* Each round adds a copy: in a second retry queue, an overflow or an archive. */
+START_TEST(a_retry_loop_that_multiplies_stops_at_twice_the_quota)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    tenant_set_key(&w, "app", QUOTA_BYTES);
+    if (_i == 2)
+        create_ordinary("x");
+    ck_assert_uint_eq(declare_as("app", routed_queue("work", "x", NULL)), 0);
+    ck_assert_uint_eq(declare_as("app", expiring("a", "", "work", 0)), 0);
+    ck_assert_uint_eq(declare_as("app", expiring("b", "", "work", 0)), 0);
+    bind_fanout("x", "a");
+    bind_fanout("x", "b");
+    pause_binding("topics/x", "b", _i > 0);
+    ck_assert_uint_eq(tenant_send(&w, "app", "work", 60000, NULL), 0);
+    for (unsigned round = 0; round < 150; round++) {
+        while (waiting_first(named("work")) != NULL)
+            dead_letter(waiting_first(named("work")), DEAD_NACK);
+        tick(20);
+        ck_assert_uint_lt(stored_bytes("app"), 2 * QUOTA_BYTES + 130000);
+    }
+    ck_assert_uint_gt(stored_bytes("app"), QUOTA_BYTES / 2);
+}
+END_TEST
+
+START_TEST(a_retry_loop_that_multiplies_does_not_fill_the_disk)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", "x", NULL));
+    declare(expiring("a", "", "work", 0));
+    bind_fanout("x", "a");
+    bind_fanout("x", "demo");
+    pause_binding("topics/x", "demo", true);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(w.b, kind, (struct disk_space){2000000, 1000000});
+    publish(&w, (struct publication){.queue = "work", .size_bytes = 20000});
+    for (unsigned round = 0; round < 300; round++) {
+        if (waiting_first(named("work")) != NULL)
+            dead_letter(waiting_first(named("work")), DEAD_NACK);
+        tick(20);
+    }
+    ck_assert_uint_lt(topic_archive_bytes(named("topics/x")->topic), 1000000);
+}
+END_TEST
+
+START_TEST(two_keys_cannot_evade_their_quotas_by_forwarding)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    tenant_set_key(&w, "app", QUOTA_BYTES);
+    tenant_set_key(&w, "sender", QUOTA_BYTES);
+    ck_assert_uint_eq(declare_as("app", expiring("a", "", "b", 0)), 0);
+    ck_assert_uint_eq(declare_as("app", expiring("b", "", "missing", 0)), 0);
+    for (unsigned i = 0; tenant_send(&w, "sender", "a", 60000, NULL) == 0; i++) {
+        ck_assert_uint_lt(i, 55);
+        run_for(60, 20);
+    }
+    ck_assert_uint_eq(named("a")->counts.messages, 0);
+}
+END_TEST
+
+/* The destination is a longer delay queue, or a subscription of an ordinary topic. */
+START_TEST(a_delay_queue_at_its_quota_forwards_to_any_destination)
+{
+    uint64_t count = 0;
+    begin(0, 0, KEY_MODE_NONE);
+    tenant_set_key(&w, "app", QUOTA_BYTES);
+    if (_i == 1)
+        create_ordinary("x");
+    ck_assert_uint_eq(declare_as("app", expiring("delay", "x", NULL, 100)), 0);
+    ck_assert_uint_eq(declare_as("app", expiring("longer", "", "demo", 3600000)), 0);
+    bind_fanout("x", _i == 0 ? "longer" : "demo");
+    while (tenant_send(&w, "app", "delay", 16000, NULL) == 0)
+        count++;
+    for (unsigned round = 0; round < 20; round++) {
+        run_for(300, 50);
+        count -= consume(10).count;
+    }
+    ck_assert_uint_eq(named("longer")->counts.messages, count);
+}
+END_TEST
+
+START_TEST(a_paused_binding_holds_back_only_its_own_messages_and_their_queue_stays)
+{
+    struct api_request *r = expiring("delay", "x", NULL, 0);
+    struct binding_spec specs[] = {routed_binding("x", "x2", "held"),
+                                   routed_binding("x", "demo", "free")};
+    const struct slice expires = slice_from_text("1000");
+    begin(0, 0, KEY_MODE_NONE);
+    declaration_put(r, METADATA_EXPIRES_MS, &expires);
+    declare(r);
+    declare(routed_exchange("x", "direct", NULL));
+    bind_fanout("in", "delay");
+    bind_fanout("x2", "demo");
+    ck_assert(exchange_bind(w.b, &specs[0]) == 0 && exchange_bind(w.b, &specs[1]) == 0);
+    pause_binding("topics/x", "topics/x2", true);
+    send_to("in", "held", 2);
+    send_to("in", "free", 1);
+    run_for(100, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+    if (_i == 1)
+        fail_over();
+    run_for(70000, 500);
+    pause_binding("topics/x", "topics/x2", false);
+    run_for(70000, 500);
+    consume_in_order(1, 2);
+    ck_assert_ptr_null(named("delay"));
+}
+END_TEST
+
+START_TEST(a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it)
+{
+    struct queue_spec spec;
+    begin(0, 0, KEY_MODE_NONE);
+    world_spec(&spec, "x");
+    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    declare(expiring("q", "x", NULL, 0));
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("q")->counts.dead, 1);
+}
+END_TEST
+
+START_TEST(a_readable_subscriber_that_does_not_match_blocks_nothing)
+{
+    struct binding_spec spec = routed_binding("x", "demo", "another");
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("app", "*:publish demo:consume");
+    create_ordinary("x");
+    ck_assert_uint_eq(declare_as("app", expiring("q", "x", NULL, 0)), 0);
+    create_queue(&w, "other");
+    bind_fanout("x", "other");
+    ck_assert_uint_eq(exchange_bind(w.b, &spec), 0);
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("other")->counts.messages, 1);
+}
+END_TEST
+
+/* In the last case, a repeated name hides that an attribute does not fit. */
+START_TEST(a_message_stays_only_if_it_would_lose_an_attribute)
+{
+    struct bytes json = {0};
+    struct api_request *r = api_request_new(API_SEND, 1, slice_from_text("q"), 1);
+    begin(0, 0, KEY_MODE_NONE);
+    declare(expiring("q", "", "demo", 0));
+    for (int i = 0; i < CONTENT_ATTRIBUTES + _i; i++)
+        bytes_printf(&json, "%c\"a%d\":\"v\"", i == 0 ? '{' : ',', _i == 2 && i == 1 ? 0 : i);
+    bytes_put_u8(&json, '}');
+    r->send->publish.fields.type = BODY_TEXT;
+    r->send->publish.fields.attributes_kind = ATTRIBUTES_JSON;
+    ck_assert(publish_set_parts(&r->send->publish,
+                                &(struct publish_parts){.body = slice_from_text("1"),
+                                                        .attributes = {json.data, json.size}}));
+    rpc_free(&await_reply(&w, r)->rpc);
+    bytes_fini(&json);
+    run_for(50, 10);
+    ck_assert_uint_eq(named(_i == 0 ? "demo" : "q")->counts.messages, 1);
 }
 END_TEST
 
@@ -338,10 +521,8 @@ START_TEST(a_publisher_cannot_divert_the_messages_of_others_to_itself)
 {
     begin(0, 0, KEY_MODE_NONE);
     set_key("app", "*:publish demo:consume topics/own:consume");
-    struct queue_spec ordinary;
-    world_spec(&ordinary, "x");
     if (_i == 1)
-        ck_assert_uint_eq(broker_create_topic(w.b, &ordinary), 0);
+        create_ordinary("x");
     ck_assert_uint_eq(declare_as("app", routed_queue("q", "", "demo")), FAILURE_DENIED);
     ck_assert_uint_eq(declare_as("app", routed_queue("q", "own", NULL)), FAILURE_DENIED);
     ck_assert_uint_eq(declare_as("app", routed_exchange("e", "direct", "own")), FAILURE_DENIED);
@@ -491,6 +672,15 @@ suite_forward(void)
     tcase_add_test(c, more_dead_letters_than_the_leader_lists_leave_in_turns);
     tcase_add_loop_test(c, unroutable_dead_letters_block_nothing_and_are_retried_rarely, 0, 2);
     tcase_add_loop_test(c, a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains, 0, 3);
+    tcase_add_loop_test(c, a_retry_loop_that_multiplies_stops_at_twice_the_quota, 0, 3);
+    tcase_add_test(c, a_retry_loop_that_multiplies_does_not_fill_the_disk);
+    tcase_add_test(c, two_keys_cannot_evade_their_quotas_by_forwarding);
+    tcase_add_loop_test(c, a_delay_queue_at_its_quota_forwards_to_any_destination, 0, 2);
+    tcase_add_loop_test(c, a_paused_binding_holds_back_only_its_own_messages_and_their_queue_stays,
+                        0, 2);
+    tcase_add_test(c, a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it);
+    tcase_add_test(c, a_readable_subscriber_that_does_not_match_blocks_nothing);
+    tcase_add_loop_test(c, a_message_stays_only_if_it_would_lose_an_attribute, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
     tcase_add_loop_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself, 0, 2);
