@@ -198,25 +198,44 @@ client_check_queue(const char *name, struct holdfast_error *error)
                        name, TOPIC_NAME_BYTES);
 }
 
+static const char *
+declared_name(const struct holdfast *c, size_t at)
+{
+    return (const char *)c->declared.data + at + sizeof(uint64_t);
+}
+
+static size_t
+next_declared(const struct holdfast *c, size_t at)
+{
+    return at + sizeof(uint64_t) + strlen(declared_name(c, at)) + 1;
+}
+
+/* Returns the offset of the first entry of c->declared that has not expired. */
+static size_t
+first_declared(const struct holdfast *c)
+{
+    uint64_t now = now_monotonic_ms();
+    size_t at = 0;
+    while (at < c->declared.size && now >= get_u64(c->declared.data + at))
+        at = next_declared(c, at);
+    return at;
+}
+
 void
 client_note_declared(struct holdfast *c, const char *name)
 {
-    uint64_t now = now_monotonic_ms();
-    if (now >= c->declared_ms + PROPAGATION_MS)
-        bytes_clear(&c->declared);
-    if (!client_has_just_declared(c, name))
-        bytes_put(&c->declared, name_plain_text(name), strlen(name_plain_text(name)) + 1);
-    c->declared_ms = now;
+    bytes_put_u64(&c->declared, now_monotonic_ms() + PROPAGATION_MS);
+    bytes_put(&c->declared, name_plain_text(name), strlen(name_plain_text(name)) + 1);
+    size_t first = first_declared(c);
+    c->declared.size -= first;
+    memmove(c->declared.data, c->declared.data + first, c->declared.size);
 }
 
 bool
 client_has_just_declared(const struct holdfast *c, const char *name)
 {
-    const char *names = (const char *)c->declared.data;
-    if (name == NULL || now_monotonic_ms() >= c->declared_ms + PROPAGATION_MS)
-        return false;
-    for (size_t at = 0; at < c->declared.size; at += strlen(names + at) + 1)
-        if (strcmp(names + at, name_plain_text(name)) == 0)
+    for (size_t at = first_declared(c); at < c->declared.size; at = next_declared(c, at))
+        if (name != NULL && strcmp(declared_name(c, at), name_plain_text(name)) == 0)
             return true;
     return false;
 }

@@ -47,15 +47,14 @@ struct holdfast {
     pthread_mutex_t lock;
     /* Broadcast when a message is cancelled. holdfast_sleep() waits for it. */
     pthread_cond_t cancelled;
-    struct list publishers; /* One publisher for each queue that has been used. */
+    struct list publishers; /* One publisher for each queue that is in use. */
     /* The messages (struct client_delivery) whose handler returned HOLDFAST_KEEP and
      * whose consumer has since ended. They stay valid until the application settles
      * them or closes the client. */
     struct list orphans;
-    /* The names that the client has declared recently, each followed by a NUL, and the
-     * time of the last declaration. */
+    /* The names that the client has declared recently, oldest first. Each entry is a u64 with
+     * the time at which it expires, the name and a NUL. */
     struct bytes declared;
-    uint64_t declared_ms;
     bool has_left_undone; /* True if work was still pending at close_by_ms. */
     /* The index of the address that a new connection tries first. */
     size_t next_address;

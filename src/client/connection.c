@@ -7,6 +7,7 @@
 
 #include "base/now.h"
 #include "client/connect.h"
+#include "client/publisher.h"
 #include "client/tls.h"
 #include "client/wsclient.h"
 #include "rpc/error.h"
@@ -180,6 +181,7 @@ bool
 connection_is_retryable(int code)
 {
     return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) || code == FAILURE_MOVING ||
+           code == FAILURE_BACKLOG_SEARCH || code == FAILURE_BACKLOG_READ ||
            code == FAILURE_MAX_TASKS || code == FAILURE_QUOTA_CONNECTIONS;
 }
 
@@ -491,6 +493,8 @@ back_off(struct connection *l, enum status status)
     l->next_address++;
     l->client->last_status = status;
     l->client->last_failure = l->reason;
+    if (l->reason.code == HOLDFAST_QUOTA_CONNECTIONS)
+        publisher_close_idle(l->client, 0);
     if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE && client_has_just_declared(l->client, l->queue))
         return;
     l->has_tried = true;
@@ -628,6 +632,7 @@ run_cb(void *context)
             sleep_until(l, 0, due_ms);
         }
     }
+    l->has_ended = true;
     connection_announce(l);
     client_unlock(l->client);
     return NULL;

@@ -70,6 +70,7 @@ struct connection {
     struct wsclient *ws; /* NULL while disconnected. */
     bool is_logged_in;
     bool has_tried; /* True after the first attempt to log in has succeeded or failed. */
+    bool has_ended; /* True when the thread no longer needs the lock. */
     /* The name of the queue. It is NULL for a control connection. It is also NULL if
      * the path of the client's URLs names the queue. */
     const char *queue;
@@ -111,7 +112,8 @@ struct connection {
  * invalid queue name, or HOLDFAST_SYSTEM. Do not call connection_join() after a
  * failure. */
 int connection_start(struct connection *l, const char *queue, struct holdfast_error *error);
-/* Waits for the thread to end and frees its resources. Call it without the lock. */
+/* Waits for the thread to end and frees its resources. Call it without the lock, unless
+ * has_ended is set. */
 void connection_join(struct connection *l);
 /* Wakes the thread, which then calls tick_cb and feed_cb. */
 void connection_wake(struct connection *l);

@@ -11,7 +11,10 @@
  *
  * Application threads only append to `unsent`, and the connection's thread makes all
  * other changes. That thread can therefore release the lock for a callback while it
- * iterates over a list. */
+ * iterates over a list.
+ *
+ * A closing publisher gets no new users. It stays in the client's list until its thread has
+ * ended, and the start of another publisher then frees it. */
 #include "client/publisher.h"
 
 #include "base/container/list.h"
@@ -25,7 +28,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define PENDING_MAX_BYTES (64u << 20)
+#define PENDING_MAX_BYTES   (64u << 20)
+/* A publisher is closed when it has been idle for this many heartbeat intervals. */
+#define IDLE_HEARTBEATS     15
+#define IDLE_PUBLISHERS_MAX 256 /* With this many publishers, a new one replaces an idle one. */
 
 struct publish {
     struct list_node node;
@@ -75,6 +81,8 @@ struct publisher {
     /* The highest sequence number that has received its final reply. The client never
      * resends a publish with this number or a lower one. */
     uint64_t replied_seq;
+    size_t users;     /* The calls that use the publisher while the lock is released. */
+    uint64_t busy_ms; /* The last time at which the publisher was not idle. */
     bool is_closing;
 };
 
@@ -197,6 +205,12 @@ expire(struct publisher *p, struct list *list, uint64_t now_ms)
     }
 }
 
+static bool
+is_idle(const struct publisher *p)
+{
+    return p->users == 0 && p->unreported == 0;
+}
+
 static uint64_t
 tick_cb(struct connection *l, uint64_t now_ms)
 {
@@ -209,9 +223,13 @@ tick_cb(struct connection *l, uint64_t now_ms)
     if (l->is_logged_in)
         report_login(p, NULL);
     l->is_needed = p->unreported > 0 || p->login != NULL;
+    if (!is_idle(p))
+        p->busy_ms = now_ms;
+    uint64_t close_at_ms = p->busy_ms + (uint64_t)IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
+    p->is_closing |= now_ms >= close_at_ms;
     if (p->is_closing && !l->is_needed)
         l->is_over = true;
-    return p->deadline_ms;
+    return MIN(p->deadline_ms, close_at_ms);
 }
 
 static void
@@ -438,6 +456,36 @@ is_same_queue(const char *a, const char *b)
     return a != NULL && b != NULL ? strcmp(a, b) == 0 : a == b;
 }
 
+/* Joins the thread, as connection_join() does, and frees the publisher. */
+static void
+publisher_free(struct publisher *p)
+{
+    connection_join(&p->connection);
+    /* These publishes timed out and received no reply. */
+    LIST_FOREACH_SAFE (node, &p->sent)
+        publish_free(publish_of(node));
+    mem_free(p);
+}
+
+void
+publisher_close_idle(struct holdfast *client, size_t max)
+{
+    size_t open_count = 0;
+    LIST_FOREACH (node, &client->publishers)
+        open_count += !publisher_of_node(node)->is_closing;
+    LIST_FOREACH_SAFE (node, &client->publishers) {
+        struct publisher *p = publisher_of_node(node);
+        if (p->is_closing && p->connection.has_ended) {
+            list_remove(node);
+            publisher_free(p);
+        } else if (!p->is_closing && is_idle(p) && open_count > max) {
+            open_count--;
+            p->is_closing = true;
+            connection_wake(&p->connection);
+        }
+    }
+}
+
 /* Finds the publisher for a queue, or starts one. Requires the lock. */
 static int
 find_or_start(struct holdfast *client,
@@ -458,9 +506,12 @@ find_or_start(struct holdfast *client,
     };
     LIST_FOREACH (node, &client->publishers) {
         *ret_publisher = publisher_of_node(node);
-        if (is_same_queue((*ret_publisher)->connection.queue, queue))
+        if (!(*ret_publisher)->is_closing &&
+            is_same_queue((*ret_publisher)->connection.queue, queue))
             return 0;
     }
+    *ret_publisher = NULL;
+    publisher_close_idle(client, IDLE_PUBLISHERS_MAX - 1);
     struct publisher *p = mem_calloc(1, sizeof *p);
     p->connection = (struct connection){.client = client, .role = &role};
     list_init(&p->unsent);
@@ -475,6 +526,7 @@ find_or_start(struct holdfast *client,
     return 0;
 }
 
+/* Returns a publisher that stays open until put_publisher(). */
 static int
 get_publisher(struct holdfast *client,
               const char *queue,
@@ -483,8 +535,19 @@ get_publisher(struct holdfast *client,
 {
     client_lock(client);
     int code = find_or_start(client, queue, ret_publisher, error);
+    if (code == 0)
+        (*ret_publisher)->users++;
     client_unlock(client);
     return code;
+}
+
+static void
+put_publisher(struct publisher *p)
+{
+    struct holdfast *client = p->connection.client;
+    client_lock(client);
+    p->users--;
+    client_unlock(client);
 }
 
 /* Returns true if the caller runs on the connection thread of any publisher. Such a
@@ -606,8 +669,11 @@ holdfast_publish_async(struct holdfast *client,
     if (confirm == NULL)
         return client_fail(error, HOLDFAST_INVALID, "confirm must not be NULL");
     int code = get_publisher(client, queue, &p, error);
-    return code == 0 ? submit(p, message, confirm, context, error != NULL ? error : &ignored)
-                     : code;
+    if (code != 0)
+        return code;
+    code = submit(p, message, confirm, context, error != NULL ? error : &ignored);
+    put_publisher(p);
+    return code;
 }
 
 static void
@@ -654,6 +720,8 @@ holdfast_publish_many(struct holdfast *client,
             outcome_cb(NULL, &failure, &requests[i]);
     }
     int code = await_outcomes(p, &w, error);
+    if (is_usable)
+        put_publisher(p);
     mem_free(requests);
     return code;
 }
@@ -688,8 +756,11 @@ holdfast_flush(struct holdfast *client, struct holdfast_error *error)
     struct publisher *p;
     int code = check_may_wait(client, error);
     client_lock(client);
-    while (code == 0 && (p = find_busy(client)) != NULL)
+    while (code == 0 && (p = find_busy(client)) != NULL) {
+        p->users++;
         (void)connection_await(&p->connection, CLIENT_NEVER);
+        p->users--;
+    }
     client_unlock(client);
     return code;
 }
@@ -702,8 +773,10 @@ publisher_log_in(struct holdfast *client, const char *queue, struct holdfast_err
     struct publisher *p = NULL;
     client_lock(client);
     int code = find_or_start(client, queue, &p, error);
-    if (code == 0)
+    if (code == 0) {
+        p->users++;
         p->login = &login;
+    }
     client_unlock(client);
     return code == 0 ? await_outcomes(p, &w, error) : code;
 }
@@ -734,10 +807,6 @@ publisher_close_all(struct holdfast *client)
         client_unlock(client);
         if (p == NULL)
             return;
-        connection_join(&p->connection);
-        /* These publishes timed out and received no reply. */
-        LIST_FOREACH_SAFE (node, &p->sent)
-            publish_free(publish_of(node));
-        mem_free(p);
+        publisher_free(p);
     }
 }

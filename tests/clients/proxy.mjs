@@ -134,6 +134,13 @@ class ProxiedConnection {
       events.push({ ...json, event: kind, repeated: seen.has(identity), password: undefined });
       seen.add(identity);
     }
+    const code = this.proxy.failures[kind];
+    if (code) {
+      delete this.proxy.failures[kind];
+      const reply = Buffer.from(JSON.stringify({ status: "Failure.", code, reason: "Injected." }));
+      this.driver.write(Buffer.from([0x81, reply.length, ...reply]));
+      return false;
+    }
     this.#awaitingReply.push({ kind, count: entries.length });
     this.unanswered += entries.length;
     if (seen.size >= trap[kind]) this.caught ??= kind;
@@ -170,6 +177,7 @@ export class Proxy {
   distinct = {}; // Maps each kind of request to the set of distinct requests seen.
   trap = {}; // Maps a kind of request to the number of distinct requests that triggers the trap.
   delayed; // If this is set, a connection buffers its requests from the first one of this kind on.
+  failures = {}; // Maps a kind of request to the code with which the proxy rejects the next such request.
   isDown = false;
   ignoresNext = false; // If this is set, the next connection gets no response.
   replyDelayMs; // If this is set, new connections receive each frame this much later.

@@ -44,6 +44,7 @@ class SharedCluster {
   #victim;
   #target; // The cluster to which queues move. It is started for the first move.
   #queueCount = 0;
+  #manyQueues = []; // Promises for the names of queues that all languages share.
 
   constructor(cluster) {
     this.cluster = cluster;
@@ -102,6 +103,12 @@ class SharedCluster {
     const name = `${language}-${++this.#queueCount}`;
     await this.ctl("queue", "declare", name, ...QUEUE_SETTINGS);
     return name;
+  }
+
+  async manyQueues(count) {
+    const names = [];
+    for (let n = 0; n < count; n++) names.push(await (this.#manyQueues[n] ??= this.newQueue("many")));
+    return names;
   }
 
   async set(queue, settings) {

@@ -71,6 +71,11 @@ export class ScenarioRun {
     this.#start("publisher", "publish", { bodies: file, ...options });
   }
 
+  async publishToMany(queueCount, bodies, options) {
+    const names = await this.shared.manyQueues(queueCount);
+    this.publish(bodies, { queue: names.join(","), ...options });
+  }
+
   consume(options) {
     this.#start("consumer", "consume", { concurrency: 1, gate: join(this.dir, "gate"), ...options });
   }
@@ -99,14 +104,15 @@ export class ScenarioRun {
       assert.ok(results[n] && matches(results[n], pattern), `${call} returned ${JSON.stringify(results[n])}`);
   }
 
-  async ownKey() {
+  async ownKey(...quotas) {
     const { secret } = await this.shared.ctl(
       "key",
       "create",
       this.queueName,
       "--allow",
-      `${this.queueName}:publish,consume`,
+      `${this.queueName}${quotas.length > 0 ? "*" : ""}:publish,consume`,
     );
+    if (quotas.length > 0) await this.shared.ctl("key", "set", this.queueName, ...quotas);
     this.#accessKey = `${this.queueName}:${secret}`;
   }
 
@@ -139,6 +145,10 @@ export class ScenarioRun {
 
   trap(counts) {
     this.proxy.trap = counts;
+  }
+
+  failNext(codes) {
+    this.proxy.failures = codes;
   }
 
   async caught() {
@@ -261,6 +271,10 @@ export class ScenarioRun {
   atMost(source, count, pattern) {
     const { length } = this.#events(source, pattern);
     assert.ok(length <= count, `${length} matching events`);
+  }
+
+  async openConnections(count) {
+    await eventually(() => this.proxy.connections.filter(({ driver }) => driver.writable).length === count);
   }
 
   inFlightAtMost(count) {

@@ -18,8 +18,13 @@ import (
 	"time"
 )
 
-// A Client is an application's access to a cluster. It opens one connection for each destination at the first publish,
-// and one for each consumer.
+const (
+	idleHeartbeats    = 15  // A publisher is closed when it has been idle for this many heartbeat intervals.
+	maxIdlePublishers = 256 // With this many publishers, a new one replaces an idle one.
+)
+
+// A Client is an application's access to a cluster. It has one connection for each destination to which it has recently
+// published, and one for each consumer.
 type Client struct {
 	config      *config
 	closed      context.Context // ends when Close no longer waits for publishes
@@ -53,6 +58,11 @@ func Connect(ctx context.Context, options Options) (*Client, error) {
 	}
 	c := &Client{config: config, publishers: map[target]*publisher{}, consumers: map[*consumer]struct{}{}}
 	c.closed, c.setClosed = context.WithCancelCause(context.Background())
+	config.onConnectionQuota = func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.closeIdlePublishers(0)
+	}
 	return c, nil
 }
 
@@ -110,18 +120,49 @@ func (c *Client) closePublishers() error {
 	return nil
 }
 
-// beginPublish returns the target's publisher, and counts the publish in c.publishing.
+// beginPublish returns the target's publisher, which stays open until the matching call of endPublish.
 func (c *Client) beginPublish(to target) (*publisher, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refusesPublishes {
 		return nil, ErrClosed
 	}
-	if c.publishers[to] == nil {
-		c.publishers[to] = newPublisher(c, to)
+	p := c.publishers[to]
+	if p == nil {
+		c.closeIdlePublishers(maxIdlePublishers - 1)
+		p = newPublisher(c, to)
+		c.publishers[to] = p
 	}
+	p.users++
 	c.publishing.Add(1)
-	return c.publishers[to], nil
+	return p, nil
+}
+
+func (c *Client) endPublish(p *publisher) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.users--; p.users == 0 {
+		p.idleTimer.Reset(idleHeartbeats * c.config.Heartbeat)
+	}
+	c.publishing.Done()
+}
+
+// closeIdlePublishers closes idle publishers until the client has at most limit publishers. It requires the lock.
+func (c *Client) closeIdlePublishers(limit int) {
+	for _, p := range c.publishers {
+		if len(c.publishers) > limit {
+			c.closeIfIdle(p)
+		}
+	}
+}
+
+// closeIfIdle requires the lock.
+func (c *Client) closeIfIdle(p *publisher) {
+	if p.users == 0 && c.publishers[p.target] == p {
+		delete(c.publishers, p.target)
+		p.idleTimer.Stop()
+		p.stop(errStopped)
+	}
 }
 
 // addConsumer registers a consumer, so that Close stops it.

@@ -94,7 +94,9 @@ func errorf(code int, format string, args ...any) *Error {
 }
 
 // isTransient reports whether the code means a temporary failure of the server.
-func isTransient(code int) bool { return (code >= 500 && code <= 505) || code == 508 }
+func isTransient(code int) bool {
+	return (code >= 500 && code <= 505) || code == 508 || code == 643 || code == 644
+}
 
 // A nackError is a handler's result that selects the settlement of its message.
 type nackError struct {

@@ -84,6 +84,8 @@ type config struct {
 	controlSlots     chan struct{}             // has one element for each open control connection
 	controlRepliedAt atomic.Pointer[time.Time] // the time of the last reply on any control connection
 	controlAttempt   atomic.Int64              // selects the address that gave that reply
+
+	onConnectionQuota func() // called without any lock after CodeQuotaConnections, and nil during Connect
 }
 
 func newConfig(options Options) (*config, error) {

@@ -161,7 +161,7 @@ func (d Destination) submit(ctx context.Context, body []byte, options PublishOpt
 	}
 	publisher.add(ctx, &publish{entry: entry, isDurable: options.Durability != InMemory, report: func(result Result) {
 		report(result)
-		d.client.publishing.Done()
+		d.client.endPublish(publisher)
 	}})
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"sync"
+	"time"
 )
 
 // maxInFlight is the number of publishes per producer for which the server can recognize a retry.
@@ -31,6 +32,12 @@ type publisher struct {
 	client *Client
 	target target
 	slots  chan struct{} // a semaphore with one element for each pending publish
+	ctx    context.Context
+	stop   context.CancelCauseFunc // ends ctx, and thereby the connection
+
+	// The client's lock protects these two fields.
+	users     int // the publishes that have no result yet, including those that wait for a slot
+	idleTimer *time.Timer
 
 	sync.Mutex
 	pending    list.List
@@ -44,7 +51,14 @@ type publisher struct {
 }
 
 func newPublisher(client *Client, to target) *publisher {
-	return &publisher{client: client, target: to, slots: make(chan struct{}, client.config.MaxPending)}
+	p := &publisher{client: client, target: to, slots: make(chan struct{}, client.config.MaxPending)}
+	p.ctx, p.stop = context.WithCancelCause(client.closed)
+	p.idleTimer = time.AfterFunc(idleHeartbeats*client.config.Heartbeat, func() {
+		client.mu.Lock()
+		defer client.mu.Unlock()
+		client.closeIfIdle(p)
+	})
+	return p
 }
 
 // add waits for a free slot, and then queues the message. The message's report function is called exactly once.
@@ -90,7 +104,7 @@ func (p *publisher) add(ctx context.Context, message *publish) {
 
 func (p *publisher) run() {
 	defer p.client.connections.Done()
-	err := p.client.config.maintain(p.client.closed, p.target, p)
+	err := p.client.config.maintain(p.ctx, p.target, p)
 	p.Lock()
 	defer p.Unlock()
 	p.isRunning = false // The next publish reconnects.

@@ -113,6 +113,9 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 		role.Lock()
 		role.lost(err)
 		role.Unlock()
+		if err.Code == CodeQuotaConnections && c.onConnectionQuota != nil {
+			c.onConnectionQuota()
+		}
 		if ctx.Err() != nil {
 			break
 		}

@@ -23,7 +23,7 @@ const CLIENT_LIMIT = 620;
 export const CANNOT_RESUME = 109;
 
 /** Returns true for the codes of a temporary server failure. */
-export const isTransient = (code) => (code >= 500 && code <= 505) || code === 508;
+export const isTransient = (code) => (code >= 500 && code <= 505) || [508, 643, 644].includes(code);
 
 /** Returns true if a new connection may succeed after one that ended with this code. */
 const isRetryable = (code) =>
@@ -217,6 +217,7 @@ export class Reconnector {
       isPatient = this.#connection.replies <= 1 && (isPatient || this.#connection.wasLeftEarly);
       if (this.#isPermanent(error)) this.stop(this.#explain(error));
       this.#role.lost(error);
+      if (error.code === Code.QUOTA_CONNECTIONS) this.#config.onConnectionQuota?.();
       if (signal.aborted) break;
       const wasStable = this.#connection.replies > 0 && performance.now() - began > STABLE_MS;
       this.#reportDisconnection(url, error, wasStable);

@@ -1,5 +1,5 @@
-// The public API, which index.d.ts documents. A client owns one Publisher for each destination and one Consumer for
-// each call of consume(). The handles for queues and topics have no state of their own.
+// The public API, which index.d.ts documents. A client owns one Publisher for each destination in use and one
+// Consumer for each call of consume(). The handles for queues and topics have no state of their own.
 import { after } from "./connection.js";
 import { Consumer, readConsumeOptions } from "./consumer.js";
 import { declare, runCommand } from "./control.js";
@@ -11,6 +11,10 @@ import { Publisher } from "./publisher.js";
 
 export { Code, HoldfastError, Reject, Retry, Snooze } from "./errors.js";
 
+// With this many publishers, a new one replaces an idle one.
+const MAX_IDLE_PUBLISHERS = 256;
+
+const keyOf = ({ kind, name }) => `${kind}/${name}`; // A queue and a topic can have the same name.
 const closedError = () => new HoldfastError(Code.CLOSED, "the client is closed");
 
 export async function connect(options = {}) {
@@ -27,24 +31,47 @@ class Connections {
   #closing;
 
   constructor(config) {
-    this.config = config;
+    this.config = { ...config, onConnectionQuota: () => this.#closeIdlePublishers(0) };
   }
 
   checkOpen() {
     if (this.#closing) throw closedError();
   }
 
+  checkAcceptsPublishes() {
+    if (!this.#acceptsPublishes) throw closedError();
+  }
+
   /** Returns a function that sends a command for this queue or topic. Handlers may use it in the grace period. */
   commandsFor({ kind, name }) {
-    if (!this.#acceptsPublishes) throw closedError();
+    this.checkAcceptsPublishes();
     return (command) => runCommand(this.config, { ...command, [kind]: name });
   }
 
-  publisher(target) {
-    if (!this.#acceptsPublishes) throw closedError();
-    const key = `${target.kind}/${target.name}`; // A queue and a topic can have the same name.
-    if (!this.#publishers.has(key)) this.#publishers.set(key, new Publisher(this.config, target));
-    return this.#publishers.get(key);
+  publish(target, request, signal) {
+    this.checkAcceptsPublishes();
+    const key = keyOf(target);
+    if (!this.#publishers.has(key)) {
+      this.#closeIdlePublishers(MAX_IDLE_PUBLISHERS - 1);
+      this.#publishers.set(key, new Publisher(this.config, target, () => this.#closeIfIdle(key)));
+    }
+    return this.#publishers.get(key).publish(request, signal);
+  }
+
+  ready(target, signal) {
+    return this.#publishers.get(keyOf(target))?.ready(signal);
+  }
+
+  /** Closes idle publishers, oldest first, until the client has at most `max` publishers. */
+  #closeIdlePublishers(max) {
+    for (const key of this.#publishers.keys()) if (this.#publishers.size > max) this.#closeIfIdle(key);
+  }
+
+  #closeIfIdle(key) {
+    const publisher = this.#publishers.get(key);
+    if (!publisher.isIdle) return;
+    this.#publishers.delete(key);
+    publisher.stop();
   }
 
   /** Starts a consumer, and resolves with its public handle when it has logged in. */
@@ -153,7 +180,8 @@ class Destination {
   #target;
 
   constructor(connections, kind, name) {
-    check(typeof name === "string" && /[^.]/.test(name), `"${name}" is not a valid name for a ${kind}`);
+    const isValid = typeof name === "string" && /[^.]/.test(name) && !/\p{Surrogate}/u.test(name);
+    check(isValid, `"${name}" is not a valid name for a ${kind}`);
     this.#connections = connections;
     this.#target = { kind, name };
     addresses.set(this, kind === "topic" ? `topics/${name}` : name);
@@ -168,23 +196,23 @@ class Destination {
   }
 
   async publishWithResult(body, { signal = undefined, ...options } = {}) {
-    const publisher = this.#connections.publisher(this.#target);
-    const send = (request) => publisher.publish(request, signal);
+    const send = (request) => this.#connections.publish(this.#target, request, signal);
     return this.#connections.config.telemetry.send(this.name, encodeMessage(body, options), send);
   }
 
   async publishMany(messages, options = {}) {
-    const publisher = this.#connections.publisher(this.#target);
+    this.#connections.checkAcceptsPublishes();
     const results = [];
     for (const message of messages) {
-      await publisher.ready();
+      await this.#connections.ready(this.#target, message?.signal ?? options.signal);
       results.push(this.#publishOneOfMany(message, options));
     }
     return Promise.all(results);
   }
 
   async ready() {
-    await this.#connections.publisher(this.#target).ready();
+    this.#connections.checkAcceptsPublishes();
+    await this.#connections.ready(this.#target);
   }
 
   async declareSchedule(name, body, options = {}) {

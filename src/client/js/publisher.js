@@ -4,11 +4,12 @@
 //
 // The messages that the application publishes in one iteration of the event loop share a batch. No timer delays them.
 import { MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, encodePublish, encodePublishes } from "./batch.js";
-import { Reconnector, serverError } from "./connection.js";
+import { Reconnector, after, serverError } from "./connection.js";
 import { Code, HoldfastError } from "./errors.js";
 
 // The number of publishes per producer for which the server can recognize a retry.
 const MAX_IN_FLIGHT = 4096;
+const IDLE_HEARTBEATS = 15;
 const OUTCOME_FORGOTTEN = 219;
 
 const uncertain = () =>
@@ -42,14 +43,21 @@ export class Publisher {
   #inFlight = 0; // The number of messages that wait for a reply. Unlike #sent, it includes the cancelled ones.
   #addedBytes = 0; // The size of the messages that were published since the last call of #send().
   #isSendScheduled = false;
-  #readyWaiters = [];
+  #readyWaiters = new Set();
   #producerId = "";
   #lastSeq = 0;
   #repliedSeq = 0; // No publish up to this sequence number is sent again.
+  #idleTimer;
 
-  constructor(config, target) {
+  /** onIdleTimeout is called when IDLE_HEARTBEATS intervals have passed since the publisher last became idle. */
+  constructor(config, target, onIdleTimeout) {
     this.#config = config;
     this.#target = target;
+    this.#idleTimer = after(IDLE_HEARTBEATS * config.heartbeat, onIdleTimeout)?.unref();
+  }
+
+  get isIdle() {
+    return this.#sent.size + this.#unsent.size === 0;
   }
 
   /** Sends a request from encodeMessage(), and returns a promise for its confirm. Throws if it is invalid. */
@@ -67,9 +75,18 @@ export class Publisher {
     return entry.result.finally(() => signal.removeEventListener("abort", cancel));
   }
 
-  /** Resolves when fewer than maxPending messages are unconfirmed. */
-  async ready() {
-    if (this.#isFull()) await new Promise((resolve) => this.#readyWaiters.push(resolve));
+  /** Resolves when fewer than maxPending messages are unconfirmed, or when the optional signal fires. */
+  async ready(signal) {
+    if (!this.#isFull() || signal?.aborted) return;
+    await new Promise((resolve) => {
+      const wake = () => {
+        this.#readyWaiters.delete(wake);
+        signal?.removeEventListener("abort", wake);
+        resolve();
+      };
+      signal?.addEventListener("abort", wake);
+      this.#readyWaiters.add(wake);
+    });
   }
 
   /** Resolves when all messages that are unconfirmed now have an outcome. */
@@ -79,6 +96,8 @@ export class Publisher {
 
   /** Closes the connection, and fails the unconfirmed messages. */
   async stop() {
+    clearTimeout(this.#idleTimer);
+    this.#idleTimer = undefined;
     this.#reconnector?.stop(new HoldfastError(Code.CLOSED, "the client was closed before the message was confirmed"));
     await this.#reconnector?.done;
   }
@@ -176,6 +195,7 @@ export class Publisher {
     if (error) entry.reject(error);
     else entry.resolve(confirm);
     if (this.#unsent.size > 0) this.#sendSoon();
-    if (this.#readyWaiters.length > 0 && !this.#isFull()) for (const wake of this.#readyWaiters.splice(0)) wake();
+    if (this.isIdle) this.#idleTimer?.refresh();
+    if (this.#readyWaiters.size > 0 && !this.#isFull()) for (const wake of this.#readyWaiters) wake();
   }
 }

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #define POLL_US      20000
-#define QUEUES_MAX   8
+#define QUEUES_MAX   300
 #define MESSAGES_MAX 1000 /* The limit for many=1 and manual=1. */
 
 static char **arguments;
@@ -355,7 +355,11 @@ publish(struct holdfast_error *error)
             m.size = m.is_binary ? unhex(line, (size_t)size) : (size_t)size;
         }
         publish_one(&m, n);
+        if (number("serial") != 0)
+            (void)holdfast_flush(client, NULL);
     }
+    while (number("serial") != 0 && !is_stopped)
+        (void)usleep(POLL_US);
     if (many_count > 0)
         publish_many(many, many_count);
     free(line);

@@ -205,6 +205,12 @@ func publish(ctx context.Context, client *holdfast.Client) error {
 			defer cancel()
 			report(n, <-pending)
 		}(n)
+		if args["serial"] != "" {
+			results.Wait()
+		}
+	}
+	if args["serial"] != "" {
+		<-terminated.Done()
 	}
 	results.Wait()
 	return nil
@@ -341,6 +347,9 @@ func consume(ctx context.Context, client *holdfast.Client) (err error) {
 	return err
 }
 
+// terminated ends at SIGTERM.
+var terminated context.Context
+
 func main() {
 	for _, pair := range os.Args[2:] {
 		name, value, _ := strings.Cut(pair, "=")
@@ -350,7 +359,8 @@ func main() {
 		slog.SetDefault(slog.New(slog.NewTextHandler(logWriter{}, nil)))
 	}
 	ctx := context.Background()
-	terminated, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+	var stop func()
+	terminated, stop = signal.NotifyContext(ctx, syscall.SIGTERM)
 	defer stop()
 	client, err := holdfast.Connect(ctx, holdfast.Options{
 		URLs:           strings.Split(args["urls"], ","),

@@ -107,7 +107,9 @@ async function publish(client) {
     const result = target.publishWithResult(body, publishOptions());
     emit("accepted", { n });
     results.push(result.catch((error) => ({ error })).then((outcome) => report(outcome, n)));
+    if (args.serial) await results.at(-1);
   }
+  while (args.serial && !isStopped) await sleep(20);
   await Promise.all(results);
 }
 

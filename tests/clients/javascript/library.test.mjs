@@ -52,6 +52,7 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   await assert.rejects(queue.declareSchedule("s", "a", { cron: "0 2 * * *", tz: "UTC" }), invalid(/unknown.*tz/));
   await assert.rejects(queue.declareSchedule("s", "a", { every: 0.5 }), invalid(/whole number.*0\.5/));
   assert.throws(() => client.queue(""), invalid(/name/));
+  assert.throws(() => client.queue(JSON.parse('"\\ud800"')), invalid(/name/));
   assert.throws(() => new Retry("busy", { after: -1 }), invalid(/retry delay/));
   assert.throws(() => new Retry("busy", { after: "2" }), invalid(/retry delay '2' is not a number/));
   await assert.rejects(queue.publish(undefined), invalid(/JSON/));
@@ -69,6 +70,19 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   assert.equal((await queue.publishMany(["a"]))[0].error.code, Code.INVALID);
   await client.close();
   await assert.rejects(queue.publish("a"), { code: Code.CLOSED });
+});
+
+test("the signal of publishMany also ends its wait for other pending messages", async (t) => {
+  const queue = await (await open(t, { maxPending: 1 })).declareQueue("js-signal");
+  const controller = new AbortController();
+  const other = queue.publish("a").then(() => []);
+  const many = queue.publishMany([{ body: "b" }, { body: "c" }], { signal: controller.signal });
+  controller.abort();
+  const results = await Promise.race([many, other, sleep(0, [])]);
+  assert.deepEqual(
+    results.map(({ error }) => error.code),
+    [Code.TIMEOUT, Code.TIMEOUT],
+  );
 });
 
 test("a handler can publish while the client closes, and only its first settlement counts", async (t) => {

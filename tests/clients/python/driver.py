@@ -155,6 +155,10 @@ def publish(client: holdfast.Client) -> None:
             continue
         emit("accepted", n=n)
         futures[-1].add_done_callback(partial(report, n))
+        if "serial" in args:
+            wait(futures[-1:])
+    while "serial" in args:
+        time.sleep(0.1)
     wait(futures)
 
 

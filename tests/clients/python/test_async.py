@@ -113,6 +113,22 @@ class Asyncio(Case):
         self.run_with_queue(test)
         self.expect_counters(messages=0)
 
+    def test_a_destination_that_cannot_be_encoded_does_not_stall_the_consumer(self):
+        async def test(client, queue):
+            handled = asyncio.Event()
+
+            async def handle(message):
+                if message.body == "next":
+                    return handled.set()
+                message.publish_on_ack(client.queue(message.json()["reply_to"]), "output")
+
+            await queue.publish_many([r'{"reply_to": "\ud800"}', "next"])
+            await queue.consume(handle)
+            await handled.wait()
+
+        with self.assertLogs("holdfast", "ERROR"):
+            self.run_with_queue(test)
+
     def test_a_handler_cannot_await_close_but_can_call_stop(self):
         async def test(client, queue):
             async def handle(message):

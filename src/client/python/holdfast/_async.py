@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Self, Unpack
@@ -20,9 +21,12 @@ from ._reconnector import TOPIC_PREFIX, Cluster
 from ._signals import stop_on_signals
 from ._threads import call_on_loop
 
+MAX_IDLE_PUBLISHERS = 256  # with this many publishers, a new one replaces an idle one
+ENCODABLE = re.compile(r"[^\ud800-\udfff]+")
+
 
 def check_name(name: str) -> str:
-    check(isinstance(name, str) and name, f"a queue or topic needs a name, not {name!r}")
+    check(isinstance(name, str) and ENCODABLE.fullmatch(name), f"a queue or topic needs a name, not {name!r}")
     return name
 
 
@@ -209,6 +213,7 @@ class AsyncClient:
 
     def _initialize(self, options: Options) -> None:
         self._cluster = Cluster(options)
+        self._cluster.on_connection_quota = lambda: self._close_idle_publishers(0)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid = os.getpid()
         self._publishers: dict[str, Publisher] = {}
@@ -384,8 +389,15 @@ class AsyncClient:
     def _publisher(self, name: str) -> Publisher:
         cluster = self._open_cluster()
         if name not in self._publishers:
-            self._publishers[name] = Publisher(cluster, name)
+            self._close_idle_publishers(MAX_IDLE_PUBLISHERS - 1)
+            self._publishers[name] = Publisher(cluster, name, lambda: self._publishers.pop(name))
         return self._publishers[name]
+
+    def _close_idle_publishers(self, limit: int) -> None:
+        """Closes idle publishers, oldest first, until the client has at most that many publishers."""
+        for publisher in list(self._publishers.values()):
+            if len(self._publishers) > limit:
+                publisher.close_if_idle()
 
     async def _consume(self, name: str, options: ConsumerOptions) -> AsyncConsumer:
         cluster = self._open_cluster()

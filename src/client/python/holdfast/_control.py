@@ -87,7 +87,7 @@ async def declare(cluster: Cluster, kind: str, name: str, settings: Mapping[str,
         **{field.replace("_", "-"): value for field, value in fields.items() if value},
     }
     result = await request(cluster, f"declare the {kind} {name!r}", frame)
-    cluster.declared_at[name] = time.monotonic()
+    cluster.note_declared(name)
     if differences := result.get("differences"):
         actual = ", ".join(f"{setting}={value}" for setting, value in differences.items())
         remedy = f"To change it, run holdfastctl {kind} set."

@@ -8,9 +8,10 @@ and a single publish waits for nothing.
 """
 
 import asyncio
+import contextvars
 import math
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -23,6 +24,7 @@ from ._reconnector import TOPIC_PREFIX, Cluster, Reconnector
 from ._tracing import trace_publish
 
 MAX_IN_FLIGHT = 4096  # the number of publishes per producer for which the server can recognize a retry
+IDLE_HEARTBEATS = 15  # a publisher is closed when it has been idle for this many heartbeat intervals
 OUTCOME_FORGOTTEN = 219
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
 
@@ -42,8 +44,9 @@ class _Entry:
 
 
 class Publisher:
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, on_idle_close: Callable[[], object]) -> None:
         self._cluster = cluster
+        self._on_idle_close = on_idle_close
         self._path = name  # The name of a topic starts with TOPIC_PREFIX.
         self._name = name.removeprefix(TOPIC_PREFIX)
         self._loop = asyncio.get_running_loop()
@@ -60,6 +63,9 @@ class Publisher:
         self._producer_id = ""
         self._last_seq = 0
         self._replied_seq = 0  # no publish up to this sequence number is sent again
+        self._callers = 0  # the suspended calls that will add publishes
+        self._used_at = self._loop.time()
+        self._idle_timer = self._loop.call_soon(self._check_idle, context=contextvars.Context())
 
     async def submit(self, body: Body, options: PublishOptions, timeout: float | None) -> asyncio.Future[MessageId]:
         """Waits until fewer than max_pending publishes are unconfirmed, and returns a future for the message id.
@@ -107,6 +113,7 @@ class Publisher:
             error = None if result.cancelled() else result.exception()
             has_timed_out |= isinstance(error, HoldfastError) and error.code == Code.TIMEOUT
 
+        self._callers += 1
         try:
             for message in messages:
                 if has_timed_out:
@@ -122,6 +129,7 @@ class Publisher:
                     outcomes.append(error)
             results = [await _result_or_error(outcome) for outcome in outcomes]
         finally:
+            self._callers -= 1
             for outcome in outcomes:
                 if isinstance(outcome, asyncio.Future) and not outcome.done():
                     outcome.cancel()
@@ -138,6 +146,7 @@ class Publisher:
                     await self._is_idle.wait()
                     await asyncio.sleep(0)  # lets a publish that was blocked by max_pending add itself to _pending
         self._is_closed = True
+        self._idle_timer.cancel()
         unconfirmed = len(self._pending)
         if reconnector := self._reconnector:
             reconnector.stop()
@@ -145,6 +154,21 @@ class Publisher:
         if unconfirmed:
             return HoldfastError(Code.TIMEOUT, f"closed with {unconfirmed} unconfirmed messages for {self._name!r}")
         return None
+
+    def close_if_idle(self) -> None:
+        if self._pending or self._callers:
+            return
+        self._idle_timer.cancel()
+        if self._reconnector:
+            self._reconnector.stop()
+        self._on_idle_close()
+
+    def _check_idle(self) -> None:
+        timeout = IDLE_HEARTBEATS * self._cluster.options.heartbeat
+        left = self._used_at + timeout - self._loop.time()
+        self._idle_timer = self._loop.call_later(left if left > 0 else timeout, self._check_idle)
+        if left <= 0:
+            self.close_if_idle()
 
     def login(self) -> Frame:
         return {"role": "publisher", "producerid": self._producer_id}
@@ -168,11 +192,14 @@ class Publisher:
         if not self._slots.locked():
             await self._slots.acquire()
         else:
+            self._callers += 1
             try:
                 async with asyncio.timeout_at(deadline):
                     await self._slots.acquire()
             except TimeoutError:
                 raise HoldfastError(*self._timeout_error(was_sent=False)) from None
+            finally:
+                self._callers -= 1
         if self._is_closed:
             self._slots.release()
             raise HoldfastError(Code.CLOSED, "the client is closed")
@@ -231,6 +258,7 @@ class Publisher:
         self._unsent.pop(entry, None)
         self._slots.release()
         if not self._pending:
+            self._used_at = self._loop.time()
             self._is_idle.set()
 
 

@@ -37,7 +37,8 @@ DECLARE_PROPAGATION_SECS = 5  # the time that another node may need to learn of 
 CANNOT_RESUME = 109
 INVALID_CAPACITY = 300
 TOO_MANY_CONNECTIONS = 620
-TRANSIENT_CODES = {CANNOT_RESUME, *range(500, 506), 508, TOO_MANY_CONNECTIONS, Code.QUOTA_CONNECTIONS, Code.CONNECTION}
+SERVER_FAILURES = {*range(500, 506), 508, 643, 644}
+TRANSIENT_CODES = {CANNOT_RESUME, *SERVER_FAILURES, TOO_MANY_CONNECTIONS, Code.QUOTA_CONNECTIONS, Code.CONNECTION}
 
 
 class Cluster:
@@ -50,7 +51,8 @@ class Cluster:
         # Selects the address at which a new Reconnector starts. Each successful login updates it, so that a dead node
         # delays only one connection.
         self.first_attempt = random.SystemRandom().randrange(2**16)
-        self.declared_at: dict[str, float] = {}  # time.monotonic() by queue name
+        self.declared_at: dict[str, float] = {}  # time.monotonic() by queue name, for the recent declarations
+        self.on_connection_quota: Callable[[], None] = lambda: None
         self.control_slots = asyncio.Semaphore(MAX_CONTROL_CONNECTIONS)
         self.control_replied_at = -math.inf  # time.monotonic() of the last reply on any control connection
         self.key_id, _, secret = options.access_key.partition(":")
@@ -60,6 +62,11 @@ class Cluster:
             "clientname": options.name or f"{socket.gethostname()}:{os.getpid()}",
             "clientlibrary": f"holdfast-python/{VERSION}",
         }
+
+    def note_declared(self, name: str) -> None:
+        now = time.monotonic()
+        self.declared_at = {other: at for other, at in self.declared_at.items() if now < at + DECLARE_PROPAGATION_SECS}
+        self.declared_at[name] = now
 
     def emit(self, event: Event) -> None:
         if self.options.on_event:
@@ -142,6 +149,8 @@ class Reconnector:
             if not self._is_transient(error):
                 self.stop(error)
             self._role.lost(error)
+            if error.code == Code.QUOTA_CONNECTIONS:
+                self._cluster.on_connection_quota()
             if not self._stopped.done():
                 self._report_disconnection(connection, error)
             if connection.successes > 1 or self._loop.time() - began > STABLE_SECS:
