@@ -26,8 +26,7 @@ enum holdfast_code {
     HOLDFAST_QUEUE_MEMORY_FULL = 211,
     HOLDFAST_NO_SUCH_JOB = 226, /* No pending job has this id. */
     HOLDFAST_JOB_BUSY = 227,    /* The job is in flight, and was not changed. */
-    /* A consumer's concurrency * batch_size + prefetch exceeds 1024 or the queue's
-     * max-subscriber-capacity. */
+    /* A consumer's concurrency * batch_size + prefetch exceeds 1024. */
     HOLDFAST_TOO_MANY_SLOTS = 300,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,

@@ -146,13 +146,13 @@ static void
 open_subscriber(struct broker *b, struct client *c, struct request *r)
 {
     const struct login_fields *login = r->login;
+    uint32_t capacity = session_limit_capacity(c, login->capacity);
     if (login->has_session) {
         struct consumer *saved = session_find_saved(b, c->lq, &login->session);
         session_continue(b, c, saved, identity_name(&login->identity),
-                         login->has_capacity ? login->capacity : saved->session->capacity,
-                         login->replay);
+                         login->has_capacity ? capacity : saved->session->capacity, login->replay);
     } else {
-        session_begin(b, c, identity_name(&login->identity), login->capacity);
+        session_begin(b, c, identity_name(&login->identity), capacity);
     }
     r->reply.id = c->consumer->session->id;
     session_set_identity(b, c, &login->identity);

@@ -13,7 +13,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .isolation_periods = 6,
     },
     [CONSUMER_WEBSOCKET_EXTENDED] = {
-        .allows_zero_capacity = true,
+        .allows_any_capacity = true,
         .prefers_turns = true,
         .shows_delivery_count = true,
         .has_default_backoff = true,

@@ -26,7 +26,9 @@ struct consumer_policy {
     bool takes_turns;
     /* The consumer is served round-robin if the queue has dispatch=auto. */
     bool prefers_turns;
-    bool allows_zero_capacity;
+    /* The consumer may request a capacity of 0, or one above max-subscriber-capacity, which is
+     * reduced. Lowering that setting would otherwise end each consumer at its next login. */
+    bool allows_any_capacity;
     /* The consumer's prefetch must leave memory for publishes. Its client would otherwise block in a
      * publish, and never send the acks that free the memory. */
     bool leaves_memory;

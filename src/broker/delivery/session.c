@@ -60,8 +60,15 @@ session_max_capacity(const struct queue *q)
 bool
 session_allows_capacity(const struct client *c, uint32_t capacity)
 {
-    return (capacity > 0 || c->policy->allows_zero_capacity) &&
-           capacity <= session_max_capacity(c->lq->queue);
+    return c->policy->allows_any_capacity ||
+           (capacity > 0 && capacity <= session_max_capacity(c->lq->queue));
+}
+
+uint32_t
+session_limit_capacity(const struct client *c, uint32_t capacity)
+{
+    uint32_t max = (uint32_t)session_max_capacity(c->lq->queue);
+    return capacity < max ? capacity : max;
 }
 
 void

@@ -24,8 +24,10 @@ void consumer_new_saved(struct leader_queue *lq, struct session *x);
  * request. */
 uint64_t session_max_capacity(const struct queue *q);
 /* Returns true if the subscriber may request this capacity. Only a subscriber in
- * extended mode may request 0. */
+ * extended mode may request 0, or more than session_max_capacity(). */
 bool session_allows_capacity(const struct client *c, uint32_t capacity);
+/* Returns the requested capacity, reduced to session_max_capacity(). */
+uint32_t session_limit_capacity(const struct client *c, uint32_t capacity);
 /* Opens a session for the client, last in the consumer order. Does not dispatch,
  * because the login reply must be posted first. */
 void session_begin(struct broker *b, struct client *c, struct slice name, uint32_t capacity);

@@ -276,12 +276,12 @@ capacity_handle(struct broker *b, struct client *c, struct request *r)
         return;
     }
     batch_begin(b, false);
-    session_set_capacity(b->state, x, r->capacity);
-    struct record_session fields = {.session = x->number, .capacity = r->capacity};
+    session_set_capacity(b->state, x, session_limit_capacity(c, r->capacity));
+    struct record_session fields = {.session = x->number, .capacity = x->capacity};
     batch_add_session(b, c->lq, RECORD_SESSION_CAPACITY, &fields);
     /* An unsent message that waits to be delivered alone (broker/delivery/isolation.h) returns
      * to the ready queue if it exceeds the new capacity. */
-    if (x->unacked_count > r->capacity)
+    if (x->unacked_count > x->capacity)
         isolation_cancel(b, c->consumer);
     if (c->consumer->stalls > 0)
         ack_timeout_end_stall(b, c->consumer);

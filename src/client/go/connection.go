@@ -35,7 +35,6 @@ type frame struct {
 	SessionID, ProducerID string
 	Settings              struct {
 		ConsumerTimeoutSecs int64 `json:"consumer-timeout-secs"`
-		MaxCapacity         int   `json:"max-subscriber-capacity"`
 	}
 	Result          json.RawMessage
 	Batch, TimedOut bool

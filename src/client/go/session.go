@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -67,7 +66,6 @@ type session struct {
 	acks        []*delivery // during a flush, the consecutive acks that will share a batch
 	lastOrder   uint64      // the value of delivery.order for the latest settlement
 	offered     int         // the capacity that was last sent to the server
-	maxCapacity int
 	// The number of replies that the logout must wait for, because they can require another request.
 	repliesBeforeLogout int
 	// True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
@@ -82,7 +80,7 @@ type session struct {
 func newSession(config *config, queue string, owner sessionOwner, stop context.CancelCauseFunc) *session {
 	return &session{
 		config: config, queue: queue, owner: owner, stop: stop,
-		inFlight: map[string]*delivery{}, maxCapacity: math.MaxInt,
+		inFlight: map[string]*delivery{},
 	}
 }
 
@@ -133,7 +131,7 @@ func (s *session) close() {
 
 func (s *session) login() fields {
 	s.awaitsReply = true
-	s.offered = s.wantedCapacity()
+	s.offered = s.owner.capacity()
 	login := fields{"role": "subscriber", "capacity": s.offered}
 	if s.id != "" {
 		login["sessionid"], login["replay"] = s.id, true
@@ -145,7 +143,7 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	isResumed := s.id != ""
 	s.awaitsReply = false
 	s.conn, s.id, s.hasReceived, s.refusedAt = conn, reply.SessionID, isResumed, time.Time{}
-	s.maxCapacity, s.repliesBeforeLogout = reply.Settings.MaxCapacity, 0
+	s.repliesBeforeLogout = 0
 	conn.onPush = func(f *frame) {
 		if f.isDelivery {
 			s.onDelivery(f)
@@ -158,7 +156,7 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	// After a resume, the server resends the in-flight messages before it replies to a capacity request. That reply
 	// therefore marks the end of the resent messages.
 	if s.isCatchingUp = isResumed; isResumed {
-		s.sendCapacity(s.wantedCapacity(), s.onCaughtUp)
+		s.sendCapacity(s.owner.capacity(), s.onCaughtUp)
 	}
 	s.update()
 }
@@ -271,8 +269,6 @@ func (s *session) revoke(d *delivery, err *Error) {
 	}
 }
 
-func (s *session) wantedCapacity() int { return min(s.owner.capacity(), s.maxCapacity) }
-
 func (s *session) flush() {
 	if s.conn == nil {
 		if s.isClosing && len(s.inFlight) == 0 && !s.awaitsReply {
@@ -282,7 +278,7 @@ func (s *session) flush() {
 	}
 	// A lower capacity is sent before the settlements, and a higher capacity after them. In the other order, the server
 	// could deliver a message for which the consumer has no free slot.
-	capacity := s.wantedCapacity()
+	capacity := s.owner.capacity()
 	if capacity < s.offered {
 		s.sendCapacity(capacity, func(*frame) {})
 	}

@@ -37,7 +37,6 @@ export class Session {
   #unsent = []; // The deliveries whose settlements the next flush sends.
   #acks = []; // During a flush, the consecutive acks that will share a batch.
   #capacity; // The capacity that was last sent to the server.
-  #maxCapacity = Infinity;
   // The number of replies that the logout must wait for, because they can require another request.
   #repliesBeforeLogout = 0;
   // True while the server resends the in-flight messages after a resume. Settlements wait, because the resent messages
@@ -95,7 +94,7 @@ export class Session {
 
   login() {
     this.#awaitsReply = true;
-    this.#capacity = this.#wantedCapacity();
+    this.#capacity = this.#owner.capacity();
     const resume = this.#saved && { sessionid: this.#saved.id, replay: true };
     return { role: "subscriber", capacity: this.#capacity, ...resume };
   }
@@ -105,14 +104,13 @@ export class Session {
     this.#connection = connection;
     this.#awaitsReply = false;
     this.#saved = { id: sessionid, hasReceived: isResumed };
-    this.#maxCapacity = settings["max-subscriber-capacity"];
     this.#repliesBeforeLogout = 0;
     connection.onPush = (frame) => (frame.body === undefined ? this.#onRevocation(frame) : this.#onDelivery(frame));
     connection.pingEvery(Math.min(settings["consumer-timeout-secs"] / 3 || Infinity, MAX_PING_INTERVAL_SECS));
     // After a resume, the server resends the in-flight messages before it replies to a capacity request. That reply
     // therefore marks the end of the resent messages.
     this.#isCatchingUp = isResumed;
-    if (isResumed) this.#sendCapacity(this.#wantedCapacity(), () => this.#onCaughtUp());
+    if (isResumed) this.#sendCapacity(this.#owner.capacity(), () => this.#onCaughtUp());
     this.#owner.onLogin();
     this.update();
   }
@@ -199,10 +197,6 @@ export class Session {
 
   // --- Requests to the server ---
 
-  #wantedCapacity() {
-    return Math.min(this.#owner.capacity(), this.#maxCapacity);
-  }
-
   #flush() {
     if (!this.#connection) {
       if (this.#isClosing && this.#inFlight.size === 0 && !this.#awaitsReply) this.#reconnector.stop();
@@ -210,7 +204,7 @@ export class Session {
     }
     // A lower capacity is sent before the settlements, and a higher capacity after them. In the other order, the server
     // could deliver a message for which the consumer has no free slot.
-    const capacity = this.#wantedCapacity();
+    const capacity = this.#owner.capacity();
     if (capacity < this.#capacity) this.#sendCapacity(capacity);
     if (this.#isCatchingUp) return;
     for (const delivery of this.#unsent.splice(0)) this.#sendSettlement(delivery);

@@ -205,6 +205,16 @@ test("a message key with special characters is delivered, and selects its messag
   );
 });
 
+test("a capacity above max-subscriber-capacity is reduced", async () => {
+  cluster.ctl(1, "queue", "declare", "reduced", "max-subscriber-capacity=2");
+  const publisher = await logIn("reduced", "publisher");
+  for (const body of ["a", "b", "c"]) succeeds(await publisher.ask({ body }));
+  const subscriber = await logIn("reduced", "subscriber", { capacity: 3 });
+  succeeds(await subscriber.ask({ capacity: 1024 }));
+  refused(await subscriber.ask({ capacity: 1025 }), 300);
+  assert.equal(cluster.ctl(1, "queue", "show", "reduced").unacknowledged, 2);
+});
+
 test("unseen messages return to their places without a delivery, and capacity 0 stops deliveries", async () => {
   ctl("queue", "create", "unseen", "max-deliveries=1");
   const [publisher, leaving] = [

@@ -170,7 +170,7 @@ class AsyncQueue(AsyncTopic):
 
         A batch starts when it has max_size messages, or when its first message has waited for max_wait seconds. The
         handler's result applies to the messages that it has not settled individually. The product of concurrency and
-        max_size must not exceed the queue's max-subscriber-capacity.
+        max_size must not exceed 1024.
         """
         options = ConsumerOptions(handler, concurrency, timeout, manual_ack, True, max_size, max_wait)
         return await self._client._consume(self.name, options)

@@ -171,7 +171,7 @@ class Queue(Topic):
 
         A batch starts when it has max_size messages, or when its first message has waited for max_wait seconds. The
         handler's result applies to the messages that it has not settled individually. The product of concurrency and
-        max_size must not exceed the queue's max-subscriber-capacity.
+        max_size must not exceed 1024.
         """
         return self._start(
             lambda client: client.queue(self.name).consume_batch(
