@@ -50,6 +50,7 @@ free_flow(struct flows *s, struct request_flow *f)
 {
     assert(list_is_empty(&f->waiters));
     set_busy(s, f, false);
+    s->counts[f->tenant_slot]--;
     if (list_is_linked(&f->in_open))
         list_remove(&f->in_open);
     list_remove(&f->in_all);
@@ -102,7 +103,8 @@ flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish)
 {
     uint64_t key = key_of(tenant, queue, is_publish);
     struct request_flow *f = find(s, key);
-    if (f == NULL && s->by_key.count >= FLOWS_MAX) {
+    if (f == NULL && s->by_key.count >= FLOWS_MAX &&
+        s->counts[tenant % FLOW_TENANT_SLOTS] >= FLOWS_RESERVED) {
         key = merged_key_of(tenant, is_publish);
         f = find(s, key);
     }
@@ -112,6 +114,7 @@ flows_get(struct flows *s, uint64_t tenant, uint64_t queue, bool is_publish)
     f->sent = f->replied = s->sent;
     f->progress_us = s->now_us;
     f->tenant_slot = (uint32_t)(tenant % FLOW_TENANT_SLOTS);
+    s->counts[f->tenant_slot]++;
     f->is_publish = is_publish;
     f->window_bytes = min_window_bytes(s, f);
     list_init(&f->waiters);

@@ -31,8 +31,9 @@
 /* Pending requests stop counting if their flow gets no reply for this long plus twice the target. */
 #define FLOW_PATIENCE_US  100000
 #define FLOW_IDLE_US      1000000
-/* Above this number of flows, the further flows of each tenant are merged. */
+/* Above this number of flows, a tenant's flows beyond FLOWS_RESERVED are merged. */
 #define FLOWS_MAX         4096
+#define FLOWS_RESERVED    32
 #define FLOW_TENANT_SLOTS 1021
 
 struct request_flow {
@@ -68,6 +69,7 @@ struct flows {
     uint64_t sent;
     /* The number of busy flows by tenant. Tenants in the same slot share their minimum. */
     uint32_t busy[FLOW_TENANT_SLOTS];
+    uint32_t counts[FLOW_TENANT_SLOTS]; /* The number of all flows by tenant. */
 };
 
 /* Moves an estimate of a median by a limited step towards a sample, and returns the result. The

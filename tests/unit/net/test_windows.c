@@ -136,6 +136,7 @@ START_TEST(number_of_flows_is_bounded)
     ck_assert_uint_eq(flows.by_key.count, FLOWS_MAX + 1);
     (void)fill(flows_get(&flows, 1, 99999, true));
     ck_assert(flows_may_send(&flows, flows_get(&flows, 2, 99999, true)));
+    ck_assert(flows_get(&flows, 2, 1, true) != flows_get(&flows, 2, 2, true));
 }
 END_TEST
 
