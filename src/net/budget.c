@@ -10,6 +10,8 @@ add_tenant(struct thread_budget *s, struct budget_tenant *t)
 {
     list_init(&t->input_waiters.conns);
     list_init(&t->reply_waiters.conns);
+    list_init(&t->turn.waiters);
+    t->turn.budget = s;
     list_push_back(&s->tenants, &t->in_tenants);
 }
 

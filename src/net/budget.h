@@ -35,6 +35,15 @@ struct waiters {
     struct list conns;
 };
 
+/* The time for which a thread has parsed one tenant's input (conn_turn.c). */
+struct parse_turn {
+    struct thread_budget *budget;
+    uint64_t iteration_us; /* The start of the iteration to which used_us refers. */
+    uint64_t used_us;
+    struct timer pause; /* Set while the tenant is paused. */
+    struct list waiters;
+};
+
 /* The memory that the connections of one tenant use on one thread. */
 struct budget_tenant {
     struct map_node in_map;
@@ -48,6 +57,7 @@ struct budget_tenant {
     uint64_t throttled_until_ms;   /* See conn_throttle.c. */
     struct waiters input_waiters;  /* See conn_input_limit.c. */
     struct waiters reply_waiters;  /* See conn_reserve.c. */
+    struct parse_turn turn;
 };
 
 struct thread_budget {

@@ -37,5 +37,6 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn/conn_steps.h \
 	src/net/conn/conn_tenant.c \
 	src/net/conn/conn_throttle.c \
+	src/net/conn/conn_turn.c \
 	src/net/conn/conn_write.c \
 	src/net/conn/registry.c src/net/conn/registry.h

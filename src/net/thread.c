@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/log_relay.h"
 #include "base/mem.h"
+#include "base/now.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -37,6 +38,7 @@ close_everything(struct worker *w)
     /* With this flag set, connections that arrive later are rejected. */
     w->is_draining = true;
     conn_drop_all(w, "the node is stopping");
+    conn_cancel_pauses(w);
     route_close_waiting(w);
 }
 
@@ -169,7 +171,7 @@ end_tick(struct worker *w)
         /* A thread that is stopping sends nothing more to the core. worker_fini() frees
          * its unsent RPC messages. */
         send_mail(w);
-    timers_arm(&w->timers, worker_now_ms(w));
+    timers_arm(&w->timers, now_monotonic_ms()); /* The iteration may have been long. */
     w->handshakes = 0;
     w->tick.now_ms = 0;
 }

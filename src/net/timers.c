@@ -55,7 +55,7 @@ timers_clear(struct timers *t, struct timer *timer)
 static void
 arm(struct timers *t, uint64_t at_ms, uint64_t now_ms)
 {
-    uint64_t left_ms = at_ms > now_ms ? at_ms - now_ms : 1;
+    uint64_t left_ms = at_ms > now_ms ? at_ms - now_ms : 0;
     struct timeval after = {
         .tv_sec = (time_t)(left_ms / 1000),
         .tv_usec = (suseconds_t)(left_ms % 1000 * 1000),

@@ -66,7 +66,8 @@ struct protocol {
      * incomplete message must be either left unconsumed or buffered by the protocol,
      * and the protocol must end the connection if that message grows too large. Parsing
      * must stop when stream_may_request() is false, which applies backpressure to the
-     * client. */
+     * client. It must also stop after a request that can cost far more than its size suggests,
+     * because src/net can end a tenant's turn only between two calls. */
     size_t (*parse)(struct stream *s, uint8_t *data, size_t size);
     /* Handles a reply, delivery or other RPC message from the broker for one of the
      * connection's clients. Takes ownership of rpc. For RPC_PROBE, it writes a ping

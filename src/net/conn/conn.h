@@ -15,6 +15,7 @@
  *   conn_silence.c       timeout for silent consumers, and heartbeats
  *   conn_tenant.c        the tenant and its quota of connections
  *   conn_throttle.c      pauses for clients that exceed a rate quota
+ *   conn_turn.c          time limit for parsing a tenant's input
  *   conn_state.c         the state machine and shared helpers
  *
  * conn_steps.h declares the functions that these files share. Only the thread of
@@ -69,6 +70,7 @@ struct conn {
     struct list_node in_copies;
     struct list_node in_leaderless;
     struct list_node in_reply_waiters;
+    struct list_node in_turn;
     struct worker *worker;
     /* The listener that accepted the connection. */
     const struct net_listener *listener;

@@ -79,7 +79,11 @@ feed(struct conn *c, uint8_t *data, size_t size)
             conn_join_wait_list(c);
             break;
         }
-        used = conn_parse(c, data + at, size - at);
+        if (conn_await_turn(c)) {
+            stall(c);
+            break;
+        }
+        used = conn_parse_in_turn(c, data + at, size - at);
         at += used;
     }
     return at;
@@ -219,11 +223,12 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
  * - It stays open if reading is paused while a request is in progress, so that the
  *   request's memory remains counted. It detects the end again when it resumes
  *   reading.
+ * - It stays open while input waits for its turn.
  * - It pauses in the same way while it has stream.unconfirmed publishes. */
 static void
 end_of_input(struct conn *c, const char *cause)
 {
-    if (c->state >= CONN_FLUSH || c->stream.is_input_closed ||
+    if (c->state >= CONN_FLUSH || c->stream.is_input_closed || list_is_linked(&c->in_turn) ||
         ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
         return;
     if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
@@ -253,6 +258,10 @@ conn_read(struct conn *c)
         if (!conn_reserve_input(c)) {
             stall(c);
             conn_join_wait_list(c);
+            return;
+        }
+        if (conn_await_turn(c)) {
+            stall(c);
             return;
         }
         size_t size = fill(c, &is_empty, &end);
@@ -294,19 +303,26 @@ conn_read(struct conn *c)
 }
 
 void
-conn_resume(struct conn *c)
+conn_continue(struct conn *c)
 {
     if (!conn_is_reading(c))
         return;
-    if (c->is_stalled) {
-        if (!conn_is_drained(c))
-            return;
-        end_stall(c);
-        if (conn_is_reading(c) && c->rest.size > 0)
-            conn_parse_rest(c);
-    }
+    end_stall(c);
+    if (conn_is_reading(c) && c->rest.size > 0)
+        conn_parse_rest(c);
     if (conn_is_reading(c) && !c->is_stalled)
         conn_read(c);
+}
+
+void
+conn_resume(struct conn *c)
+{
+    if (!conn_is_reading(c) || list_is_linked(&c->in_turn))
+        return;
+    if (!c->is_stalled)
+        conn_read(c);
+    else if (conn_is_drained(c))
+        conn_continue(c);
 }
 
 /* The client's input may be a close_notify, and the client then waits for the same reply. */

@@ -43,9 +43,21 @@ void conn_parse_rest(struct conn *c);
 /* Resumes a connection from the worker's ready list. Ends a stall if usage has fallen
  * enough, and then processes c->rest, OpenSSL's buffer and the socket. */
 void conn_resume(struct conn *c);
+/* Works like conn_resume() for a stalled connection, but ends the stall unconditionally. */
+void conn_continue(struct conn *c);
 
 /* Reads and discards input in CONN_FLUSH and CONN_LINGER. */
 void conn_discard(struct conn *c);
+
+/* --- conn_turn.c --- */
+
+/* If the connection's tenant is paused, schedules conn_continue() and returns true. The caller must
+ * then stall the connection. */
+bool conn_await_turn(struct conn *c);
+/* Calls conn_parse() and charges its time to the tenant, which must not be paused. */
+size_t conn_parse_in_turn(struct conn *c, uint8_t *data, size_t size);
+/* Releases the paused tenants of a thread that has dropped all its connections. */
+void conn_cancel_pauses(struct worker *w);
 
 /* --- conn_protocol.c --- */
 

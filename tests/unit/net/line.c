@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define SUBSCRIBERS_MAX 8
 #define LINE_MAX        1000
@@ -61,6 +62,9 @@ on_line(struct stream *s, struct slice line)
     } else if (memcmp(line.data, "GET ", 4) == 0) {
         l->blocks = strtoul((const char *)rest.data, NULL, 10);
         s->due_ms = s->tick->now_ms;
+    } else if (memcmp(line.data, "CPU ", 4) == 0) {
+        usleep(1000 * (unsigned)strtoul((const char *)rest.data, NULL, 10));
+        bytes_printf(output_begin(&s->out), "%015llu\n", (unsigned long long)s->tick->now_ms);
     } else if (memcmp(line.data, "HBT ", 4) == 0) {
         s->wants_heartbeats = true;
     } else {
@@ -81,6 +85,8 @@ parse(struct stream *s, uint8_t *data, size_t size)
         else
             on_line(s, line);
         at += line.size + 1;
+        if (slice_begins_with(line, "CPU "))
+            break;
     }
     if (end == NULL && size - at > LINE_MAX)
         s->ending = ENDING_TOO_LONG;

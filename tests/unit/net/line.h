@@ -9,6 +9,7 @@
  *   TRY N       Like PUB, for the retry of N bytes.      "ok"
  *   GET N       Requests N blocks of dots.               The blocks, as fast as
  *                                                        the socket accepts them
+ *   CPU N       Occupies the thread for N ms.            The iteration's time
  *   HBT on      Enables heartbeats.                      "alive" for each one
  *   END N       Logs out subscriber N.                   None
  *

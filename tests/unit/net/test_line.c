@@ -6,6 +6,7 @@
 #include "suites.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -207,6 +208,35 @@ START_TEST(input_of_a_paused_client_is_processed_after_it_closes)
 }
 END_TEST
 
+START_TEST(costly_input_is_parsed_in_turns_with_pauses)
+{
+    enum { COUNT = 3, ROUNDS = 2 };
+    struct client costly[COUNT];
+    long long times_ms[COUNT * ROUNDS];
+    char text[17] = "";
+    send_text("SUB demo\n");
+    expect("ok 0\n");
+    rig_set_tenant(&rig, 77);
+    for (int i = 0; i < COUNT; i++) {
+        client_connect(&costly[i], rig.line_port);
+        if (_i == 0)
+            continue; /* Unauthenticated clients count as one tenant. */
+        client_send_raw(&costly[i], "SUB demo\n", 9);
+        ck_assert_int_eq(recv(costly[i].fd, text, 5, MSG_WAITALL), 5);
+    }
+    for (int i = 0; i < COUNT; i++)
+        client_send_raw(&costly[i], "CPU 20\nCPU 20\n", 14);
+    for (int i = 0; i < COUNT * ROUNDS; i++) {
+        ck_assert_int_eq(recv(costly[i % COUNT].fd, text, 16, MSG_WAITALL), 16);
+        times_ms[i] = strtoll(text, NULL, 10);
+        for (int k = 0; k < i; k++)
+            ck_assert_int_ge(llabs(times_ms[i] - times_ms[k]), 30);
+    }
+    for (int i = 0; i < COUNT; i++)
+        client_free(&costly[i]);
+}
+END_TEST
+
 Suite *
 suite_line(void)
 {
@@ -225,6 +255,7 @@ suite_line(void)
     tcase_add_test(t, plaintext_after_the_tls_header_is_never_parsed);
     tcase_add_test(t, streamed_output_is_paced_by_the_socket);
     tcase_add_test(t, input_of_a_paused_client_is_processed_after_it_closes);
+    tcase_add_loop_test(t, costly_input_is_parsed_in_turns_with_pauses, 0, 2);
     suite_add_tcase(s, t);
     return s;
 }
