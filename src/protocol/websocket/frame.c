@@ -111,9 +111,8 @@ empty_buffer(struct bytes *b)
         bytes_clear(b);
 }
 
-/* Clears the buffers that the last event borrowed. */
-static void
-release(struct ws_decoder *d)
+void
+ws_decoder_release(struct ws_decoder *d)
 {
     if (d->drop_pending)
         empty_buffer(&d->pending);
@@ -451,11 +450,11 @@ ws_decode(struct ws_decoder *d,
 {
     struct input in = {.codec = codec, .data = data, .size = size, .max_bytes = max_message_bytes};
     struct ws_event event = no_event();
-    release(d);
+    ws_decoder_release(d);
     while (!d->is_over && event.kind == WS_EVENT_NONE && in.used < size) {
         event = next_event(d, &in);
         if (event.kind == WS_EVENT_NONE)
-            release(d); /* A fragment has already been copied to d->message. */
+            ws_decoder_release(d); /* A fragment has already been copied to d->message. */
     }
     if (d->is_over && event.kind != WS_EVENT_CLOSE)
         in.used = size;

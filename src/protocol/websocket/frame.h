@@ -89,6 +89,8 @@ void ws_decoder_init(struct ws_decoder *d, bool may_compress);
 
 /* Frees the decoder's buffers. */
 void ws_decoder_fini(struct ws_decoder *d);
+/* Clears the buffers that the last event borrowed, as the next ws_decode() would. */
+void ws_decoder_release(struct ws_decoder *d);
 /* Decodes the next event from data, which it may unmask in place. Sets *ret_used to the
  * number of bytes consumed. max_message_bytes is the current limit on a message.
  *

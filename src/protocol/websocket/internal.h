@@ -30,6 +30,9 @@ struct websocket_thread_context {
     struct request_parser *parser;
     struct ws_codec *codec;
     struct packed_body packed;
+    /* The output that was compressed in the event loop iteration that began at deflated_ms. */
+    size_t deflated_bytes;
+    uint64_t deflated_ms;
 };
 
 struct websocket {

@@ -17,17 +17,33 @@
 
 #include <assert.h>
 
-#define DEFLATE_MIN_BYTES 1024
-#define HEADER_BYTES_MAX  10
+#define DEFLATE_MIN_BYTES  1024
+#define HEADER_BYTES_MAX   10
 /* A body of at least this size is borrowed instead of copied. */
-#define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
+#define LONG_BYTES         (3 * OUTPUT_RECORD_BYTES)
 /* The maximum size of a frame up to its body, including the header. */
-#define BEFORE_BODY_MAX   512
+#define BEFORE_BODY_MAX    512
 /* A delivery is appended to the previous batch frame only if that frame and the new
  * message are each smaller than this size. The extended frame then stays within the
  * protocol's size limit, even if converting the message body to raw bytes makes the
  * body larger. */
-#define EXTEND_MAX_BYTES  OUTPUT_RECORD_BYTES
+#define EXTEND_MAX_BYTES   OUTPUT_RECORD_BYTES
+/* An iteration sends its further output uncompressed, so that other clients do not wait. */
+#define DEFLATE_TICK_BYTES (2u << 20)
+
+/* Counts size_bytes and returns true if the thread may still compress in this iteration. */
+static bool
+admit_deflate(struct stream *s, size_t size_bytes)
+{
+    struct websocket_thread_context *context = s->thread_context;
+    if (context->deflated_ms != s->tick->now_ms)
+        context->deflated_bytes = 0;
+    context->deflated_ms = s->tick->now_ms;
+    if (context->deflated_bytes >= DEFLATE_TICK_BYTES)
+        return false;
+    context->deflated_bytes += size_bytes;
+    return true;
+}
 
 /* Completes the frame at offset begin, compressing it if it is large enough and
  * compression was negotiated. */
@@ -37,7 +53,8 @@ end_frame(struct stream *s, size_t begin, enum ws_opcode opcode)
     const struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
     struct bytes *out = &s->out.data;
-    if (ws->window_bits != 0 && out->size - begin >= DEFLATE_MIN_BYTES + HEADER_BYTES_MAX)
+    if (ws->window_bits != 0 && out->size - begin >= DEFLATE_MIN_BYTES + HEADER_BYTES_MAX &&
+        admit_deflate(s, out->size - begin))
         ws_encode_end_deflate(out, begin, opcode, context->codec, ws->window_bits);
     else
         ws_encode_end(out, begin, opcode);
@@ -155,7 +172,7 @@ put_plain(struct stream *s, const struct delivery *d)
 }
 
 /* Returns the delivery's compressed JSON, borrowed from the thread context. Returns
- * NULL if compression does not make it smaller. */
+ * NULL if compression does not make it smaller, or if the thread has no time for it. */
 static struct blob *
 pack(struct stream *s, const struct delivery *d)
 {
@@ -165,6 +182,8 @@ pack(struct stream *s, const struct delivery *d)
     if (!d->has_id && last->body == d->body && last->window_bits == ws->window_bits &&
         last->received_ms == d->fields.received_ms)
         return last->frame;
+    if (!admit_deflate(s, d->fields.body_size))
+        return NULL;
     struct bytes text = {0};
     delivery_format(d, &text);
     blob_put(last->body);

@@ -22,6 +22,8 @@
 #define REPLY_DAY      65536
 /* The size of a message id in a JSON array, with its quotes and a comma. */
 #define REPLY_ID_BYTES (UUID_TEXT_SIZE + 3)
+/* Only decompression produces more than this from the input of one read. */
+#define INFLATED_BYTES (64u << 10)
 
 /* --- Requests --- */
 
@@ -275,9 +277,8 @@ parse_frames(struct stream *s, uint8_t *data, size_t size)
     const struct websocket_thread_context *context = s->thread_context;
     size_t at = 0;
     bool had_message = false;
-    /* Continue even when the input is exhausted, because the next ws_decode() call
-     * releases the buffers of the last event. */
-    while (stream_may_request(s)) {
+    size_t payload_bytes = 0;
+    while (stream_may_request(s) && payload_bytes <= INFLATED_BYTES) {
         size_t used = 0;
         struct ws_event e = ws_decode(&ws->decoder, context->codec, data + at, size - at,
                                       max_message_bytes(s), &used);
@@ -285,8 +286,11 @@ parse_frames(struct stream *s, uint8_t *data, size_t size)
         had_message = had_message || e.kind == WS_EVENT_MESSAGE;
         if (e.kind == WS_EVENT_NONE)
             break;
+        payload_bytes += e.payload.size;
         on_event(s, &e);
     }
+    ws_decoder_release(&ws->decoder);
+    s->input_expands = ws->decoder.may_compress && max_message_bytes(s) > INFLATED_BYTES;
     if (ws->phase == WEBSOCKET_LOGIN_WAIT && ws_has_begun_message(&ws->decoder))
         /* The client began another message before the login reply. See on_message(). */
         s->ending = ENDING_SILENT;

@@ -1,6 +1,8 @@
 /* Tests a WebSocket connection from the upgrade to the close, without a socket. */
 #include "protocol/websocket/websocket.h"
 
+#include "base/mem.h"
+#include "protocol/websocket/internal.h"
 #include "suites.h"
 #include "tests/unit/protocol/sockets.h"
 
@@ -222,6 +224,59 @@ START_TEST(allocation_failure_ends_the_connection)
 }
 END_TEST
 
+START_TEST(a_request_that_stalls_the_connection_leaves_no_buffer)
+{
+    enum { SIZE = 0x8000 };
+    log_in(1000);
+    bytes_put(&in, "\x82\xfe\x80\0\0\0\0\0", 8);
+    memset(bytes_extend(&in, SIZE), 'x', SIZE);
+    sockets.max_message_bytes = SIZE;
+    sockets.stream.pending_bytes_max = SIZE;
+    ck_assert(send_in_steps(1000));
+    ck_assert_uint_eq(sockets.stream.pending_requests, 1);
+    ck_assert_uint_eq(sockets.stream.partial.held_bytes, 0);
+}
+END_TEST
+
+START_TEST(parsing_returns_after_a_message_that_inflates)
+{
+    static const uint8_t zeros[100000];
+    const struct websocket_thread_context *context = sockets.stream.thread_context;
+    struct blob *packed = ws_compress_payload(context->codec, 15, slice_of(zeros, sizeof zeros));
+    log_in(1000);
+    ((struct websocket *)sockets.stream.state)->decoder.may_compress = true;
+    sockets.max_message_bytes = sizeof zeros;
+    for (int i = 0; i < 2; i++) {
+        bytes_put_text(&in, "\xc2\xfe");
+        bytes_put_u16be(&in, (uint16_t)packed->size);
+        bytes_put_u32(&in, 0);
+        bytes_put_slice(&in, blob_slice(packed));
+    }
+    blob_put(packed);
+    ck_assert_uint_eq(sockets.protocol->parse(&sockets.stream, in.data, in.size), in.size / 2);
+    ck_assert(sockets.stream.input_expands);
+}
+END_TEST
+
+START_TEST(an_iteration_compresses_a_limited_amount)
+{
+    uint32_t size = _i == 0 ? 32u << 10 : 1u << 20;
+    uint32_t count = (2u << 20) / size + 2;
+    struct delivery d = {.rpc.kind = RPC_DELIVERY, .has_id = true, .fields.body_size = size};
+    log_in(1000);
+    ((struct websocket *)sockets.stream.state)->window_bits = 15;
+    for (uint32_t i = 0; i < count; i++) {
+        d.body = blob_try_new(size);
+        memset(d.body->data, 'x', size);
+        sockets.tick.now_ms += i == count - 1;
+        sockets_deliver(&sockets, mem_copy(&d, sizeof d));
+        bytes_clear(&out);
+        sockets_read(&sockets, &out);
+        ck_assert_int_eq(out.size > size, i == count - 2);
+    }
+}
+END_TEST
+
 Suite *
 suite_protocol(void)
 {
@@ -236,6 +291,9 @@ suite_protocol(void)
     tcase_add_loop_test(t, only_a_pong_shortens_the_allowed_silence, 0,
                         sizeof SILENCE_LIMITS / sizeof *SILENCE_LIMITS);
     tcase_add_test(t, allocation_failure_ends_the_connection);
+    tcase_add_test(t, a_request_that_stalls_the_connection_leaves_no_buffer);
+    tcase_add_test(t, parsing_returns_after_a_message_that_inflates);
+    tcase_add_loop_test(t, an_iteration_compresses_a_limited_amount, 0, 2);
     suite_add_tcase(s, t);
     return s;
 }
