@@ -263,9 +263,13 @@ parse(struct stream *s, uint8_t *data, size_t size)
         return change_version(a, data, size);
     a->received_ms = s->tick->now_ms;
     s->partial.continues = a->partial != NULL;
-    while (stream_may_request(s) && (used = parse_one(a, slice_of(data + at, size - at))) > 0)
+    /* The cost of a rollback grows with its deliveries, and the client can repeat it at once. */
+    a->has_ended_transaction = false;
+    while (stream_may_request(s) && !a->has_ended_transaction &&
+           (used = parse_one(a, slice_of(data + at, size - at))) > 0)
         at += used;
-    a->detach_wait_count = a->is_detach_waiting ? a->detach_wait_count + 1 : 0;
+    if (a->is_detach_waiting || !a->has_ended_transaction)
+        a->detach_wait_count = a->is_detach_waiting ? a->detach_wait_count + 1 : 0;
     report_partial(a, slice_of(data + at, size - at), at > 0);
     amqp_account(a);
     set_due(a);

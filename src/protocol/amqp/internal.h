@@ -249,6 +249,7 @@ struct amqp {
     /* True if a frame that ends links, such as a detach, end or close, is waiting for the
      * broker's pending replies. */
     bool is_detach_waiting;
+    bool has_ended_transaction; /* Ends the current parse call. */
     /* The number of consecutive parse calls that ended with is_detach_waiting set. */
     uint32_t detach_wait_count;
     /* Nonzero while a disposition frame is only partly processed and will be parsed

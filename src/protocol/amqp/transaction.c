@@ -219,6 +219,7 @@ confirm_deliveries(struct amqp *a, struct amqp_transaction *t)
 void
 amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_committed)
 {
+    a->has_ended_transaction = true;
     if (is_committed)
         confirm_deliveries(a, t);
     else

@@ -202,7 +202,10 @@ parse(struct stream *s, uint8_t *data, size_t size)
         at = HEADER_BYTES;
     }
     s->partial.continues = a->partial != NULL;
-    for (; stream_may_request(s) && parse_frame(a, slice_of(data + at, size - at), &f); f.size = 0)
+    a->ends_parse = false;
+    for (; !a->ends_parse && stream_may_request(s) &&
+           parse_frame(a, slice_of(data + at, size - at), &f);
+         f.size = 0)
         at += f.size;
     amqp091_publisher_flush(a);
     amqp091_consumers_flush(a);

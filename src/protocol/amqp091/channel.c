@@ -204,7 +204,7 @@ on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct sli
     }
     if (HANDLERS[m->id] == amqp091_on_binding && (a->awaited = find_awaited_bind(a)) != NULL)
         return;
-    ch->runs_alone = runs_alone;
+    a->ends_parse = ch->runs_alone = runs_alone;
     ch->method_id = m->id;
     a->payload = payload;
     if (HANDLERS[m->id] != NULL)

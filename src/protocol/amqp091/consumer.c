@@ -111,8 +111,8 @@ link_free(struct amqp091_link *link)
     struct amqp091_channel *ch = link->client.channel;
     amqp091_link_flush(link);
     amqp091_link_set_revoked(link, 0);
-    LIST_FOREACH_SAFE (node, &link->waiting)
-        rpc_free(CONTAINER_OF(node, struct rpc_msg, in_queue));
+    while (!list_is_empty(&link->waiting))
+        amqp091_link_drop_first(link);
     if (list_is_linked(&link->in_ready))
         list_remove(&link->in_ready);
     list_remove(&link->in_links);

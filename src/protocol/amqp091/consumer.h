@@ -30,6 +30,8 @@ struct amqp091_link {
     struct list_node in_settling;
     struct list waiting;         /* The deliveries that are not written yet. */
     struct request *settlements; /* The batch that is being filled, or NULL. */
+    size_t waiting_bytes;
+    size_t released_bytes; /* An upper bound on those that the broker no longer accounts for. */
     enum amqp091_link_phase phase;
     bool is_for_gets;
     bool is_presettled;
@@ -76,6 +78,8 @@ amqp091_method_cb amqp091_on_qos, amqp091_on_consume, amqp091_on_cancel, amqp091
 /* Announces the end of a consumer that has no more waiting deliveries, and frees a link that is no
  * longer needed. */
 void amqp091_link_update(struct amqp091_link *link);
+/* Frees the first waiting delivery of the link. */
+void amqp091_link_drop_first(struct amqp091_link *link);
 /* Schedules the held links if the shared prefetch limit allows a delivery. */
 void amqp091_release_held(struct amqp091_channel *ch);
 

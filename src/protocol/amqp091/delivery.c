@@ -42,13 +42,32 @@ amqp091_release_held(struct amqp091_channel *ch)
         schedule(CONTAINER_OF(node, struct amqp091_link, in_ready));
 }
 
+/* Only the link may keep a released message in memory, so it is charged to the connection. */
+static void
+set_released_bytes(struct amqp091_link *link, size_t size_bytes)
+{
+    link->client.channel->connection->accounted_bytes += size_bytes - link->released_bytes;
+    link->released_bytes = size_bytes;
+}
+
+void
+amqp091_link_drop_first(struct amqp091_link *link)
+{
+    struct delivery *d = CONTAINER_OF(link->waiting.head.next, struct delivery, rpc.in_queue);
+    link->waiting_bytes -= d->charge_bytes;
+    if (link->released_bytes > 0)
+        set_released_bytes(link, excess_u64(link->released_bytes, d->charge_bytes));
+    list_remove(&d->rpc.in_queue);
+    rpc_free(&d->rpc);
+}
+
 static void
 requeue_waiting(struct amqp091_link *link)
 {
-    for (struct list_node *node; (node = list_pop_front(&link->waiting)) != NULL;) {
+    for (struct list_node *node; (node = list_first(&link->waiting)) != NULL;) {
         struct delivery *d = CONTAINER_OF(node, struct delivery, rpc.in_queue);
         amqp091_link_settle(link, &d->id, OUTCOME_UNSEEN);
-        rpc_free(&d->rpc);
+        amqp091_link_drop_first(link);
     }
     amqp091_link_flush(link);
     queue_turn(link);
@@ -97,8 +116,7 @@ send_first(struct amqp091_link *link)
     }
     put_delivery(out, link, d);
     output_end_delivery(&s->out, link->client.login, d->charge_bytes);
-    list_remove(&d->rpc.in_queue);
-    rpc_free(&d->rpc);
+    amqp091_link_drop_first(link);
     queue_turn(link);
     if (link->is_for_gets) {
         link->phase = AMQP091_LINK_IDLE;
@@ -181,6 +199,7 @@ on_close(struct amqp091_link *link, bool is_revoked)
     struct amqp091_channel *ch = link->client.channel;
     link->has_ended = true;
     amqp091_link_set_revoked(link, UINT32_MAX);
+    set_released_bytes(link, link->waiting_bytes);
     if (!link->is_presettled && !link->is_for_gets)
         requeue_waiting(link);
     if (is_revoked && (link->phase != AMQP091_LINK_IDLE || link->unsettled > 0)) {
@@ -213,6 +232,7 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_REVOCATION) {
         link->has_timed_out |= ((const struct revocation *)complete)->cause == REVOKED_TIMED_OUT;
         amqp091_link_set_revoked(link, link->revoked + 1);
+        set_released_bytes(link, link->waiting_bytes);
     } else if (rpc->kind == RPC_CLOSE) {
         on_close(link, rpc->is_revoked);
     }
@@ -227,6 +247,7 @@ amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc)
         rpc_free(rpc);
     } else if (rpc->kind == RPC_DELIVERY) {
         rpc->seq = (uint32_t)++link->received;
+        link->waiting_bytes += CONTAINER_OF(rpc, struct delivery, rpc)->charge_bytes;
         list_push_back(&link->waiting, &rpc->in_queue);
         if (!link->is_for_gets && !list_is_linked(&link->in_ready))
             schedule(link);

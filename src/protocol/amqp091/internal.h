@@ -169,6 +169,9 @@ struct amqp091 {
     struct list settling; /* The links that are collecting settlements. */
     struct list due;      /* The channels that may have deliveries to send. */
     bool is_due;          /* True if tick() must run at the end of this event loop iteration. */
+    /* Set by a method that is not pipelined, and ends the parse call. The cost of such a method can
+     * grow with the channel's deliveries or links. */
+    bool ends_parse;
     struct amqp091_publisher publisher;
     /* The channel for whose incomplete message src/net reserves memory, or NULL. */
     struct amqp091_channel *partial;

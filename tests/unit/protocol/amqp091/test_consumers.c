@@ -294,6 +294,40 @@ START_TEST(an_unlimited_prefetch_leaves_memory_for_publishes)
 }
 END_TEST
 
+START_TEST(waiting_deliveries_count_once_the_broker_has_released_them)
+{
+    static char body[60001];
+    memset(body, 'x', sizeof body - 1);
+    for (int i = 0; i < 10; i++)
+        rig091_publish(r, 2, "", "demo", body);
+    set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
+    SEND(r, 1, BASIC_CONSUME, DEMO, .no_ack = _i == 0);
+    r->is_stalled = true;
+    rig_run(r);
+    ck_assert_uint_eq(r->sockets.stream.stored_bytes, 0);
+    if (_i == 0)
+        delete_demo();
+    rig_wait(r, 3000);
+    rig_run(r);
+    ck_assert_uint_ge(r->sockets.stream.stored_bytes, 7 * sizeof body);
+    r->is_stalled = false;
+    rig_run(r);
+    ck_assert_uint_eq(r->sockets.stream.stored_bytes, 0);
+}
+END_TEST
+
+START_TEST(parsing_returns_after_a_rollback)
+{
+    struct sockets *s = &r->sockets;
+    SEND(r, 1, TX_SELECT);
+    rig_run(r);
+    SEND(r, 1, TX_ROLLBACK);
+    SEND(r, 1, TX_ROLLBACK);
+    ck_assert_uint_eq(s->stream.protocol->parse(&s->stream, s->rest.data, s->rest.size),
+                      s->rest.size / 2);
+}
+END_TEST
+
 Suite *
 suite_consumers(void)
 {
@@ -318,6 +352,8 @@ suite_consumers(void)
     tcase_add_loop_test(tc, a_repeated_tag_or_a_recover_without_requeue_closes_the_connection, 0,
                         2);
     tcase_add_test(tc, an_unlimited_prefetch_leaves_memory_for_publishes);
+    tcase_add_loop_test(tc, waiting_deliveries_count_once_the_broker_has_released_them, 0, 2);
+    tcase_add_test(tc, parsing_returns_after_a_rollback);
     suite_add_tcase(suite, tc);
     return suite;
 }
