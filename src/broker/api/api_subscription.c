@@ -218,11 +218,14 @@ change(struct broker *b,
          !allows(b, request, wanted.queue, ACCESS_TO_SET)))
         return FAILURE_DENIED;
     /* Client frameworks set the same attributes at every start, so log nothing if
-     * nothing changes. A filter on kinds and subjects (FILTER_LABELS) is an exception.
+     * nothing changes. A filter in another language, such as a selector, is an exception.
      * It appears as an empty filter policy in `wanted`, but setting an empty policy
      * must remove it. Setting the same replay policy starts the replay again. */
+    bool replaces_filter = (given->sets & API_SETS_POLICY) != 0 &&
+                           sub->fields.options.language != FILTER_NONE &&
+                           !is_policy(&sub->fields.options);
     if (!differs(&wanted, given) && (given->sets & API_SETS_FALLBACK) == 0 &&
-        given->replay_policy.size == 0 && sub->fields.options.language != FILTER_LABELS)
+        given->replay_policy.size == 0 && !replaces_filter)
         return 0;
     wanted.sets = given->sets;
     if ((given->sets & API_SETS_RAW) != 0)

@@ -278,6 +278,16 @@ test("changes to a subscription apply to later messages, and survive a failover"
   await refused("404 NotFound", /Subscription/, "GetSubscriptionAttributes", { SubscriptionArn: arn });
 });
 
+test("an empty FilterPolicy removes an operator's selector", async () => {
+  await createTopic("selected");
+  await createQueue("selected");
+  const arn = await subscribe("selected", "selected", { RawMessageDelivery: "true" });
+  await t.json("subscription set selected --topic selected --selector a=1");
+  await sns(...change(arn, "FilterPolicy", "{}"));
+  await publish("selected", "unfiltered");
+  assert.deepEqual(await bodies("selected"), ["unfiltered"]);
+});
+
 test("the RedrivePolicy of a subscription applies while its queue is missing", async () => {
   await createTopic("absent");
   await createQueue("undelivered");
