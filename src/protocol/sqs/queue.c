@@ -141,6 +141,10 @@ struct sqs_error
 nothing_respond(struct response_state *b, struct api_request *api_request)
 {
     (void)b;
+    if (api_request->operation == API_QUEUE_SET && api_request->code == FAILURE_IN_USE)
+        return sqs_refuse(FAULT_UNSUPPORTED,
+                          "The RedrivePolicy cannot be changed, because the queue has a "
+                          "dead-letter exchange or belongs to a subscription.");
     return fault_of_code(api_request->code);
 }
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster } from "../lib/harness.mjs";
+import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { closeAll, connect, openChannel, publish } from "./support.mjs";
 
 let cluster;
@@ -32,6 +33,16 @@ test("an error names the invalid or differing argument", async () => {
   await assert.rejects(declare({ expires: 0 }), /406.*invalid arg 'x-expires'/);
   await declare({ deadLetterExchange: "x" });
   await assert.rejects(declare({}), /406.*'x-dead-letter-exchange'.*received 'none' but current is 'x'/);
+});
+
+test("SQS explains why a queue with a dead-letter exchange takes no RedrivePolicy", async () => {
+  await (await channel()).assertQueue("forwards", { deadLetterExchange: "x" });
+  const policy = { deadLetterTargetArn: "arn:aws:sqs:local:000000000000:demo", maxReceiveCount: 1 };
+  const request = sqsRequest(cluster.info.access_key, "SetQueueAttributes", {
+    QueueUrl: "http://localhost/0/forwards",
+    Attributes: { RedrivePolicy: JSON.stringify(policy) },
+  });
+  assert.match((await HttpConnection.once(cluster.info.nodes[0].sqs, request)).text, /dead-letter exchange/);
 });
 
 test("an exclusive queue is gone when its connection has closed", async () => {
