@@ -22,7 +22,16 @@ async function expectStates(queue, expected) {
   return true;
 }
 
-/** Returns false if a check failed after the idle timeout, which a slow machine can reach first. */
+/** Stops sending within a long frame that has no effect. Between frames, the idle timeout would soon close the socket. */
+function corkWithinFrame(socket) {
+  const frame = Buffer.alloc(20000);
+  frame.writeUInt32BE(frame.length);
+  frame.write("02000000005315c003024243", 4, "hex"); // A sender's disposition.
+  socket.write(frame.subarray(0, 8));
+  socket.cork();
+  socket.write(frame.subarray(8));
+}
+
 async function silenceLink(t, queue) {
   await ask(`queue create ${queue}`);
   const key = cluster.ctl(FOLLOWER, "key", "create", queue, "--allow", `${queue}:publish,consume`);
@@ -30,23 +39,15 @@ async function silenceLink(t, queue) {
   const [silent, healthy] = [await open(), await open()];
   t.after(() => [silent, healthy].forEach((connection) => connection.end()));
   await silent.receiver(queue, { credit_window: 5 });
-  const closesAt = Date.now() + 2000 * IDLE_SECS;
   await silent.sender(queue); // The credit has been sent by now.
   await healthy.receiver(queue);
   const sender = await healthy.sender(queue);
-  silent.socket.cork();
-  try {
-    await until(() => expectStates(queue, ["unresponsive 0", "connected 0"]));
-    await sender.send({ body: "job" });
-    await expectStates(queue, ["unresponsive 0", "connected 0"]);
-    silent.socket.uncork();
-    await until(() => expectStates(queue, ["connected 1", "connected 0"]));
-    return true;
-  } catch (error) {
-    if (Date.now() < closesAt) throw error;
-    t.diagnostic(error.message);
-    return false;
-  }
+  corkWithinFrame(silent.socket);
+  await until(() => expectStates(queue, ["unresponsive 0", "connected 0"]));
+  await sender.send({ body: "job" });
+  await expectStates(queue, ["unresponsive 0", "connected 0"]);
+  silent.socket.uncork();
+  await until(() => expectStates(queue, ["connected 1", "connected 0"]));
 }
 
 before(async () => {
@@ -56,9 +57,7 @@ before(async () => {
 after(() => cluster?.down());
 
 describe("a silent consumer gets no messages until it answers", { concurrency: true }, () => {
-  const amqp = test("AMQP", async (t) => {
-    assert.ok((await silenceLink(t, "first")) || (await silenceLink(t, "second")) || (await silenceLink(t, "third")));
-  });
+  const amqp = test("AMQP", (t) => silenceLink(t, "links"));
 
   test("WebSocket, through a change of leader", async (t) => {
     const node = FOLLOWER - 1;
