@@ -48,7 +48,7 @@ static const struct pool_limits {
     [ACCOUNT_METADATA] = {8, 64u << 20},
     [ACCOUNT_WINDOWS] = {8, 96u << 20},
     /* These pools are additional to the budget. */
-    [ACCOUNT_BROWSED] = {8, 64u << 20},
+    [ACCOUNT_UNSENT] = {8, 64u << 20},
     [ACCOUNT_SELECTORS] = {16, 32u << 20},
     [ACCOUNT_GROUPS] = {16, 32u << 20},
     [ACCOUNT_THROTTLES] = {16, 32u << 20},

@@ -171,6 +171,10 @@ client_set_unresponsive(struct client *c, bool is_unresponsive)
 void
 client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
 {
+    if (bytes == c->presettled_bytes)
+        return;
+    account_add(&b->state->accounts, c->tenant->account, ACCOUNT_UNSENT,
+                bytes - c->presettled_bytes);
     b->presettled_bytes += bytes - c->presettled_bytes;
     c->lq->presettled_bytes += bytes - c->presettled_bytes;
     c->presettled_bytes = bytes;

@@ -127,6 +127,8 @@ attach_session(struct broker *b,
     session_set_identity(b, c, &a->identity);
     if (c->is_link) {
         consumer->is_presettled = a->state.is_presettled;
+        if (consumer->is_presettled)
+            client_set_presettled_bytes(b, c, excess_u64(c->charged, c->sent));
         standby_add_options(b, consumer, c->link_options);
         consumer->round_robin_seq = ++c->lq->round_robin_seq;
         link_set_credit(b, consumer, a->state.credit);

@@ -38,7 +38,7 @@ struct browser {
     uint64_t round_ms; /* The cluster time at which the current round began. */
     /* True if a drain was requested after the current round began. */
     bool needs_round;
-    uint64_t unsent_bytes; /* This browser's part of ACCOUNT_BROWSED. */
+    uint64_t unsent_bytes; /* This browser's part of ACCOUNT_UNSENT. */
 };
 
 /* The state of one call of browser_step(). */
@@ -58,7 +58,7 @@ charge(const struct call *call, uint64_t steps)
 static void
 set_unsent_bytes(struct broker *b, struct client *c, uint64_t bytes)
 {
-    account_add(&b->state->accounts, c->tenant->account, ACCOUNT_BROWSED,
+    account_add(&b->state->accounts, c->tenant->account, ACCOUNT_UNSENT,
                 bytes - c->browser->unsent_bytes);
     c->browser->unsent_bytes = bytes;
 }
@@ -70,14 +70,14 @@ has_credit(const struct client *c)
 }
 
 /* A delivery can contain a copy of a paged-out message, or keep a consumed message in memory. No
- * queue accounts for that memory, so browsers have a pool of their own. The size of the next
+ * queue accounts for that memory, so it is limited by a separate pool. The size of the next
  * message is unknown, so the pool must have space for a large one. */
 static bool
 may_deliver(const struct broker *b, const struct client *c)
 {
     return has_credit(c) && !c->is_paused && !b->memory.has_pressure &&
            c->browser->unsent_bytes < LIMIT_LINK_UNSENT_BYTES &&
-           memory_pool_allows(b, ACCOUNT_BROWSED, c->tenant->account, LIMIT_LINK_UNSENT_BYTES);
+           memory_pool_allows(b, ACCOUNT_UNSENT, c->tenant->account, LIMIT_LINK_UNSENT_BYTES);
 }
 
 /* A message whose evaluation reaches the work limit does not match, as for a consumer. */

@@ -26,10 +26,12 @@
 #include <assert.h>
 
 /* How long the drain of a passive link waits for a page-in that makes no progress. */
-#define DRAIN_WAIT_MS      10000
+#define DRAIN_WAIT_MS           10000
 /* A queue may have this much in flight, however little memory is left for publishes. */
-#define PREFETCH_MIN_BYTES (1u << 20)
-#define MEMORY_RECHECK_MS  250
+#define PREFETCH_MIN_BYTES      (1u << 20)
+#define MEMORY_RECHECK_MS       250
+/* The unsent bytes of a tenant's only presettled consumer while the cluster is contended. */
+#define PRESETTLED_WINDOW_BYTES (UINT64_C(192) << 10)
 
 struct delivery *
 delivery_new(const struct client *c, struct blob *body, const struct message_fields *fields)
@@ -154,8 +156,9 @@ static bool
 wants_more(const struct consumer *consumer)
 {
     const struct session *x = consumer->session;
-    if (consumer->restriction != RESTRICTION_NONE || consumer->is_standby ||
-        (consumer->stalls > 0 && x->unacked_count > 0))
+    if ((consumer->restriction != RESTRICTION_NONE &&
+         consumer->restriction != RESTRICTION_UNSENT) ||
+        consumer->is_standby || (consumer->stalls > 0 && x->unacked_count > 0))
         return false;
     return x->unacked_count < x->capacity &&
            (!consumer->policy->uses_credit ||
@@ -168,7 +171,8 @@ consumer_is_ready(const struct consumer *consumer)
 {
     return consumer->client != NULL && !consumer->client->is_paused &&
            !consumer->client->is_unresponsive && consumer->next_emit == NULL &&
-           wants_more(consumer) && may_emit(consumer->client);
+           consumer->restriction != RESTRICTION_UNSENT && wants_more(consumer) &&
+           may_emit(consumer->client);
 }
 
 void
@@ -361,6 +365,7 @@ deliver_presettled(struct broker *b,
     struct delivery *d = delivery_of(consumer->client, m);
     lq->queue->totals.delivered++;
     lq->queue->totals.redelivered += d->deliveries++ > 0;
+    broker_record_consumer(b, lq->queue, consumer->client->tenant->account);
     d->is_presettled = true;
     d->rpc.seq = (uint32_t)(consumer->client->delivered + 1);
     delay_message_leaves(lq, m);
@@ -418,6 +423,25 @@ must_leave_memory(const struct broker *b, const struct consumer *consumer, const
            bytes / 2 > memory_available(b, MEMORY_STORE, m->fields.account, q);
 }
 
+/* Restricts a presettled consumer and returns true if its next delivery must wait (decision 230).
+ * The window shrinks as the tenant's unsent bytes grow, but always admits one message. */
+static bool
+pace_presettled(struct broker *b, struct consumer *consumer)
+{
+    const struct client *c = consumer->client;
+    uint64_t tenant_bytes =
+        account_find(&b->state->accounts, c->tenant->account)->bytes[ACCOUNT_UNSENT];
+    bool is_full = broker_is_contended(b) && unsent_bytes(c) * tenant_bytes >=
+                                                 PRESETTLED_WINDOW_BYTES * PRESETTLED_WINDOW_BYTES;
+    if (tenant_bytes == 0 ||
+        (!is_full && memory_pool_allows(b, ACCOUNT_UNSENT, c->tenant->account, 1)))
+        return false;
+    work_charge(b, WORK_VISIT_STEPS);
+    consumer_restrict(b, consumer, RESTRICTION_UNSENT, b->clock.time_ms + MEMORY_RECHECK_MS);
+    consumer_update(b, consumer);
+    return true;
+}
+
 /* Offers m, the first message of the queue, to a consumer or a long poll. */
 static void
 deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
@@ -434,7 +458,7 @@ deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
          * search for messages that it may receive (broker/delivery/selective.h). */
         selective_begin(consumer);
         consumer_update(b, consumer);
-    } else {
+    } else if (!consumer->is_presettled || !pace_presettled(b, consumer)) {
         deliver_to(b, consumer, m);
     }
 }
@@ -466,6 +490,8 @@ deliver_all(struct broker *b, struct leader_queue *lq)
             return false;
         if (searcher != NULL && m != NULL && !goes_first(searcher))
             searcher = NULL;
+        if (searcher != NULL && searcher->is_presettled && pace_presettled(b, searcher))
+            continue;
         if (searcher != NULL && (m = selective_search(b, searcher)) == NULL)
             continue;
         work_charge(b, WORK_DECISION_STEPS);
@@ -588,6 +614,8 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
     client_set_unresponsive(c, signal->is_unresponsive);
     if (c->consumer->is_presettled)
         client_set_presettled_bytes(b, c, unsent_bytes(c));
+    if (c->consumer->restriction == RESTRICTION_UNSENT)
+        consumer_unrestrict(b, c->consumer);
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);
 }

@@ -28,6 +28,8 @@ enum restriction {
     RESTRICTION_SOLO,
     RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/delivery/ack_timeout.h). */
     RESTRICTION_MEMORY,    /* See consumer_policy.leaves_memory. A settlement ends it. */
+    /* A presettled consumer waits for deliveries to be sent. This does not end its drain. */
+    RESTRICTION_UNSENT,
 };
 
 /* Assigns ready messages to consumers and long polls, and schedules another call if

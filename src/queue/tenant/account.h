@@ -53,8 +53,8 @@ enum account_counter {
     ACCOUNT_SESSIONS, /* The saved sessions of the tenant's queues. */
     /* The remaining counters belong to the broker, and are 0 on a follower. */
     ACCOUNT_SELECTORS,
-    ACCOUNT_GROUPS,  /* The message groups and exclusions of selective consumers. */
-    ACCOUNT_BROWSED, /* The unsent deliveries to browsers. */
+    ACCOUNT_GROUPS, /* The message groups and exclusions of selective consumers. */
+    ACCOUNT_UNSENT, /* The unsent deliveries to browsers and presettled consumers. */
     /* The token buckets of message keys (broker/delivery/throttle.h). */
     ACCOUNT_THROTTLES,
     ACCOUNT_COUNTERS

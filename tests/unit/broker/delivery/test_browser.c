@@ -229,13 +229,13 @@ START_TEST(a_browser_crosses_scan_windows_and_waits_for_its_connection)
     while ((rpc = world_rpc(&w, &outgoing)) != NULL)
         record_delivery(rpc);
     ck_assert_uint_eq(browser.delivered, LIMIT_LINK_UNSENT_BYTES / 60000 + 1);
-    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_BROWSED], browser.charged_bytes);
+    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_UNSENT], browser.charged_bytes);
     report_sent();
     ck_assert_uint_eq(await_drained(), 0);
     ck_assert_uint_eq(browser.delivered, 100);
     ck_assert_mem_eq(browsed, ids, 100 * sizeof *ids);
     ck_assert_uint_lt(w.read_bytes, 100 * 60000 * 3 / 2);
-    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_BROWSED], 0);
+    ck_assert_uint_eq(w.state->accounts.sum.bytes[ACCOUNT_UNSENT], 0);
 }
 END_TEST
 

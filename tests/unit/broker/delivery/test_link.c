@@ -449,6 +449,58 @@ START_TEST(a_presettled_delivery_counts_as_queue_memory_until_it_is_sent)
 }
 END_TEST
 
+static void
+attach_presettled(uint32_t link)
+{
+    struct request *r = attach_request(link, "demo");
+    r->login->link.is_presettled = true;
+    world_send(&w, r);
+    credit(link, 100, 1);
+}
+
+static void
+publish_large(unsigned count)
+{
+    static const uint8_t large[100000] = {'a'};
+    for (unsigned i = 0; i < count; i++)
+        world_send(&w, publish_request(slice_of(large, sizeof large), ""));
+}
+
+START_TEST(a_presettled_drain_has_a_small_window_beside_another_queue)
+{
+    publish_large(5);
+    contention_record(&w.b->contention, 99, 0, true, w.b->clock.mono_ms);
+    attach_presettled(FIRST);
+    ck_assert_str_eq(drain_output(), "2:a1 2:a1");
+    /* The consumer sends no more requests, but remains a party to the contention. */
+    for (uint64_t i = 1; i <= 2; i++) {
+        world_tick(&w, CONTENTION_MS - 100);
+        contention_record(&w.b->contention, 99, 0, true, w.b->clock.mono_ms);
+        struct signal *progress = world_signal(RPC_PROGRESS, link_conn(FIRST));
+        progress->bytes_sent = i * 100000;
+        broker_handle(w.b, &progress->rpc);
+        ck_assert_str_eq(drain_output(), "2:a1");
+    }
+    world_tick(&w, 2 * CONTENTION_MS);
+    ck_assert_str_eq(drain_output(), "2:a1 2:drained");
+}
+END_TEST
+
+START_TEST(presettled_links_that_do_not_read_share_a_pool)
+{
+    publish_large(30);
+    w.b->memory.budget_bytes = 8u << 20;
+    for (uint32_t link = FIRST; link < FIRST + 20; link++)
+        attach_presettled(link);
+    (void)drain_output();
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 20);
+    detach(FIRST, 0);
+    world_tick(&w, 1000);
+    (void)drain_output();
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 10);
+}
+END_TEST
+
 Suite *
 suite_link(void)
 {
@@ -475,6 +527,8 @@ suite_link(void)
     tcase_add_test(tc, a_step_of_cluster_time_does_not_make_a_queue_unused);
     tcase_add_test(tc, simultaneous_detaches_requeue_over_several_ticks);
     tcase_add_test(tc, a_presettled_delivery_counts_as_queue_memory_until_it_is_sent);
+    tcase_add_test(tc, a_presettled_drain_has_a_small_window_beside_another_queue);
+    tcase_add_test(tc, presettled_links_that_do_not_read_share_a_pool);
     suite_add_tcase(suite, tc);
     return suite;
 }
