@@ -16,7 +16,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define OUT_BYTES_MAX   (16u << 20)
 #define CHUNK_BYTES     65536
 #define ERROR_BYTES_MAX 4096
 
@@ -167,10 +166,9 @@ daemon_run(const struct options *o, const char *const *arguments, struct bytes *
 {
     struct daemon_pipe p = {.out = -1, .errors = -1};
     enum ctl_exit code = daemon_open(o, arguments, &p);
+    /* The longest output lists the queues of a state that the child has in its own memory. */
     if (code == CTL_DONE)
-        code = daemon_read(o, &p, out, OUT_BYTES_MAX);
-    if (code == CTL_DONE && p.child != 0)
-        code = ctl_fail(o, CTL_FAILED, "holdfastd has printed too much output");
+        code = daemon_read(o, &p, out, SIZE_MAX);
     daemon_close(&p);
     return code;
 }

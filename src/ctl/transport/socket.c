@@ -17,8 +17,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define REPLY_MAX  (16u << 20)
-#define READ_BYTES (256u << 10)
+/* A reply without pages can have a row for every queue or segment. */
+#define REPLY_MAX_BYTES (1u << 30)
+#define READ_BYTES      (256u << 10)
 
 static int
 dial(const char *path)
@@ -110,7 +111,7 @@ receive_reply(const struct options *o,
               struct bytes *reply)
 {
     while (reply->size == 0 || reply->data[reply->size - 1] != '\n') {
-        enum status st = reply->size > REPLY_MAX ? ST_CLOSED : control_read(o, call, reply);
+        enum status st = reply->size > REPLY_MAX_BYTES ? ST_RANGE : control_read(o, call, reply);
         if (st != ST_OK)
             return st;
         consume_progress(reply, progress);
@@ -277,6 +278,8 @@ request_once(const struct options *o,
     const char *node = call.https != NULL ? o->state->https->name : socket_path(o);
     if (st == ST_TIMEOUT)
         code = ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node", node);
+    else if (st == ST_RANGE)
+        code = ctl_fail(o, CTL_FAILED, "%s: the reply exceeds %u bytes", node, REPLY_MAX_BYTES);
     else if (st != ST_OK)
         code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", node);
     else if (control_read_reply(slice_of(reply.data, reply.size), &answer) != ST_OK)
