@@ -90,6 +90,17 @@ file_is_empty_dir_at(int dir_fd, const char *path)
     return is_empty;
 }
 
+bool
+file_rename_at(int dir_fd, const char *from, const char *to, bool may_replace)
+{
+    if (renameat2(dir_fd, from, dir_fd, to, may_replace ? 0 : RENAME_NOREPLACE) == 0)
+        return true;
+    /* NFS and many FUSE file systems reject the flag, but only after the kernel has found that
+     * `to` does not exist. link() would be atomic, but not all of them support it. */
+    return errno == EINVAL && faccessat(dir_fd, to, F_OK, 0) != 0 &&
+           renameat(dir_fd, from, dir_fd, to) == 0;
+}
+
 const char *
 file_find_program(const char *name, char buffer[PATH_MAX])
 {

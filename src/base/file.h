@@ -21,6 +21,9 @@ bool file_is_empty_dir(const char *path);
 bool file_is_empty_dir_at(int dir_fd, const char *path);
 /* Writes all of text to fd. Returns false with errno set on failure. */
 bool file_write_all(int fd, struct slice text) MUST_USE;
+/* Renames a file. Both paths are relative to the directory dir_fd. Returns false with errno set on
+ * failure, which is EEXIST if `to` exists and may_replace is false. */
+bool file_rename_at(int dir_fd, const char *from, const char *to, bool may_replace) MUST_USE;
 
 /* Returns the path of the named program in the installation or build tree of the running one,
  * stored in `buffer`. If it is not there, returns `name`, for a search on PATH. */

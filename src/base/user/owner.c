@@ -224,11 +224,10 @@ write_at(int dir_fd,
     (void)snprintf(temporary, sizeof temporary, ".%s.tmp", name);
     (void)unlinkat(dir_fd, temporary, 0); /* An interrupted command may have left this file. */
     int fd = openat(dir_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    bool is_done =
-        fd >= 0 && (geteuid() != 0 || fchown(fd, owner.uid, owner.gid) == 0) &&
-        fchmod(fd, mode) == 0 && file_write_all(fd, slice_from_text(text)) && fsync(fd) == 0 &&
-        renameat2(dir_fd, temporary, dir_fd, name, may_replace ? 0 : RENAME_NOREPLACE) == 0 &&
-        fsync(dir_fd) == 0;
+    bool is_done = fd >= 0 && (geteuid() != 0 || fchown(fd, owner.uid, owner.gid) == 0) &&
+                   fchmod(fd, mode) == 0 && file_write_all(fd, slice_from_text(text)) &&
+                   fsync(fd) == 0 && file_rename_at(dir_fd, temporary, name, may_replace) &&
+                   fsync(dir_fd) == 0;
     int error = errno;
     if (!is_done)
         (void)unlinkat(dir_fd, temporary, 0);

@@ -4,6 +4,7 @@
  *
  * `backup -` copies the stream to standard output without verifying it. If the backup must be
  * filtered first, the command creates it in a temporary directory and then copies it. */
+#include "base/file.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "base/now.h"
@@ -280,8 +281,7 @@ static enum ctl_exit
 rename_into_place(struct download *d)
 {
     char dir[PATH_MAX];
-    unsigned flags = d->o->is_sure ? 0 : RENAME_NOREPLACE;
-    if (renameat2(AT_FDCWD, d->partial, AT_FDCWD, d->file, flags) != 0) {
+    if (!file_rename_at(AT_FDCWD, d->partial, d->file, d->o->is_sure)) {
         if (errno == EEXIST)
             return ctl_fail(d->o, CTL_EXISTS, "%s exists: --yes replaces it", d->file);
         return fail_file(d, d->file);

@@ -5,10 +5,15 @@
 #include "suites.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 static char dir[] = "/tmp/holdfast-file-XXXXXX";
@@ -79,6 +84,37 @@ START_TEST(directory_with_only_lost_and_found_is_empty)
 }
 END_TEST
 
+/* Makes renameat2() reject RENAME_NOREPLACE in this process, as NFS does. */
+static void
+reject_rename_flag(void)
+{
+    struct sock_filter code[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_renameat2, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[4])),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, RENAME_NOREPLACE, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EINVAL),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog program = {sizeof code / sizeof code[0], code};
+    /* Without seccomp, the test still checks an ordinary file system. */
+    (void)prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L);
+    (void)prctl(PR_SET_SECCOMP, (long)SECCOMP_MODE_FILTER, &program);
+}
+
+START_TEST(rename_works_on_a_file_system_without_rename_flags)
+{
+    char from[64];
+    (void)snprintf(from, sizeof from, "%s/from", dir);
+    reject_rename_flag();
+    ck_assert_int_eq(file_create(from, slice_from_text("old")), ST_OK);
+    ck_assert(file_rename_at(AT_FDCWD, from, path, false));
+    ck_assert_int_eq(file_create(from, slice_from_text("new")), ST_OK);
+    ck_assert(!file_rename_at(AT_FDCWD, from, path, false));
+    ck_assert(file_rename_at(AT_FDCWD, from, path, true));
+}
+END_TEST
+
 Suite *
 suite_file(void)
 {
@@ -88,6 +124,7 @@ suite_file(void)
     tcase_add_test(t, created_file_round_trips);
     tcase_add_test(t, existing_file_is_preserved_and_missing_file_is_reported);
     tcase_add_test(t, directory_with_only_lost_and_found_is_empty);
+    tcase_add_test(t, rename_works_on_a_file_system_without_rename_flags);
     suite_add_tcase(suite, t);
     return suite;
 }
