@@ -120,14 +120,15 @@ backup:
   enabled: false
   schedule: "17 3 * * *"
   # The age at which the last good backup becomes the problem backup-overdue. It must exceed the schedule's interval.
-  maxAge: 36h
+  # An empty value keeps the cluster's own, which is 36h at first. Any other value needs a key with `admin` on `*`.
+  maxAge: ""
   # The number of backups to retain.
   keep: 7
   # Includes the topic archives.
   withArchive: false
   # The time after which a backup is aborted.
   timeoutSeconds: 21600
-  # The name of a Secret whose entry `admin.key` is an access key with `admin` on `*`. The default is the first admin key.
+  # The name of a Secret whose entry `admin.key` is an access key with `backup` on `*`. The default is the first admin key.
   existingSecret: ""
   # The URL of the admin port. The default is the Service NAME-admin. Required with tls.server.public.
   url: ""

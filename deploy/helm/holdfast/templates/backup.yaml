@@ -33,7 +33,7 @@ spec:
                 - bash
                 - -euc
                 - |
-                  holdfastctl backup expect {{ $backup.maxAge | quote }} --key-file /etc/holdfast/admin.key
+                  holdfastctl backup expect {{ $backup.maxAge }} --key-file /etc/holdfast/admin.key
                   exec 9>.lock
                   flock 9
                   rm -f {{ $name }}-[0-9]*Z.backup.*
