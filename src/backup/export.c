@@ -687,7 +687,9 @@ backup_export(const struct backup_options *options)
     if (code != EXIT_DONE)
         return code;
     struct exporter e = {.options = options, .loaded = &l, .state = l.state};
-    e.code = select_queues(&e);
+    e.code = backup_check_seekable(options, &l);
+    if (e.code == EXIT_DONE)
+        e.code = select_queues(&e);
     if (e.code == EXIT_DONE)
         put_stream(&e);
     bytes_fini(&e.out);

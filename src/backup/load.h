@@ -100,6 +100,8 @@ uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue 
 /* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists, or an archive
  * segment that a subscription has yet to read. */
 int backup_check_segments(const struct backup_options *o, const struct loaded_backup *l);
+/* Returns EXIT_USAGE if the backup has segments that cannot be read again, because it is a pipe. */
+int backup_check_seekable(const struct backup_options *o, const struct loaded_backup *l);
 /* Passes each segment that the state lists for a store to the callback `put`, in the order of
  * their names. The backup must contain all of them. Returns EXIT_FAILED if reading fails. If the
  * callback returns a nonzero value, stops and returns that value. */

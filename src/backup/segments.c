@@ -227,6 +227,18 @@ backup_archive_bytes(const struct loaded_backup *l, const struct queue *q)
 /* --- Copying --- */
 
 int
+backup_check_seekable(const struct backup_options *o, const struct loaded_backup *l)
+{
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        if (l->segment_offsets[kind].size > 0 && ftello(l->file) < 0)
+            return backup_fail(o, EXIT_USAGE,
+                               "%s is a pipe, but a restore reads the backup twice: save it to a "
+                               "file first",
+                               backup_name(o));
+    return EXIT_DONE;
+}
+
+int
 backup_each_segment(const struct backup_options *o,
                     const struct loaded_backup *l,
                     enum store_kind kind,

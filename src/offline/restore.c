@@ -145,6 +145,8 @@ backup_restore(const struct backup_options *options)
         return code;
     code = check_cluster(options, &l);
     if (code == EXIT_DONE)
+        code = backup_check_seekable(options, &l);
+    if (code == EXIT_DONE)
         code = backup_keep_queue(options, &l);
     if (code == EXIT_DONE && options->admin_key != NULL)
         backup_add_admin_key(l.state, options->admin_key);
