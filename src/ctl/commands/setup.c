@@ -432,6 +432,8 @@ put_restore(const struct options *o,
         (o->node_settings == NULL || strstr(o->node_settings, "cluster-name=") == NULL))
         bytes_put_text(text, "\nThe name in the console is unchanged. For a rehearsal, "
                              "repeat this command with --set cluster-name=NAME.");
+    bytes_put_text(text, "\nScheduled backups are not restored: edit backup.conf on the nodes, "
+                         "and then enable holdfast-backup.timer.");
     bytes_put_text(text, "\n\nSend each node its bundle, followed by the same backup:");
     for (size_t i = 0; i < d->founders.count; i++)
         bytes_printf(text, "\n  %scat %s/%s.bundle %s | ssh root@%s holdfastctl setup install -",
