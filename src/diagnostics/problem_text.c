@@ -150,7 +150,8 @@ static void
 node_empty(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
-    bytes_put_text(&s->text, "The node started without data and is not ready yet.");
+    bytes_put_text(&s->text,
+                   "The node started without data or from a backup, and is not ready yet.");
     bytes_put_text(&s->next, explain_wait(h[HEALTH_WAIT], h[HEALTH_WAIT_PEER], &s->cause));
 }
 

@@ -1,8 +1,9 @@
-/* Reports the progress of a node that started without data. */
+/* Reports the progress of a node that started without data or from a backup. */
 #include "node/bootstrap.h"
 
 #include "base/log.h"
 #include "diagnostics/problem_text.h"
+#include "node/members.h"
 #include "raft/bootstrap.h"
 #include "replica/storage.h"
 
@@ -13,13 +14,38 @@
  * this long to connect. */
 #define FIRST_LOG_MS    1500
 
+static bool
+is_newly_restored(const struct node *n)
+{
+    return n->restored_index != 0 && rlog_is_new(replica_rlog(n->replica), n->restored_index);
+}
+
+uint64_t
+node_awaited_member(const struct node *n)
+{
+    struct rlog_members members;
+    struct cluster_peer_info info;
+    if (!n->config->is_auto_init || !is_newly_restored(n))
+        return 0;
+    node_members(n, &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        uint64_t id = members.members[i].id;
+        if (id != n->config->node_id &&
+            (n->cluster == NULL || cluster_peer(n->cluster, id, &info) != ST_OK ||
+             info.version == 0))
+            return id;
+    }
+    return 0;
+}
+
 void
 node_begin_bootstrap(struct node *n)
 {
     bool is_blank = rlog_is_blank(replica_rlog(n->replica));
     bool is_rejoining = disk_is_rejoining(n->disk) && !disk_is_joining(n->disk);
     n->bootstrap = (struct bootstrap){
-        .is_incomplete = is_blank || (n->config->is_auto_init && is_rejoining),
+        .is_incomplete =
+            is_blank || (n->config->is_auto_init && is_rejoining) || node_awaited_member(n) != 0,
         .was_blank = is_blank,
         .log_at_ms = node_now_ms() + FIRST_LOG_MS,
     };
@@ -43,10 +69,12 @@ node_bootstrap_wait(const struct node *n, uint64_t *ret_peer)
         [RLOG_BOOTSTRAP_FOUND] = NODE_WAIT_FOUNDING,
     };
     const struct rlog_bootstrap_status *s = rlog_bootstrap_status(replica_rlog(n->replica));
-    *ret_peer = s == NULL ? 0 : s->peer;
+    *ret_peer = s == NULL ? node_awaited_member(n) : s->peer;
     if (!n->bootstrap.is_incomplete)
         return NODE_WAIT_NONE;
-    return s == NULL ? NODE_WAIT_DATA : waits[s->state];
+    if (s != NULL)
+        return waits[s->state];
+    return *ret_peer != 0 ? NODE_WAIT_ANSWER : NODE_WAIT_DATA;
 }
 
 void
@@ -116,7 +144,7 @@ node_watch_bootstrap(struct node *n, uint64_t now_ms)
                   log_quote("the cluster exists, and all other members have answered"),
                   log_quote("this node does not vote until it has caught up"));
     }
-    if (!has_all_data(n)) {
+    if (node_awaited_member(n) != 0 || !has_all_data(n)) {
         log_waiting(n, now_ms);
         return;
     }

@@ -8,6 +8,10 @@
 
 #include "node/node.h"
 
+/* Returns a member whose hello this node must receive before it grants a vote, or 0. Only a node
+ * with auto-init that has nothing but a restored backup waits (decision 225). */
+uint64_t node_awaited_member(const struct node *n);
+
 /* Sets n->bootstrap. Call it once the log is open. */
 void node_begin_bootstrap(struct node *n);
 

@@ -18,6 +18,7 @@
 #include "raft/members.h"
 #include "raft/offline/init.h"
 #include "raft/rlog.h"
+#include "raft/wire.h"
 #include "replica/consistency.h"
 #include "server/listeners.h"
 #include "store/disk/thread.h"
@@ -139,6 +140,8 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
         return ST_CLOSED;
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
+    if (kind == RLOG_FRAME_VOTE && node_awaited_member(n) != 0)
+        return ST_OK;
     return replica_receive(n->replica, peer, kind, body, node_now_ms());
 }
 

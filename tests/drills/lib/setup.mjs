@@ -300,7 +300,11 @@ async function restore() {
     );
     await must(`holdfastctl setup restore backup ${[1, 2, 3].map(name).join(" ")}`);
     await must(`${fromBackup(3)} && ${fromBackup(2)}`);
-    assert.equal(await stored(2), count);
+    await until(
+      async () => (await must(on(2, "journalctl -u holdfast"))).includes("node 1 has not answered"),
+      60000,
+      500,
+    );
     await rejects(fromBackup(1), /may be newer than the backup/, () => certificates(1));
     await must(on(1, "systemctl stop holdfast && mv /etc/holdfast /var/lib/holdfast/data /root"));
     const [, start] = /Start it with: (.*)/.exec(await must(`${fromBackup(1)} --no-start`));

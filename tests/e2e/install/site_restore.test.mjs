@@ -113,6 +113,8 @@ test("the announced admin key works if the backup's one has expired or has no se
 test("setup restore refuses a running cluster, and a truncated or partial backup", async () => {
   must("holdfastctl queue create orders; seq -f %04000g 600 | holdfastctl pub orders -");
   await until(() => JSON.parse(must("holdfastctl backup early --yes --json")).backlog_segments > 0);
+  rejects("holdfastctl queue restore orders <(cat early) --as piped", /is a pipe/, "holdfast-cluster");
+  assert.doesNotMatch(must("holdfastctl queue list"), /piped/);
   must("holdfastctl backup part --queue orders; holdfastctl key rotate admin --yes >rotated.key");
   must(`holdfastctl --socket ${data(old)}/control.sock backup late`);
   const keys = Array.from({ length: 999 }, (_, i) => [`k${i}`, { allow: "orders:publish" }]);
@@ -169,14 +171,15 @@ test("a cluster returns on new hosts in any order, despite wrong, interrupted an
   rejects(install(c, "cat early"), /for another backup/, c);
   // The file size limit ends the restore in the middle of its first large file.
   must(`${install(c, "cat late")}; rm -r ${data(c)} ${c}/etc/holdfast/*.pem`);
+  rejects(`holdfastctl restore <(cat late) --config ${config(c)}`, /is a pipe/, c);
   assert.notEqual(sh(`ulimit -c 0 -f 1; holdfastctl restore late --config ${config(c)}`).status, 0);
   assert.match(must(install(c, "cat late")), /Node 3 is restored/);
   start(c);
   for (const host of [a, b]) {
     must(install(host, "cat late"));
     start(host);
-    await ready(); // Two of the three nodes are enough.
   }
+  await ready();
   const client = `holdfastctl --url https://${a}:9523 --host ${old} --ca ca.pem queue list --key-file`;
   await until(() => sh(`${client} rotated.key`).status === 0);
   assert.notEqual(sh(`${client} first.key`).status, 0);
@@ -204,6 +207,24 @@ test("a node that is restored a second time does not vote until it has caught up
   const invited = JSON.parse(read(`holdfast-cluster/${old}.bundle`));
   assert.deepEqual([invited.backup, /resident-bytes=4KiB/.test(invited.settings)], ["", true]);
   await kill(a, b, c);
+});
+
+test("a majority that is restored a second time does not outvote the node with newer data", async () => {
+  for (const host of [b, c]) must(`rm -r ${host}/*; ${install(host, "cat late")}`);
+  for (const host of [b, c]) start(host);
+  await logged(c, "peer.up");
+  assert.notEqual(sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 2 queue create forked`).status, 0);
+  await logged(c, "node 1 has not answered");
+  start(a);
+  for (const host of [b, c]) await logged(host, "node.empty_data_dir");
+  await kill(a, b, c);
+});
+
+test("a majority of restored nodes is enough without auto-init", async () => {
+  for (const host of [b, c]) must(`rm -r ${host}/*; ${install(host, "cat late")}`);
+  for (const host of [b, c]) start(host, "env HOLDFAST_AUTO_INIT=no");
+  await ready();
+  await kill(b, c);
 });
 
 test("root leaves only files of the node's user", asRoot, async () => {

@@ -153,7 +153,7 @@ static const struct {
     {{.is_connected = true, .lag_ms = 5000},
      "warn node-behind: The node is at least 5 seconds behind the leader."},
     {HEALTH([HEALTH_WAIT] = NODE_WAIT_DATA),
-     "warn node-empty: The node started without data and is not ready yet."},
+     "warn node-empty: The node started without data or from a backup, and is not ready yet."},
     {{.is_voter = true, .lag_ms = 5000},
      "critical node-down: The node is unreachable, which leaves 2 of 3 voting nodes."},
     {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = 10 * GIB), ""},
