@@ -28,7 +28,7 @@ export function startWithClock(cluster, id, secs) {
   const variables = `LD_PRELOAD='${library}' FAKETIME_TIMESTAMP_FILE='${clockFile(cluster, id)}' FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1`;
   writeFileSync(
     join(cluster.dir, "holdfastd"),
-    `#!/bin/sh\n${variables} exec '${program("server", "holdfastd")}' "$@"\n`,
+    `#!/bin/sh\nulimit -d ${cluster.dataKiB}\n${variables} exec '${program("server", "holdfastd")}' "$@"\n`,
     { mode: 0o755 },
   );
   execFileSync(join(root, "deploy/local-cluster"), ["start", String(id), "--dir", cluster.dir], {

@@ -3,17 +3,22 @@ import assert from "node:assert/strict";
 import net from "node:net";
 import { createInterface } from "node:readline";
 
+/** Runs a command, which is an array of words. Asserts that it succeeds, and returns its JSON result. */
+export async function runOne(path, argv) {
+  const socket = net.connect(path);
+  socket.write(`${JSON.stringify({ argv })}\n`);
+  const { value } = await createInterface({ input: socket })[Symbol.asyncIterator]().next();
+  socket.destroy();
+  const reply = JSON.parse(value);
+  assert.equal(reply.exit, 0, `${argv.join(" ")}: ${value}`);
+  return reply.json;
+}
+
 /** Runs the commands, each an array of words, with up to `parallel` at a time. Asserts that they succeed. */
 export async function runAll(path, commands, parallel = 12) {
   const pending = commands.values();
   async function work() {
-    for (const argv of pending) {
-      const socket = net.connect(path);
-      socket.write(`${JSON.stringify({ argv })}\n`);
-      const { value } = await createInterface({ input: socket })[Symbol.asyncIterator]().next();
-      socket.destroy();
-      assert.equal(JSON.parse(value).exit, 0, `${argv.join(" ")}: ${value}`);
-    }
+    for (const argv of pending) await runOne(path, argv);
   }
   await Promise.all(Array.from({ length: parallel }, work));
 }

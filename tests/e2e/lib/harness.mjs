@@ -85,12 +85,14 @@ export const printed = (...args) =>
   execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", maxBuffer: 64 << 20, stdio: "pipe" });
 
 export class Cluster {
+  dataKiB = "unlimited";
   #limited = ["-c", 'exec "$0" "$@"', script]; // The arguments of sh that run local-cluster under the limits of the nodes.
 
   /** Starts a cluster with the settings in `set`. `dataKiB` limits each node's memory (RLIMIT_DATA), and `files` its
    * descriptors, also after a restart. The cluster's directory is created in `under`. */
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited", files, under = tmpdir() } = {}) {
     const c = new Cluster();
+    c.dataKiB = dataKiB;
     c.#limited = ["-c", `ulimit -d ${dataKiB} ${files ? `&& ulimit -n ${files} ` : ""}&& exec "$0" "$@"`, script];
     const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...PAGING, ...set }).flatMap(
       ([name, value]) => ["--set", `${name}=${value}`],
