@@ -6,7 +6,7 @@
 #include <string.h>
 
 #define WALL_MS UINT64_C(1794233033000)
-#define PEER 2
+#define PEER    2
 #define KEYS    8 /* The keys at odd positions have just been used. */
 
 static struct replica replica;

@@ -199,7 +199,8 @@ START_TEST(a_peer_that_dies_during_a_transfer_pins_no_old_snapshot)
     leader->snapshot_bytes = 1000;
     rig_snapshot(rig, leader);
     rig_run(rig, 30000);
-    for (const struct mem_snapshot *s = leader->disk.snapshots; s < leader->disk.snapshots + MEM_SNAPSHOTS; s++)
+    for (const struct mem_snapshot *s = leader->disk.snapshots;
+         s < leader->disk.snapshots + MEM_SNAPSHOTS; s++)
         ck_assert(s->holds == 0 || s->meta.index == index);
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
     rig_converge(rig, index, 7000);
