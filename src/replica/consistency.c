@@ -67,16 +67,20 @@ consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
 void
 consistency_put(const struct consistency *a,
                 const struct rlog *log,
+                uint64_t peer,
                 uint8_t out[CONSISTENCY_FRAME_BYTES])
 {
+    struct rlog_members members;
     uint64_t applied_hash = 0;
     uint64_t index = rlog_applied(log);
     if (!rlog_applied_hash_at(log, index, &applied_hash))
         index = 0;
+    (void)rlog_newest_members(log, &members);
+    bool is_member = rlog_members_find(&members, peer) != NULL;
     put_u64(out, CONSISTENCY_VERSION);
     put_u64(out + 8, index);
     put_u64(out + 16, applied_hash);
-    put_u64(out + 24, index == 0 ? 0 : consistency_majority_index(a, log));
+    put_u64(out + 24, index == 0 || !is_member ? 0 : consistency_majority_index(a, log));
 }
 
 static void

@@ -77,9 +77,11 @@ void consistency_down(struct consistency *a, uint64_t peer);
 /* Records the body of a peer's frame. Returns ST_INVALID if it is malformed. */
 enum status consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUST_USE;
 
-/* Encodes the body of this node's frame. */
+/* Encodes the body of this node's frame for a peer. A non-member is told of no majority, because
+ * this node's voters may be a minority of the peer's cluster. */
 void consistency_put(const struct consistency *a,
                      const struct rlog *log,
+                     uint64_t peer,
                      uint8_t out[CONSISTENCY_FRAME_BYTES]);
 /* Compares the applied hash that each peer has reported with this node's hash at the
  * same log index. A report for an index that this node has not applied yet waits for a

@@ -108,7 +108,7 @@ static void
 send_applied_hash(struct replica *r, uint64_t peer)
 {
     uint8_t body[CONSISTENCY_FRAME_BYTES];
-    consistency_put(&r->consistency, r->rlog, body);
+    consistency_put(&r->consistency, r->rlog, peer, body);
     const struct rlog_frame frame = {.kind = CONSISTENCY_FRAME,
                                      .header = slice_of(body, sizeof body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);

@@ -180,7 +180,7 @@ START_TEST(the_frame_has_the_documented_layout)
     (void)start_and_commit();
     const struct three_node *n = &t.nodes[0];
     struct replica_status s = status_of(n);
-    consistency_put(&a, replica_rlog(n->replica), body);
+    consistency_put(&a, replica_rlog(n->replica), 2, body);
     ck_assert_uint_eq(get_u64(body), 1);
     ck_assert_uint_eq(get_u64(body + 8), s.log.applied_index);
     ck_assert_uint_eq(get_u64(body + 16), s.log.applied_hash);
@@ -210,6 +210,19 @@ START_TEST(a_malformed_frame_is_rejected)
 }
 END_TEST
 
+START_TEST(a_node_claims_no_majority_over_a_non_member)
+{
+    struct consistency a = {.count = 1, .peers = {{.id = 2, .same_index = 2}}};
+    uint8_t body[CONSISTENCY_FRAME_BYTES];
+    (void)start_and_commit();
+    consistency_put(&a, replica_rlog(t.nodes[0].replica), NODES, body);
+    ck_assert_uint_eq(get_u64(body + 24), 2);
+    consistency_put(&a, replica_rlog(t.nodes[0].replica), NODES + 1, body);
+    ck_assert_uint_eq(get_u64(body + 24), 0);
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 consistency_suite(void)
 {
@@ -224,6 +237,7 @@ consistency_suite(void)
     tcase_add_test(c, the_applied_hashes_of_recent_entries_are_retained);
     tcase_add_test(c, the_frame_has_the_documented_layout);
     tcase_add_test(c, a_malformed_frame_is_rejected);
+    tcase_add_test(c, a_node_claims_no_majority_over_a_non_member);
     suite_add_tcase(s, c);
     return s;
 }
