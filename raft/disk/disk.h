@@ -129,7 +129,7 @@ bool disk_is_joining(const struct disk *d);
  * disk_is_rejoining() returns true. Returns ST_FULL or ST_IO on failure. */
 enum status disk_mark_empty(struct disk *d);
 /* Returns the file and offset of the corruption that last made a read of an entry or
- * snapshot fail with ST_CORRUPT. The result is borrowed. */
+ * snapshot fail with ST_CORRUPT, and the members at startup. The result is borrowed. */
 const struct disk_error *disk_damage(const struct disk *d);
 
 /* Moves the log and snapshots of a closed data directory to quarantine-DATE and

@@ -51,6 +51,12 @@ segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES], const struct segment_heade
     put_frame(out, SEGMENT_HEADER_BYTES, segment_magic);
 }
 
+uint64_t
+segment_header_salt(const uint8_t *in)
+{
+    return get_u64(in + 24);
+}
+
 enum status
 segment_header_get(const uint8_t *in, struct segment_header *h)
 {
@@ -58,7 +64,7 @@ segment_header_get(const uint8_t *in, struct segment_header *h)
     if (st != ST_OK)
         return st;
     h->number = get_u64(in + 16);
-    h->salt = get_u64(in + 24);
+    h->salt = segment_header_salt(in);
     h->cluster = get_u64(in + 32);
     h->node_id = get_u64(in + 40);
     return ST_OK;

@@ -92,6 +92,9 @@ record_bytes(size_t payload_size)
 /* Encodes a segment header. */
 void segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES], const struct segment_header *h);
 
+/* Returns the salt of a segment header that may be damaged. With a wrong salt, no record is valid. */
+uint64_t segment_header_salt(const uint8_t *in);
+
 /* Decodes a segment header from SEGMENT_HEADER_BYTES bytes. */
 enum status segment_header_get(const uint8_t *in, struct segment_header *h) MUST_USE;
 

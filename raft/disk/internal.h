@@ -49,7 +49,7 @@ enum disk_job_kind {
     JOB_READY,  /* Writer: receives a new segment from the background thread. */
     JOB_SYNCED, /* Writer: receives a completion from the sync thread. */
     /* For the writer thread: makes the snapshot from the leader the current snapshot,
-     * and deletes the log segments that it replaces. */
+     * and deletes the log segments whose numbers are less than `segment`. */
     JOB_INSTALL,
     /* For the writer thread: reports to the core thread that a snapshot is installed
      * (DONE_INSTALLED), once all earlier jobs are finished. */
@@ -111,8 +111,7 @@ struct disk_job {
     struct rlog_snapshot_meta *meta;
     struct disk_record one; /* For JOB_SNAPSHOT_WRITE: the blob range to write. */
     uint32_t count;
-    /* For JOB_APPEND: the records to write. For JOB_INSTALL: one element for each old
-     * segment, with the segment number in its header. */
+    /* For JOB_APPEND: the records to write. */
     struct disk_record records[];
 };
 
@@ -288,7 +287,7 @@ struct disk_scan {
     uint64_t tail_offset;
     bool is_torn; /* True if invalid bytes follow the last record. */
     bool has_record;
-    /* The last configuration in the log. Its count is 0 if there is none. */
+    /* The last configuration after the snapshot. Its count is 0 if there is none. */
     struct rlog_members members;
     /* True if the record at bad_segment and bad_offset caused ST_CORRUPT. */
     bool has_bad;
@@ -438,6 +437,10 @@ enum status disk_name_quarantine(struct disk *d,
                                  struct disk_error *e) MUST_USE;
 
 /* ---- scan.c ---- */
+
+/* Finds the newest configuration that can still be read from a damaged log or the snapshot. It
+ * shows whether other nodes can restore the data. Its count is 0 if there is none. */
+void disk_find_members(struct disk *d, struct rlog_members *ret_members);
 
 /* Reads all segments into s without changing them. On success, the caller releases s
  * with disk_scan_fini(). Returns ST_CORRUPT with the file and offset in e, ST_DENIED,

@@ -284,11 +284,8 @@ op_incoming_install(void *ctx)
 {
     struct disk *d = ctx;
     assert(d->is_incoming);
-    struct disk_job *job = disk_job_new(JOB_INSTALL, (uint32_t)d->segment_count);
-    for (size_t i = 0; i < d->segment_count; i++) {
-        memset(&job->records[i], 0, sizeof job->records[i]);
-        put_u64(job->records[i].header, d->segments[i].number);
-    }
+    struct disk_job *job = disk_job_new(JOB_INSTALL, 0);
+    job->segment = d->next_segment;
     job->meta = copy_meta(&d->incoming);
     disk_post(&d->writer, job);
     /* Cancel the pending creation of segments for the log that the snapshot replaces.

@@ -152,6 +152,7 @@ disk_find_snapshots(struct disk *d, struct disk_error *e)
                        st == ST_VERSION ? "written by a newer version"
                                         : "at 0: damaged header or wrong file size");
         disk_error_set_location(e, "snapshots", newest, 0);
+        disk_find_members(d, &e->members);
         return st;
     }
     disk_add_snapshot(d, &meta);
@@ -299,8 +300,9 @@ disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
     bool is_discarded = false;
     enum status st = disk_check_continuity(d, s, &is_discarded, e);
+    d->damage.members = s->members.count > 0 ? s->members : d->rlog.found.snapshot.members;
     if (st == ST_CORRUPT)
-        e->members = s->members.count > 0 ? s->members : d->rlog.found.snapshot.members;
+        e->members = d->damage.members;
     if (st == ST_OK)
         st = require_recovery_if_torn(d, s, e);
     if (st != ST_OK)

@@ -234,14 +234,17 @@ add_entry(struct disk_scan *s,
     };
 }
 
-/* Stores the cluster configuration from a record's payload in s->members, whether or
- * not it is committed. If the log proves corrupt, the last such configuration shows
- * whether other nodes can restore the data. */
+/* If an intact record has a configuration that is newer than the snapshot, stores it in
+ * s->members, whether or not it is committed. */
 static void
-record_members(struct disk_scan *s, const uint8_t *payload, uint32_t size)
+record_members(const struct disk *d,
+               struct disk_scan *s,
+               const struct record_header *h,
+               const uint8_t *payload)
 {
     struct rlog_members members;
-    if (rlog_members_decode(slice_of(payload, size), &members) == ST_OK)
+    if (h->type == RLOG_CHANGE && h->index > d->rlog.found.snapshot.index &&
+        rlog_members_decode(slice_of(payload, h->size), &members) == ST_OK)
         s->members = members;
 }
 
@@ -251,8 +254,7 @@ static const char *
 accept_record(struct disk_scan *s,
               const struct record_header *h,
               const struct disk_segment *segment,
-              uint64_t offset,
-              const uint8_t *payload)
+              uint64_t offset)
 {
     if (s->has_record && h->number != s->number + 1)
         return "record out of sequence";
@@ -269,8 +271,6 @@ accept_record(struct disk_scan *s,
     s->has_record = true;
     s->number = h->number;
     add_entry(s, h, segment, offset);
-    if (h->type == RLOG_CHANGE)
-        record_members(s, payload, h->size);
     return NULL;
 }
 
@@ -340,10 +340,10 @@ scan_records(struct disk *d,
             return bad_record(d, s, e, s->segments[s->tail].number, s->tail_offset,
                               "damaged record, followed by intact records");
         s->is_torn = false;
-        const char *wrong =
-            accept_record(s, &h, segment, offset, bytes + offset + DISK_RECORD_HEADER_BYTES);
+        const char *wrong = accept_record(s, &h, segment, offset);
         if (wrong != NULL)
             return corrupt(d, e, segment->number, offset, wrong);
+        record_members(d, s, &h, bytes + offset + DISK_RECORD_HEADER_BYTES);
         offset += record_bytes(h.size);
         s->tail = i;
         s->tail_offset = offset;
@@ -420,8 +420,49 @@ known_members(const struct disk *d, const struct disk_scan *s)
     return s->members.count > 0 ? &s->members : &d->rlog.found.snapshot.members;
 }
 
-/* Accepts the corrupt record if only its message bodies are affected and no other
- * member has a copy. Returns true if it was accepted. */
+/* Looks for configurations in all intact records of a segment, even behind damage. */
+static void
+search_members(const struct disk *d,
+               struct disk_scan *s,
+               struct disk_segment *segment,
+               const uint8_t *bytes)
+{
+    struct record_header h;
+    segment->salt = segment_header_salt(bytes);
+    for (uint64_t at = SEGMENT_HEADER_BYTES; at + DISK_RECORD_HEADER_BYTES <= segment->bytes;
+         at += 8)
+        if (bytes[at + 12] == RLOG_CHANGE && disk_get_record(d, segment, bytes, at, &h))
+            record_members(d, s, &h, bytes + at + DISK_RECORD_HEADER_BYTES);
+}
+
+void
+disk_find_members(struct disk *d, struct rlog_members *ret_members)
+{
+    struct disk_error e;
+    struct disk_scan s = {0};
+    size_t left = disk_list_segments(d, &s, &e) == ST_OK ? s.segment_count : 0;
+    while (s.members.count == 0 && left > 0) {
+        struct disk_segment *segment = &s.segments[--left];
+        uint8_t *bytes = NULL;
+        if (disk_load_segment(d, segment, &bytes, &e) == ST_OK)
+            search_members(d, &s, segment, bytes);
+        mem_free(bytes);
+    }
+    *ret_members = *known_members(d, &s);
+    disk_scan_fini(&s);
+}
+
+/* Returns true if this node is the only member. Also returns true if it was when it wrote the
+ * corrupt record, unless the members in `newest` can now restore its data. */
+static bool
+is_only_copy(const struct disk *d, const struct disk_scan *s, const struct rlog_members *newest)
+{
+    return newest->count == 1 ||
+           (known_members(d, s)->count == 1 && !rlog_members_can_spare(newest, d->node_id));
+}
+
+/* Accepts the corrupt record if only its message bodies are affected. Returns true if it was
+ * accepted. */
 static bool
 salvage(struct disk *d, const struct disk_scan *s)
 {
@@ -430,7 +471,7 @@ salvage(struct disk *d, const struct disk_scan *s)
     struct record_header h;
     uint8_t *bytes = NULL;
     if (d->salvage_cb == NULL || d->salvaged_count == DISK_SALVAGED_MAX ||
-        known_members(d, s)->count != 1 || disk_load_segment(d, &segment, &bytes, &e) != ST_OK)
+        disk_load_segment(d, &segment, &bytes, &e) != ST_OK)
         return false;
     const uint8_t *payload = bytes + s->bad_offset + DISK_RECORD_HEADER_BYTES;
     bool is_valid = disk_check_segment(d, &segment, bytes, &e) == ST_OK &&
@@ -446,18 +487,17 @@ salvage(struct disk *d, const struct disk_scan *s)
 enum status
 disk_scan_log(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
-    enum status st;
     mem_load_begin();
-    for (;;) { /* DISK_SALVAGED_MAX bounds this loop. */
-        st = scan_all(d, s, e);
-        if (st != ST_CORRUPT || !s->has_bad || !salvage(d, s))
-            break;
+    enum status st = scan_all(d, s, e);
+    if (st != ST_OK)
+        disk_find_members(d, &e->members);
+    /* DISK_SALVAGED_MAX bounds this loop. */
+    while (st == ST_CORRUPT && s->has_bad && is_only_copy(d, s, &e->members) && salvage(d, s)) {
         disk_scan_fini(s);
+        st = scan_all(d, s, e);
     }
     mem_load_end();
-    if (st != ST_OK) {
-        e->members = *known_members(d, s);
+    if (st != ST_OK)
         disk_scan_fini(s);
-    }
     return st;
 }

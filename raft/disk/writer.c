@@ -335,6 +335,27 @@ forget_gathered(struct writer *w)
     (void)flush(w);
 }
 
+/* Deletes the segments whose numbers are less than `below`, including trimmed ones that the
+ * background thread has yet to delete. Returns false with errno set on failure. */
+static bool
+delete_log(struct disk *d, uint64_t below)
+{
+    char name[DISK_NAME_MAX];
+    struct disk_error e;
+    struct disk_scan s = {0};
+    disk_begin_busy(d, DISK_BUSY_WRITER);
+    bool is_done = disk_list_segments(d, &s, &e) == ST_OK;
+    disk_end_busy(d, DISK_BUSY_WRITER);
+    for (size_t i = s.segment_count; is_done && i-- > 0;) {
+        disk_segment_name(s.segments[i].number, name);
+        is_done = s.segments[i].number >= below || delete_segment(d, name);
+    }
+    int error = errno;
+    disk_scan_fini(&s);
+    errno = error;
+    return is_done;
+}
+
 /* Makes the snapshot from the leader the current snapshot, and then deletes the old
  * segments, newest first. A crash therefore leaves a prefix of the old log, which
  * the next start recognizes as obsolete and discards (rule R9 in
@@ -362,13 +383,8 @@ install(struct writer *w, struct disk_job *job)
         fail(w, "installing a snapshot");
         return;
     }
-    for (uint32_t i = job->count; i-- > 0;) {
-        disk_segment_name(get_u64(job->records[i].header), name);
-        if (!delete_segment(d, name)) {
-            fail(w, "deleting the log that a snapshot replaces");
-            return;
-        }
-    }
+    if (!delete_log(d, job->segment))
+        fail(w, "deleting the log that a snapshot replaces");
 }
 
 /* Runs a job and takes ownership of it. Returns false, without taking ownership, if the

@@ -241,8 +241,9 @@ check_segments(struct check *c, struct disk_error *e)
              * corruption. They are incomplete records that were never acknowledged, and
              * the start truncates them. */
             f.is_damaged = false;
-        else if (bytes != NULL && is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
-                                               s.segments[i].bytes - SEGMENT_HEADER_BYTES))
+        else if (st != ST_OK && bytes != NULL &&
+                 is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
+                              s.segments[i].bytes - SEGMENT_HEADER_BYTES))
             snprintf(f.detail, sizeof f.detail, "no records; damaged header");
         if (st != ST_OK)
             f.is_damaged = true;

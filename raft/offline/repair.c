@@ -89,12 +89,10 @@ try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_erro
     enum status st = disk_scan_log(d, &s, e);
     if (st == ST_OK)
         st = disk_check_continuity(d, &s, ret_discard, e);
-    if (st == ST_CORRUPT && e->members.count == 0)
-        e->members = s.members;
     *ret_last = d->rlog.found.snapshot.index;
     if (st == ST_OK && s.has_record && !*ret_discard)
         *ret_last = s.first + s.count - 1;
-    if (st == ST_OK)
+    if (e->members.count == 0)
         e->members = s.members.count > 0 ? s.members : d->rlog.found.snapshot.members;
     disk_scan_fini(&s);
     return st;
@@ -171,6 +169,14 @@ plan_truncation(struct disk *d, const struct disk_error *reason, struct disk_rep
     d->scan_until = d->scan_offset = 0;
     if (!m->is_possible)
         snprintf(m->reason, sizeof m->reason, "%.300s", e.text);
+    if (m->is_possible && rlog_members_is_sole_voter(&e.members, d->node_id) &&
+        rlog_members_voters(&reason->members) == 2) {
+        m->is_possible = false;
+        snprintf(
+            m->reason, sizeof m->reason,
+            "the log is damaged before the entry that added the second voter, so a repair would "
+            "split the cluster: run 'cluster recover' on the other node if it has its data");
+    }
     m->lost_first = last + 1;
     m->lost_last = seen > last ? seen : last + 1;
 }

@@ -84,7 +84,7 @@ record_log_failure(struct node *n, enum status reason, const char *what)
     if (n->replica != NULL)
         rlog_get_members(replica_rlog(n->replica), &t->error.members);
     else
-        t->error.members = disk_rlog(n->disk)->found.snapshot.members;
+        t->error.members = damage->members;
     return true;
 }
 

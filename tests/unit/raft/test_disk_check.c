@@ -6,9 +6,11 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "raft/disk/format.h"
+#include "raft/members.h"
 #include "raft/offline/check.h"
 #include "raft/offline/entries.h"
 #include "raft/offline/init.h"
+#include "tests/unit/raft/rig.h"
 
 #include <check.h>
 #include <errno.h>
@@ -71,6 +73,7 @@ found(void *ctx, const struct disk_finding *f)
 {
     (void)ctx;
     files++;
+    ck_assert(f->is_damaged || strstr(f->detail, "damaged") == NULL);
     if (!f->is_damaged)
         return;
     damaged++;
@@ -498,6 +501,109 @@ START_TEST(a_repair_that_fails_to_write_can_be_repeated)
 }
 END_TEST
 
+/* Appends an entry to the stopped node's log, in a new segment. Returns its index. */
+static uint64_t
+append_offline(enum rlog_type type, struct slice payload)
+{
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
+    struct rlog_disk *log = disk_rlog(g.disk);
+    struct rlog_entry entry = {.index = log->found.first_index + log->found.count,
+                               .term = log->found.term,
+                               .type = type,
+                               .is_sync = true,
+                               .crc = crc32c(0, payload.data, payload.size),
+                               .blob = blob_copy(payload),
+                               .size = (uint32_t)payload.size};
+    (void)log->ops->append(log->ctx, &entry, 1);
+    blob_put(entry.blob);
+    diskrig_close(&g, true);
+    return entry.index;
+}
+
+static uint64_t
+set_voters(uint32_t count)
+{
+    struct rlog_members members;
+    struct bytes payload = {0};
+    rig_members(count, &members);
+    rlog_members_encode(&members, &payload);
+    uint64_t index = append_offline(RLOG_CHANGE, slice_of(payload.data, payload.size));
+    bytes_fini(&payload);
+    return index;
+}
+
+static void
+flip_payload(uint64_t index, size_t offset)
+{
+    char file[64];
+    size_t at;
+    locate(index, file, &at);
+    flip(&g, file, at + DISK_RECORD_HEADER_BYTES + offset);
+}
+
+enum damage {
+    IN_BODY,
+    IN_RECORD,
+    IN_SEGMENT_HEADER,
+    IN_SNAPSHOT_HEADER,
+    IN_SNAPSHOT_CHUNK,
+    DAMAGE_COUNT
+};
+
+START_TEST(a_cluster_that_grew_after_the_damage_restores_the_node)
+{
+    char file[64];
+    size_t at;
+    diskrig_snapshot(&g, 100);
+    fill();
+    locate(set_voters(3), file, &at);
+    if (_i >= IN_SNAPSHOT_HEADER)
+        ck_assert(diskrig_name(&g, "snapshots", 0, file));
+    if (_i <= IN_RECORD)
+        flip_payload(44, _i == IN_BODY ? 17 : 30);
+    else
+        flip(&g, file, _i == IN_SNAPSHOT_CHUNK ? SNAPSHOT_FILE_HEADER_BYTES + 50 : 3);
+    g.salvage_cb = salvage;
+    ck_assert_int_eq(diskrig_open(&g), ST_CORRUPT);
+    ck_assert_uint_eq(g.error.members.count, 3);
+    ck_assert(plan(&g).by_others);
+}
+END_TEST
+
+START_TEST(a_cluster_that_shrank_after_the_damage_has_no_other_copy)
+{
+    fill();
+    set_voters(3);
+    uint64_t index = append_offline(RLOG_COMMAND, slice_from_text("data"));
+    set_voters(1);
+    flip_payload(index, 0);
+    ck_assert_int_eq(diskrig_open(&g), ST_CORRUPT);
+    ck_assert_uint_eq(g.error.members.count, 1);
+    ck_assert(!plan(&g).by_others);
+}
+END_TEST
+
+START_TEST(a_salvaged_log_still_opens_with_a_second_member)
+{
+    fill();
+    flip_payload(44, 17);
+    g.salvage_cb = salvage;
+    set_voters(2);
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
+}
+END_TEST
+
+START_TEST(a_repair_does_not_make_one_of_two_voters_the_only_one)
+{
+    fill();
+    set_voters(2);
+    flip_payload(append_offline(RLOG_COMMAND, slice_from_text("data")), 0);
+    ck_assert(plan(&g).is_possible);
+    flip_payload(20, 0);
+    ck_assert(!plan(&g).is_possible);
+}
+END_TEST
+
 Suite *
 suite_disk_check(void)
 {
@@ -517,6 +623,10 @@ suite_disk_check(void)
     tcase_add_test(t, a_member_of_a_larger_cluster_is_not_repaired_locally);
     tcase_add_test(t, an_entry_is_not_replaced_without_space_for_its_copy);
     tcase_add_test(t, a_repair_that_fails_to_write_can_be_repeated);
+    tcase_add_loop_test(t, a_cluster_that_grew_after_the_damage_restores_the_node, 0, DAMAGE_COUNT);
+    tcase_add_test(t, a_cluster_that_shrank_after_the_damage_has_no_other_copy);
+    tcase_add_test(t, a_salvaged_log_still_opens_with_a_second_member);
+    tcase_add_test(t, a_repair_does_not_make_one_of_two_voters_the_only_one);
     suite_add_tcase(s, t);
     return s;
 }

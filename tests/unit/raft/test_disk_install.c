@@ -454,6 +454,67 @@ START_TEST(a_partial_snapshot_is_deleted_when_the_log_overtakes_it)
 }
 END_TEST
 
+START_TEST(an_install_also_deletes_trimmed_segments_that_still_exist)
+{
+    char name[64];
+    size_t size;
+    append(3, 1, 1, 10, 11);
+    ck_assert(diskrig_name(&g, "log", 0, name));
+    uint8_t *old = diskrig_read(&g, name, &size);
+    disk_rlog(g.disk)->ops->trim(g.disk, 5);
+    diskrig_await(&g, !diskrig_exists(&g, name));
+    diskrig_write(&g, name, old, size); /* As if the background thread were slow. */
+    mem_free(old);
+    install();
+    append(3, 1000, 3, 1, 1000);
+    restart();
+    ck_assert_uint_eq(status().last_index, 1001);
+}
+END_TEST
+
+START_TEST(damage_to_the_only_record_after_an_install_is_detected)
+{
+    char name[64];
+    size_t size;
+    install();
+    append(3, 1000, 3, 1, 1000);
+    diskrig_close(&g, true);
+    ck_assert(diskrig_name(&g, "log", 0, name));
+    uint8_t *bytes = diskrig_read(&g, name, &size);
+    diskrig_unlink_all(&g, "log");
+    ck_assert_int_eq(diskrig_open(&g), ST_CORRUPT);
+    diskrig_write(&g, "boot", "x", 1); /* Only the sync marker remains as evidence. */
+    for (size_t at = 0; at < SEGMENT_HEADER_BYTES + DISK_RECORD_HEADER_BYTES + 4; at++) {
+        bytes[at] ^= 1;
+        diskrig_write(&g, name, bytes, 4096);
+        ck_assert_msg(diskrig_open(&g) == ST_CORRUPT, "offset %zu", at);
+        bytes[at] ^= 1;
+    }
+    mem_free(bytes);
+}
+END_TEST
+
+START_TEST(a_replacement_from_a_lower_index_does_not_hide_lost_segments)
+{
+    char name[64];
+    append(2, 1, 1, 10, 4);
+    diskrig_await(&g, g.applied == 4);
+    diskrig_snapshot(&g, 100);
+    restart();
+    append(2, 11, 2, 5, 4);
+    append(3, 5, 2, 20, 4);
+    diskrig_close(&g, true);
+    size_t size;
+    ck_assert(diskrig_name(&g, "log", 2, name));
+    uint8_t *bytes = diskrig_read(&g, name, &size);
+    diskrig_unlink_all(&g, "log"); /* Entry 5 is lost. */
+    diskrig_write(&g, name, bytes, size);
+    mem_free(bytes);
+    ck_assert_int_eq(diskrig_open(&g), ST_CORRUPT);
+    ck_assert_ptr_nonnull(strstr(g.error.text, "between the snapshot and the log"));
+}
+END_TEST
+
 Suite *
 suite_disk_install(void)
 {
@@ -473,6 +534,9 @@ suite_disk_install(void)
     tcase_add_test(t, a_power_cut_may_tear_the_first_record_after_an_install);
     tcase_add_test(t, a_trimmed_log_may_begin_with_entries_that_were_replaced_from_a_lower_index);
     tcase_add_test(t, a_partial_snapshot_is_deleted_when_the_log_overtakes_it);
+    tcase_add_test(t, an_install_also_deletes_trimmed_segments_that_still_exist);
+    tcase_add_test(t, damage_to_the_only_record_after_an_install_is_detected);
+    tcase_add_test(t, a_replacement_from_a_lower_index_does_not_hide_lost_segments);
     suite_add_tcase(s, t);
     return s;
 }
