@@ -38,6 +38,7 @@ struct survey {
     const struct queue *from;
     struct dead_grant grant;
     const struct publish_fields *publish;
+    uint64_t account; /* The account of the original. */
     struct amqp091_trail trail;
     uint32_t destinations;
     /* The destinations that accept any number of copies without an ack, as dead letters. */
@@ -142,8 +143,9 @@ may_overdraw(struct successor *s, const struct survey *v, unsigned code)
         return false;
     if (storage_quota_is_within(b, s->tenant, to, GROWTH_PERCENT))
         return true;
-    s->keeps_account = true;
-    return !is_archived && v->unbounded <= 1 &&
+    /* Another key must neither pay for further copies nor regain its quota without a bound. */
+    s->keeps_account = v->destinations == 1 || v->account == s->tenant->account;
+    return !is_archived && v->unbounded <= (s->keeps_account ? 1 : 0) &&
            (v->death_bytes <= SMALL_DEATH_BYTES || v->max_dead < STARVED_MESSAGES);
 }
 
@@ -248,7 +250,7 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
                        4 * (uint64_t)m->fields.attributes_size);
     const struct amqp091_block address = {target.exchange, target.key, .is_forwarded = true};
     struct survey survey = {b, q, metadata_dead_grant(metadata_slice(q->metadata)),
-                            .publish = &ret->publish};
+                            .publish = &ret->publish, .account = m->fields.account};
     struct bytes headers = {0};
     enum successor_verdict verdict = SUCCESSOR_WAITS;
     /* Ordinary topics ignore excludes_cb, so their cycles end here. A redrive is no cycle. */

@@ -116,10 +116,12 @@ matches_filter(const struct broker *b, struct subscription *sub, struct filter_v
 
 /* Returns true if a match of the subscription would reject the message (fanout_retention_secs()). */
 static bool
-must_reject_delay(const struct subscription *sub, const struct message_fields *f)
+must_reject_delay(const struct broker *b,
+                  const struct subscription *sub,
+                  const struct message_fields *f)
 {
     uint64_t secs = sub->queue == NULL ? 0 : sub->queue->settings[SETTING_RETENTION_SECS];
-    return secs != 0 && f->delay_secs >= secs && !sub->fields.position.is_suspended &&
+    return secs != 0 && f->delay_secs >= secs && !route_is_revoked(b, sub) &&
            !name_is_subscriber(sub->fields.queue);
 }
 
@@ -148,7 +150,7 @@ match_filters(const struct broker *b,
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
             continue;
         prefetch_after(t, i);
-        if (sub->fields.position.is_behind && !must_reject_delay(sub, &fields))
+        if (sub->fields.position.is_behind && !must_reject_delay(b, sub, &fields))
             continue;
         if (matches_filter(b, sub, &view) && !subscriber_rejects_publisher(b, sub))
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
@@ -289,8 +291,7 @@ fanout_check(const struct broker *b,
  * evaluated that filter.
  *
  * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
- * other queues. The retention of a suspended subscription never counts, because its grantor has
- * lost the permission. */
+ * other queues. The retention of a subscription that has lost its permission never counts. */
 uint64_t
 fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
 {
@@ -307,7 +308,7 @@ fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
         if (q == NULL)
             continue;
         uint64_t secs = q->settings[SETTING_RETENTION_SECS];
-        if (secs == 0 || !is_receiver || sub->fields.position.is_suspended)
+        if (secs == 0 || !is_receiver || route_is_revoked(b, sub))
             secs = UINT64_MAX;
         longest_secs = max_u64(longest_secs, secs);
         if (!name_is_subscriber(sub->fields.queue))

@@ -82,6 +82,15 @@ route_apply_delay(const struct broker *b, struct publish_fields *publish)
     filter_view_fini(&view);
 }
 
+bool
+route_is_revoked(const struct broker *b, const struct subscription *sub)
+{
+    if (sub->fields.position.is_suspended)
+        return true;
+    return sub->fields.position.is_paused ? grants_deny(b->router->b, sub)
+                                          : grants_await_suspension(b->router->b, sub);
+}
+
 /* --- The walk --- */
 
 static bool
@@ -132,6 +141,8 @@ static unsigned
 check_queue(const struct walk *w, struct route_destination to, const struct subscription *sub)
 {
     unsigned code = w->is_past_stop ? FAILURE_PAUSED : check_delay(w, to);
+    if (failure_is_late_delay(code) && to.awaiting != 0 && route_is_revoked(w->r->b, sub))
+        return 0;
     if (code != 0 || to.awaiting != 0)
         return code;
     code = publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);

@@ -24,6 +24,7 @@
 struct broker;
 struct leader_queue;
 struct queue;
+struct subscription;
 
 struct route_options {
     /* If set, a queue at a length limit is left out. Otherwise it rejects the whole publish. */
@@ -82,6 +83,9 @@ void router_free(struct router *r);
 
 /* Applies the header "x-delay" to a publish to a delayed topic. */
 void route_apply_delay(const struct broker *b, struct publish_fields *publish);
+/* Returns true if the subscription has lost its permission, so that the retention-secs of its queue
+ * must not reject a message. */
+bool route_is_revoked(const struct broker *b, const struct subscription *sub);
 /* Finds the route of a message, and checks the limits of its queues. Returns 0 or an error code. */
 unsigned route_check(const struct broker *b,
                      const struct leader_queue *lq,

@@ -311,6 +311,59 @@ START_TEST(two_keys_cannot_evade_their_quotas_by_forwarding)
 }
 END_TEST
 
+/* In case 1, one of the destinations keeps its copies as dead letters. */
+START_TEST(a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    tenant_set_key(&w, "app", QUOTA_BYTES);
+    tenant_set_key(&w, "sender", QUOTA_BYTES);
+    ck_assert_uint_eq(declare_as("app", expiring("in", "x", NULL, 0)), 0);
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++) {
+        if (_i == 1 && name[0] == 'a')
+            declare(expiring(name, "", "missing", 0));
+        else
+            create_queue(&w, name);
+        bind_fanout("x", name);
+    }
+    for (unsigned i = 0; i < 5; i++) {
+        ck_assert_uint_eq(tenant_send(&w, "sender", "in", 60000, NULL), 0);
+        run_for(60, 20);
+    }
+    ck_assert_uint_eq(named("z")->counts.messages, _i == 0 ? 5 : 2);
+}
+END_TEST
+
+/* Bit 0 of _i pauses the binding before the revocation, and bit 1 selects an ordinary topic. */
+START_TEST(the_retention_behind_a_revoked_binding_blocks_nothing)
+{
+    struct api_request *r = routed_queue("short", "", "demo");
+    struct queue_spec spec;
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("app", "*:publish,consume,manage");
+    world_spec(&spec, "x");
+    spec.settings[SETTING_DELAY_SECS] = 60;
+    if (_i >= 2)
+        ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    declaration_set(r, SETTING_RETENTION_SECS, 60);
+    declaration_set(r, SETTING_DELAY_SECS, 60);
+    declare(r);
+    declare(expiring("q", "x", NULL, 0));
+    bind_fanout("x", "demo");
+    struct binding_spec binding = routed_binding("x", "short", "#");
+    tenant_act_as(&w, "app");
+    ck_assert_uint_eq(exchange_bind(w.b, &binding), 0);
+    tenant_act_as(&w, NULL);
+    pause_binding("topics/x", "short", _i % 2 == 1);
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+    set_key("app", "short:manage");
+    send_to("", "q", 2);
+    run_for(50, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+}
+END_TEST
+
 /* The destination is a longer delay queue, or a subscription of an ordinary topic. */
 START_TEST(a_delay_queue_at_its_quota_forwards_to_any_destination)
 {
@@ -675,6 +728,8 @@ suite_forward(void)
     tcase_add_loop_test(c, a_retry_loop_that_multiplies_stops_at_twice_the_quota, 0, 3);
     tcase_add_test(c, a_retry_loop_that_multiplies_does_not_fill_the_disk);
     tcase_add_test(c, two_keys_cannot_evade_their_quotas_by_forwarding);
+    tcase_add_loop_test(c, a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender, 0, 2);
+    tcase_add_loop_test(c, the_retention_behind_a_revoked_binding_blocks_nothing, 0, 4);
     tcase_add_loop_test(c, a_delay_queue_at_its_quota_forwards_to_any_destination, 0, 2);
     tcase_add_loop_test(c, a_paused_binding_holds_back_only_its_own_messages_and_their_queue_stays,
                         0, 2);
