@@ -527,7 +527,9 @@ store_job(struct broker *b,
           struct publish_result *result)
 {
     /* The body is in a network thread's arena, where the job index could not reuse its memory. */
-    struct blob *body = blob_copy(blob_slice(publish->body));
+    struct blob *body =
+        blob_copy(slice_of(publish->body->data, publish->body->size + publish->dedup_size));
+    body->size = publish->body->size; /* See publish_dedup(). */
     blob_put(publish->body);
     publish->body = body;
     struct slice job_id = publish_job_id(publish);
