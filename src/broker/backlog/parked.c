@@ -29,7 +29,8 @@ struct parked {
     struct list_node in_parking;
     struct rpc_msg *rpc; /* NULL while the request is being handled. */
     uint64_t queue;
-    uint64_t pass; /* The last pass that has reached this request. */
+    uint64_t owner; /* The requester's tenant, as admin_job_owner() identifies it. */
+    uint64_t pass;  /* The last pass that has reached this request. */
     /* The logged-in client, or NULL for an API request or an operator's request. */
     struct client *client;
     struct list behind; /* The client's later requests. */
@@ -84,9 +85,9 @@ parked_free(struct broker *b, struct parked *p)
 }
 
 /* Requests with and without a logged-in client are counted separately, so that forged receipt
- * handles cannot lock out an admin. */
+ * handles cannot lock out an admin. A tenant may use half of what the other tenants leave. */
 static bool
-is_full(const struct parking *parking, uint64_t queue, bool has_client)
+is_full(const struct parking *parking, uint64_t queue, uint64_t owner, bool has_client)
 {
     uint32_t all = 0;
     uint32_t own = 0;
@@ -94,7 +95,7 @@ is_full(const struct parking *parking, uint64_t queue, bool has_client)
         const struct parked *p = parked_of(node);
         if ((p->client != NULL) != has_client)
             continue;
-        all++;
+        all += p->owner == owner ? 2 : 1;
         own += p->queue == queue;
     }
     return all >= PARKED_MAX || own >= PARKED_PER_QUEUE;
@@ -128,11 +129,16 @@ park(struct broker *b,
         unsigned code = admin_job_admit(b, t);
         if (code != 0)
             return code;
-        if (!is_operator && is_full(parking, lq->queue->number, c != NULL))
+        uint64_t owner = admin_job_owner(
+            is_admin ? t
+                     : tenant_of_key(b->state, CONTAINER_OF(rpc, struct api_request, rpc)->key,
+                                     lq->queue));
+        if (!is_operator && is_full(parking, lq->queue->number, owner, c != NULL))
             return FAILURE_BACKLOG_SEARCH;
         p = mem_calloc(1, sizeof *p);
         admin_job_begin(b, &p->job, t);
         p->queue = lq->queue->number;
+        p->owner = owner;
         p->client = c;
         p->actor = b->actor;
         list_init(&p->behind);

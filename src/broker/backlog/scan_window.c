@@ -666,21 +666,22 @@ scan_window_step(struct broker *b, struct scan_window *w)
 /* Returns true if the tenant `owner` may occupy another of the slots for scan windows
  * of this class (purpose). A slot counts as occupied until its scan window has been
  * returned to a caller. One tenant may occupy half of the slots, and all tenants
- * together must leave one for the operator. take_slot() has a stricter rule for
- * SCAN_FOR_HANDLES. */
+ * together must leave one for the operator, who has no receipt handles. take_slot() reuses the
+ * slot that a queue has for SCAN_FOR_HANDLES. */
 static bool
-may_take_slot(const struct broker *b, enum scan_class class, uint64_t owner)
+may_take_slot(const struct broker *b, const struct scan_selection *s, uint64_t owner)
 {
+    enum scan_class class = s->class;
     unsigned all = 0;
     unsigned own = 0;
-    if (owner == 0 || class == SCAN_FOR_HANDLES)
+    if (owner == 0)
         return true;
     for (unsigned slot = 0; slot < SLOTS[class]; slot++) {
         const struct scan_window *w = b->scans.windows[class][slot];
         if (w == NULL || w->is_used || w->owner == 0)
             continue;
-        all++;
-        own += w->owner == owner;
+        all += class != SCAN_FOR_HANDLES;
+        own += w->owner == owner && (s->requester == 0 || w->selection.requester != s->requester);
     }
     return own < SLOTS[class] / 2 && all < SLOTS[class] - 1;
 }
@@ -763,8 +764,9 @@ scan_window_request_narrow(struct broker *b,
         if (b->state->backlog_segments == 0 ||
             next_segment(b->state, s, narrowing.min_ready_ms, NULL) == NULL)
             return ST_OK;
-        uint64_t owner = admin_job_owner(admin_job_tenant(b, state_queue(b->state, s->queue)));
-        unsigned slot = may_take_slot(b, s->class, owner) ? take_slot(b, s) : WINDOW_SLOTS;
+        const struct queue *q = state_queue(b->state, s->requester != 0 ? s->requester : s->queue);
+        uint64_t owner = admin_job_owner(admin_job_tenant(b, q));
+        unsigned slot = may_take_slot(b, s, owner) ? take_slot(b, s) : WINDOW_SLOTS;
         if (slot == WINDOW_SLOTS)
             return ST_AGAIN;
         w = window_new(b, s, narrowing, slot);

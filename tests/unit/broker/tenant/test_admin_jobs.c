@@ -1,11 +1,14 @@
 /* Tests the quota and the scheduling of expensive admin work (broker/tenant/admin_jobs.h). */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include "broker/admin/audit.h"
 #include "broker/admin/task.h"
 #include "broker/internal.h"
 #include "broker/tenant/admin_jobs.h"
+#include "queue/tenant/access.h"
 
 #define MESSAGES    (2 * WINDOW_SLOTS + 1)
 #define FIRST_CONN  100
@@ -55,7 +58,7 @@ setup(void)
     struct queue *q = world_queue(&w);
     struct record record = {.type = RECORD_PAGE_OUT, .queue = q->number};
     record.page_out = (struct record_page_out){
-        .segment = 1,
+        .segment = 1000,
         .stream = backlog_stream_of(queue_message(q, &ids[0]), false),
         .ids = slice_of(ids, sizeof ids),
     };
@@ -148,6 +151,38 @@ START_TEST(a_running_task_is_an_admin_job)
 }
 END_TEST
 
+START_TEST(the_stale_deletes_of_one_tenant_do_not_delay_those_of_another)
+{
+    tenant_set_key(&w, "NOISY", QUOTA_AUTO);
+    uint32_t key = tenant_named(&w, "NOISY")->key->fields.number;
+    for (char name[] = "a"; name[0] < 'a' + PARKED_MAX / PARKED_PER_QUEUE; name[0]++) {
+        tenant_act_as(&w, "NOISY");
+        create_queue(&w, name);
+        tenant_act_as(&w, NULL);
+        world_drain(&w);
+        ck_assert_uint_eq(tenant_send(&w, "NOISY", name, 1, NULL), 0);
+        segments_page_out(&w, state_queue_by_name(w.state, slice_from_text(name)), 1, NULL);
+    }
+    world_fail_over(&w); /* Any earlier message may now have a handle. */
+    for (char name[] = "a"; name[0] < 'a' + PARKED_MAX / PARKED_PER_QUEUE; name[0]++) {
+        const struct queue *q = state_queue_by_name(w.state, slice_from_text(name));
+        for (unsigned i = 0; i < (_i == 0 ? PARKED_PER_QUEUE : 1); i++) {
+            struct api_request *stale = api_request_new(API_DELETE, 1, slice_from_text(name), 1);
+            stale->key = key;
+            stale->handles[0].id = backlog_after(q, 0)->min_id;
+            broker_handle(w.b, &stale->rpc);
+        }
+    }
+    world_commit(&w);
+    world_drain(&w);
+    uint32_t windows = w.b->scans.window_count;
+    struct api_request *request = demo_request(API_DELETE, 2, 1);
+    request->handles[0].id = ids[0];
+    ck_assert_ptr_null(tenant_submit(&w, request));
+    ck_assert_uint_eq(w.b->scans.window_count, windows + 1);
+}
+END_TEST
+
 Suite *
 suite_admin_jobs(void)
 {
@@ -157,6 +192,7 @@ suite_admin_jobs(void)
     tcase_add_loop_test(tc, the_number_of_waiting_admin_clients_is_limited, 0, 2);
     tcase_add_test(tc, a_tenants_searches_leave_scan_windows_for_the_operator);
     tcase_add_test(tc, a_running_task_is_an_admin_job);
+    tcase_add_loop_test(tc, the_stale_deletes_of_one_tenant_do_not_delay_those_of_another, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
