@@ -12,6 +12,7 @@
 #include "broker/backlog/pager.h"
 
 #include "broker/backlog/resident_walk.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 
 #include <stdlib.h>
@@ -142,6 +143,10 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
 {
     if (m->state != MESSAGE_WAITING || !is_pageable(m) || is_in_front(c, m) ||
         is_delayed(s, m) != c->is_delayed)
+        return false;
+    /* Trimming would read the head back at once to find out when it expires. */
+    if (m->is_read_ahead && trim_has_ttl(s->q) && pager_has_consumers(s->b, s->lq) &&
+        m == waiting_first_of(s->q, m->fields.priority))
         return false;
     if (c->stream.key_size > 0)
         return !m->is_read_ahead || s->lq->ready_selective == 0 || !keys_allow_overtaking(s->q);
@@ -529,9 +534,13 @@ select_arriving_key(const struct selector *s)
         struct candidates c = {.stream = backlog_stream_of(m, true),
                                .walk = {WALK_KEY, tree_last(members)}};
         uint64_t min_bytes = max_u64(min_key_bytes(s, &c.stream), s->b->pager.limits.key_bytes);
-        if (members->count * message_cost_bytes(m) >= min_bytes &&
-            backlog_precedes(shared, keys_member_message(tree_first(members))) &&
-            select_candidates(&any_depth, &c))
+        if (members->count * message_cost_bytes(m) < min_bytes ||
+            !backlog_precedes(shared, keys_member_message(tree_first(members))))
+            continue;
+        /* The key's read-ahead window would be read back at once. */
+        if (pager_has_consumers(s->b, s->lq))
+            c.front_end = key_front_end(s, &c.stream, members);
+        if (select_candidates(&any_depth, &c))
             return true;
     }
     return false;

@@ -44,6 +44,9 @@ set_lease(struct broker *b,
     else
         message_extend(b->state, m, lease);
     await_end(b, lq, lease->until_ms);
+    /* A selective consumer may want the next message with the same key. */
+    if (lq->ready_selective > 0)
+        dispatch_soon(b, lq);
     if (!is_durable)
         return b->volatile_batch;
     struct record record;

@@ -336,16 +336,16 @@ START_TEST(a_crowded_queue_does_not_make_a_segment_for_each_delayed_message)
 }
 END_TEST
 
-/* Attaches a link with one credit, whose selector accepts every message. */
+/* Attaches a link with one credit and this selector. */
 static void
-attach_selective(void)
+attach_selective(const char *selector)
 {
     uint64_t conn = rpc_client_id(9, 1);
     struct request *r = world_request(RPC_LOGIN, conn);
     r->login->role = ROLE_SUBSCRIBER;
     r->login->link.name_size = 4;
     memcpy(r->login->link.name, "demo", 4);
-    r->login->link.selector = blob_copy(slice_from_text("p IS NULL"));
+    r->login->link.selector = blob_copy(slice_from_text(selector));
     world_send(&w, r);
     r = world_request(RPC_CAPACITY, conn);
     r->credit.limit = 1;
@@ -369,7 +369,7 @@ START_TEST(skipping_keys_behind_delay_segments_takes_turns)
     if (_i == 1)
         subscribe(&w, 7);
     else
-        attach_selective();
+        attach_selective("p IS NULL");
     unsigned iterations = 0;
     for (; demo()->counts.in_flight == 0; iterations++) {
         ck_assert_uint_lt(iterations, 100);
@@ -449,6 +449,31 @@ START_TEST(a_promotion_reads_ready_messages_only_in_an_ordered_queue_and_only_on
 }
 END_TEST
 
+START_TEST(a_key_behind_a_shared_segment_is_not_paged_in_and_out_endlessly)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_FAIR);
+    subscribe(&w, 7);
+    publish_many((struct publication){.key = "a"}, 10);
+    publish_many((struct publication){.serial = 10}, 60);
+    publish_many((struct publication){70, .key = "a", .size_bytes = 3000}, 20);
+    run_for(500, 1);
+    uint64_t read_bytes = w.read_bytes;
+    run_for(500, 1);
+    ck_assert_uint_eq(w.read_bytes, read_bytes);
+}
+END_TEST
+
+START_TEST(a_lease_shows_the_next_message_of_its_key_to_a_selective_consumer)
+{
+    begin(0, SEGMENT, KEY_MODE_LIMIT);
+    set_setting(&w, SETTING_KEY_LIMIT, 2);
+    attach_selective("p = 1");
+    publish_many((struct publication){.key = "a"}, 2);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).count, 1);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
 Suite *
 suite_paging_keys(void)
 {
@@ -472,6 +497,8 @@ suite_paging_keys(void)
     tcase_add_loop_test(c, a_delivery_does_not_plan_the_keys_that_have_not_changed, 0, 2);
     tcase_add_loop_test(c, a_promotion_reads_ready_messages_only_in_an_ordered_queue_and_only_once,
                         0, 2);
+    tcase_add_test(c, a_key_behind_a_shared_segment_is_not_paged_in_and_out_endlessly);
+    tcase_add_test(c, a_lease_shows_the_next_message_of_its_key_to_a_selective_consumer);
     suite_add_tcase(s, c);
     return s;
 }
