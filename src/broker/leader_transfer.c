@@ -6,6 +6,7 @@
  * has no record. */
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "broker/delivery/delay.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "queue/message/leased.h"
@@ -53,19 +54,6 @@ forward_assignment(struct broker *b, struct leader_queue *lq, const struct messa
     batch_add_message(b, lq, RECORD_ASSIGN, &fields);
 }
 
-/* Stores the ready time of m as the delay in `fields`, if a retry, snooze or promotion has changed
- * when the next leader may deliver it. */
-static void
-forward_delay(const struct broker *b, const struct message *m, struct message_fields *fields)
-{
-    if (max_u64(m->ready_ms, message_fields_ready_ms(fields)) <= b->clock.time_ms)
-        return;
-    uint64_t delay_ms =
-        min_u64(excess_u64(m->ready_ms, fields->received_ms), UINT64_C(1000) * LIMIT_SCHEDULE_SECS);
-    fields->delay_secs = (uint32_t)(delay_ms / 1000);
-    fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
-}
-
 static void
 forward_message(struct forwarding *p, struct leader_queue *lq, const struct message *m)
 {
@@ -84,7 +72,7 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     record.type = RECORD_PUBLISH;
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
-    forward_delay(p->b, m, &record.publish.fields);
+    delay_store(p->b, m, &record.publish.fields);
     /* The body's checksum was computed when the message was published. */
     assert(record_publish_is_intact(&record.publish));
     batch_add(p->b, lq, &record);

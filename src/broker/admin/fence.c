@@ -394,6 +394,7 @@ make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
     record.publish.fields.durability = 1;
+    delay_store(b, m, &record.publish.fields);
     delay_message_leaves(lq, m);
     batch_begin(b, false);
     m = message_make_durable(b->state, m, &record.publish);

@@ -62,6 +62,17 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     lq->retrying -= message_own_deliveries(m) > 0;
 }
 
+void
+delay_store(const struct broker *b, const struct message *m, struct message_fields *fields)
+{
+    if (max_u64(m->ready_ms, message_fields_ready_ms(fields)) <= b->clock.time_ms)
+        return;
+    uint64_t delay_ms =
+        min_u64(excess_u64(m->ready_ms, fields->received_ms), UINT64_C(1000) * LIMIT_SCHEDULE_SECS);
+    fields->delay_secs = (uint32_t)(delay_ms / 1000);
+    fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
+}
+
 /* A scan covers the ready times up to the moment at which it started. Messages that
  * become due later belong to the next scan. */
 void

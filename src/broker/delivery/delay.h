@@ -32,4 +32,10 @@ void delays_begin(struct broker *b, struct leader_queue *lq);
 /* Removes all delay marks at the end of a leader epoch. */
 void delays_end(struct leader_queue *lq);
 
+struct message_fields;
+
+/* Stores the ready time of m as the delay in `fields`, if a retry, snooze or promotion has changed
+ * it. This is for the PUBLISH record of a durability-0 message that is logged after all. */
+void delay_store(const struct broker *b, const struct message *m, struct message_fields *fields);
+
 #endif
