@@ -14,6 +14,7 @@
 #include "base/version.h"
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
+#include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/outcomes.h"
@@ -667,6 +668,7 @@ select_queues(struct exporter *e)
 static void
 put_stream(struct exporter *e)
 {
+    job_index_hide_stale(state_queue(e->state, e->queues[0]->number));
     put_header(e);
     (void)put_outcomes(e, false);
     if (e->queues[0]->topic != NULL)

@@ -363,6 +363,15 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
     }
 }
 
+void
+job_index_hide_stale(struct queue *q)
+{
+    q->state->outcomes.entry_ms = q->state->timestamp_ms;
+    for (struct job_entry *job = job_index_after(q, NULL); job != NULL; job = job_index_next(job))
+        if (job_index_is_stale(q, job))
+            outcomes_hide_job(q, job->hash);
+}
+
 /* --- Check, digest and snapshot --- */
 
 const char *

@@ -114,6 +114,9 @@ uint32_t job_deletions_count(struct slice deletions);
  * may have skipped an earlier record. */
 void job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint64_t now_ms);
 
+/* Hides the outcomes that stale entries supersede, for an export, which omits those entries. */
+void job_index_hide_stale(struct queue *q);
+
 /* Frees up to `count` entries of deleted queues. An entry stays charged until it is freed. */
 void job_index_free_step(struct state *s, uint64_t count);
 

@@ -563,16 +563,22 @@ outcomes_find_job(const struct queue *q, struct slice job_id, struct message_out
     char buffer[TOMBSTONE_BYTES];
     const struct slice hash = tombstone_text(job_id.data, buffer);
     struct outcome_walk walk = {.queue = q};
-    const uint8_t *row = next_row(&walk);
-    while (row != NULL && !slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
-                                       is_tombstone(row) ? hash : job_id_text(job_id))) {
-        *q->work_steps += 1;
-        row = next_row(&walk);
+    bool is_found = false;
+    for (const uint8_t *row; (row = next_row(&walk)) != NULL; *q->work_steps += 1) {
+        if (!slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
+                         is_tombstone(row) ? hash : job_id_text(job_id)))
+            continue;
+        if (is_tombstone(row))
+            break;
+        if (is_found && memcmp(row, ret_outcome->id.b, UUID_SIZE) <= 0)
+            continue;
+        read_row(walk.chunk, row, ret_outcome);
+        is_found = true;
+        /* An old dead letter can be deleted or expire after a later job with its id has finished. */
+        if (ret_outcome->removal != REMOVED_DELETED && ret_outcome->removal != REMOVED_EXPIRED)
+            break;
     }
-    if (row == NULL || is_tombstone(row))
-        return false;
-    read_row(walk.chunk, row, ret_outcome);
-    return true;
+    return is_found;
 }
 
 const char *
