@@ -261,6 +261,8 @@ index_move_message(struct message *m, const struct message_position *to)
     move_ids(m, q, to->state);
     if (q != m->queue && m->state != MESSAGE_NONE) {
         raise_max_id(&m->queue->max_moved_id, &m->id);
+        if (m->queue->moved_to != q->number)
+            m->queue->moved_to = m->queue->moved_to == 0 ? q->number : UINT64_MAX;
         queue_request_scan(m->queue);
     }
     queue_request_scan(q);

@@ -98,6 +98,13 @@ position_renew(struct message_position *position, const struct message_fields *f
     if (now_ms > f->received_ms)
         position->delivery.renewed_secs = (uint32_t)((now_ms - f->received_ms + 999) / 1000);
 }
+/* Makes the message's wait, which message-ttl-ms limits, begin at position->ready_ms. */
+static inline void
+position_postpone(struct message_position *position, const struct message_fields *f)
+{
+    uint64_t secs = (excess_u64(position->ready_ms, f->received_ms) + 999) / 1000;
+    position->delivery.postponed_secs = (uint32_t)clamp_u64(secs, 1, UINT32_MAX);
+}
 /* Sets *max to id if id is higher. */
 static inline void
 raise_max_id(struct uuid *max, const struct uuid *id)

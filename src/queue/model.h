@@ -42,6 +42,9 @@ struct delivery_info {
     /* The number of the message's last lease, or 0. The message id and this number form
      * the receipt handle with which an SQS or SMQ consumer identifies the delivery. */
     uint32_t lease;
+    /* The end of the last snooze or rescheduling, in seconds (rounded up) after the message was
+     * accepted, or 0. See message_waiting_since_ms(). */
+    uint32_t postponed_secs;
     /* The number of the queue that dead-lettered the message, or 0. */
     uint64_t source_queue;
     /* The message's delivery count at the time when it was dead-lettered out of
@@ -359,6 +362,9 @@ struct queue {
     /* The highest id of a message that has moved from this queue to another, for
      * queue_may_have_moved(). Not replicated. */
     struct uuid max_moved_id;
+    /* The number of the queue to which all those messages have moved, UINT64_MAX if there are
+     * several, or 0 if there is none. Not replicated. */
+    uint64_t moved_to;
     struct queue_counts counts;
     struct ledger ledger;          /* See queue/message/ledger.h. */
     struct ledger volatile_ledger; /* For durability 0. Not replicated. */
@@ -566,11 +572,14 @@ message_has_ttl(const struct message *m)
 }
 
 /* Returns when a waiting message first became ready in its queue, which is never after its ready
- * time. A dead-letter queue knows only the ready time. */
+ * time. A snooze or rescheduling starts a new wait. A dead-letter queue knows only the ready time. */
 static inline uint64_t
 message_waiting_since_ms(const struct message *m)
 {
-    uint64_t since_ms = max_u64(message_retained_since_ms(m), message_fields_ready_ms(&m->fields));
+    uint64_t due_ms = m->delivery.postponed_secs == 0
+                          ? message_fields_ready_ms(&m->fields)
+                          : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
+    uint64_t since_ms = max_u64(message_retained_since_ms(m), due_ms);
     return m->delivery.first_ms == 0 || m->delivery.source_queue != 0
                ? m->ready_ms
                : min_u64(since_ms, m->ready_ms);

@@ -29,6 +29,8 @@
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 
+#define MOVE_HOPS_MAX 8
+
 /* Returns true if m is the message for which q issued the receipt handle. The caller
  * has found m, which may be NULL, under the handle's id in a queue other than q. */
 static bool
@@ -52,15 +54,21 @@ is_moved_message(const struct message *m,
 /* Returns true if the handle's message has moved from q to another queue and is
  * resident there. Clients often repeat a delete, so the usual case avoids searching other
  * queues: a message cannot have moved if it is newer than every message that has moved
- * out of q. */
+ * out of q. Otherwise it is usually in the only queue to which q has moved messages. */
 static bool
 is_in_other_queue(const struct broker *b,
                   const struct queue *q,
                   const struct api_receipt_handle *handle)
 {
     const struct state *s = b->state;
-    if (!queue_may_have_moved(s, q, &handle->id))
-        return false;
+    const struct queue *at = uuid_compare(&handle->id, &s->max_untracked_id) > 0 ? q : NULL;
+    for (unsigned hops = 0; at != NULL && hops < MOVE_HOPS_MAX; hops++) {
+        if (is_moved_message(queue_message(at, &handle->id), q, handle))
+            return true;
+        if (!queue_may_have_moved(s, at, &handle->id) || at->moved_to == q->number)
+            return false;
+        at = at->moved_to == UINT64_MAX ? NULL : state_queue(s, at->moved_to);
+    }
     SUBSET_FOREACH (other, s, SUBSET_HANDLES) {
         work_charge(b, WORK_VISIT_STEPS);
         if (is_moved_message(queue_message(other, &handle->id), q, handle))

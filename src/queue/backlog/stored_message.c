@@ -18,8 +18,8 @@
 
 /* Upper bounds on the encoded sizes of a message's optional fields (without the attributes
  * and the envelope themselves), of its delivery details, and of the parts of its history. */
-#define OPTIONAL_FIELDS_BYTES 33
-#define DELIVERY_BYTES        30
+#define OPTIONAL_FIELDS_BYTES 40
+#define DELIVERY_BYTES        34
 #define HISTORY_HEADER_BYTES  5
 #define HISTORY_EVENT_BYTES   17
 

@@ -163,6 +163,7 @@ message_reschedule(struct state *s, struct message *m, uint64_t ready_ms)
     assert(m->state == MESSAGE_WAITING && "only a waiting message can be rescheduled");
     struct message_position position = message_position(m);
     position.ready_ms = ready_ms;
+    position_postpone(&position, &m->fields);
     message_move(s, m, &position, NULL);
 }
 

@@ -481,7 +481,8 @@ static bool
 has_failure_details(const struct delivery_info *delivery)
 {
     return delivery->retries != 0 || delivery_flags(delivery) != 0 ||
-           delivery->shared_losses != 0 || delivery->solo_losses != 0 || delivery->node_losses != 0;
+           delivery->shared_losses != 0 || delivery->solo_losses != 0 ||
+           delivery->node_losses != 0 || delivery->postponed_secs != 0;
 }
 
 bool
@@ -507,8 +508,10 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
         bytes_put_u8(out, m->delivery.shared_losses);
         bytes_put_u8(out, m->delivery.solo_losses);
     }
-    if (m->delivery.node_losses != 0)
+    if (m->delivery.node_losses != 0 || m->delivery.postponed_secs != 0)
         bytes_put_u8(out, m->delivery.node_losses);
+    if (m->delivery.postponed_secs != 0)
+        bytes_put_u32(out, m->delivery.postponed_secs);
 }
 
 void
@@ -531,6 +534,8 @@ snapshot_delivery_get(struct reader *r, struct message *m)
     }
     if (reader_left(r) > 0)
         m->delivery.node_losses = read_u8(r);
+    if (reader_left(r) > 0)
+        m->delivery.postponed_secs = read_u32(r);
     if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0)
         r->bad = true;
 }
@@ -577,6 +582,8 @@ digest_message(const struct message *m)
         h = digest_mix(h, (uint64_t)m->delivery.lease << 32 ^ m->delivery.source_queue);
         if (m->delivery.renewed_secs != 0)
             h = digest_mix(h, m->delivery.renewed_secs);
+        if (m->delivery.postponed_secs != 0)
+            h = digest_mix(h, (uint64_t)m->delivery.postponed_secs << 32);
         if (has_failure_details(&m->delivery))
             h = digest_mix(h, (uint64_t)m->delivery.retries << 40 |
                                   (uint64_t)delivery_flags(&m->delivery) << 32 |

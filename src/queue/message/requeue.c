@@ -235,6 +235,8 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
         position.delivery.retries++;
     count_loss(&position.delivery, how);
+    if (how->kind == MSG_HISTORY_SNOOZED)
+        position_postpone(&position, &m->fields);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       was_blocked ? MSG_HISTORY_BLOCKED : how->kind};
     message_move(s, m, &position, &event);

@@ -2,9 +2,11 @@
  * message or fails, and FAILURE_GONE means that the message no longer exists. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include "broker/admin/task.h"
 #include "broker/internal.h"
+#include "queue/index.h"
 
 #include <string.h>
 
@@ -271,6 +273,32 @@ START_TEST(a_repeated_delete_of_a_newer_message_needs_no_search)
 }
 END_TEST
 
+START_TEST(a_repeated_delete_searches_only_where_the_messages_of_its_queue_went)
+{
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, new_queue("dead")->number);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    send_text(&w, "job", 0);
+    send_text(&w, "failing", 0);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_late(&handle), 0);
+    struct api_receipt_handle failed = receive_and_time_out();
+    uint64_t steps[2];
+    tenant_set_key(&w, "KEY", QUOTA_AUTO);
+    for (int i = 0; i < 2; i++) {
+        const struct queue *unrelated = new_queue(i == 0 ? "a" : "b");
+        world_drain(&w);
+        ck_assert_uint_eq(tenant_send(&w, "KEY", unrelated->name, 1, NULL), 0);
+        index_note_handle(state_queue(w.state, unrelated->number));
+        work_begin_iteration(w.b);
+        ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
+        steps[i] = work_report(w.b).steps;
+    }
+    ck_assert_uint_eq(steps[1], steps[0]);
+    run_task(queue_dead_target(w.state, world_queue(&w)), TASK_MOVE, "a");
+    ck_assert_uint_eq(delete_late(&failed), FAILURE_NO_LEASE);
+}
+END_TEST
+
 Suite *
 suite_late_delete(void)
 {
@@ -291,6 +319,7 @@ suite_late_delete(void)
     tcase_add_test(tc, a_message_that_moved_after_a_failover_is_not_reported_as_gone);
     tcase_add_test(tc, a_message_in_a_former_dead_letter_queue_is_not_reported_as_gone);
     tcase_add_test(tc, a_repeated_delete_of_a_newer_message_needs_no_search);
+    tcase_add_test(tc, a_repeated_delete_searches_only_where_the_messages_of_its_queue_went);
     suite_add_tcase(suite, tc);
     return suite;
 }

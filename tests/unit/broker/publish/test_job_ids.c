@@ -2,17 +2,21 @@
  * out. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
+#include "broker/admin/fence.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
 #include "broker/internal.h"
 #include "broker/jobs/pending.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
+#include "queue/message/ledger.h"
 #include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #define JOBS      60
 #define PUBLISHER 7
@@ -524,6 +528,10 @@ START_TEST(a_purged_job_does_not_get_the_outcome_of_an_earlier_job)
         ck_assert_ptr_null(demo()->jobs);
         check_snapshot(snapshot_begin(w.state), state_digest(w.state));
     }
+    world_commit(&w);
+    struct queue *exported = state_queue(w.other, demo()->number);
+    job_index_hide_stale(exported);
+    ck_assert(!outcomes_find_job(exported, id_of(JOBS / 2), &o));
     for (uint32_t job = 0; job <= JOBS; job++) {
         bool is_acked =
             job_index_find_outcome(demo(), id_of(job), &o) && o.removal == REMOVED_ACKED;
@@ -613,6 +621,106 @@ START_TEST(a_drained_segment_is_compacted_after_ten_minutes_despite_job_changes)
 }
 END_TEST
 
+/* --- Postponements and reused ids --- */
+
+START_TEST(message_ttl_counts_from_the_end_of_a_postponement)
+{
+    enum { RESCHEDULE_NEW, RESCHEDULE_FAILED, SNOOZE };
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 5000);
+    (void)publish_job(0, 0, 0, false);
+    if (_i == RESCHEDULE_FAILED)
+        settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    if (_i == SNOOZE) {
+        subscribe(&w, 8);
+        struct request *r = world_request(RPC_SETTLE, 8);
+        r->settle = (struct settle_fields){
+            .id = find(0).id, .has_id = true, .outcome = OUTCOME_SNOOZE, .retry_ms = 60000};
+        world_send(&w, r);
+        world_send(&w, world_request(RPC_LOGOUT, 8));
+    } else {
+        ck_assert_uint_eq(change(0, in_ms(60000), ""), 0);
+    }
+    segments_page_out(&w, demo(), 1, NULL);
+    run_for(61000, 500);
+    ck_assert_int_eq(find(0).state, JOB_WAITING);
+    for (int i = 0; i < 2; i++)
+        settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    check_snapshot(snapshot_begin(w.state), state_digest(w.state));
+    run_for(6000, 500);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+}
+END_TEST
+
+START_TEST(deleting_an_old_dead_letter_does_not_change_the_outcome_of_a_later_job)
+{
+    struct bulk_result result;
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    for (uint32_t job = 0; job < 2; job++) {
+        (void)publish_job(job, job, 0, false);
+        settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    }
+    (void)publish_job(0, 2, 0, false);
+    consume_in_order(2, 1);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
+                                 &(struct bulk){.states = BULK_STATE_DEAD}, false, &result),
+                     ST_OK);
+    ck_assert_str_eq(outcome_of(0), removal_reason_name(REMOVED_ACKED));
+    ck_assert_str_eq(outcome_of(1), removal_reason_name(REMOVED_DELETED));
+}
+END_TEST
+
+START_TEST(the_size_bound_of_a_stored_message_covers_every_optional_field)
+{
+    struct bytes out = {0};
+    struct message m = {.queue = demo(), .state = MESSAGE_WAITING, .fields.durability = 1};
+#define SET_MAX(number, name, min, max) m.fields.name = max;
+    LATE_FIELDS(SET_MAX)
+    m.fields.attributes_size = 20000;
+    m.fields.envelope_size = m.fields.job_size = 130;
+    memset(&m.delivery, 1, sizeof m.delivery);
+    m.delivery.source_queue = 1;
+    m.body = blob_new(message_fields_blob_bytes(&m.fields));
+    memset(m.body->data, 0, m.body->size);
+    (void)stored_message_put(&out, &m, 1, 0, 0);
+    ck_assert_uint_le(out.size, stored_message_size(&m));
+    bytes_fini(&out);
+    blob_put(m.body);
+}
+END_TEST
+
+START_TEST(a_job_can_have_a_deduplication_id)
+{
+    for (uint32_t job = 0; job < 2; job++) {
+        struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
+        const struct publish_parts parts = {
+            .body = slice_from_text("0"), .job = id_of(job), .dedup = slice_from_text("request-1")};
+        r->publish.fields = message_fields_default();
+        ck_assert(publish_set_parts(&r->publish, &parts));
+        world_send(&w, r);
+    }
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(a_move_keeps_the_retry_delay_of_a_volatile_message)
+{
+    struct fence_group group = {.count = 1, .members = {demo()}};
+    struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
+    r->publish.fields = message_fields_default();
+    r->publish.fields.durability = 0;
+    r->publish.body = world_body("0 ", NULL);
+    world_send(&w, r);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 60);
+    (void)receive(&w);
+    tick(10000);
+    uint64_t ready_ms = waiting_first(demo())->ready_ms;
+    broker_set_fence(w.b, &group, &(struct queue_fence){.phase = FENCE_CLOSED, .move = {{1}}});
+    run_for(100, 10);
+    ck_assert_uint_eq(demo()->counts.durable, 1);
+    ck_assert_uint_eq(waiting_first(demo())->ready_ms, ready_ms);
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -643,6 +751,11 @@ suite_job_ids(void)
     tcase_add_loop_test(tc, a_replacement_needs_only_the_memory_that_it_adds, 0, 2);
     tcase_add_loop_test(tc, a_segment_that_job_changes_made_sparse_is_compacted_soon, 0, 5);
     tcase_add_test(tc, a_drained_segment_is_compacted_after_ten_minutes_despite_job_changes);
+    tcase_add_loop_test(tc, message_ttl_counts_from_the_end_of_a_postponement, 0, 3);
+    tcase_add_test(tc, deleting_an_old_dead_letter_does_not_change_the_outcome_of_a_later_job);
+    tcase_add_test(tc, the_size_bound_of_a_stored_message_covers_every_optional_field);
+    tcase_add_test(tc, a_job_can_have_a_deduplication_id);
+    tcase_add_test(tc, a_move_keeps_the_retry_delay_of_a_volatile_message);
     suite_add_tcase(suite, tc);
     return suite;
 }
