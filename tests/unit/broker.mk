@@ -41,6 +41,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/tenant/test_filter_work.c \
 	tests/unit/broker/tenant/test_publish_rate.c \
 	tests/unit/broker/test_nodes.c \
+	tests/unit/broker/test_mixed.c \
 	tests/unit/broker/test_paging.c tests/unit/broker/test_paging_keys.c \
 	tests/unit/broker/support/paging_helpers.c tests/unit/broker/support/paging_helpers.h \
 	tests/unit/broker/test_rpc.c \

@@ -39,6 +39,7 @@ Suite *suite_filter_work(void);
 Suite *suite_publish_rate(void);
 Suite *suite_paging(void);
 Suite *suite_paging_keys(void);
+Suite *suite_mixed(void);
 Suite *suite_rpc(void);
 Suite *suite_metadata(void);
 Suite *suite_queues(void);
