@@ -422,6 +422,7 @@ continue_selection(struct broker *b)
         compaction_schedule(b, lq);
         /* Paging out can change which message of a message key is delivered next, so
          * selective consumers may have new messages to examine. */
+        selective_wake(lq);
         if (lq->ready_selective > 0)
             dispatch_soon(b, lq);
         if (pager_has_consumers(b, lq))

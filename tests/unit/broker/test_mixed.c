@@ -455,6 +455,9 @@ suite_mixed(void)
     /* In these runs, trimming and page-out have competed for the head of the queue. */
     tcase_add_loop_test(tc, features_work_together, 287, 288);
     tcase_add_loop_test(tc, features_work_together, 906, 907);
+    /* In these runs, page-out must wake a selective consumer. */
+    tcase_add_loop_test(tc, features_work_together, 1561, 1562);
+    tcase_add_loop_test(tc, features_work_together, 2125, 2126);
     suite_add_tcase(suite, tc);
     return suite;
 }
