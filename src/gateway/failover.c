@@ -73,26 +73,50 @@ gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry)
         store_record(g, index, &logged_replies);
 }
 
-/* A presettled delivery in the log has only a message id, and the leader has already
- * removed that message from its state. d has the body, so it is attached to the first
- * such delivery for the same client that still lacks one. The calls to this function
- * are in the same order as the deliveries in the log. */
-void
-gateway_save_unsent(struct gateway *g, struct delivery *d)
+/* Moves the logged presettled deliveries to their clients, and frees the others. */
+static void
+group_unsent(struct gateway *g, struct mail *deliveries)
 {
+    for (struct mail *mail = deliveries, *next; mail != NULL; mail = next) {
+        struct delivery *d = CONTAINER_OF(mail, struct delivery, rpc.mail);
+        struct gateway_client *client = gateway_client_find(g, d->rpc.conn);
+        next = mail->next;
+        if (client != NULL && d->is_presettled && d->fields.durability > 0)
+            mail_list_add(&client->presettled, mail);
+        else
+            rpc_free(&d->rpc);
+    }
+}
+
+static struct rpc_msg *
+pop_unsent(struct gateway_client *client)
+{
+    struct mail *mail = client == NULL ? NULL : client->presettled.first;
+    if (mail == NULL)
+        return NULL;
+    client->presettled.first = mail->next;
+    if (mail->next == NULL)
+        client->presettled.last = NULL;
+    return CONTAINER_OF(mail, struct rpc_msg, mail);
+}
+
+/* A presettled delivery in the log has only a message id, and the leader has already
+ * removed that message from its state. The unsent deliveries have the bodies, and those of each
+ * client are in the same order as in the log. */
+void
+gateway_save_unsent(struct gateway *g, struct mail *deliveries)
+{
+    group_unsent(g, deliveries);
     LIST_FOREACH (node, &g->logged_replies) {
         struct logged_reply *r = CONTAINER_OF(node, struct logged_reply, in_logged_replies);
         struct encoded_reader reader = encoded_reader_of(slice_of(r->items, r->size_bytes));
         struct encoded_msg item;
-        if (!d->is_presettled || d->fields.durability == 0)
-            break; /* This delivery was not logged. */
-        if (r->presettled == NULL && encoded_next(&reader, &item) && item.kind == RPC_DELIVERY &&
-            item.conn == d->rpc.conn) {
-            r->presettled = &d->rpc;
-            return;
-        }
+        if (r->presettled == NULL && encoded_next(&reader, &item) && item.kind == RPC_DELIVERY)
+            r->presettled = pop_unsent(gateway_client_find(g, item.conn));
     }
-    rpc_free(&d->rpc);
+    LIST_FOREACH (node, &g->clients)
+        for (struct rpc_msg *rpc; (rpc = pop_unsent(gateway_client_of(node))) != NULL;)
+            rpc_free(rpc);
 }
 
 void

@@ -121,10 +121,10 @@ void gateway_deliver(struct gateway *g, struct rpc_msg *rpc);
  * node proposed as the leader. A follower's gateway gets such replies when the entry is
  * applied, but the leader does not apply its own entries again. */
 void gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry);
-/* Saves a delivery that was committed but not sent before this node lost leadership.
- * Takes ownership of d. A presettled delivery has already removed its message from the
- * state, so d holds the only copy that can be sent after the failover. */
-void gateway_save_unsent(struct gateway *g, struct delivery *d);
+/* Saves the deliveries that were committed but not sent before this node lost leadership, and
+ * takes ownership of the list. A presettled delivery has already removed its message from the
+ * state, so it holds the only copy that can be sent after the failover. */
+void gateway_save_unsent(struct gateway *g, struct mail *deliveries);
 /* Records that the gateway has received all replies and deliveries for the log entries
  * up to `index`. Discards the copies of those replies that it had saved from the log
  * for a failover. */

@@ -52,6 +52,7 @@ struct gateway_client {
     /* Nonzero only during gateway_score_requests(): how many of the newest pending requests the
      * leader cannot have received, and how many before those it has not acknowledged. */
     uint32_t unsent, unacknowledged;
+    struct mail_list presettled; /* Empty except during gateway_save_unsent(). */
 };
 
 struct gateway {

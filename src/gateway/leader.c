@@ -147,14 +147,17 @@ gateway_leader_end(struct gateway_leader *h)
     forget_held_clients(h);
     rpc_list_move(&h->held, &h->held_later);
     broker_take_unsent(h->options.broker, &h->held);
+    struct mail_list own = {NULL, NULL};
     for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         next = mail->next;
         if (rpc->kind == RPC_DELIVERY && rpc->origin == h->own_origin)
-            gateway_save_unsent(h->options.own, CONTAINER_OF(rpc, struct delivery, rpc));
+            mail_list_add(&own, mail);
         else
             rpc_free(rpc);
     }
+    if (own.first != NULL)
+        gateway_save_unsent(h->options.own, own.first);
     for (struct list_node *node; (node = list_pop_front(&h->releases)) != NULL;)
         rpc_free(CONTAINER_OF(node, struct rpc_msg, in_queue));
     h->held = (struct mail_list){NULL, NULL};
