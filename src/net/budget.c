@@ -10,7 +10,8 @@ add_tenant(struct thread_budget *s, struct budget_tenant *t)
 {
     list_init(&t->input_waiters.conns);
     list_init(&t->reply_waiters.conns);
-    list_init(&t->turn.waiters);
+    list_init(&t->turn.groups);
+    list_init(&t->turn.waiters.conns);
     t->turn.budget = s;
     list_push_back(&s->tenants, &t->in_tenants);
 }
@@ -24,6 +25,8 @@ budget_init(struct thread_budget *s, uint64_t pending_output_max, uint64_t pendi
     list_init(&s->tenants);
     list_init(&s->input_waiters);
     list_init(&s->reply_waiters);
+    for (unsigned i = 0; i < BUDGET_SOURCE_GROUPS; i++)
+        list_init(&s->sources[i].conns);
     add_tenant(s, &s->unauthenticated);
 }
 

@@ -16,6 +16,8 @@
 #include "base/container/map.h"
 #include "net/timers.h"
 
+#define BUDGET_SOURCE_GROUPS 1024
+
 /* The RPC messages from the core that wait until a connection's socket accepts more
  * output. They are not encoded yet, so a message body is not copied for each slow
  * client. */
@@ -27,10 +29,10 @@ struct backlog {
     size_t memory_bytes;
 };
 
-/* The connections of one tenant that wait for memory, in order of arrival. */
+/* The connections of one tenant that wait for memory or a turn, in order of arrival. */
 struct waiters {
-    /* While `conns` is not empty, links the tenant into thread_budget.input_waiters or
-     * thread_budget.reply_waiters. */
+    /* While `conns` is not empty, links the tenant into thread_budget.input_waiters,
+     * thread_budget.reply_waiters or parse_turn.groups. */
     struct list_node in_budget;
     struct list conns;
 };
@@ -41,7 +43,8 @@ struct parse_turn {
     uint64_t iteration_us; /* The start of the iteration to which used_us refers. */
     uint64_t used_us;
     struct timer pause; /* Set while the tenant is paused. */
-    struct list waiters;
+    struct list groups; /* The struct waiters that are not empty, which are served in rotation. */
+    struct waiters waiters; /* The only group of an authenticated tenant. */
 };
 
 /* The memory that the connections of one tenant use on one thread. */
@@ -105,6 +108,8 @@ struct thread_budget {
     /* The bytes of SQS and SMQ replies, and of messages converted from another
      * protocol, that the thread has produced in this event loop iteration. */
     uint64_t converted_bytes;
+    /* The unauthenticated connections that wait for a turn, by a hash of their source address. */
+    struct waiters sources[BUDGET_SOURCE_GROUPS];
 };
 
 /* Initializes an empty budget with the two limits in bytes. */

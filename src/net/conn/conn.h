@@ -71,6 +71,7 @@ struct conn {
     struct list_node in_leaderless;
     struct list_node in_reply_waiters;
     struct list_node in_turn;
+    struct waiters *turn_group; /* The list that contains in_turn, if it is linked. */
     struct worker *worker;
     /* The listener that accepted the connection. */
     const struct net_listener *listener;

@@ -180,10 +180,13 @@ has_pending(const struct conn *c)
     return c->ssl != NULL && SSL_has_pending(c->ssl) != 0;
 }
 
+/* Returns true if the connection may read only one TLS record, because others are waiting. */
 static bool
-has_read_much(const struct worker *w)
+must_read_little(const struct conn *c)
 {
-    return w->counts.received_bytes_total - w->budget.received_before >= TICK_MAX_BYTES;
+    const struct worker *w = c->worker;
+    return w->counts.received_bytes_total - w->budget.received_before >= TICK_MAX_BYTES ||
+           !list_is_empty(&c->tenant->turn.groups);
 }
 
 /* Reads input into the worker's shared buffer and returns the number of bytes read.
@@ -199,9 +202,8 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
         return got;
     }
     size_t size = 0;
-    unsigned max = budget_is_free(&c->worker->budget, c->tenant) && !has_read_much(c->worker)
-                       ? RECORDS_A_READ
-                       : 1;
+    unsigned max =
+        budget_is_free(&c->worker->budget, c->tenant) && !must_read_little(c) ? RECORDS_A_READ : 1;
     for (unsigned i = 0; i < max && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES; i++) {
         size_t got = read_record(c, c->worker->buffer + size, OUTPUT_RECORD_BYTES, ret_end);
         size += got;
@@ -286,7 +288,7 @@ conn_read(struct conn *c)
             end_of_input(c, end);
             return;
         }
-        if (has_read_much(c->worker))
+        if (must_read_little(c))
             break;
     }
     if (!is_empty && conn_is_reading(c) && !c->is_stalled)

@@ -458,7 +458,7 @@ forget_input(struct conn *c)
     conn_leave_wait_list(c);
     conn_leave_flow(c);
     if (list_is_linked(&c->in_turn))
-        list_remove(&c->in_turn);
+        waiters_remove(c->turn_group, &c->in_turn);
     c->stream.pending_bytes = 0;
     conn_account_pending(c);
     (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */

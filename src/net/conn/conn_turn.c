@@ -4,6 +4,7 @@
  * has used TURN_US in one iteration is paused. Its connections then stall before their next read or
  * parse, and continue in that order when the pause ends. A request cannot be interrupted, so the
  * pause lasts as long as the turn was overdrawn. All unauthenticated clients count as one tenant.
+ * Their source addresses are served in rotation, so a login does not wait behind a whole flood.
  *
  * Invariants:
  * - T1: Only a paused tenant has waiting connections, so no connection overtakes them.
@@ -21,8 +22,14 @@ static void
 on_pause_end(struct timer *timer)
 {
     struct budget_tenant *t = CONTAINER_OF(timer, struct budget_tenant, turn.pause);
-    while (!timer_is_set(timer) && !list_is_empty(&t->turn.waiters))
-        conn_continue(CONTAINER_OF(list_pop_front(&t->turn.waiters), struct conn, in_turn));
+    while (!timer_is_set(timer) && !list_is_empty(&t->turn.groups)) {
+        struct waiters *group =
+            CONTAINER_OF(list_pop_front(&t->turn.groups), struct waiters, in_budget);
+        struct conn *c = CONTAINER_OF(list_pop_front(&group->conns), struct conn, in_turn);
+        if (!list_is_empty(&group->conns))
+            list_push_back(&t->turn.groups, &group->in_budget);
+        conn_continue(c);
+    }
     budget_put_tenant(t->turn.budget, t);
 }
 
@@ -59,12 +66,24 @@ conn_parse_in_turn(struct conn *c, uint8_t *data, size_t size)
     return used;
 }
 
+static struct waiters *
+group_of(const struct conn *c)
+{
+    struct thread_budget *s = &c->worker->budget;
+    uint8_t source[LOGIN_SOURCE_BYTES];
+    if (c->tenant != &s->unauthenticated || c->admission == NULL)
+        return &c->tenant->turn.waiters;
+    admission_copy_key(c->admission, source);
+    return &s->sources[map_hash(source, sizeof source) % BUDGET_SOURCE_GROUPS];
+}
+
 bool
 conn_await_turn(struct conn *c)
 {
     if (!timer_is_set(&c->tenant->turn.pause))
         return false;
-    list_push_back(&c->tenant->turn.waiters, &c->in_turn);
+    c->turn_group = group_of(c);
+    waiters_add(&c->tenant->turn.groups, c->turn_group, &c->in_turn);
     return true;
 }
 

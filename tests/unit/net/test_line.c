@@ -5,6 +5,7 @@
 #include "rig.h"
 #include "suites.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -237,6 +238,40 @@ START_TEST(costly_input_is_parsed_in_turns_with_pauses)
 }
 END_TEST
 
+START_TEST(a_client_overtakes_an_unauthenticated_flood_from_another_address)
+{
+    enum { COUNT = 8 };
+    struct client flood[COUNT];
+    char text[17] = "";
+    for (int i = 0; i < COUNT; i++) {
+        struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + 1)}};
+        flood[i] = (struct client){.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+        ck_assert_int_eq(bind(flood[i].fd, (struct sockaddr *)&at, sizeof at), 0);
+        at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+        at.sin_port = htons(rig.line_port);
+        ck_assert_int_eq(connect(flood[i].fd, (struct sockaddr *)&at, sizeof at), 0);
+    }
+    AWAIT(rig_counts(&rig).open_clients == COUNT + 1);
+    for (int i = 0; i < COUNT; i++)
+        client_send_raw(&flood[i], "CPU 10\nCPU 10\n", 14);
+    send_text("CPU 10\nCPU 10\n");
+    long long times_ms[2];
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(recv(client.fd, text, 16, MSG_WAITALL), 16);
+        times_ms[i] = strtoll(text, NULL, 10);
+    }
+    int between = 0;
+    for (int i = 0; i < 2 * COUNT; i++) {
+        ck_assert_int_eq(recv(flood[i / 2].fd, text, 16, MSG_WAITALL), 16);
+        long long time_ms = strtoll(text, NULL, 10);
+        between += time_ms > times_ms[0] && time_ms < times_ms[1];
+    }
+    ck_assert_int_le(between, 1);
+    for (int i = 0; i < COUNT; i++)
+        client_free(&flood[i]);
+}
+END_TEST
+
 Suite *
 suite_line(void)
 {
@@ -256,6 +291,7 @@ suite_line(void)
     tcase_add_test(t, streamed_output_is_paced_by_the_socket);
     tcase_add_test(t, input_of_a_paused_client_is_processed_after_it_closes);
     tcase_add_loop_test(t, costly_input_is_parsed_in_turns_with_pauses, 0, 2);
+    tcase_add_test(t, a_client_overtakes_an_unauthenticated_flood_from_another_address);
     suite_add_tcase(s, t);
     return s;
 }
