@@ -229,6 +229,7 @@ memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_mem
     m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
     m.net = (struct net_memory){
         .pending_output_bytes = min_u64(m.limit_bytes / 8, parts * OUTPUT_MAX),
+        .unsent_body_bytes = m.limit_bytes / 16,
         .pending_request_bytes = min_u64(m.limit_bytes / 32, parts * PENDING_MAX),
         .preauth_bytes = min_u64(m.limit_bytes / 32, PREAUTH_MAX),
     };

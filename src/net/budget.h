@@ -74,6 +74,8 @@ struct thread_budget {
     /* If pending_output_bytes exceeds this limit, the connections with the most pending
      * output are evicted. */
     uint64_t pending_output_max;
+    uint64_t unsent_body_bytes; /* The sum of conn.unsent_body_bytes. */
+    struct timer body_timer;
     /* Reservations for large replies (conn_reserve.c), which pending_output_bytes includes. */
     uint64_t reserved_reply_bytes;
     struct list reply_waiters; /* The tenants that wait for such a reservation. */

@@ -75,6 +75,7 @@ init_shared(struct net *n, const struct net_options *options)
     s->http_proxies = options->http_proxies;
     s->workers = n->workers;
     s->worker_count = options->threads;
+    s->unsent_body_max = options->memory.unsent_body_bytes / options->threads;
     s->pending_output_max = options->memory.pending_output_bytes / options->threads;
     s->pending_request_max = options->memory.pending_request_bytes / options->threads;
     atomic_init(&s->has_memory_pressure, false);

@@ -35,6 +35,7 @@ struct net_queue {
 /* The memory limits for the clients of all threads together. */
 struct net_memory {
     uint64_t pending_output_bytes;  /* Output that clients have not read. */
+    uint64_t unsent_body_bytes;     /* The message bodies that such output refers to. */
     uint64_t pending_request_bytes; /* Pending requests. */
     uint64_t preauth_bytes;         /* Input of unauthenticated connections. */
 };

@@ -51,6 +51,7 @@ struct net_shared {
     struct registry registry;
     struct preauth preauth;
     uint64_t pending_output_max; /* Each thread's share of the memory limits. */
+    uint64_t unsent_body_max;
     uint64_t pending_request_max;
     _Atomic bool has_memory_pressure;
     _Atomic bool is_ready;          /* See net_set_ready(). */

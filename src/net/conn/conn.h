@@ -148,6 +148,8 @@ struct conn {
      * connection. NULL until then. */
     struct cached_queue *queue;
     struct list logins;
+    /* An upper bound on the message bodies that wait for the blocked socket. */
+    size_t unsent_body_bytes;
 
     /* Input that the protocol has not consumed yet. In CONN_SNIFF, it holds the bytes
      * read so far of the PROXY header, or of the header with which a client can request TLS

@@ -11,22 +11,93 @@
  * (budget_has_much_output()).
  *
  * The limit counts memory and not output length. A message body that waits for many
- * connections is in memory only once. */
+ * connections is in memory only once, and its number of references changes without notice. Bodies
+ * therefore have an additional allowance, and are measured periodically while they may exceed it. */
 #include "net/conn/conn_steps.h"
 
 #include "base/log.h"
 #include "base/minmax.h"
 
 /* The memory that OpenSSL retains for a record that the socket has not accepted. */
-#define BLOCKED_BYTES (OUTPUT_RECORD_BYTES + 1024)
+#define BLOCKED_BYTES       (OUTPUT_RECORD_BYTES + 1024)
 /* A connection that reads nothing for this long is evicted first. */
-#define STILL_MS      250
+#define STILL_MS            250
+#define MEASURE_INTERVAL_MS 250
 
 /* Returns the memory of buffered input that the request budget does not cover. */
 static size_t
 unparsed_bytes(const struct conn *c)
 {
     return c->reserved_bytes == 0 ? c->rest.capacity : 0;
+}
+
+static void
+set_output_bytes(struct conn *c, size_t size)
+{
+    c->worker->budget.pending_output_bytes += size - c->output_bytes;
+    c->tenant->output_bytes += size - c->output_bytes;
+    c->output_bytes = size;
+}
+
+static size_t
+share_bytes(const struct blob *b)
+{
+    return b == NULL ? 0 : b->size / atomic_load_explicit(&b->refs, memory_order_relaxed);
+}
+
+/* Returns the connection's share of the bodies that wait for it. The broker accounts for a stored
+ * message unless it has since been removed, so such a body counts only under memory pressure. */
+static size_t
+measure_bodies(const struct conn *c)
+{
+    bool has_pressure = atomic_load(&c->worker->shared->has_memory_pressure);
+    size_t size = has_pressure ? share_bytes(c->stream.out.borrowed.blob) : 0;
+    for (const struct mail *mail = c->backlog.rpcs.first; mail != NULL; mail = mail->next) {
+        const struct rpc_msg *rpc = CONTAINER_OF(mail, const struct rpc_msg, mail);
+        if (rpc->kind != RPC_DELIVERY)
+            continue;
+        const struct delivery *d = CONTAINER_OF(rpc, const struct delivery, rpc);
+        if (d->has_id && !has_pressure)
+            break; /* A connection with a backlog has only one mode. */
+        size += share_bytes(d->body);
+    }
+    return size;
+}
+
+/* Counts the bodies as output for the duration of one eviction. */
+static void
+on_body_timer(struct timer *timer)
+{
+    struct worker *w = CONTAINER_OF(timer, struct worker, budget.body_timer);
+    LIST_FOREACH (node, &w->conns) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        if (c->unsent_body_bytes > 0)
+            set_output_bytes(c, c->output_bytes + measure_bodies(c));
+    }
+    conn_evict(w, w->budget.pending_output_max + w->shared->unsent_body_max);
+    LIST_FOREACH (node, &w->conns) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        if (c->unsent_body_bytes > 0)
+            conn_update_output_bytes(c);
+    }
+}
+
+static void
+update_body_bytes(struct conn *c)
+{
+    struct worker *w = c->worker;
+    struct thread_budget *s = &w->budget;
+    const struct blob *borrowed = c->stream.out.borrowed.blob;
+    size_t size = 0;
+    if (c->is_blocked && c->state != CONN_DEAD)
+        size = c->backlog.output_bytes + (borrowed == NULL ? 0 : borrowed->size);
+    s->unsent_body_bytes += size - c->unsent_body_bytes;
+    c->unsent_body_bytes = size;
+    if (size == 0 || s->unsent_body_bytes <= w->shared->unsent_body_max ||
+        timer_is_set(&s->body_timer))
+        return;
+    s->body_timer.cb = on_body_timer;
+    timers_set(&w->timers, &s->body_timer, worker_now_ms(w) + MEASURE_INTERVAL_MS);
 }
 
 void
@@ -36,9 +107,8 @@ conn_update_output_bytes(struct conn *c)
     if (c->is_blocked && c->state != CONN_DEAD)
         size += BLOCKED_BYTES + output_memory_bytes(&c->stream.out) + c->backlog.memory_bytes +
                 unparsed_bytes(c);
-    c->worker->budget.pending_output_bytes += size - c->output_bytes;
-    c->tenant->output_bytes += size - c->output_bytes;
-    c->output_bytes = size;
+    set_output_bytes(c, size);
+    update_body_bytes(c);
 }
 
 void

@@ -552,4 +552,6 @@ conn_drop(struct conn *c, const char *cause)
     w->budget.pending_output_bytes -= c->output_bytes;
     c->tenant->output_bytes -= c->output_bytes;
     c->output_bytes = 0;
+    w->budget.unsent_body_bytes -= c->unsent_body_bytes;
+    c->unsent_body_bytes = 0;
 }

@@ -192,6 +192,7 @@ open_net(struct rig *r, const struct rig_options *options)
         .threads = options->threads == 0 ? 1 : options->threads,
         .max_sockets = options->max_sockets == 0 ? UINT32_MAX : options->max_sockets,
         .memory = {OR_DEFAULT(options->memory.pending_output_bytes, 128u << 20),
+                   OR_DEFAULT(options->memory.unsent_body_bytes, 1u << 30),
                    OR_DEFAULT(options->memory.pending_request_bytes, 32u << 20),
                    OR_DEFAULT(options->memory.preauth_bytes, 32u << 20)},
         .tcp_proxies = options->tcp_proxies,

@@ -210,6 +210,32 @@ START_TEST(largest_backlog_is_evicted_at_the_output_budget)
 }
 END_TEST
 
+/* Stored messages (_i == 1) count only under memory pressure. */
+START_TEST(unsent_bodies_are_limited_and_a_shared_body_counts_once)
+{
+    enum { COUNT = 6 };
+    static struct client clients[COUNT];
+    uint64_t conns[COUNT];
+    open_with((struct net_memory){.pending_output_bytes = 4 * MIB, .unsent_body_bytes = 4 * MIB});
+    for (int i = 0; i < COUNT; i++) {
+        rig_set_tenant(&rig, KEY_FIRST + (i == 0));
+        conns[i] = subscribe(&clients[i], "");
+    }
+    for (int i = 0; i < 4; i++)
+        rig_deliver_body(&rig, conns + 1, COUNT - 1, MIB, true);
+    for (int i = 0; i < 14; i++)
+        rig_deliver_body(&rig, conns, 1, MIB, _i == 0);
+    net_set_memory(rig.net, _i == 0);
+    AWAIT(rig_counts(&rig).dropped_slow_total > 0);
+    rig_await_closed(&rig, 1);
+    (void)rig_closed_of(&rig, conns[0]);
+    ck_assert_uint_eq(rig_counts(&rig).dropped_slow_total, 1);
+    for (int i = 0; i < COUNT; i++)
+        client_free(&clients[i]);
+    close_all();
+}
+END_TEST
+
 START_TEST(eviction_spares_the_large_connection_of_a_small_tenant)
 {
     enum { COUNT = 12, MESSAGES = 40 };
@@ -687,6 +713,7 @@ suite_memory(void)
     tcase_add_test(t, unread_replies_do_not_block_other_clients);
     tcase_add_test(t, unread_replies_count_as_pending_output);
     tcase_add_test(t, large_replies_wait_for_the_output_budget);
+    tcase_add_loop_test(t, unsent_bodies_are_limited_and_a_shared_body_counts_once, 0, 2);
     tcase_add_test(t, eviction_spares_the_large_connection_of_a_small_tenant);
     tcase_add_test(t, large_request_does_not_wait_behind_another_tenant);
     tcase_add_test(t, blocked_publisher_does_not_stall_other_clients);
