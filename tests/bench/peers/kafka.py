@@ -1,4 +1,7 @@
-"""Measures Kafka's throughput with its own tools: four producers, and a share group of four consumers."""
+"""Measures Kafka's throughput with its own tools and four producers.
+
+As a queue, it has a share group of four consumers. As a log, it has one consumer, which acknowledges no single messages.
+"""
 import contextlib
 import datetime
 import os
@@ -21,8 +24,10 @@ class Kafka(Broker):
     ports = [27601, 27602, 27603]
     servers = ",".join(f"127.0.0.1:{port}" for port in ports)
 
-    def __init__(self, replication="PLAINTEXT"):
+    def __init__(self, replication="PLAINTEXT", is_log=False):
         self.replication = replication
+        self.consumer = "ConsumerPerformance" if is_log else "ShareConsumerPerformance --threads 4"
+        self.count_field = 4 if is_log else 5
 
     def java(self, *arguments, **options):
         return self.spawn(
@@ -111,8 +116,8 @@ class Kafka(Broker):
         """Measures about this many messages, from the start of the producers to the last delivery."""
         each, result = int(messages) // 4 + 1, {}
         self.start_tool(
-            f"{TOOLS}.ShareConsumerPerformance --bootstrap-server {self.servers} --command-config consumer --topic q "
-            f"--group g --threads 4 --num-records {4 * each} --timeout 150000 --hide-header"
+            f"{TOOLS}.{self.consumer} --bootstrap-server {self.servers} --command-config consumer --topic q "
+            f"--group g --num-records {4 * each} --timeout 150000 --hide-header"
         )
         time.sleep(3)  # The consumers join their group.
         start, cpu_us = time.time(), self.cpu_us()
@@ -125,7 +130,8 @@ class Kafka(Broker):
             if re.match(r"\d{4}-\d\d-\d\d [\d:]+, ", line):  # The consumers' summary.
                 fields = line.split(",")
                 end = datetime.datetime.strptime(fields[1].strip(), "%Y-%m-%d %H:%M:%S:%f").timestamp()
-                result = {"messages": int(fields[5]), "us": (end - start) * 1e6, "cpu_us": self.cpu_us() - cpu_us}
+                count = int(fields[self.count_field])
+                result = {"messages": count, "us": (end - start) * 1e6, "cpu_us": self.cpu_us() - cpu_us}
         if result.get("messages") != 4 * each:
             raise RuntimeError(f"{4 * each} messages were published, but the consumers reported {result}")
         return result
