@@ -140,7 +140,8 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
         return ST_CLOSED;
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
-    if (kind == RLOG_FRAME_VOTE && node_awaited_member(n) != 0)
+    /* A node that may not vote must not win an election either, because its own vote would count. */
+    if ((kind == RLOG_FRAME_VOTE || kind == RLOG_FRAME_VOTE_RESULT) && node_awaited_member(n) != 0)
         return ST_OK;
     return replica_receive(n->replica, peer, kind, body, node_now_ms());
 }

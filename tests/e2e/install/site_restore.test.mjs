@@ -211,10 +211,12 @@ test("a node that is restored a second time does not vote until it has caught up
 
 test("a majority that is restored a second time does not outvote the node with newer data", async () => {
   for (const host of [b, c]) must(`rm -r ${host}/*; ${install(host, "cat late")}`);
-  for (const host of [b, c]) start(host);
+  // Node 2 votes freely, as if it had heard from node 1 earlier. Node 3 must vote neither for it nor for itself.
+  start(b, "env HOLDFAST_AUTO_INIT=no");
+  start(c);
   await logged(c, "peer.up");
-  assert.notEqual(sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 2 queue create forked`).status, 0);
   await logged(c, "node 1 has not answered");
+  assert.notEqual(sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 2 queue create forked`).status, 0);
   start(a);
   for (const host of [b, c]) await logged(host, "node.empty_data_dir");
   await kill(a, b, c);
