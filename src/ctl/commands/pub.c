@@ -12,6 +12,7 @@
 #include "ctl/transport/login.h"
 #include "rpc/error.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -155,11 +156,13 @@ publish_lines(struct pub *p)
     size_t capacity = 0;
     ssize_t size;
     enum ctl_exit code = CTL_DONE;
-    while (code == CTL_DONE && (size = getline(&line, &capacity, stdin)) >= 0) {
+    while (code == CTL_DONE && (size = getline(&line, &capacity, stdin)) >= 0 && !ferror(stdin)) {
         if (size > 0 && line[size - 1] == '\n')
             size--;
         code = publish_body(p, slice_of(line, (size_t)size));
     }
+    if (code == CTL_DONE && !feof(stdin))
+        code = ctl_fail(p->o, CTL_FAILED, "standard input: %s", strerror(errno));
     free(line);
     if (code != CTL_DONE)
         ctl_note(p->o, "line %llu was not confirmed%s", (unsigned long long)p->count + 1,

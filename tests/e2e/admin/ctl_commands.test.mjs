@@ -1,9 +1,21 @@
 // Runs every command of holdfastctl once, and compares the control socket with wss.
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { constants, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { EXIT, ctl, document, home, name, table, testDocumentsWithJq, words } from "../lib/ctl.mjs";
+import {
+  EXIT,
+  ctl,
+  document,
+  environment,
+  home,
+  name,
+  program,
+  table,
+  testDocumentsWithJq,
+  words,
+} from "../lib/ctl.mjs";
 import { Cluster } from "../lib/harness.mjs";
 
 let cluster, socket, logins;
@@ -269,6 +281,17 @@ test("commands behave the same over the control socket and over wss", () => {
   assert.equal(ctl(["msg", "purge", "--yes", ...transports[0]]).status, 0);
   assert.match(ctl(["msg", "list", ...node(), ...wss()]).stderr, /--socket cannot be combined with --url/);
   assert.equal(ctl(["msg", "purge", "--queue", "absent", "--yes", ...wss()]).status, EXIT.refused);
+});
+
+test("pub reports a read error, and does not publish the incomplete line", () => {
+  execFileSync("mkfifo", [join(home, "input")]);
+  const input = openSync(join(home, "input"), constants.O_RDWR | constants.O_NONBLOCK);
+  writeFileSync(input, "complete\nincompl");
+  // Node.js would make the descriptor blocking if it were the child's standard input.
+  const options = { env: environment(), stdio: ["ignore", "pipe", "pipe", input], encoding: "utf8" };
+  const r = spawnSync("sh", ["-c", 'exec "$0" pub demo - "$@" <&3', program, ...node()], options);
+  assert.deepEqual([r.status, r.stdout.trim().split("\n").length], [1, 1]);
+  assert.match(r.stderr, /standard input: [^]*line 2 was not confirmed/);
 });
 
 testDocumentsWithJq();
