@@ -97,8 +97,12 @@ file_rename_at(int dir_fd, const char *from, const char *to, bool may_replace)
         return true;
     /* NFS and many FUSE file systems reject the flag, but only after the kernel has found that
      * `to` does not exist. link() would be atomic, but not all of them support it. */
-    return errno == EINVAL && faccessat(dir_fd, to, F_OK, 0) != 0 &&
-           renameat(dir_fd, from, dir_fd, to) == 0;
+    if (errno != EINVAL)
+        return false;
+    if (faccessat(dir_fd, to, F_OK, 0) != 0)
+        return renameat(dir_fd, from, dir_fd, to) == 0;
+    errno = EEXIST;
+    return false;
 }
 
 const char *

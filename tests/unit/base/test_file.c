@@ -110,7 +110,7 @@ START_TEST(rename_works_on_a_file_system_without_rename_flags)
     ck_assert_int_eq(file_create(from, slice_from_text("old")), ST_OK);
     ck_assert(file_rename_at(AT_FDCWD, from, path, false));
     ck_assert_int_eq(file_create(from, slice_from_text("new")), ST_OK);
-    ck_assert(!file_rename_at(AT_FDCWD, from, path, false));
+    ck_assert(!file_rename_at(AT_FDCWD, from, path, false) && errno == EEXIST);
     ck_assert(file_rename_at(AT_FDCWD, from, path, true));
 }
 END_TEST
