@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { Cluster, sleep } from "../e2e/lib/harness.mjs";
 import { PROTOCOLS, openClient } from "./clients.mjs";
 import { tally } from "./ledger.mjs";
-import { SMALL_NODES, holdfastctl, leadBy, patiently, within } from "./nodes.mjs";
+import { SMALL_NODES, command, holdfastctl, leadBy, logLines, patiently, within } from "./nodes.mjs";
 import { BACKLOG_MESSAGES, consumeAll, drain, extendBacklog, publishMixed, shortenBacklog } from "./workload.mjs";
 
 const ROUND_MS = 60000;
@@ -30,8 +30,12 @@ const FAULTS = [
   { leader: 3, verb: "kill", ids: [3] },
 ];
 
+/** Throws if a node has crashed before the fault or during its shutdown, which the restart would hide. */
 async function interrupt(cluster, verb, ids, outageMs) {
+  for (const id of ids) await command(cluster, "cluster status", id);
   await Promise.all(ids.map((id) => cluster.command(verb, id)));
+  if (verb === "stop")
+    for (const id of ids) assert.match(logLines(cluster.info.nodes[id - 1]).at(-1), /event=node\.stopped clean=yes/);
   await sleep(outageMs);
   const recover = (id) => cluster.command(verb === "pause" ? "resume" : "start", id);
   await Promise.all(ids.map(recover));

@@ -7,7 +7,7 @@ import { skip } from "../e2e/lib/clocks.mjs";
 import { Cluster, root } from "../e2e/lib/harness.mjs";
 import { runFaults } from "./faults.mjs";
 import { Ledger } from "./ledger.mjs";
-import { SMALL_NODES, command, fillOutcomes } from "./nodes.mjs";
+import { SMALL_NODES, command, fillOutcomes, logLines } from "./nodes.mjs";
 import { Report, compareThirds } from "./report.mjs";
 import { BACKLOG, BACKLOG_MESSAGES, createQueues, drain, extendBacklog, gaps, withClient } from "./workload.mjs";
 import { runYears, useFastClocks } from "./years.mjs";
@@ -77,6 +77,10 @@ report.progress("the end", ledger);
 report.print(`note ledger: ${ledger.missing().length} missing, ${JSON.stringify(ledger.counts)}`);
 await report.check("every confirmed message arrives", () => ledger.missing());
 await report.check("no message is corrupt, early or in the wrong queue", () => ledger.violations);
+await report.check("every node is running and has logged no error", async () => {
+  for (const { id } of cluster.info.nodes) await command(cluster, "cluster status", id);
+  return cluster.info.nodes.flatMap(logLines).filter((line) => line.includes(" level=error "));
+});
 await report.check("every part of the workload ran", () => gaps(ledger));
 await report.check("the backlog was paged out", () => assert.ok(report.samples.at(-1).backlog_kib > 0));
 await report.check("node 1 was one process in all samples", () =>

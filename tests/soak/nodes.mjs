@@ -1,4 +1,6 @@
 // Starts and controls the cluster without blocking the clients, which run in the same process.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { run } from "../drills/lib/support/cluster.mjs";
 import { runOne } from "../e2e/lib/control.mjs";
 import { program, until } from "../e2e/lib/harness.mjs";
@@ -20,6 +22,8 @@ export function within(timeoutMs, promise) {
   const timeout = new Promise((_, fail) => (timer = setTimeout(() => fail(new Error("timed out")), timeoutMs)));
   return Promise.race([promise, timeout]).finally(() => clearTimeout(timer));
 }
+
+export const logLines = ({ dir }) => readFileSync(join(dir, "log"), "utf8").trimEnd().split("\n");
 
 /** Runs a command on a node's control socket, and returns its result. */
 export const command = (cluster, text, id = 1) =>
@@ -47,8 +51,6 @@ export const leadBy = (cluster, id) =>
 /** Fills the nodes' record of finished messages, which the modest load would need more than a third of the run to do. */
 export function fillOutcomes({ info }) {
   process.env.HOLDFAST_ACCESS_KEY = `${info.access_key.id}:${info.access_key.secret}`;
-  const load = `--count ${OUTCOMES} --seconds 160 --size 32 --publishers 1 --subscribers 1 --window 64 --yes`.split(
-    " ",
-  );
-  return holdfastctl("bench", info.queue, "--url", info.url, "--ca", info.ca, ...load);
+  const load = `--count ${OUTCOMES} --seconds 160 --size 32 --publishers 1 --subscribers 1 --window 64 --yes`;
+  return holdfastctl("bench", info.queue, "--url", info.url, "--ca", info.ca, ...load.split(" "));
 }
