@@ -84,14 +84,14 @@ function times({ created_ms: created, last_used_ms: used }) {
 }
 
 function openNewKeyDialog() {
-  async function create({ name, patterns, expires, ...checked }) {
+  async function create({ name, patterns, expires, force, ...checked }) {
     const permissions = Object.keys(checked).join(",");
     if (!permissions) throw new ApiError(400, "Select at least one permission.");
     const rules = patterns
       .split(/[\s,]+/)
       .filter(Boolean)
       .map((pattern) => `${pattern}:${permissions}`);
-    showSecret(await runCommand("key/create", { name, allow: rules.join(" "), expires }));
+    showSecret(await runCommand("key/create", { name, allow: rules.join(" "), expires, force: force && true }));
   }
   const checkbox = ([name, meaning]) => checkField(h("span", name, h("small", meaning)), { name });
   openDialog({
@@ -112,6 +112,7 @@ function openNewKeyDialog() {
         ),
         h("fieldset", h("legend", "Permissions"), Object.entries(PERMISSIONS).map(checkbox)),
         expiryField({ value: "never" }),
+        checkField("Resume what a deleted key with this id has set up (--force)", { name: "force" }),
       ),
   });
 }

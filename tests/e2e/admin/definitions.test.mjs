@@ -224,6 +224,7 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
   const file = { queues: { small: { settings: { "max-message-bytes": 1024 } } } };
   const patterns = [
     ["keys.k1", { allow: "x:publish", secret: "PRIVATE" }, "secret: unknown member"],
+    ["keys.forced", { allow: "x:publish", force: "yes" }, "force: unknown member"],
     ["keys.k2", { allow: "x:fly" }, "allow: "],
     ["keys.k3", { allow: "x:publish", expires: "90d" }, "invalid expiry"],
     ["keys.k4", { allow: "x:publish", "secret-file": write("very PRIVATE") }, "invalid secret"],
