@@ -74,6 +74,8 @@ handle_admin_request(struct command *command)
         rpc_free(&r->rpc);
         return;
     }
+    if (r->rpc.kind == RPC_ADMIN) /* See authz_allow_parked(). */
+        r->admin->remote.credential = command->grant.credential;
     r->rpc.conn = command_wait_reply(command);
     enum status st =
         broker_admin_request(replica_broker(command->node->replica), slice_from_text(q->name), r);

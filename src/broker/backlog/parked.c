@@ -11,6 +11,7 @@
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/admin_jobs.h"
+#include "broker/tenant/authz.h"
 
 #include <assert.h>
 
@@ -217,8 +218,8 @@ static void
 handle_for_operator(struct broker *b, const struct parked *p, struct request *r)
 {
     const struct queue *q = state_queue(b->state, p->queue);
-    if (q == NULL) {
-        reply_refuse(b, NULL, r, FAILURE_NO_QUEUE, batch_barrier(b));
+    if (q == NULL || !authz_allow_parked(b, q, r->admin)) {
+        reply_refuse(b, NULL, r, q == NULL ? FAILURE_NO_QUEUE : FAILURE_DENIED, batch_barrier(b));
         return;
     }
     broker_set_actor(b, &p->actor);

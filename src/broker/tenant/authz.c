@@ -173,6 +173,15 @@ authz_covers_shared(const struct admin_fields *fields)
 }
 
 bool
+authz_allow_parked(struct broker *b, const struct queue *q, const struct admin_fields *fields)
+{
+    struct credential credential = fields->remote.credential;
+    uint8_t needed = authz_needed_for(fields->command);
+    return permits(b, credential, q->name, ROLE_ADMIN, needed) &&
+           (!authz_covers_shared(fields) || authz_allow_shared(b, credential, q, needed));
+}
+
+bool
 authz_allow_role(struct broker *b,
                  struct credential credential,
                  const char *queue,

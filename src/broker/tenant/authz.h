@@ -37,6 +37,9 @@ struct slice authz_key_id(const struct broker *b, const struct client *c);
 void authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor);
 /* Returns a mask of permissions, any one of which allows the command. */
 uint8_t authz_needed_for(enum admin_command command);
+/* Returns true if fields->remote.credential, which is an access key or the operator, still allows a
+ * request that broker_admin_request() has parked. */
+bool authz_allow_parked(struct broker *b, const struct queue *q, const struct admin_fields *fields);
 /* Returns true if the client may run the command on the queue that it logged in to. */
 bool authz_allow(struct broker *b, const struct client *c, enum admin_command command);
 /* Returns true if q has no shared dead-letter queue (broker/delivery/dead_letters.h), or if the

@@ -6,6 +6,8 @@
 #include "broker/work.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/scan_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 #include "tests/unit/broker/support/world.h"
 
 #include <stdio.h>
@@ -325,6 +327,36 @@ START_TEST(a_new_leader_ends_the_remaining_leases_of_a_revoked_key)
 }
 END_TEST
 
+/* The key stays the same, gets another secret, or loses the permission. */
+START_TEST(a_request_that_waits_for_the_disk_ends_with_its_permission)
+{
+    struct world w;
+    world_init_paging(&w, &(struct broker_options){.seed = 1, .segment_bytes = 1024});
+    world_lead(&w);
+    create_queue(&w, "demo");
+    struct api_request *send = demo_request(API_SEND, 1, 1);
+    fill_send(&send->send[0], "a body");
+    rpc_free(&execute(&w, send)->rpc);
+    struct queue *q = world_queue(&w);
+    struct request *r = admin_request(
+        ADMIN_DELMSG, &CONTAINER_OF(tree_first(&q->messages), struct message, in_ids)->id);
+    segments_page_out(&w, q, 10, NULL);
+    ck_assert_int_eq(set_key(&w, "k", "s", "demo:manage"), ST_OK);
+    r->admin->remote.credential = (struct credential){KEY_FIRST, 1};
+    ck_assert_int_eq(broker_admin_request(w.b, slice_from_text("demo"), r), ST_OK);
+    ck_assert_int_eq(
+        set_key(&w, "k", _i == 1 ? "t" : "s", _i == 2 ? "demo:inspect" : "demo:manage"), ST_OK);
+    for (int ms = 0; ms < 100; ms++) {
+        world_tick(&w, 1);
+        world_commit(&w);
+    }
+    ck_assert_uint_eq(r->reply.code, _i == 0 ? 0 : FAILURE_DENIED);
+    ck_assert_uint_eq(q->counts.messages, _i > 0);
+    world_drain(&w);
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(a_password_that_is_revoked_during_its_check_is_rejected)
 {
     const struct record_login_set set = {.role = ROLE_PUBLISHER};
@@ -464,6 +496,7 @@ suite_access(void)
     tcase_add_test(tcase, a_client_is_closed_when_its_key_loses_the_permission_of_its_role);
     tcase_add_loop_test(tcase, a_request_that_was_signed_before_a_revocation_is_rejected, 0, 4);
     tcase_add_test(tcase, a_new_leader_ends_the_remaining_leases_of_a_revoked_key);
+    tcase_add_loop_test(tcase, a_request_that_waits_for_the_disk_ends_with_its_permission, 0, 3);
     tcase_add_test(tcase, a_password_that_is_revoked_during_its_check_is_rejected);
     tcase_add_loop_test(tcase, a_new_leader_closes_the_clients_of_a_key_when_it_expires, 0, 2);
     tcase_add_test(tcase, the_use_of_a_key_is_recorded_rarely_and_rebuilds_no_key_set);
