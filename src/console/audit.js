@@ -38,6 +38,7 @@ const ACTION_TEXTS = {
   "msg.delete": () => "deleted a message from",
   "msg.promote": () => "promoted a message in",
   "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
+  "msg.read": () => "read messages of",
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",
   "task.end": (details) => `${TASK_OUTCOMES[details.state]} a ${taskKind(details)} in`,

@@ -122,7 +122,8 @@ enum events_list {
     X(EVENT_SCHEDULE_RUN, "schedule.run", EVENTS_AUDIT) \
     X(EVENT_SCHEDULE_DELETE, "schedule.delete", EVENTS_AUDIT) \
     X(EVENT_PROMOTE, "msg.promote", EVENTS_AUDIT) \
-    X(EVENT_BACKUP_EXPECT, "backup.expect", EVENTS_AUDIT)
+    X(EVENT_BACKUP_EXPECT, "backup.expect", EVENTS_AUDIT) \
+    X(EVENT_READ, "msg.read", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

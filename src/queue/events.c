@@ -258,6 +258,22 @@ events_prev(const struct stored_event *e)
     return event_of(tree_prev(&e->in_all));
 }
 
+const struct stored_event *
+events_newest_in_series(const struct state *s, const struct record_event *fields)
+{
+    const struct series *series = find_series(s->events, fields);
+    return series == NULL ? NULL
+                          : CONTAINER_OF(series->events.head.prev, struct stored_event, in_series);
+}
+
+const struct stored_event *
+events_prev_in_series(const struct stored_event *e)
+{
+    return e == oldest_of(e->series)
+               ? NULL
+               : CONTAINER_OF(e->in_series.prev, struct stored_event, in_series);
+}
+
 uint64_t
 events_dropped_before(const struct stored_event *e)
 {
@@ -275,11 +291,9 @@ next_number(const struct state *s)
 }
 
 static uint64_t
-next_ordinal(const struct series *series)
+next_ordinal(const struct stored_event *newest)
 {
-    if (series == NULL)
-        return 0;
-    return CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)->ordinal + 1;
+    return newest == NULL ? 0 : newest->ordinal + 1;
 }
 
 static void
@@ -357,7 +371,7 @@ events_add(struct state *s, const struct record_event *fields)
 {
     struct bytes frame = {0};
     bytes_put_u64(&frame, next_number(s));
-    bytes_put_u64(&frame, next_ordinal(find_series(s->events, fields)));
+    bytes_put_u64(&frame, next_ordinal(events_newest_in_series(s, fields)));
     events_encode(&frame, fields);
     struct stored_event *e = stored_new(slice_of(frame.data, frame.size));
     assert(e != NULL && "the leader created an event that cannot be decoded");

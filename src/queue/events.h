@@ -41,7 +41,7 @@ const char *events_action_name(enum event_action action);
 bool events_action_is_in(enum event_action action, enum events_list list);
 
 /* Returns the first event numbered above `number`, or NULL. The events that this and
- * the next three functions return are valid until the next events_add(). */
+ * the next five functions return are valid until the next events_add(). */
 const struct stored_event *events_after(const struct state *s, uint64_t number);
 
 /* Returns the newest event, or NULL if there is none. */
@@ -52,6 +52,11 @@ const struct stored_event *events_next(const struct stored_event *e);
 
 /* Returns the next older event, or NULL. */
 const struct stored_event *events_prev(const struct stored_event *e);
+/* Returns the newest event with the actor and action of `fields`, or NULL. */
+const struct stored_event *events_newest_in_series(const struct state *s,
+                                                   const struct record_event *fields);
+/* Returns the next older event with the actor and action of e, or NULL. */
+const struct stored_event *events_prev_in_series(const struct stored_event *e);
 /* If e is the oldest remaining event with its actor and action, returns how many
  * earlier such events were evicted. Otherwise returns 0. */
 uint64_t events_dropped_before(const struct stored_event *e);

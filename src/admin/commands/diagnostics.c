@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "base/text/quantity.h"
 #include "base/text/rate.h"
+#include "broker/admin/audit.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/tenant/name_walk.h"
@@ -505,8 +506,10 @@ handle_msg_search(struct command *command)
     enum status status =
         browse_put_page(&r.w, r.state, replica_broker(command->node->replica), &search);
     json_object_end(&r.w);
-    if (command_has_scanned(command, status, command_run))
-        command_reply_query(command);
+    if (!command_has_scanned(command, status, command_run))
+        return;
+    broker_audit_read(replica_broker(command->node->replica), search.queue);
+    command_reply_query(command);
 }
 
 /* Returns the next queue in name order that has the message in memory and that the
@@ -612,6 +615,7 @@ handle_msg_inspect(struct command *command)
     browse_put_message(&r.w, q, m, r.now_ms);
     put_also_in(command, &r.w, q, m);
     scan_release(b, m);
+    broker_audit_read(b, q);
     json_object_end(&r.w);
     command_reply_query(command);
 }

@@ -316,6 +316,8 @@ read_command(struct broker *b, struct client *c, struct request *r)
             code = command == ADMIN_HISTORY ? admin_read_message_history(b, lq, m, r)
                                             : admin_read_message(m, r);
         scan_release(b, m);
+        if (code == 0 && command != ADMIN_HISTORY)
+            broker_audit_read(b, lq->queue);
         return code;
     }
     if (r->code != 0)

@@ -24,6 +24,9 @@
 
 /* The maximum size of a command's argument in the details of an event, before escaping. */
 #define DETAIL_TEXT_BYTES 128
+/* One event covers a reader's further reads of a queue for this time, so that a client that polls
+ * causes few fsyncs. */
+#define READ_EVERY_MS     (UINT64_C(3600) * 1000)
 
 /* An event under construction. */
 struct draft {
@@ -478,6 +481,34 @@ broker_audit_key_export(struct broker *b, struct slice id)
 }
 
 /* --- Messages --- */
+
+/* Returns true if the same reader has a recent event for the same queue. */
+static bool
+is_read_recorded(struct broker *b, const struct record_event *read)
+{
+    for (const struct stored_event *e = events_newest_in_series(b->state, read);
+         e != NULL && e->fields.at_ms + READ_EVERY_MS > read->at_ms;
+         e = events_prev_in_series(e)) { /* bound: EVENTS_CAPACITY_BYTES */
+        work_charge(b, WORK_VISIT_STEPS);
+        if (e->fields.queue == read->queue && slice_equal(e->fields.person, read->person))
+            return true;
+    }
+    return false;
+}
+
+void
+broker_audit_read(struct broker *b, const struct queue *q)
+{
+    struct draft d;
+    assert(b->is_leading);
+    begin(b, &d, EVENT_READ, q);
+    if (is_read_recorded(b, &d.fields)) {
+        bytes_fini(&d.details);
+        return;
+    }
+    batch_begin(b, true);
+    finish(b, &d);
+}
 
 static void
 put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)

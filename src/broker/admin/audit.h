@@ -46,6 +46,10 @@ void broker_notify_leader(struct broker *b, uint64_t previous, uint64_t term, co
  * broker_barrier(). */
 void broker_audit_key_export(struct broker *b, struct slice id);
 
+/* Records that the current actor reads message bodies of q, unless a recent event already says so.
+ * The broker must be leading, and the reply should wait for broker_barrier(). */
+void broker_audit_read(struct broker *b, const struct queue *q);
+
 /* The audit functions below are private to src/broker. Each adds an event to the open
  * batch. The caller must have called batch_begin() with is_sync set, so that the batch
  * is fsynced, because an event that a client has read must never be lost. */

@@ -177,7 +177,8 @@ broker_read_latest(const struct broker *b,
     const struct stored_event *e = events_newest(b->state);
     for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; scanned++) {
         work_charge(b, WORK_VISIT_STEPS);
-        bool is_wanted = which == LATEST_AUDIT || e->fields.action == EVENT_LEADER;
+        bool is_wanted = which == LATEST_AUDIT ? e->fields.action != EVENT_READ
+                                               : e->fields.action == EVENT_LEADER;
         enum sight sight = is_wanted ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING && fits(b, &query, &e->fields)) {
             put_event(w, e, viewer, sight);

@@ -237,6 +237,23 @@ test("deleting a key revokes the passwords that it generated, and nothing revive
   assert.ok((await survivor.ask({ body: "x", durability: 1 })).id);
 });
 
+test("each command that shows message bodies is audited once for each queue", async () => {
+  const reader = await api.withKey("body-reader", "read-*:inspect");
+  const reads = {
+    "read-get": (queue, id) => reader.administer(queue, { cmd: "getmsg", id }),
+    "read-search": (queue) => reader.ok("msg/search", { queue }),
+    "read-inspect": (_, id) => reader.ok("msg/inspect", { id }),
+  };
+  for (const name in reads) await api.ok("queue/create", { name });
+  for (const [queue, read] of [...Object.entries(reads), ...Object.entries(reads)])
+    await read(queue, (await api.administer(queue, { cmd: "addmsg", body: "x", durability: 1 })).id);
+  const { events } = await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } });
+  assert.deepEqual(
+    events.filter((e) => e.who === "body-reader").map((e) => `${e.action} ${e.name}`),
+    Object.keys(reads).map((queue) => `msg.read ${queue}`),
+  );
+});
+
 test("a restored password needs no key, and is valid only if it was at the time of the backup", async (t) => {
   const maker = await api.withKey("maker", "made:admin");
   const login = (await maker.ok("queue/create", { name: "made" })).logins.publisher;

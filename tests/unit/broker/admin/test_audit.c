@@ -361,6 +361,40 @@ START_TEST(A1_the_deletion_of_one_message_or_dead_letter_is_logged)
 }
 END_TEST
 
+static void
+read_as(struct world *w, const char *key, enum admin_command command, const struct tree *messages)
+{
+    struct request *r = world_request(RPC_ADMIN, 9);
+    r->admin->command = command;
+    r->admin->has_id = true;
+    r->admin->id = CONTAINER_OF(tree_first(messages), struct message, in_ids)->id;
+    act_as(w, key);
+    ck_assert_int_eq(broker_admin_request(w->b, slice_from_text("demo"), r), ST_OK);
+    advance(w, 1);
+    world_drain(w);
+}
+
+START_TEST(A1_a_reader_of_bodies_is_logged_once_per_hour_across_failovers)
+{
+    struct world w;
+    fixture_begin(&w);
+    dead_letter_one(&w);
+    publish(&w);
+    read_as(&w, "ann", ADMIN_HISTORY, &world_queue(&w)->messages);
+    read_as(&w, "ann", ADMIN_GETDLQMSG, &world_queue(&w)->messages); /* This finds nothing. */
+    expect(audit(&w, &OPERATOR), 0, "'msg.read'");
+    read_as(&w, "ann", ADMIN_GETMSG, &world_queue(&w)->messages);
+    fail_over(&w);
+    read_as(&w, "bob", ADMIN_GETDLQMSG, &world_queue(&w)->dead);
+    read_as(&w, "ann", ADMIN_GETMSG, &world_queue(&w)->messages);
+    expect(audit(&w, &OPERATOR), 2, "'msg.read','name':'demo'");
+    advance(&w, 3600 * 1000);
+    read_as(&w, "ann", ADMIN_GETMSG, &world_queue(&w)->messages);
+    expect(audit(&w, &OPERATOR), 2, "'who':'ann'");
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(A1_a_purge_of_messages_that_are_only_in_the_archive_is_logged)
 {
     struct world w;
@@ -571,6 +605,7 @@ suite_audit(void)
     tcase_add_loop_test(tc, L4_a_topic_manager_sees_tasks_but_not_their_actors, 0, 2);
     tcase_add_loop_test(tc, N1_dead_letters_are_notified_once_per_interval_across_failovers, 0, 2);
     tcase_add_loop_test(tc, A1_the_deletion_of_one_message_or_dead_letter_is_logged, 0, 3);
+    tcase_add_test(tc, A1_a_reader_of_bodies_is_logged_once_per_hour_across_failovers);
     tcase_add_test(tc, A1_a_purge_of_messages_that_are_only_in_the_archive_is_logged);
     tcase_add_loop_test(tc, the_reasons_of_removals_survive_a_failover, 0, 3);
     tcase_add_test(tc, a_late_delete_is_an_ack_even_if_a_session_has_the_message);
