@@ -31,8 +31,8 @@ const BASE_OBJECTS = [
   ["topic", "t1"],
   ["subscription", "s1", "--topic", "t1", "max-deliveries=2"],
   ["subscription", "s2", "--topic", "t1", "key-mode=none", "max-messages=20"],
-  ["key", "k1", "--allow", `*:${RIGHTS}`],
-  ["key", "k2", "--allow", "*:inspect,consume"],
+  ["key", "k1", "--force", "--allow", `*:${RIGHTS}`],
+  ["key", "k2", "--force", "--allow", "*:inspect,consume"],
 ];
 const TIMES = ["now", "1s ago", "2s ago", "10s ago", "1m ago", "2h ago"];
 const EXTREME_TIMES = [

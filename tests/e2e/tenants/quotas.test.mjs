@@ -118,7 +118,7 @@ test("key set validates its arguments, is audited, and changes nothing else", as
 test("a key that is deleted and created again still owns its queues, also on a new leader", async () => {
   await operator.ok("key/delete", { name: "shop" });
   await cluster.leadBy(follower.id);
-  await operator.ok("key/create", { name: "shop", allow: "shop*:admin" });
+  await operator.ok("key/create", { name: "shop", allow: "shop*:admin", force: true });
   const { limit, usage } = await queuesOf("shop");
   assert.deepEqual([limit, usage], ["auto", 5]);
 });
