@@ -1,12 +1,15 @@
 """Runs the examples, the program in the README, and the library with the OpenTelemetry SDK."""
 
 import json
+import runpy
 import shutil
 import signal
 import socket
+import sqlite3
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest.mock import Mock
 from urllib.request import Request, urlopen
 
 from support import EXAMPLES, WAIT_SECS, Case, long, until
@@ -58,6 +61,22 @@ class Examples(Case):
         worker.finish()
         self.expect_counters(orders, messages=0)
         self.expect_counters(self.declare("emails"), messages=1)
+
+    def test_overlapping_outbox_relays_lose_no_message(self):
+        outbox = runpy.run_path(str(EXAMPLES / "outbox.py"))
+        db, orders = sqlite3.connect(":memory:"), Mock()
+        self.addCleanup(db.close)
+        db.executescript(outbox["SCHEMA"])
+
+        def overtake(*args, **options):
+            orders.publish_many.side_effect = None
+            outbox["relay"](db, Mock())
+            outbox["place_order"](db, "bob@example.org")
+
+        orders.publish_many.side_effect = overtake
+        outbox["place_order"](db, "ada@example.org")
+        outbox["relay"](db, orders)
+        self.assertEqual(orders.publish_many.call_count, 2)
 
     @long
     def test_web_application_under_gunicorn_with_preload(self):

@@ -10,7 +10,7 @@ import sqlite from "node-sqlite3-wasm";
 const db = new sqlite.Database(process.env.DATABASE ?? "shop.db");
 db.exec(`
   CREATE TABLE IF NOT EXISTS users (email TEXT PRIMARY KEY);
-  CREATE TABLE IF NOT EXISTS outbox (position INTEGER PRIMARY KEY, id TEXT NOT NULL, job TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS outbox (position INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, job TEXT NOT NULL);
 `);
 
 function register(email) {
@@ -27,12 +27,12 @@ function register(email) {
 
 /** Publishes the oldest jobs, deletes those that the cluster has confirmed, and returns their number. */
 async function relayBatch(emails) {
-  const rows = db.all("SELECT position, id, job FROM outbox ORDER BY position LIMIT 100");
+  const rows = db.all("SELECT id, job FROM outbox ORDER BY position LIMIT 100");
   // If the relay crashes before it deletes a row, the next run publishes the row again. The deduplication id prevents a
   // second job, provided that the next run is within the queue's dedup-window-secs.
   const results = await emails.publishMany(rows.map(({ id, job }) => ({ body: JSON.parse(String(job)), dedupId: id })));
   for (const [i, { error }] of results.entries()) {
-    if (!error) db.run("DELETE FROM outbox WHERE position = ?", [Number(rows[i].position)]);
+    if (!error) db.run("DELETE FROM outbox WHERE id = ?", [String(rows[i].id)]);
   }
   const failure = results.find(({ error }) => error);
   if (failure) throw failure.error;

@@ -18,9 +18,10 @@ from contextlib import closing
 
 import holdfast
 
+# Without AUTOINCREMENT, SQLite reuses ids, and one of two overlapping relays could delete a new row.
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, email TEXT NOT NULL);
-CREATE TABLE IF NOT EXISTS outbox (id INTEGER PRIMARY KEY, dedup_id TEXT NOT NULL, body TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS outbox (id INTEGER PRIMARY KEY AUTOINCREMENT, dedup_id TEXT NOT NULL, body TEXT NOT NULL);
 """
 
 
