@@ -545,6 +545,19 @@ send_atomic_ack(struct holdfast_consumer *c, struct unacked *x)
         unacked_set_move(set, unacked_set_first(set, UNACKED_SETTLED), UNACKED_SENT);
 }
 
+/* Returns true if a pending reply can require another verdict. A failed rejection is replaced by
+ * an ack, and a failed atomic ack by a retry. */
+static bool
+may_settle_again(const struct holdfast_consumer *c)
+{
+    LIST_FOREACH (node, &c->unacked_set.in[UNACKED_SENT]) {
+        const struct unacked *x = CONTAINER_OF(node, struct unacked, in_state);
+        if (x->verdict == VERDICT_REJECT || x->atomic_ack != NULL)
+            return true;
+    }
+    return false;
+}
+
 static void
 feed_cb(struct connection *l)
 {
@@ -568,7 +581,7 @@ feed_cb(struct connection *l)
      * returned as unseen first, because a logout would increase the delivery counts of
      * all in-flight messages. */
     if (is_finishing(c) && c->capacity == 0 && c->capacity_requests == 0 &&
-        c->unacked_set.count[UNACKED_HANDLING] == 0 && !has_work(c))
+        c->unacked_set.count[UNACKED_HANDLING] == 0 && !has_work(c) && !may_settle_again(c))
         send_logout(c);
 }
 

@@ -83,6 +83,9 @@ struct publisher {
     uint64_t replied_seq;
     size_t users;     /* The calls that use the publisher while the lock is released. */
     uint64_t busy_ms; /* The last time at which the publisher was not idle. */
+    /* True if a connection was lost with publishes in flight. The server can still store them
+     * until the next login with the same producer id. */
+    bool needs_fencing;
     bool is_closing;
 };
 
@@ -205,10 +208,12 @@ expire(struct publisher *p, struct list *list, uint64_t now_ms)
     }
 }
 
+/* A publish that has timed out in flight keeps the publisher busy. It could otherwise be stored
+ * after the publishes of the next publisher, which has another producer id. */
 static bool
 is_idle(const struct publisher *p)
 {
-    return p->users == 0 && p->unreported == 0;
+    return p->users == 0 && p->count == 0 && !p->needs_fencing;
 }
 
 static uint64_t
@@ -220,9 +225,11 @@ tick_cb(struct connection *l, uint64_t now_ms)
         expire(p, &p->sent, now_ms);
         expire(p, &p->unsent, now_ms);
     }
-    if (l->is_logged_in)
+    if (l->is_logged_in) {
         report_login(p, NULL);
-    l->is_needed = p->unreported > 0 || p->login != NULL;
+        p->needs_fencing = false;
+    }
+    l->is_needed = p->unreported > 0 || p->login != NULL || (p->needs_fencing && !p->is_closing);
     if (!is_idle(p))
         p->busy_ms = now_ms;
     uint64_t close_at_ms = p->busy_ms + (uint64_t)IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
@@ -421,9 +428,11 @@ requeue_sent(struct publisher *p)
 static void
 lost_cb(struct connection *l, uint16_t close_code)
 {
-    if (close_code == WSCLIENT_TOO_LONG && !list_is_empty(&publisher_of(l)->sent))
-        refuse_longest(publisher_of(l));
-    requeue_sent(publisher_of(l));
+    struct publisher *p = publisher_of(l);
+    p->needs_fencing |= p->sent_count > 0 && !l->client->options.is_copy;
+    if (close_code == WSCLIENT_TOO_LONG && !list_is_empty(&p->sent))
+        refuse_longest(p);
+    requeue_sent(p);
 }
 
 /* Fails all pending publishes. A later publish makes the connection try again. */
@@ -431,6 +440,7 @@ static void
 fail_cb(struct connection *l, const struct holdfast_error *reason)
 {
     struct publisher *p = publisher_of(l);
+    p->needs_fencing = false;
     requeue_sent(p);
     if (reason->code == HOLDFAST_CLOSED && p->count > 0)
         l->client->has_left_undone = true;

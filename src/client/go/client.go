@@ -156,9 +156,10 @@ func (c *Client) closeIdlePublishers(limit int) {
 	}
 }
 
-// closeIfIdle requires the lock.
+// closeIfIdle requires the lock. A cancelled message in flight keeps the publisher open, because it could be stored after
+// the messages of the next publisher.
 func (c *Client) closeIfIdle(p *publisher) {
-	if p.users == 0 && c.publishers[p.target] == p {
+	if p.users == 0 && p.inFlight.Load() == 0 && c.publishers[p.target] == p {
 		delete(c.publishers, p.target)
 		p.idleTimer.Stop()
 		p.stop(errStopped)

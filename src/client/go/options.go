@@ -83,14 +83,14 @@ type config struct {
 
 	controlSlots     chan struct{}             // has one element for each open control connection
 	controlRepliedAt atomic.Pointer[time.Time] // the time of the last reply on any control connection
-	controlAttempt   atomic.Int64              // selects the address that gave that reply
+	firstAttempt     atomic.Int64              // selects the address of the last successful command or login
 
 	onConnectionQuota func() // called without any lock after CodeQuotaConnections, and nil during Connect
 }
 
 func newConfig(options Options) (*config, error) {
 	c := &config{Options: options, tlsSessions: &sessionCache{}, controlSlots: make(chan struct{}, maxControlConnections)}
-	c.controlAttempt.Store(rand.Int63n(1 << 16))
+	c.firstAttempt.Store(rand.Int63n(1 << 16))
 	host, _ := os.Hostname() // The process id alone is still a useful name.
 	c.Name = orDefault(c.Name, fmt.Sprintf("%s:%d", host, os.Getpid()))
 	c.ConnectTimeout = orDefault(c.ConnectTimeout, 15*time.Second)

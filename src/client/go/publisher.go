@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -43,7 +44,7 @@ type publisher struct {
 	pending    list.List
 	nextUnsent *list.Element // The earlier elements of pending have been sent on the current connection.
 	conn       *connection   // set while the publisher is logged in
-	inFlight   int           // the number of messages that wait for a reply on conn
+	inFlight   atomic.Int32  // the number of messages since the last login that have no reply
 	isRunning  bool          // true from the first publish until a permanent error
 	producerID string
 	lastSeq    uint64
@@ -56,7 +57,9 @@ func newPublisher(client *Client, to target) *publisher {
 	p.idleTimer = time.AfterFunc(idleHeartbeats*client.config.Heartbeat, func() {
 		client.mu.Lock()
 		defer client.mu.Unlock()
-		client.closeIfIdle(p)
+		if client.closeIfIdle(p); client.publishers[to] == p {
+			p.idleTimer.Reset(idleHeartbeats * client.config.Heartbeat)
+		}
 	})
 	return p
 }
@@ -108,6 +111,7 @@ func (p *publisher) run() {
 	p.Lock()
 	defer p.Unlock()
 	p.isRunning = false // The next publish reconnects.
+	p.inFlight.Store(0)
 	for _, message := range p.messages() {
 		p.finish(message, Result{Err: err})
 	}
@@ -127,15 +131,16 @@ func (p *publisher) loggedIn(conn *connection, reply *frame) {
 		}
 	}
 	p.producerID, p.conn, conn.beforeWrite = reply.ProducerID, conn, p.send
+	p.inFlight.Store(0)
 	p.sendSoon()
 }
 
 func (p *publisher) lost(*Error) {
-	p.conn, p.nextUnsent, p.inFlight = nil, p.pending.Front(), 0
+	p.conn, p.nextUnsent = nil, p.pending.Front()
 }
 
 func (p *publisher) canSend() bool {
-	return p.conn != nil && p.nextUnsent != nil && p.inFlight < maxInFlight
+	return p.conn != nil && p.nextUnsent != nil && p.inFlight.Load() < maxInFlight
 }
 
 func (p *publisher) sendSoon() {
@@ -161,14 +166,14 @@ func (p *publisher) takeBatch() (messages []*publish, size int) {
 		}
 		message.wasSent, p.nextUnsent = true, p.nextUnsent.Next()
 		messages, size = append(messages, message), size+len(message.entry)
-		p.inFlight++
+		p.inFlight.Add(1)
 	}
 	return messages, size
 }
 
 func (p *publisher) onOutcome(message *publish, o outcome) {
 	p.repliedSeq = message.seq
-	p.inFlight--
+	p.inFlight.Add(-1)
 	switch {
 	case o.err == nil:
 		p.finish(message, Result{ID: o.id, IsDuplicate: o.isDuplicate, Job: o.job})

@@ -78,6 +78,7 @@ type reconnector struct {
 	role           role
 	cancel         context.CancelCauseFunc
 	outageTimer    *time.Timer
+	attempt        int // selects the address
 	missingReports int
 	warnedAt       time.Time
 	isOutageLogged bool
@@ -95,13 +96,10 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 	defer r.stopOutageTimer()
 	lastReason := "no response"
 	backoff := minBackoff
-	attempt := rand.Intn(1 << 16)
-	if to.kind == "" {
-		attempt = int(c.controlAttempt.Load()) // A dead node must not delay every command.
-	}
+	r.attempt = int(c.firstAttempt.Load()) // A dead node must not delay every new connection.
 	for ctx.Err() == nil {
 		r.startOutageTimer()
-		rounds, index := attempt/len(c.URLs), attempt%len(c.URLs)
+		rounds, index := r.attempt/len(c.URLs), r.attempt%len(c.URLs)
 		address, began := c.URLs[index]+to.path(), time.Now()
 		replies, err := r.serve(ctx, address, rounds+index)
 		if ctx.Err() == nil {
@@ -127,7 +125,7 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 		if err.Code == codeCannotResume {
 			backoff = min(backoff, resumeBackoff)
 		} else {
-			attempt++ // After a refused resume this node is up, whereas the next may be the silent one.
+			r.attempt++ // After a refused resume this node is up, whereas the next may be the silent one.
 		}
 		r.startOutageTimer()
 		sleep(ctx, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))
@@ -136,7 +134,7 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 	cause := context.Cause(ctx)
 	if cause == errStopped {
 		if to.kind == "" {
-			c.controlAttempt.Store(int64(attempt))
+			c.firstAttempt.Store(int64(r.attempt))
 		}
 		return nil
 	} else if err, ok := cause.(*Error); ok {
@@ -226,6 +224,7 @@ func (r *reconnector) reportLogin(address string) {
 	}
 	r.isOutageLogged = false
 	if r.target.kind != "" {
+		r.firstAttempt.Store(int64(r.attempt))
 		r.emit(Event{Connected, r.target.name, address, nil})
 	}
 }

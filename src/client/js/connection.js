@@ -165,7 +165,7 @@ class Connection {
  */
 export class Reconnector {
   lastError;
-  attempt; // Selects the address. It starts at the role's optional firstAttempt, or else at a random value.
+  attempt; // Selects the address.
   #config;
   #target;
   #role;
@@ -200,7 +200,7 @@ export class Reconnector {
     const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
     let isPatient = false;
-    this.attempt = this.#role.firstAttempt ?? Math.floor(Math.random() * 2 ** 16);
+    this.attempt = this.#config.lastSuccess.attempt; // A dead node must not delay every new connection.
     while (!signal.aborted) {
       const { attempt } = this;
       this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));
@@ -250,7 +250,10 @@ export class Reconnector {
       this.#missingReports = 0;
       if (this.#isOutageLogged) this.#config.log("info", `${this.#label}: connected to ${url}`);
       this.#isOutageLogged = false;
-      if (this.#target) this.#config.emit({ type: "connected", queue: this.#target.name, url });
+      if (this.#target) {
+        this.#config.lastSuccess.attempt = this.attempt;
+        this.#config.emit({ type: "connected", queue: this.#target.name, url });
+      }
       this.#role.loggedIn(connection, reply);
     });
   }

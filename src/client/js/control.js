@@ -9,7 +9,6 @@ const MAX_CONNECTIONS = 8; // Without a limit, a burst of calls would exhaust th
 /** Limits the control connections of a client. Further calls wait in order. */
 export class ControlSlots {
   repliedAt = 0; // The performance.now() of the last reply to any call.
-  attempt; // Selects the address that gave that reply, so that a dead node does not delay every call.
   #calls = 0;
   #waiting = [];
 
@@ -51,11 +50,10 @@ async function send(config, command, text, secs) {
     if (isTransient(received.code)) return connection.end(serverError(received));
     reply = received;
     config.controlSlots.repliedAt = performance.now();
-    config.controlSlots.attempt = reconnector.attempt;
+    config.lastSuccess.attempt = reconnector.attempt;
     reconnector.stop();
   };
   const reconnector = new Reconnector({ ...config, outageTimeout: Infinity }, undefined, {
-    firstAttempt: config.controlSlots.attempt,
     login: () => ({}),
     loggedIn(connection, loginReply) {
       if (command) connection.request(text, (received) => onReply(connection, received));

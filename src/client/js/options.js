@@ -43,6 +43,7 @@ export async function readOptions(given) {
     login: { ...readAccessKey(accessKey), clientname: name, clientlibrary: LIBRARY },
     tls: new Tls(await readCa(ca)),
     controlSlots: new ControlSlots(),
+    lastSuccess: { attempt: Math.floor(Math.random() * 2 ** 16) }, // Selects the first address of a new connection.
     telemetry: await loadTelemetry(telemetry),
     // The application's callbacks are deferred, so that they can safely throw or call the library.
     log: (level, text) => queueMicrotask(() => logger[level](`holdfast: ${text}`)),

@@ -40,7 +40,7 @@ export class Publisher {
   #connection; // This is set while the publisher is logged in.
   #unsent = new Set();
   #sent = new Set();
-  #inFlight = 0; // The number of messages that wait for a reply. Unlike #sent, it includes the cancelled ones.
+  #inFlight = 0; // The messages since the last login that have no reply. Unlike #sent, it includes the cancelled ones.
   #addedBytes = 0; // The size of the messages that were published since the last call of #send().
   #isSendScheduled = false;
   #readyWaiters = new Set();
@@ -49,15 +49,19 @@ export class Publisher {
   #repliedSeq = 0; // No publish up to this sequence number is sent again.
   #idleTimer;
 
-  /** onIdleTimeout is called when IDLE_HEARTBEATS intervals have passed since the publisher last became idle. */
+  /** onIdleTimeout is called every IDLE_HEARTBEATS intervals, counted from when the publisher last became idle. */
   constructor(config, target, onIdleTimeout) {
     this.#config = config;
     this.#target = target;
-    this.#idleTimer = after(IDLE_HEARTBEATS * config.heartbeat, onIdleTimeout)?.unref();
+    this.#idleTimer = after(IDLE_HEARTBEATS * config.heartbeat, () => {
+      this.#idleTimer.refresh();
+      onIdleTimeout();
+    })?.unref();
   }
 
+  /** A cancelled message in flight counts, because it could be stored after the messages of the next publisher. */
   get isIdle() {
-    return this.#sent.size + this.#unsent.size === 0;
+    return this.#inFlight + this.#unsent.size === 0;
   }
 
   /** Sends a request from encodeMessage(), and returns a promise for its confirm. Throws if it is invalid. */
@@ -114,6 +118,7 @@ export class Publisher {
     }
     this.#producerId = producerid;
     this.#connection = connection;
+    this.#inFlight = 0;
     this.#send();
   }
 
@@ -121,7 +126,6 @@ export class Publisher {
     this.#connection = undefined;
     this.#unsent = new Set(this.#pending());
     this.#sent.clear();
-    this.#inFlight = 0;
   }
 
   // --- Helpers ---
@@ -143,6 +147,7 @@ export class Publisher {
     this.#reconnector = new Reconnector(this.#config, this.#target, this);
     const error = await this.#reconnector.done;
     this.#reconnector = undefined; // The next publish reconnects.
+    this.#inFlight = 0;
     for (const entry of this.#pending()) this.#finish(entry, error);
   }
 

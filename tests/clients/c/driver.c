@@ -510,13 +510,13 @@ keep_cb(struct holdfast_message *m, void *context)
     return HOLDFAST_KEEP;
 }
 
-/* Waits for SIGTERM. Settles the kept messages whenever the gate is open. */
+/* Settles the kept messages whenever the gate is open. Returns when none is left after SIGTERM. */
 static void
 settle_until_stopped(void)
 {
     for (bool is_last = false; !is_last; (void)usleep(POLL_US)) {
-        is_last = is_stopped;
         (void)pthread_mutex_lock(&kept_lock);
+        is_last = is_stopped && kept_count == 0;
         for (; kept_count > 0 && is_gate_open(); kept_count--)
             (void)holdfast_settle(kept[kept_count - 1], choose_verdict(kept[kept_count - 1]));
         (void)pthread_mutex_unlock(&kept_lock);

@@ -57,7 +57,7 @@ class Publisher:
         self._slots = asyncio.Semaphore(cluster.options.max_pending)  # its waiters continue in order of arrival
         self._is_idle = asyncio.Event()
         self._is_idle.set()
-        self._in_flight = 0  # the number of publishes that wait for a reply on the connection
+        self._in_flight = 0  # the number of publishes since the last login that have no reply
         self._added_bytes = 0  # the size of the publishes that were submitted since the last batch was sent
         self._is_closed = False
         self._producer_id = ""
@@ -156,7 +156,8 @@ class Publisher:
         return None
 
     def close_if_idle(self) -> None:
-        if self._pending or self._callers:
+        """A cancelled publish in flight counts, because it could be stored after those of the next publisher."""
+        if self._pending or self._callers or self._in_flight:
             return
         self._idle_timer.cancel()
         if self._reconnector:
@@ -180,13 +181,13 @@ class Publisher:
                     entry.fail(Code.UNCERTAIN, UNCERTAIN_REASON)
         self._producer_id = reply["producerid"]
         self._connection = connection
+        self._in_flight = 0
         connection.before_write = self._send_batch
         self._send_soon()
 
     def lost(self, error: HoldfastError) -> None:
         self._connection = None
         self._unsent = OrderedDict(self._pending)
-        self._in_flight = 0
 
     async def _acquire_slot(self, deadline: float) -> None:
         if not self._slots.locked():
@@ -211,6 +212,7 @@ class Publisher:
 
     def _on_stopped(self, done: asyncio.Task[HoldfastError | None]) -> None:
         self._reconnector = None  # the next publish reconnects
+        self._in_flight = 0
         error = None if done.cancelled() else done.result()
         error = error or HoldfastError(Code.CLOSED, "the client was closed before the message was confirmed")
         for entry in self._pending:

@@ -48,6 +48,11 @@ class Delivery:
         is_returned = "retry" in settlement or "requeue" in settlement
         return is_returned and frame.get("deliveries", 1) > self.message.deliveries
 
+    def may_settle_again(self) -> bool:
+        """Returns True for a rejection or a transaction, whose failure requires another settlement."""
+        is_rejection = self.settlement and self.settlement is not ACK and self.settlement.keys() <= {"ack", "reason"}
+        return bool(is_rejection or self.transaction)
+
 
 @dataclass(eq=False)
 class Transaction:
@@ -134,7 +139,7 @@ class Session:
         if not self._connection:
             if not self._deliveries and not self._is_logging_in:
                 self.reconnector.stop()
-        elif not self._pending_capacity_requests:
+        elif not self._pending_capacity_requests and not any(map(Delivery.may_settle_again, self._deliveries.values())):
             # The server has confirmed capacity 0, so no delivery is in transit that the logout would count as an
             # attempt.
             self._connection.request('{"logout":true}', lambda reply: self.reconnector.stop())
@@ -280,12 +285,14 @@ class Session:
             if code:
                 delivery.transaction, delivery.settlement = None, settlement_for(Retry(reason))
                 self._unsent.append(delivery)
-                self._owner.wake()
             else:
                 self._forget(delivery)
+        self._owner.wake()
 
     def _on_settlement_reply(self, delivery: Delivery, reply: Frame) -> None:
         code = reply.get("code", 0)
+        if delivery.may_settle_again():
+            self._owner.wake()  # the logout may be waiting for this reply
         if code == CANNOT_BE_DEAD_LETTER:
             delivery.settlement = ACK
             self._send_settlement(delivery)
