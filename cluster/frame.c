@@ -52,16 +52,6 @@ frame_check(const uint8_t header[FRAME_HEADER_BYTES], struct slice body)
     return crc == get_u32(header + 8) ? ST_OK : ST_CORRUPT;
 }
 
-void
-frame_put(struct bytes *out, uint8_t kind, struct slice body)
-{
-    uint8_t header[FRAME_HEADER_BYTES];
-    uint32_t crc = frame_header_begin(header, kind, (uint32_t)body.size);
-    frame_header_end(header, crc32c(crc, body.data, body.size));
-    bytes_put(out, header, sizeof header);
-    bytes_put_slice(out, body);
-}
-
 /* Byte offsets in the body of a hello. */
 #define HELLO_FEATURES      8
 #define HELLO_MEMBERS_INDEX 40

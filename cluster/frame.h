@@ -121,9 +121,6 @@ enum status frame_header_read(const uint8_t in[FRAME_HEADER_BYTES],
 /* Verifies the checksum of a frame. Returns ST_CORRUPT on a mismatch. */
 enum status frame_check(const uint8_t header[FRAME_HEADER_BYTES], struct slice body) MUST_USE;
 
-/* Appends a complete frame, with header and body, to out. */
-void frame_put(struct bytes *out, uint8_t kind, struct slice body);
-
 /* Appends the body of a hello to out. At most 127 bytes of cluster_address are used. */
 void frame_hello_put(struct bytes *out, const struct frame_hello *hello);
 /* Overwrites the feature bits in an encoded hello body. */

@@ -23,6 +23,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Client, Cluster, program, root, sleep, until } from "../e2e/lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
+import { median } from "./shapes/lib.mjs";
 
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
 const { values: arg, positionals: modes } = parseArgs({
@@ -50,7 +51,6 @@ const CLOCK_MS = 20; // The leader reads its clock once per iteration, which can
 const FOREVER = 10 ** 9; // A message count for a load that is stopped by a signal.
 
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
-const median = (numbers) => [...numbers].sort((a, b) => a - b)[numbers.length >> 1];
 const perSecond = (count, us) => Math.round((count * 1e6) / us);
 const mib = (bytes) => `${Math.round(bytes / MIB)} MiB`;
 const progress = (line) => console.log(`# ${new Date().toISOString().slice(11, 19)} ${line}`);

@@ -12,6 +12,7 @@ import { Cluster, sleep, until } from "../e2e/lib/harness.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { processorUs, residentKiB } from "../e2e/lib/usage.mjs";
 import { Work, clients } from "./clients.mjs";
+import { quantile } from "./shapes/lib.mjs";
 
 const text = { type: "string" };
 const { values: options } = parseArgs({
@@ -37,7 +38,6 @@ const CONNECTIONS = 10000 * SCALE;
 const WAKEUPS = 1000 * SCALE;
 
 const chosen = (all) => options.clients?.split(",") ?? all;
-const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor(values.length * share)];
 const row = (name, ...cells) =>
   console.log(
     name.padEnd(34) +

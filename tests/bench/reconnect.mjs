@@ -21,11 +21,10 @@ import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { Cluster, root, sleep, until } from "../e2e/lib/harness.mjs";
+import { median } from "./shapes/lib.mjs";
 
 const QUEUES = ["q0", "q1", "q2", "q3", "q4"]; // Each instance of the library publishes to all of them and consumes from all.
 const LIMIT_MS = 60000; // The time limit for all connections to return.
-
-const median = (numbers) => [...numbers].sort((a, b) => a - b)[numbers.length >> 1];
 
 /** Returns the CPU time in ms that all threads of the processes have used. */
 function cpuMs(pids) {

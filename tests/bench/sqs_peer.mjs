@@ -16,6 +16,7 @@ import { parseArgs } from "node:util";
 import { Cluster } from "../e2e/lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { sqs } from "./clients.mjs";
+import { median } from "./shapes/lib.mjs";
 
 const defaults = {
   url: "",
@@ -38,7 +39,6 @@ const BATCHES = arg.batches.split(",").map(Number);
 const CONNECTIONS = 32;
 const TICK_US = 10000; // The unit of the CPU times in /proc.
 
-const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1];
 const sum = (values) => values.reduce((total, value) => total + value, 0);
 const row = (name, ...cells) => console.log(name.padEnd(10) + cells.map((cell) => String(cell).padStart(12)).join(""));
 

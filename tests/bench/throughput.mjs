@@ -20,6 +20,7 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs, promisify } from "node:util";
 import { Cluster, root, sleep } from "../e2e/lib/harness.mjs";
+import { median } from "./shapes/lib.mjs";
 
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
 const { values: arg } = parseArgs({
@@ -36,7 +37,6 @@ const { values: arg } = parseArgs({
 const BIN = process.env.HOLDFAST_BIN ?? join(root, "build");
 const CAPACITY = 256;
 
-const median = (numbers) => [...numbers].sort((a, b) => a - b)[numbers.length >> 1];
 const cleanups = new Set();
 process.on("exit", () => [...cleanups].reverse().forEach((cleanup) => cleanup()));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));

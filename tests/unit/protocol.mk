@@ -1,7 +1,7 @@
 # The unit tests of src/protocol.
 check_PROGRAMS += tests/unit/test-protocol
 tests_unit_test_protocol_SOURCES = \
-	tests/unit/protocol/helpers.h \
+	tests/unit/helpers.h \
 	tests/unit/protocol/main.c \
 	tests/unit/protocol/suites.h \
 	tests/unit/protocol/test_output.c

@@ -16,13 +16,13 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { Rng } from "./support/rng.mjs";
 import { RESIDENT_BYTES, segmentCounts, segmentFiles } from "./backlog.mjs";
 import { makeBody, readBody } from "./support/body.mjs";
-import { Link } from "./support/client.mjs";
-import { Cluster, run } from "./support/cluster.mjs";
+import { Cluster, ctl, poll, run } from "./support/cluster.mjs";
 
 const { values: arg } = parseArgs({
   options: {
@@ -39,12 +39,7 @@ const seed = arg.seed;
 const rng = new Rng(seed, "flips");
 const dir = mkdtempSync(join(tmpdir(), "holdfast-flips-"));
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
-const ctl = [
-  process.env.HOLDFAST_BIN && join(process.env.HOLDFAST_BIN, "holdfastctl"),
-  join(process.env.HOLDFAST_BIN ?? join(root, "build"), "src", "ctl", "holdfastctl"),
-].find((p) => p && existsSync(p));
 const print = (line) => console.log(line);
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const cluster = new Cluster({
   script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
   dir,
@@ -57,15 +52,7 @@ const fail = (text) => {
   print(`FAILED: ${text}`);
 };
 
-async function until(fn, what, ms = Number(arg["wait-ms"])) {
-  const end = Date.now() + ms;
-  for (;;) {
-    const value = await fn();
-    if (value) return value;
-    if (Date.now() > end) throw new Error(`${what}: not within ${ms} ms`);
-    await sleep(100);
-  }
-}
+const until = (fn, what, ms = Number(arg["wait-ms"])) => poll(fn, what, ms, 100);
 
 // ---- Load: publishers record confirmations, and subscribers record deliveries
 const confirmed = new Map(); // key -> durability
@@ -75,21 +62,12 @@ let loading = true;
 let draining = true;
 let paused = false;
 
-async function enter(role, more, node, onFrame = () => {}) {
-  const link = new Link({ url: node.url, ca: cluster.ca, onFrame });
-  await link.ready;
-  const { username, password } = cluster.info.logins[role];
-  const reply = await link.request({ username, password, role, queuetype: "distribute", ...more });
-  if (reply.status !== "Success.") throw new Error(`login refused: ${reply.code}`);
-  return link;
-}
-
 async function publisher(i) {
   const own = new Rng(seed, `p${i}`);
   for (let n = 0; loading;) {
     let link = null;
     try {
-      link = await enter("publisher", {}, own.pick(cluster.nodes));
+      link = await cluster.logIn("publisher", {}, own.pick(cluster.nodes));
       while (loading && !link.shut) {
         if (paused) {
           await sleep(50);
@@ -117,7 +95,7 @@ async function subscriber(i) {
   while (draining) {
     let link = null;
     try {
-      link = await enter("subscriber", { capacity: 30 }, own.pick(cluster.nodes), (frame) => {
+      link = await cluster.logIn("subscriber", { capacity: 30 }, own.pick(cluster.nodes), (frame) => {
         if (frame.body === undefined) return;
         const { k, bad } = readBody(frame.body);
         if (bad) broken++;
@@ -145,15 +123,7 @@ async function subscriber(i) {
 // ---- Nodes
 const data = (id) => join(dir, `node${id}`, "data");
 const nodeLog = (id) => readFileSync(join(dir, `node${id}`, "log"), "utf8");
-function ask(id, ...words) {
-  const socket = cluster.nodes.find((n) => String(n.id) === String(id)).socket;
-  const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], {
-    encoding: "utf8",
-    timeout: 20000,
-  });
-  return result.status === 0 ? JSON.parse(result.stdout) : null;
-}
-const status = (id) => ask(id, "cluster", "status");
+const status = (id) => cluster.ask(id, "cluster", "status");
 
 /** Waits until the node has left the recovering state and has reached the commit index that the leader first reported.
  * With a fresh index on each poll, the leader would always be one entry ahead. A follower learns of a commit with the
@@ -172,7 +142,7 @@ async function compareDigests() {
   paused = true;
   try {
     await until(() => {
-      const states = cluster.ids().map((id) => ask(id, "cluster", "digest"));
+      const states = cluster.ids().map((id) => cluster.ask(id, "cluster", "digest"));
       if (!states.every((s) => s && s.applied_index === states[0].applied_index)) return false;
       if (states.every((s) => s.digest === states[0].digest)) return true;
       throw new Error(`digests differ at ${states[0].applied_index}: ${states.map((s) => s.digest)}`);
@@ -255,7 +225,10 @@ function checkQuarantine(id, name, before) {
 
 /** Makes the node the leader, so that it reads its corrupt segment file. Waits until the file is consumed or repaired. */
 async function readFlipped(id, { file, at }, flipped) {
-  await until(() => status(id)?.serving || (ask(id, "cluster", "step-down", "--to", id) && false), `node ${id} leads`);
+  await until(
+    () => status(id)?.serving || (cluster.ask(id, "cluster", "step-down", "--to", id) && false),
+    `node ${id} leads`,
+  );
   return until(() => {
     try {
       const byte = readFileSync(join(data(id), file))[at];
@@ -310,7 +283,7 @@ async function oneFlip(n, id) {
 }
 
 async function drained() {
-  const admin = await enter("admin", {}, cluster.nodes[0]);
+  const admin = await cluster.logIn("admin", {}, cluster.nodes[0]);
   try {
     return (await admin.request({ cmd: "getlivestats" })).csv.startsWith("0,");
   } finally {

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { run } from "./support/cluster.mjs";
+import { poll, run } from "./support/cluster.mjs";
 import { ResumingClient } from "./support/resuming_client.mjs";
 
 const { values: arg } = parseArgs({
@@ -16,18 +16,9 @@ const urls = ids.map((id) => `wss://10.99.0.${id}:9443/`);
 const ca = readFileSync(join(arg.dir, "ca.pem"));
 const logins = JSON.parse(readFileSync(join(arg.dir, "logins.json"), "utf8"));
 const login = (role, more) => ({ ...logins[role], role, queuetype: "distribute", ...more });
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const cable = (id, state) => run("ip", ["-n", `${arg.net}-${id}`, "link", "set", "cable", state]);
 
-async function until(fn, what) {
-  const end = Date.now() + TIMEOUT_MS;
-  for (;;) {
-    const value = await fn();
-    if (value) return value;
-    if (Date.now() > end) throw new Error(`${what}: not within ${TIMEOUT_MS} ms`);
-    await sleep(20);
-  }
-}
+const until = (fn, what) => poll(fn, what, TIMEOUT_MS, 20);
 
 async function statusOf(id) {
   const text = await run(join(arg.dir, "bin", "holdfastctl"), [

@@ -2,13 +2,13 @@
 // The disk-usage drill. A subscriber receives one message and never acknowledges it. holdfastctl bench publishes and
 // acknowledges COUNT other messages of 100 bytes. The size of each data directory is sampled every 100 ms.
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Link } from "./support/client.mjs";
-import { Cluster, run } from "./support/cluster.mjs";
+import { Cluster, ctl, run } from "./support/cluster.mjs";
 
 const { values: arg, positionals } = parseArgs({
   allowPositionals: true,
@@ -25,9 +25,6 @@ const isSmall = count < 500000;
 // preallocated one, the partly trimmed first one and a reserve of four.
 const constant = isSmall ? 4 * MIB + 16 * MIB + 7 * SEGMENT : 256 * MIB;
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
-const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
-const ctl = [join(bin, "holdfastctl"), join(bin, "src", "ctl", "holdfastctl")].find(existsSync);
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const dir = mkdtempSync(join(tmpdir(), "holdfast-bounded-"));
 const cluster = new Cluster({
   script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
@@ -67,15 +64,6 @@ function usage(path) {
   return [blocks, snapshot];
 }
 
-async function enter(role, more, onFrame = () => {}) {
-  const link = new Link({ url: cluster.info.url, ca: cluster.ca, onFrame });
-  await link.ready;
-  const { username, password } = cluster.info.logins[role];
-  const reply = await link.request({ username, password, role, queuetype: "distribute", ...more });
-  if (reply.status !== "Success.") throw new Error(`login refused: ${reply.code}`);
-  return link;
-}
-
 const largest = [];
 let samples = 0;
 function sample() {
@@ -91,8 +79,13 @@ function sample() {
 try {
   await cluster.up({ "max-messages": 1000000, ...(isSmall ? { "snapshot-min-bytes": MIB } : {}) });
   const held = [];
-  const consumer = await enter("subscriber", { capacity: 1 }, (frame) => frame.body !== undefined && held.push(frame));
-  const publisher = await enter("publisher", {});
+  const consumer = await cluster.logIn(
+    "subscriber",
+    { capacity: 1 },
+    cluster.info,
+    (frame) => frame.body !== undefined && held.push(frame),
+  );
+  const publisher = await cluster.logIn("publisher", {}, cluster.info);
   const first = await publisher.request({ body: "kept for ever", durability: 1 });
   if (first.status !== "Success.") throw new Error(JSON.stringify(first));
   while (held.length === 0) await sleep(10);

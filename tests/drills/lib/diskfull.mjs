@@ -2,25 +2,15 @@
 // The diskfull drill, whose script creates the file systems. Every confirmed message must be delivered, and none may be
 // redelivered after its ack was confirmed. Each step has additional checks.
 import { spawnSync } from "node:child_process";
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-  writeSync,
-} from "node:fs";
+import { closeSync, openSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync, writeSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { Rng } from "./support/rng.mjs";
 import { RESIDENT_BYTES, segmentCounts, segmentFiles } from "./backlog.mjs";
 import { makeBody, readBody } from "./support/body.mjs";
-import { Link } from "./support/client.mjs";
-import { Cluster, run } from "./support/cluster.mjs";
+import { Cluster, ctl, run } from "./support/cluster.mjs";
 
 const { values: arg } = parseArgs({
   options: {
@@ -33,12 +23,7 @@ const { values: arg } = parseArgs({
 });
 const { dir, seed } = arg;
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
-const ctl = [
-  process.env.HOLDFAST_BIN && join(process.env.HOLDFAST_BIN, "holdfastctl"),
-  join(process.env.HOLDFAST_BIN ?? join(root, "build"), "src", "ctl", "holdfastctl"),
-].find((p) => p && existsSync(p));
 const print = (line) => console.log(line);
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const cluster = new Cluster({
   script: process.env.QX_LOCAL_CLUSTER ?? join(root, "deploy", "local-cluster"),
   dir,
@@ -93,15 +78,6 @@ let publishing = true;
 let subscribing = true;
 let bodyBytes = 400;
 
-async function enter(role, more, node, onFrame = () => {}) {
-  const link = new Link({ url: node.url, ca: cluster.ca, onFrame });
-  await link.ready;
-  const { username, password } = cluster.info.logins[role];
-  const reply = await link.request({ username, password, role, queuetype: "distribute", ...more });
-  if (reply.status !== "Success.") throw new Error(`login refused: ${reply.code}`);
-  return link;
-}
-
 function noteConfirmed(key, durability) {
   confirmed.set(key, durability);
   if (!isRefusing && Date.now() - lastConfirmed > longestPause) {
@@ -116,7 +92,7 @@ async function publisher(i) {
   for (let n = 0; loading;) {
     let link = null;
     try {
-      link = await enter("publisher", {}, own.pick(cluster.nodes));
+      link = await cluster.logIn("publisher", {}, own.pick(cluster.nodes));
       while (loading && !link.shut) {
         if (!publishing) {
           await sleep(20);
@@ -147,7 +123,7 @@ async function subscriber(i) {
     }
     let link = null;
     try {
-      link = await enter("subscriber", { capacity: 60 }, own.pick(cluster.nodes), (frame) => {
+      link = await cluster.logIn("subscriber", { capacity: 60 }, own.pick(cluster.nodes), (frame) => {
         if (frame.body === undefined) return;
         const { k, bad } = readBody(frame.body);
         if (bad) broken++;
@@ -169,15 +145,7 @@ async function subscriber(i) {
 }
 
 // ---- Nodes and disks
-function ask(id, ...words) {
-  const socket = cluster.nodes.find((n) => String(n.id) === String(id)).socket;
-  const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], {
-    encoding: "utf8",
-    timeout: 20000,
-  });
-  return result.status === 0 ? JSON.parse(result.stdout) : null;
-}
-const status = (id) => ask(id, "cluster", "status");
+const status = (id) => cluster.ask(id, "cluster", "status");
 const nodeLog = (id) => readFileSync(join(dir, `node${id}`, "log"), "utf8");
 const pidOf = (id) => readFileSync(join(dir, `node${id}`, "pid"), "utf8");
 const fillerOf = (id) => join(dir, `node${id}`, "data", "filler");
@@ -210,7 +178,7 @@ function free(id) {
 }
 
 async function waiting() {
-  const admin = await enter("admin", {}, cluster.nodes[0]).catch(() => null);
+  const admin = await cluster.logIn("admin", {}, cluster.nodes[0]).catch(() => null);
   if (!admin) return null;
   const reply = await admin.request({ cmd: "getlivestats" }).catch(() => null);
   admin.drop("bye");
@@ -302,7 +270,7 @@ async function restartAll() {
 }
 
 async function deleteSome() {
-  const admin = await enter("admin", {}, cluster.nodes[1]);
+  const admin = await cluster.logIn("admin", {}, cluster.nodes[1]);
   const rows = (await admin.request({ cmd: "getmsgs", after: "", count: 20 })).csv.split("\n").filter(Boolean);
   let deleted = 0;
   for (const row of rows) {
@@ -428,7 +396,7 @@ async function slowLeader() {
 
 async function compareDigests() {
   await until(() => {
-    const states = cluster.ids().map((id) => ask(id, "cluster", "digest"));
+    const states = cluster.ids().map((id) => cluster.ask(id, "cluster", "digest"));
     return states.every((s) => s && s.applied_index === states[0].applied_index && s.digest === states[0].digest);
   }, "the nodes have the same state");
 }

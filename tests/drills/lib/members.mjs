@@ -15,9 +15,10 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
-import { run } from "./support/cluster.mjs";
+import { poll, run } from "./support/cluster.mjs";
 import { Load } from "./support/load.mjs";
 
 const { values: arg } = parseArgs({
@@ -36,7 +37,6 @@ const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
 const program = (directory, name) => [join(bin, name), join(bin, "src", directory, name)].find(existsSync);
 const ctl = program("ctl", "holdfastctl");
 const print = (line) => console.log(line);
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 let passed = 0;
 let failed = 0;
 function expect(isGood, what) {
@@ -45,15 +45,7 @@ function expect(isGood, what) {
   else failed++;
   return isGood;
 }
-async function until(fn, what, ms = 60000) {
-  const end = Date.now() + ms;
-  for (;;) {
-    const value = await fn();
-    if (value) return value;
-    if (Date.now() > end) throw new Error(`${what}: not within ${ms} ms`);
-    await sleep(50);
-  }
-}
+const until = (fn, what, ms = 60000) => poll(fn, what, ms, 50);
 
 // ---- Nodes, from local-cluster or added later. This program starts and stops all of them.
 const nodes = new Map(); // id -> { id, url, dir, config, socket, pid }

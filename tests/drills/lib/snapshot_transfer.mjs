@@ -6,12 +6,13 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { existsSync } from "node:fs";
 import { segmentCounts, segmentFiles } from "./backlog.mjs";
 import { Link } from "./support/client.mjs";
-import { Cluster, run } from "./support/cluster.mjs";
+import { Cluster, poll, run } from "./support/cluster.mjs";
 
 const { values: arg, positionals } = parseArgs({
   allowPositionals: true,
@@ -32,7 +33,6 @@ const WINDOW_BYTES = 32768;
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
 const ctl = [join(bin, "holdfastctl"), join(bin, "src", "ctl", "holdfastctl")].find(existsSync);
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const print = (line) => console.log(line);
 let passed = 0;
 let failed = 0;
@@ -43,15 +43,7 @@ function check(ok, what) {
   print(`  ${ok ? "ok" : "FAILED"}: ${what}`);
 }
 
-async function until(fn, what, ms = 60000 + 100 * mib) {
-  const end = Date.now() + ms;
-  for (;;) {
-    const value = await fn();
-    if (value) return value;
-    if (Date.now() > end) throw new Error(`${what}: not within ${ms} ms`);
-    await sleep(20);
-  }
-}
+const until = (fn, what, ms = 60000 + 100 * mib) => poll(fn, what, ms, 20);
 
 /** A paced publisher that connects directly to the leader and records the latency of each confirmation. */
 class Pace {

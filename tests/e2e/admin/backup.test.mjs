@@ -19,18 +19,14 @@ import {
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, root, sleep, until } from "../lib/harness.mjs";
+import { succeeds as ok } from "../lib/fixture.mjs";
+import { Cluster, program, sleep, until } from "../lib/harness.mjs";
 
-const bin = (dir, name) => {
-  const base = process.env.HOLDFAST_BIN;
-  const paths = base ? [join(base, name), join(base, "src", dir, name)] : [join(root, "build", "src", dir, name)];
-  return paths.find(existsSync);
-};
-const ctl = (...args) => spawnSync(bin("ctl", "holdfastctl"), args, { encoding: "utf8", timeout: 60000 });
+const ctl = (...args) => spawnSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", timeout: 60000 });
 /** Runs holdfastctl without blocking this process, so that the clients keep running. */
 const ctlAsync = (...args) =>
   new Promise((done) => {
-    const child = spawn(bin("ctl", "holdfastctl"), args, { stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(program("ctl", "holdfastctl"), args, { stdio: ["ignore", "pipe", "pipe"] });
     const result = { stdout: "", stderr: "" };
     child.stdout.on("data", (data) => {
       result.stdout += data;
@@ -48,10 +44,6 @@ const path = (name) => join(cluster.dir, name);
 const config = (id) => path(`node${id}/holdfast.conf`);
 const logOf = (id) => readFileSync(path(`node${id}/log`), "utf8");
 const ids = () => cluster.info.nodes.map((n) => n.id);
-const ok = (reply) => {
-  assert.equal(reply.status, "Success.", JSON.stringify(reply));
-  return reply;
-};
 
 before(
   async () => {
@@ -160,7 +152,7 @@ test("a backup that runs out of disk space reports it and leaves no file", () =>
   const line = `ulimit -f 4; trap "" XFSZ; exec "$0" "$@"`;
   const full = spawnSync(
     "bash",
-    ["-c", line, bin("ctl", "holdfastctl"), "--socket", nodeOf(leader).socket, "backup", path("big")],
+    ["-c", line, program("ctl", "holdfastctl"), "--socket", nodeOf(leader).socket, "backup", path("big")],
     { encoding: "utf8", timeout: 30000 },
   );
   assert.equal(full.status, 1);

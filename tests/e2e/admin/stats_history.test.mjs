@@ -2,6 +2,7 @@
 // although the base protocol's shortest periods are 5 and 30 minutes.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { succeeds as ok } from "../lib/fixture.mjs";
 import { Cluster, sleep, until } from "../lib/harness.mjs";
 
 const DAY_SECS = 86400;
@@ -20,10 +21,6 @@ before(
 );
 after(() => cluster?.down());
 
-const ok = (reply) => {
-  assert.equal(reply.status, "Success.", JSON.stringify(reply));
-  return reply;
-};
 const dateOf = (secs) => {
   const d = new Date(secs * 1000);
   return { year: d.getUTCFullYear(), month: d.getUTCMonth() + 1, day: d.getUTCDate() };

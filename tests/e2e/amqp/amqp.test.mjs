@@ -7,40 +7,14 @@ import { tmpdir } from "node:os";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection, askForTls } from "../lib/amqp.mjs";
-import { Cluster, until } from "../lib/harness.mjs";
+import { Cluster, createCertificate, until } from "../lib/harness.mjs";
 
 const dir = mkdtempSync(`${tmpdir()}/holdfast-amqp-`);
 const nodes = {};
 const opened = [];
 let cluster;
 
-/** Creates a certificate signed by `authority`, or a self-signed CA certificate if there is none. */
-function certificate(name, authority) {
-  const signer = authority
-    ? ["-CA", `${authority}.pem`, "-CAkey", `${authority}.key`, "-addext", "basicConstraints=CA:false"]
-    : [];
-  execFileSync(
-    "openssl",
-    [
-      "req",
-      "-x509",
-      "-newkey",
-      "ec",
-      "-pkeyopt",
-      "ec_paramgen_curve:P-256",
-      "-nodes",
-      "-subj",
-      `/CN=${name}`,
-      "-keyout",
-      `${name}.key`,
-      "-out",
-      `${name}.pem`,
-      ...signer,
-    ],
-    { cwd: dir, stdio: "pipe" },
-  );
-  return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };
-}
+const certificate = (name, authority) => createCertificate(dir, name, authority);
 
 async function findLeader(not) {
   const id = await cluster.waitLeader(not);

@@ -21,15 +21,10 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { Cluster, crc32c, root, until } from "../lib/harness.mjs";
+import { Cluster, crc32c, program, until } from "../lib/harness.mjs";
 
-const bin = (dir, name) => {
-  const base = process.env.HOLDFAST_BIN;
-  const paths = base ? [join(base, name), join(base, "src", dir, name)] : [join(root, "build", "src", dir, name)];
-  return paths.find(existsSync);
-};
-const server = bin("server", "holdfastd");
-const ctl = (...args) => spawnSync(bin("ctl", "holdfastctl"), args, { encoding: "utf8", timeout: 30000 });
+const server = program("server", "holdfastd");
+const ctl = (...args) => spawnSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", timeout: 30000 });
 
 const data = (cluster, id) => join(cluster.dir, `node${id}`, "data");
 const nodeLog = (cluster, id) => readFileSync(join(cluster.dir, `node${id}`, "log"), "utf8");

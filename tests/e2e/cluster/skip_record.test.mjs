@@ -5,7 +5,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { copyFileSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "../lib/harness.mjs";
+import { Cluster, crc32c, program, until } from "../lib/harness.mjs";
 import { EARLY, Topics, numbered } from "../lib/subscriptions.mjs";
 
 const [QUEUE_CREATE, PUBLISH, ACCESS_SET] = [3, 7, 40]; // record types
@@ -37,15 +37,6 @@ const segments = (id, dir = "") =>
 const quarantines = (id) => readdirSync(path(id, "data")).filter((name) => name.startsWith("quarantine-"));
 const summary = (records) => records.map((r) => [r.type, r.id ?? r.queue]);
 
-function crc32c(...buffers) {
-  let crc = ~0;
-  for (const byte of Buffer.concat(buffers)) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
-  }
-  return ~crc >>> 0;
-}
-
 /** Calls edit(fields, entry) on the first record of that type which contains `text`, repairs the checksums, and returns the entry's index. */
 function poison(id, type, text, edit) {
   for (const name of segments(id)) {
@@ -65,7 +56,7 @@ function poison(id, type, text, edit) {
         if (entry[record] !== type || !fields.includes(text)) continue;
         edit(fields, entry);
         file.writeUInt32LE(crc32c(entry), at + 8);
-        file.writeUInt32LE(crc32c(file.subarray(24, 32), file.subarray(at + 4, at + 48)), at);
+        file.writeUInt32LE(crc32c(Buffer.concat([file.subarray(24, 32), file.subarray(at + 4, at + 48)])), at);
         writeFileSync(path(id, "data", "log", name), file);
         return Number(file.readBigUInt64LE(at + 24));
       }
@@ -302,7 +293,7 @@ test(
     const file = readFileSync(snapshot);
     const chunk = file.subarray(4104, 4104 + file.readUInt32LE(4096));
     chunk[chunk.length - 1] ^= 1;
-    file.writeUInt32LE(crc32c(Buffer.alloc(8), chunk), 4100);
+    file.writeUInt32LE(crc32c(Buffer.concat([Buffer.alloc(8), chunk])), 4100);
     writeFileSync(snapshot, file);
     assert.match(skip(2, index, "--yes").stderr, /snapshot does not load[^]*Never use --rejoin on a majority/);
     assert.equal(skip(2, index, "--rejoin", "--yes").json.outcome, "rejoining");

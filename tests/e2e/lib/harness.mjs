@@ -60,6 +60,34 @@ export function crc32c(bytes) {
   return (crc ^ 0xffffffff) >>> 0;
 }
 
+/** Creates a certificate in `dir`, signed by `authority`, or a self-signed CA certificate if there is none. */
+export function createCertificate(dir, name, authority) {
+  const signer = authority
+    ? ["-CA", `${authority}.pem`, "-CAkey", `${authority}.key`, "-addext", "basicConstraints=CA:false"]
+    : [];
+  execFileSync(
+    "openssl",
+    [
+      "req",
+      "-x509",
+      "-newkey",
+      "ec",
+      "-pkeyopt",
+      "ec_paramgen_curve:P-256",
+      "-nodes",
+      "-subj",
+      `/CN=${name}`,
+      "-keyout",
+      `${name}.key`,
+      "-out",
+      `${name}.pem`,
+      ...signer,
+    ],
+    { cwd: dir, stdio: "pipe" },
+  );
+  return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };
+}
+
 const PORTS = 90; // The number of ports that one cluster uses.
 
 async function isFree(port) {

@@ -4,8 +4,7 @@
 // The leader changes before the revocation, so the new leader must know who holds what. With HOLDFAST_LONG=1, the test
 // opens each holding on every node, and also runs without a change of leader.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
@@ -13,7 +12,7 @@ import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, until } from "../lib/harness.mjs";
+import { Client, Cluster, createCertificate, until } from "../lib/harness.mjs";
 import { HttpConnection, httpRequest, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const IS_LONG = process.env.HOLDFAST_LONG === "1";
@@ -38,30 +37,7 @@ async function ctl(...argv) {
   }
 }
 
-function certificate(name, ca) {
-  const signer = ca ? ["-CA", `${ca}.pem`, "-CAkey", `${ca}.key`, "-addext", "basicConstraints=CA:false"] : [];
-  execFileSync(
-    "openssl",
-    [
-      "req",
-      "-x509",
-      "-newkey",
-      "ec",
-      "-pkeyopt",
-      "ec_paramgen_curve:prime256v1",
-      "-nodes",
-      "-subj",
-      `/CN=${name}`,
-      "-keyout",
-      `${name}.key`,
-      "-out",
-      `${name}.pem`,
-      ...signer,
-    ],
-    { cwd: dir, stdio: "pipe" },
-  );
-  return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };
-}
+const certificate = (name, authority) => createCertificate(dir, name, authority);
 
 async function webSocket(node, path, login) {
   const c = await Client.open(node.url + path, cluster.ca);

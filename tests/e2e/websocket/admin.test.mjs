@@ -1,8 +1,9 @@
 // Tests every administrator command of the base WebSocket protocol: its exact format and its effect on other clients.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { succeeds as ok } from "../lib/fixture.mjs";
 import { Cluster, until } from "../lib/harness.mjs";
-import { Raw, closeFrame, frame } from "../lib/raw.mjs";
+import { Raw, frame } from "../lib/raw.mjs";
 
 const UNKNOWN = "01a1c09f-62da-7000-a30b-0817c9a42e3f"; // A well-formed id that no message has.
 const DELAY = 3600;
@@ -22,10 +23,6 @@ after(() => {
   cluster?.down();
 });
 
-const ok = (reply) => {
-  assert.equal(reply.status, "Success.", JSON.stringify(reply));
-  return reply;
-};
 const ask = async (cmd, more = {}) => ok(await admin.ask({ cmd, ...more }));
 const code = async (cmd, more = {}) => (await admin.ask({ cmd, ...more })).code;
 const publish = async (body, more = {}) => ok(await publisher.ask({ body, ...more })).id;

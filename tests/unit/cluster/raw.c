@@ -1,6 +1,8 @@
 /* Implements the raw TLS client. */
 #include "raw.h"
 
+#include "base/crc32c.h"
+
 #include <assert.h>
 #include <string.h>
 #include <unistd.h>
@@ -126,7 +128,7 @@ raw_put_hello(struct bytes *out, unsigned id)
     struct bytes body = {0};
     struct frame_hello hello = raw_hello(id);
     frame_hello_put(&body, &hello);
-    frame_put(out, FRAME_HELLO, slice_of(body.data, body.size));
+    raw_put_frame(out, FRAME_HELLO, slice_of(body.data, body.size));
     bytes_fini(&body);
 }
 
@@ -141,4 +143,14 @@ raw_greet(struct raw *raw, unsigned id)
     raw_send(raw, slice_of(out.data, out.size));
     bytes_fini(&out);
     return raw_read(raw, &kind, body, &size) && kind == FRAME_HELLO;
+}
+
+void
+raw_put_frame(struct bytes *out, uint8_t kind, struct slice body)
+{
+    uint8_t header[FRAME_HEADER_BYTES];
+    uint32_t crc = frame_header_begin(header, kind, (uint32_t)body.size);
+    frame_header_end(header, crc32c(crc, body.data, body.size));
+    bytes_put(out, header, sizeof header);
+    bytes_put_slice(out, body);
 }

@@ -43,4 +43,7 @@ struct frame_hello raw_hello(unsigned id);
 /* Sends the hello of node id and returns true if the reply is a hello. */
 bool raw_greet(struct raw *raw, unsigned id);
 
+/* Appends a complete frame, with header and body, to out. */
+void raw_put_frame(struct bytes *out, uint8_t kind, struct slice body);
+
 #endif

@@ -267,6 +267,14 @@ rig_connect(struct rig *r, unsigned a, unsigned b)
     return rig_run(r, 2000, are_connected, &pair);
 }
 
+bool
+rig_start_all(struct rig *r)
+{
+    for (unsigned id = 1; id <= RIG_NODES; id++)
+        rig_start(r, id);
+    return rig_connect(r, 1, 2) && rig_connect(r, 1, 3) && rig_connect(r, 2, 3);
+}
+
 uint64_t
 rig_now_ns(void)
 {

@@ -82,6 +82,9 @@ void rig_idle(struct rig *r, uint64_t ms);
  * timeout. */
 bool rig_connect(struct rig *r, unsigned a, unsigned b);
 
+/* Starts all nodes and waits until all links are up. Returns false on timeout. */
+bool rig_start_all(struct rig *r);
+
 /* Returns true if the link from one node to the other is up. */
 bool rig_is_up(const struct rig *r, unsigned from, unsigned to);
 

@@ -176,8 +176,8 @@ START_TEST(bad_frames_of_a_member_end_its_connection)
     struct bytes out = {0};
     uint8_t header[FRAME_HEADER_BYTES];
 
-    frame_put(&out, 64, slice_from_text("fine"));
-    frame_put(&out, 64, slice_from_text("fine"));
+    raw_put_frame(&out, 64, slice_from_text("fine"));
+    raw_put_frame(&out, 64, slice_from_text("fine"));
     out.data[out.size - 1] ^= 1; /* Break the checksum. */
     expect_disconnect(slice_of(out.data, out.size), 1);
 
@@ -191,7 +191,7 @@ START_TEST(bad_frames_of_a_member_end_its_connection)
     static const uint8_t kinds[] = {FRAME_HELLO, FRAME_REFUSAL, 35, 63};
     for (size_t i = 0; i < sizeof kinds; i++) {
         bytes_clear(&out);
-        frame_put(&out, kinds[i], slice_from_text("x"));
+        raw_put_frame(&out, kinds[i], slice_from_text("x"));
         expect_disconnect(slice_of(out.data, out.size), 1);
     }
     bytes_fini(&out);
@@ -205,7 +205,7 @@ START_TEST(no_frame_is_accepted_before_the_hello)
         struct raw raw;
         struct bytes out = {0};
         ck_assert(raw_connect(&raw, &rig, 1, 3));
-        frame_put(&out, kinds[i], slice_from_text("x"));
+        raw_put_frame(&out, kinds[i], slice_from_text("x"));
         raw_send(&raw, slice_of(out.data, out.size));
         ck_assert(raw_is_ended(&raw));
         raw_close(&raw);
@@ -236,8 +236,8 @@ START_TEST(keepalives_are_answered)
     struct bytes out = {0};
     ck_assert(raw_connect(&raw, &rig, 1, 3));
     ck_assert(raw_greet(&raw, 3));
-    frame_put(&out, FRAME_KEEPALIVE, slice_of("", 0));
-    frame_put(&out, 64, slice_from_text("x"));
+    raw_put_frame(&out, FRAME_KEEPALIVE, slice_of("", 0));
+    raw_put_frame(&out, 64, slice_from_text("x"));
     for (int i = 0; i < 3; i++) {
         raw_send(&raw, slice_of(out.data, out.size));
         ck_assert(raw_read(&raw, &kind, body, &size));
@@ -259,7 +259,7 @@ START_TEST(a_newer_connection_of_a_peer_replaces_the_older)
     ck_assert(raw_connect(&new, &rig, 1, 3));
     ck_assert(raw_greet(&new, 3));
     ck_assert(raw_is_ended(&old));
-    frame_put(&out, 64, slice_from_text("x"));
+    raw_put_frame(&out, 64, slice_from_text("x"));
     raw_send(&new, slice_of(out.data, out.size));
     rig_idle(&rig, 20);
     ck_assert_uint_eq(rig.nodes[1].frames, 1);

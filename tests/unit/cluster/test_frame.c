@@ -4,6 +4,7 @@
 
 #include "cluster/frame.h"
 #include "cluster/frame_reader.h"
+#include "raw.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -33,7 +34,7 @@ example_frame(uint8_t kind, size_t size)
     struct bytes out = {0};
     for (size_t i = 0; i < size; i++)
         bytes_put_u8(&body, (uint8_t)(i * 13));
-    frame_put(&out, kind, slice_of(body.data, body.size));
+    raw_put_frame(&out, kind, slice_of(body.data, body.size));
     bytes_fini(&body);
     return out;
 }
@@ -41,7 +42,7 @@ example_frame(uint8_t kind, size_t size)
 START_TEST(an_empty_frame_has_its_documented_bytes)
 {
     struct bytes out = {0};
-    frame_put(&out, FRAME_KEEPALIVE, slice_of("", 0));
+    raw_put_frame(&out, FRAME_KEEPALIVE, slice_of("", 0));
     ck_assert_uint_eq(out.size, sizeof vector_keepalive);
     ck_assert_mem_eq(out.data, vector_keepalive, sizeof vector_keepalive);
     bytes_fini(&out);

@@ -28,16 +28,6 @@ teardown(void)
     rig_fini(&rig);
 }
 
-static void
-start_all(void)
-{
-    for (unsigned id = 1; id <= RIG_NODES; id++)
-        rig_start(&rig, id);
-    ck_assert(rig_connect(&rig, 1, 2));
-    ck_assert(rig_connect(&rig, 1, 3));
-    ck_assert(rig_connect(&rig, 2, 3));
-}
-
 /* --- Frames with known content --- */
 
 struct stream {
@@ -123,7 +113,7 @@ START_TEST(a_blocked_loop_sends_pulses_for_a_limited_time_and_keeps_its_frames_i
 {
     static const size_t sizes[] = {100, 8 << 20, 5, 40000};
     struct stream s = {&rig.nodes[2], sizes, sizeof sizes / sizeof sizes[0], 0};
-    start_all();
+    ck_assert(rig_start_all(&rig));
     struct pulse *p = cluster_pulse(rig.nodes[1].cluster);
     ck_assert_int_eq(pulse_start(p), ST_OK);
     rig.nodes[2].frame_cb = check_frame;
@@ -179,7 +169,7 @@ START_TEST(frames_of_all_sizes_arrive_in_order_and_intact)
         0,
     };
     struct stream s = {&rig.nodes[2], sizes, sizeof sizes / sizeof sizes[0], 0};
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig.nodes[2].frame_cb = check_frame;
     rig.nodes[2].ctx = &s;
     for (size_t i = 0; i < s.count; i++)
@@ -194,7 +184,7 @@ START_TEST(thousands_of_small_frames_arrive_in_order)
     enum { COUNT = 20000 };
     size_t *sizes = calloc(COUNT, sizeof *sizes);
     struct stream s = {&rig.nodes[2], sizes, COUNT, 0};
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig.nodes[2].frame_cb = check_frame;
     rig.nodes[2].ctx = &s;
     for (size_t i = 0; i < COUNT; i++) {
@@ -210,7 +200,7 @@ END_TEST
 
 START_TEST(peers_learn_the_version_of_each_other)
 {
-    start_all();
+    ck_assert(rig_start_all(&rig));
     struct cluster_peer_info info;
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 3, &info), ST_OK);
     ck_assert_uint_eq(info.version, FRAME_VERSION);
@@ -228,7 +218,7 @@ is_down_everywhere(void *ctx)
 
 START_TEST(a_stopped_peer_is_reported_refused)
 {
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig_stop(&rig, 3);
     ck_assert(rig_run(&rig, 1000, is_down_everywhere, NULL));
     ck_assert(rig.nodes[1].was_refused[3]);
@@ -242,7 +232,7 @@ END_TEST
 
 START_TEST(a_restarted_peer_is_reconnected)
 {
-    start_all();
+    ck_assert(rig_start_all(&rig));
     for (int round = 1; round <= 3; round++) {
         rig_stop(&rig, 3);
         ck_assert(rig_run(&rig, 1000, is_down_everywhere, NULL));
@@ -265,7 +255,7 @@ is_down_then_up(void *ctx)
 
 START_TEST(a_rejected_frame_closes_the_link_without_reporting_a_crash)
 {
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig.nodes[2].reply = ST_INVALID;
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("bad"));
     ck_assert(rig_run(&rig, 2000, is_down_then_up, NULL));
@@ -277,7 +267,7 @@ END_TEST
 
 START_TEST(reconnects_after_rejected_frames_back_off)
 {
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig.nodes[2].reply = ST_INVALID;
     uint64_t end = rig_now_ns() + 1500000000u;
     while (rig_now_ns() < end) {
@@ -327,7 +317,7 @@ is_queue_drained(void *ctx)
 START_TEST(a_full_queue_drops_whole_frames_only)
 {
     struct tally t = {0};
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig.nodes[2].frame_cb = count_frame;
     rig.nodes[2].ctx = &t;
     /* The peer reads nothing while the event loop is stopped, so 200 MiB overflow the

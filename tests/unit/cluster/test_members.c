@@ -21,16 +21,6 @@ teardown(void)
     rig_fini(&rig);
 }
 
-static void
-start_all(void)
-{
-    for (unsigned id = 1; id <= RIG_NODES; id++)
-        rig_start(&rig, id);
-    ck_assert(rig_connect(&rig, 1, 2));
-    ck_assert(rig_connect(&rig, 1, 3));
-    ck_assert(rig_connect(&rig, 2, 3));
-}
-
 static bool
 is_down_then_up(void *ctx)
 {
@@ -47,7 +37,7 @@ is_only_two(void *ctx)
 
 START_TEST(a_removed_member_is_disconnected_and_a_new_one_dialled)
 {
-    start_all();
+    ck_assert(rig_start_all(&rig));
     struct cluster_options options = rig_options(&rig, 1);
     struct rlog_members two = options.members;
     two.count = 2;
@@ -82,7 +72,7 @@ has_frame(void *ctx)
 START_TEST(the_sender_may_be_removed_in_the_frame_callback)
 {
     unsigned two = 2;
-    start_all();
+    ck_assert(rig_start_all(&rig));
     struct rlog_members members = {.count = 0};
     rig.nodes[2].frame_cb = change_members;
     rig.nodes[2].ctx = &members;
@@ -112,7 +102,7 @@ is_two_down(void *ctx)
 START_TEST(the_cluster_may_be_closed_in_the_frame_callback)
 {
     unsigned two = 2;
-    start_all();
+    ck_assert(rig_start_all(&rig));
     rig.nodes[2].frame_cb = close_cluster;
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("end"));
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("end"));

@@ -117,7 +117,7 @@ send_hello(const struct frame_hello *hello)
     rig_start(&rig, 1);
     ck_assert(raw_connect(&raw, &rig, 1, 3));
     frame_hello_put(&body, hello);
-    frame_put(&out, FRAME_HELLO, slice_of(body.data, body.size));
+    raw_put_frame(&out, FRAME_HELLO, slice_of(body.data, body.size));
     raw_send(&raw, slice_of(out.data, out.size));
     bytes_fini(&body);
     bytes_fini(&out);

@@ -2,7 +2,7 @@
 #ifndef HF_TESTS_UNIT_METRICS_SUITES_H
 #define HF_TESTS_UNIT_METRICS_SUITES_H
 
-#include "tests/unit/protocol/helpers.h"
+#include "tests/unit/helpers.h"
 
 Suite *metrics_suite(void);
 Suite *suite_prometheus(void);

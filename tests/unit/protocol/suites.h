@@ -2,7 +2,7 @@
 #ifndef HF_TESTS_UNIT_PROTOCOL_SUITES_H
 #define HF_TESTS_UNIT_PROTOCOL_SUITES_H
 
-#include "tests/unit/protocol/helpers.h"
+#include "tests/unit/helpers.h"
 
 Suite *suite_output(void);
 

@@ -5,6 +5,7 @@ import { createWriteStream, mkdirSync, readFileSync, writeFileSync } from "node:
 import { performance } from "node:perf_hooks";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Rng } from "./rng.mjs";
 import { segmentCounts } from "../backlog.mjs";
@@ -46,7 +47,6 @@ const { values: arg } = parseArgs({
 });
 
 const print = (line) => console.log(line);
-const sleep = (ms) => new Promise((r) => setTimeout(r, ms));
 const pair = (text) => text.split(",").map(Number);
 const checkOptions = { power: arg.power, maxGapMs: Number(arg["max-gap-ms"]) };
 

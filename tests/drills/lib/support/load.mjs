@@ -1,9 +1,8 @@
 // Generates load, and records the confirmed messages, the received messages and the longest pause in publishing.
+import { setTimeout as sleep } from "node:timers/promises";
 import { Rng } from "./rng.mjs";
 import { makeBody, readBody } from "./body.mjs";
 import { Link } from "./client.mjs";
-
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
 export class Load {
   // nodes() returns the nodes that clients may connect to. logins are the queue's credentials. A connection is closed

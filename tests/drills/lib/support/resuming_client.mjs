@@ -1,12 +1,12 @@
 // A client that handles an unresponsive node as holdfast-protocol(7) recommends. It pings an idle connection, closes it
 // if no reply arrives, tries the other nodes, and resumes its session if it has received a message.
+import { setTimeout as sleep } from "node:timers/promises";
 import { WebSocket } from "../../../e2e/lib/ws.mjs";
 
 const QUIET_MS = 2000; // The idle time before a ping.
 const DEAD_MS = 2000; // The time limit for a reply to the ping.
 const REFUSED_MS = 5000; // How long to retry a resume that fails with error 109.
 const PAUSE_MS = 500;
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
 export class ResumingClient {
   #going = true;

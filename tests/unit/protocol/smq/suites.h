@@ -2,7 +2,7 @@
 #ifndef HF_TESTS_UNIT_PROTOCOL_SMQ_SUITES_H
 #define HF_TESTS_UNIT_PROTOCOL_SMQ_SUITES_H
 
-#include "tests/unit/protocol/helpers.h"
+#include "tests/unit/helpers.h"
 
 Suite *suite_clients(void);
 Suite *suite_message(void);

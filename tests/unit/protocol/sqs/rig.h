@@ -5,7 +5,7 @@
 
 #include "protocol/http/server.h"
 
-#include "tests/unit/protocol/helpers.h"
+#include "tests/unit/helpers.h"
 #include "tests/unit/protocol/sqs/core.h"
 
 #define RIG_TIMESTAMP "20261217T122500Z" /* The initial wall-clock time. */

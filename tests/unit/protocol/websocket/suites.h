@@ -4,7 +4,7 @@
 
 #include "protocol/websocket/request.h"
 #include "rpc/rpc.h"
-#include "tests/unit/protocol/helpers.h"
+#include "tests/unit/helpers.h"
 
 Suite *suite_http_host(void);
 Suite *suite_http(void);

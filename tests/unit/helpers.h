@@ -1,6 +1,6 @@
-/* Helpers that the protocol tests share. */
-#ifndef HF_TESTS_UNIT_PROTOCOL_HELPERS_H
-#define HF_TESTS_UNIT_PROTOCOL_HELPERS_H
+/* Helpers that several unit test programs share. */
+#ifndef HF_TESTS_UNIT_HELPERS_H
+#define HF_TESTS_UNIT_HELPERS_H
 
 #include "base/bytes.h"
 #include "base/limits.h"
