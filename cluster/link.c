@@ -224,10 +224,8 @@ watch(struct peer_link *l)
     if (events == l->watched)
         return;
     l->watched = events;
-    if (uv_poll_start(&l->poll, events, on_poll) != 0) {
-        l->end.was_local = true;
+    if (uv_poll_start(&l->poll, events, on_poll) != 0)
         finish(l, ST_IO, "poll failed");
-    }
 }
 
 static void
@@ -374,7 +372,6 @@ step_read(struct peer_link *l)
     } else if (status == ST_CLOSED || status == ST_INVALID) {
         finish_tls(l, status);
     } else {
-        l->end.was_local = status == ST_NOMEM;
         finish(l, status, "bad frame: %s", status_name(status));
     }
     if (l->state == LINK_OPEN && !l->is_dialled && l->tls_io.received_bytes != received_before)
@@ -412,7 +409,6 @@ step_connect(struct peer_link *l)
     } else if (l->o.is_probe) {
         finish(l, ST_OK, "the port accepts connections");
     } else if (cluster_tls_session(l->o.tls, l->fd, true, &l->pace, &l->ssl) != ST_OK) {
-        l->end.was_local = true;
         finish(l, ST_NOMEM, "out of memory for TLS");
     } else {
         set_state(l, LINK_HANDSHAKE);
@@ -516,8 +512,6 @@ link_dial(const struct link_options *options,
         return ST_OK;
     *ret_end = (struct link_end){.status = status};
     ret_end->was_refused = error == ECONNREFUSED;
-    ret_end->was_local =
-        error == 0 || error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS;
     snprintf(ret_end->text, sizeof ret_end->text, "%s",
              error == 0 ? "out of memory" : strerror(error));
     return status;

@@ -43,8 +43,6 @@ struct link_end {
     enum status status;
     bool was_refused; /* True if connect failed with ECONNREFUSED. */
     bool was_reset;   /* True if the other side closed or reset the connection. */
-    /* True if the cause was local, such as a lack of descriptors or memory. */
-    bool was_local;
     /* The refusal that the peer sent instead of its hello. */
     enum frame_refusal refusal;
     char text[TLS_REASON_MAX]; /* A description for the log. */

@@ -109,7 +109,6 @@ struct rlog_peer {
     bool must_rewind;
     uint64_t sent_ms; /* The time of the last AppendEntries frame. */
     uint64_t progress_ms;
-    uint64_t commit_sent;
     /* The send time of the newest AppendEntries to which the peer has replied. */
     uint64_t heard_ms;
     uint64_t margin_ms; /* The margin of the peer's suspicion time, as it last reported. */

@@ -48,7 +48,6 @@ rlog_reset_cursors(struct rlog *r)
         p->heard_ms = p->margin_ms = 0;
         p->has_reported = p->is_full = p->is_slow = p->is_busy = false;
         p->lag_index = p->lag_ms = 0;
-        p->commit_sent = 0;
         p->progress_ms = r->now_ms;
     }
 }
@@ -74,7 +73,6 @@ send_append(struct rlog *r,
     bytes_clear(&r->header);
     rlog_wire_put_append(&r->header, &m, r->now_ms, entries, count);
     p->sent_ms = r->now_ms;
-    p->commit_sent = m.leader_commit;
     rlog_send_frame(r, p->id, RLOG_FRAME_APPEND, entries, count);
 }
 

@@ -160,15 +160,6 @@ queue_cache_find(struct queue_cache *d, struct slice name)
     return q;
 }
 
-struct cached_queue *
-queue_cache_find_number(struct queue_cache *d, uint64_t number)
-{
-    (void)pthread_mutex_lock(&d->lock);
-    struct cached_queue *q = get(by_number(d, number));
-    (void)pthread_mutex_unlock(&d->lock);
-    return q;
-}
-
 /* No bytes stay unreported, because this function adds them before it reads is_busy, and the
  * report clears is_busy before it takes them. */
 void

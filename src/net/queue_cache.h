@@ -67,8 +67,6 @@ void queue_cache_remove(struct queue_cache *d, uint64_t number);
  * the topic with this plain name, or NULL. Any thread. */
 struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
 
-/* Returns a new reference to the queue with this id, or NULL. Any thread. */
-struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint64_t number);
 void queue_cache_put(struct cached_queue *q); /* Releases a reference. Accepts NULL. */
 
 /* Adds socket bytes to a queue's traffic. Any thread. */

@@ -180,7 +180,6 @@ struct replica_status {
      * leadership (P3 in the file comment). */
     bool is_serving;
     bool is_fenced;
-    uint64_t digest_index;
     uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
     uint64_t snapshots_failed; /* Snapshots that failed for lack of disk space. */
     /* A value that grows with the bytes that the running snapshot has encoded, or 0 if

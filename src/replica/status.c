@@ -11,7 +11,6 @@ replica_get_status(const struct replica *r, struct replica_status *ret_status)
     ret_status->is_serving = r->phase == PHASE_LEADING && !r->is_fenced;
     ret_status->gateway = *gateway_status(r->gateway);
     ret_status->is_fenced = r->is_fenced;
-    ret_status->digest_index = r->state->applied;
     ret_status->snapshots_total = r->snapshotter.snapshots_total;
     ret_status->snapshots_failed = r->snapshots_failed;
     ret_status->snapshot_bytes = r->snapshotter.snapshot != NULL ? r->snapshotter.bytes + 1 : 0;

@@ -353,13 +353,13 @@ route_admit(const struct broker *b,
                        (code == FAILURE_QUEUE_FULL || code == FAILURE_LENGTH_LIMIT ||
                         code == publish_check_length(b, lq, publish));
         if (is_full)
-            return (struct route_result){SEND_OVERFLOWED, overflow_code(lq->queue, code), false};
-        return (struct route_result){SEND_FAILED, code, false};
+            return (struct route_result){SEND_OVERFLOWED, overflow_code(lq->queue, code)};
+        return (struct route_result){SEND_FAILED, code};
     }
     bool has_copies = !is_exchange || r->latest.copies > 0 || r->latest.is_awaited;
     if (is_exchange && r->latest.full_code != 0)
-        return (struct route_result){SEND_OVERFLOWED, r->latest.full_code, has_copies};
-    return (struct route_result){has_copies ? SEND_STORED : SEND_UNROUTABLE, 0, has_copies};
+        return (struct route_result){SEND_OVERFLOWED, r->latest.full_code};
+    return (struct route_result){has_copies ? SEND_STORED : SEND_UNROUTABLE, 0};
 }
 
 /* --- The latest route --- */

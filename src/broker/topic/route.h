@@ -41,7 +41,6 @@ struct route_options {
 struct route_result {
     enum send_result result; /* Never SEND_SKIPPED. */
     unsigned code;           /* The error code for SEND_OVERFLOWED and SEND_FAILED. */
-    bool has_copies;         /* True if publish_message() would store the message. */
 };
 
 /* Works like publish_check_capacity() with options. lq is any queue or topic. To store the message,

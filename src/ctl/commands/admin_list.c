@@ -77,7 +77,6 @@ struct listing {
     struct bytes json;
     struct json_writer w;
     struct grid grid;
-    uint64_t rows;
     /* If not NULL, only dead letters with this failure text are listed (mask_matches()). */
     const char *text;
     struct left_behind left_behind;
@@ -164,7 +163,6 @@ listing_put(struct listing *l, struct slice line)
         at = comma != NULL ? comma + 1 : end;
     }
     json_object_end(&l->w);
-    l->rows++;
 }
 
 /* Returns true if l->text is NULL, or matches the failure text in the last cell of the
