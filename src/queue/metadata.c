@@ -1,10 +1,24 @@
 /* Validates, replaces and loads the metadata of queues and topics. */
 #include "queue/metadata.h"
 
+#include "base/minmax.h"
 #include "base/text/text.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/bookmark.h"
 #include "queue/undo_records.h"
+
+/* Returns the bytes of an entry that do not count towards the size limit. A grant does not count,
+ * because the broker must be able to set or suspend it even in an imported map that is full. */
+static size_t
+exempt_bytes(const struct metadata_entry *entry)
+{
+    if (entry->kind != METADATA_ATTRIBUTE ||
+        !(slice_equal_text(entry->name, METADATA_GRANTOR) ||
+          slice_equal_text(entry->name, METADATA_DENIED_GRANTOR)))
+        return 0;
+    return METADATA_ENTRY_HEADER_BYTES + entry->name.size +
+           min_u64(entry->value.size, METADATA_GRANT_BYTES);
+}
 
 bool
 metadata_is_valid(struct slice map)
@@ -12,14 +26,15 @@ metadata_is_valid(struct slice map)
     struct reader r = reader_of(map);
     struct metadata_entry previous = {.kind = METADATA_ATTRIBUTE};
     struct metadata_entry entry;
+    size_t max_bytes = METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES;
     while (metadata_next(&r, &entry)) {
         if (metadata_compare(&previous, &entry) >= 0 || !utf8_is_valid(entry.name) ||
             !utf8_is_valid(entry.value))
             return false;
         previous = entry;
+        max_bytes += exempt_bytes(&entry);
     }
-    return reader_done(&r) && map.size <= METADATA_BYTES + METADATA_GRANT_BYTES +
-                                              METADATA_LEFT_IN_BYTES + bookmarks_entry_bytes(map);
+    return reader_done(&r) && map.size <= max_bytes + bookmarks_entry_bytes(map);
 }
 
 void
