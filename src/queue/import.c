@@ -262,6 +262,14 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
     end_frame(out, start);
 }
 
+/* Walks by message id start after the zero id. The random bits do not count, because a copy can
+ * get other ones. */
+static bool
+is_message_id(const struct uuid *id)
+{
+    return get_u64(id->b) != 0;
+}
+
 /* Decodes an IMPORT_MESSAGE frame, and returns false if it is invalid. A corrupt body
  * is accepted only if the message was dead-lettered as corrupt (DEAD_DAMAGED). The
  * delivery count must be at most INT32_MAX, so that later deliveries cannot overflow
@@ -276,7 +284,7 @@ get_message(struct reader *r, struct import_frame *frame)
     return !r->bad && frame->message.queue < 2 &&
            stored_message_decode(read_slice(r, reader_left(r)), frame->message.segment, stored) ==
                ST_OK &&
-           stored->message.deliveries <= INT32_MAX &&
+           is_message_id(&stored->message.id) && stored->message.deliveries <= INT32_MAX &&
            (stored->message.dead_reason == DEAD_DAMAGED || stored_message_is_intact(stored));
 }
 
@@ -285,6 +293,7 @@ get_archived(struct reader *r, struct record_publish *publish)
 {
     struct slice rest = read_slice(r, reader_left(r));
     return topic_read_message(&rest, publish) == ST_OK && rest.size == 0 &&
+           (is_message_id(&publish->id) || topic_is_placeholder(publish)) &&
            publish->envelope.size > 0 && record_publish_is_intact(publish);
 }
 

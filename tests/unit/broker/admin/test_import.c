@@ -134,11 +134,11 @@ put_message(struct message m)
     put_message_in(&queue.frames, (struct import_frame){.type = IMPORT_MESSAGE}, m);
 }
 
-START_TEST(a_delivery_count_that_could_overflow_is_rejected)
+START_TEST(a_huge_delivery_count_or_a_zero_id_is_rejected)
 {
     begin(&queue, 1);
-    put_message((struct message){
-        .id = past_id(1), .deliveries = UINT32_MAX, .delivery.deliveries_before = 1});
+    struct message m = {.id = past_id(1), .deliveries = ~0u, .delivery.deliveries_before = 1};
+    put_message(_i == 0 ? m : (struct message){.id = {{0}}});
     ck_assert_uint_eq(send_frames(&queue), FAILURE_IMPORT_DATA);
 }
 END_TEST
@@ -993,7 +993,7 @@ suite_import(void)
     TCase *tc = tcase_create("import");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, a_delivery_count_that_could_overflow_is_rejected);
+    tcase_add_loop_test(tc, a_huge_delivery_count_or_a_zero_id_is_rejected, 0, 2);
     tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
     tcase_add_loop_test(tc, an_import_adds_the_time_lag_up_to_the_age_of_the_backup, 0, 2);
     tcase_add_test(tc, a_replay_allows_for_the_time_lag_of_an_imported_archive);
