@@ -356,11 +356,13 @@ deliver(struct disk *d, struct rlog *r, const struct disk_done *done, uint64_t n
 {
     switch (done->kind) {
     case DONE_WRITTEN:
+        d->written_position = done->position;
         rlog_on_written(r, done->position, now_ms);
         break;
     case DONE_SYNCED:
         if (done->position > d->synced_position)
             d->synced_position = done->position;
+        disk_remove_trimmed(d);
         histogram_observe(&d->syncs, done->micros);
         rlog_on_synced(r, done->position, now_ms);
         break;

@@ -224,6 +224,10 @@ struct disk {
      * 2^64. */
     uint64_t number_base;
     uint64_t synced_position;
+    uint64_t written_position;
+    /* The segments before trim_segment are deleted when trim_position is synced. */
+    uint64_t trim_segment;
+    uint64_t trim_position;
     int read_fd;
     uint64_t read_segment;
 
@@ -587,6 +591,9 @@ void disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t b
 
 /* Requests the creation of segment d->next_segment from the background thread. */
 void disk_prepare_next(struct disk *d);
+
+/* Requests the deletion of the trimmed segments, unless it must wait for an fsync. */
+void disk_remove_trimmed(struct disk *d);
 
 /* Records the disk location of an entry and makes it the last entry of the log. `index`
  * must be from d->first to d->last + 1. */

@@ -153,15 +153,12 @@ op_sync(void *ctx)
     disk_post(&d->writer, job);
 }
 
-static void
-op_trim(void *ctx, uint64_t keep_first)
+void
+disk_remove_trimmed(struct disk *d)
 {
-    struct disk *d = ctx;
-    uint64_t keep = d->segments[d->segment_count - 1].number;
-    assert(keep_first >= d->first && keep_first <= d->last + 1);
-    d->first = keep_first;
-    if (d->first <= d->last)
-        keep = d->locations[d->first & d->locations_mask].segment;
+    uint64_t keep = d->trim_segment;
+    if (d->synced_position < d->trim_position || d->segments[0].number >= keep)
+        return;
     size_t gone = 0;
     for (; d->segments[gone].number < keep; gone++) {
         struct disk_job *job = disk_job_new(JOB_REMOVE_SEGMENT, 0);
@@ -172,6 +169,23 @@ op_trim(void *ctx, uint64_t keep_first)
     memmove(d->segments, d->segments + gone, d->segment_count * sizeof *d->segments);
     if (d->read_segment < keep)
         disk_forget_fds(d);
+}
+
+/* A snapshot can cover entries that are written but not synced. If a power failure took them after
+ * the older segments were deleted, the rest of the log would look corrupt. The deletion does not
+ * wait for unwritten records, because they may need its space. */
+static void
+op_trim(void *ctx, uint64_t keep_first)
+{
+    struct disk *d = ctx;
+    assert(keep_first >= d->first && keep_first <= d->last + 1);
+    d->first = keep_first;
+    d->trim_segment = d->first <= d->last ? d->locations[d->first & d->locations_mask].segment
+                                          : d->segments[d->segment_count - 1].number;
+    d->trim_position = d->written_position;
+    disk_remove_trimmed(d);
+    if (d->segments[0].number < d->trim_segment)
+        op_sync(d);
 }
 
 /* ---- Snapshots ---- */

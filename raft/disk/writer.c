@@ -505,8 +505,10 @@ run_waiting(struct writer *w, bool is_idle)
     }
     /* Do not retry the flush while a job waits for disk space. If the retry succeeded,
      * nothing would wake this thread to run the waiting job. */
-    if ((w->first != NULL && w->is_stuck) || !flush(w))
+    if ((w->first != NULL && w->is_stuck) || !flush(w)) {
+        request_sync(w); /* Trimmed segments free their space only after an fsync. */
         return;
+    }
     if (w->wanted > w->synced && (w->is_quitting || is_own_sync_best(w)))
         sync_segment(w);
     else if (w->wanted > w->synced)

@@ -515,6 +515,37 @@ START_TEST(a_replacement_from_a_lower_index_does_not_hide_lost_segments)
 }
 END_TEST
 
+/* In case 1, the lost records replace entries from before the start of their segment. */
+START_TEST(a_power_cut_after_a_trim_leaves_a_valid_log)
+{
+    char name[64];
+    size_t size;
+    append(2, 1, 1, 10, 1);
+    restart(); /* Entry 12 begins a segment. */
+    uint64_t index = _i == 0 ? 13 : 8;
+    append(2, 11, 2, 2, _i == 0 ? index : 1);
+    if (_i == 1)
+        append(3, 5, 2, 3, index);
+    diskrig_await(&g, g.applied == index);
+    diskrig_snapshot(&g, 100);
+    ck_assert(diskrig_name(&g, "log", 1, name));
+    disk_rlog(g.disk)->ops->trim(g.disk, index);
+    diskrig_await(&g, !diskrig_exists(&g, name));
+    bool is_synced = g.disk->synced_position == g.disk->position;
+    diskrig_close(&g, false);
+    ck_assert(diskrig_name(&g, "log", 0, name));
+    uint8_t *bytes = diskrig_read(&g, name, &size);
+    size_t lost_at = SEGMENT_HEADER_BYTES + (_i == 0 ? DISK_RECORD_HEADER_BYTES : record_bytes(4));
+    if (!is_synced)
+        memset(bytes + lost_at, 0, size - lost_at);
+    diskrig_write(&g, name, bytes, size);
+    mem_free(bytes);
+    snprintf(g.boot_id, sizeof g.boot_id, "boot-2");
+    ck_assert_msg(diskrig_open(&g) == ST_OK, "%s", g.error.text);
+    ck_assert_uint_eq(status().last_index, index);
+}
+END_TEST
+
 Suite *
 suite_disk_install(void)
 {
@@ -537,6 +568,7 @@ suite_disk_install(void)
     tcase_add_test(t, an_install_also_deletes_trimmed_segments_that_still_exist);
     tcase_add_test(t, damage_to_the_only_record_after_an_install_is_detected);
     tcase_add_test(t, a_replacement_from_a_lower_index_does_not_hide_lost_segments);
+    tcase_add_loop_test(t, a_power_cut_after_a_trim_leaves_a_valid_log, 0, 2);
     suite_add_tcase(s, t);
     return s;
 }
