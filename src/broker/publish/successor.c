@@ -6,6 +6,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
+#include "broker/topic/fanout.h"
 #include "broker/topic/overflow.h"
 #include "broker/topic/route.h"
 #include "encoding/amqp091_death.h"
@@ -23,6 +24,9 @@
 #define BLOCK_MAX_BYTES   131000
 /* Forwarding may overdraw a rate quota by this time, so that publishers cannot starve it. */
 #define OVERDRAFT_MS      500
+/* Each round of a retry loop logs the body again, so on a full disk it takes at least this time. The
+ * loop must not stop, because a retry that succeeds frees space. */
+#define FULL_ROUND_MS     1000
 
 /* The values of `reason` in x-death. Dead letters with other reasons are not forwarded. */
 static const char *const REASONS[DEAD_REASONS] = {
@@ -123,7 +127,8 @@ route(const struct successor *s, struct survey *v, bool is_for_progress)
     if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
         return r;
     add_subscriptions(v, s->to);
-    if (v->destinations == 0 && overflow_archive_max_bytes(v->b, s->to->queue) == 0)
+    if (v->destinations == 0 && s->to->queue->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
+        !fanout_is_awaited(v->b, s->to->queue, &s->publish))
         r.result = SEND_UNROUTABLE;
     return r;
 }
@@ -243,8 +248,10 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
         target.key = old.routing_key;
     if (target.key.size > AMQP091_SHORT_BYTES || !find_target(b, q, &target, ret))
         return SUCCESSOR_UNROUTABLE;
+    bool is_early =
+        b->is_full && m->dead_reason == DEAD_NACK && b->clock.time_ms - m->dead_ms < FULL_ROUND_MS;
     if (queue_is_fenced(ret->to->queue) ||
-        (old.is_forwarded && publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS))
+        (old.is_forwarded && (is_early || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);

@@ -125,6 +125,37 @@ must_reject_delay(const struct broker *b,
            !name_is_subscriber(sub->fields.queue);
 }
 
+static struct message_source
+source_of(const struct broker *b,
+          const struct blob *body,
+          struct message_fields fields,
+          const struct labels *labels)
+{
+    fields.body_size = body->size - fields.key_size - fields.attributes_size;
+    fields.received_ms = b->clock.time_ms;
+    return message_source_of(body->data, &fields, labels);
+}
+
+bool
+fanout_is_awaited(const struct broker *b,
+                  const struct queue *topic,
+                  const struct publish_fields *publish)
+{
+    const struct topic *t = topic->topic;
+    const struct labels labels = publish_labels(publish);
+    struct filter_view view;
+    bool is_awaited = false;
+    filter_view_init(&view, source_of(b, publish->body, publish->fields, &labels));
+    for (uint32_t i = 0; i < t->subscription_count && !is_awaited; i++) {
+        struct subscription *sub = t->subscriptions[i];
+        is_awaited = sub->fields.position.is_behind &&
+                     (t->filter_slots[i] == TOPIC_UNFILTERED || matches_filter(b, sub, &view));
+    }
+    work_charge(b, view.steps + WORK_VISIT_STEPS * t->subscription_count);
+    filter_view_fini(&view);
+    return is_awaited;
+}
+
 /* Evaluates a message against the filter of each subscription that could receive or reject it
  * now, and stores the results in lq->matches. Returns the work for which the publisher
  * pays, in the steps of filter/view.h. A value above FILTER_STEPS_MAX means that the
@@ -137,11 +168,8 @@ match_filters(const struct broker *b,
               const struct labels *labels)
 {
     const struct topic *t = lq->queue->topic;
-    struct message_fields fields = *requested;
     struct filter_view view;
-    fields.body_size = body->size - fields.key_size - fields.attributes_size;
-    fields.received_ms = b->clock.time_ms;
-    filter_view_init(&view, message_source_of(body->data, &fields, labels));
+    filter_view_init(&view, source_of(b, body, *requested, labels));
     if (lq->matches == NULL)
         lq->matches = mem_alloc(MATCHES_BYTES);
     memset(lq->matches, 0, MATCHES_BYTES);
@@ -150,7 +178,7 @@ match_filters(const struct broker *b,
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
             continue;
         prefetch_after(t, i);
-        if (sub->fields.position.is_behind && !must_reject_delay(b, sub, &fields))
+        if (sub->fields.position.is_behind && !must_reject_delay(b, sub, requested))
             continue;
         if (matches_filter(b, sub, &view) && !subscriber_rejects_publisher(b, sub))
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);

@@ -30,6 +30,10 @@ struct memory_charge fanout_charge(const struct broker *b,
                                    const struct leader_queue *lq,
                                    const struct publish_fields *publish,
                                    struct memory_charge charge);
+/* Returns true if a subscription of the ordinary topic that is behind may select the message. */
+bool fanout_is_awaited(const struct broker *b,
+                       const struct queue *topic,
+                       const struct publish_fields *publish);
 /* Publishes a message to a topic, and assigns its delivery order, envelope (queue/topic/envelope.h)
  * and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full
  * queues are first marked as behind, so that they catch up from the archive later. The caller must

@@ -714,6 +714,39 @@ START_TEST(a_dead_letter_stays_if_its_successor_would_expire_during_a_delay)
 }
 END_TEST
 
+START_TEST(a_dead_letter_enters_an_overflow_only_if_a_subscription_will_read_it)
+{
+    struct queue_spec spec;
+    struct binding_spec binding = routed_binding("x", "demo", "wanted");
+    begin(0, 0, KEY_MODE_NONE);
+    world_spec(&spec, "x");
+    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    ck_assert_uint_eq(exchange_bind(w.b, &binding), 0);
+    pause_binding("topics/x", "demo", true);
+    declare(expiring("q", "x", _i == 0 ? "wanted" : "other", 0));
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("q")->counts.dead, _i == 0 ? 0 : 1);
+    ck_assert_uint_eq(queue_lag(w.state, demo()), _i == 0 ? 1 : 0);
+}
+END_TEST
+
+START_TEST(a_reject_loop_makes_one_round_per_second_on_a_full_disk)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", "", "work"));
+    send_to("", "work", 1);
+    broker_set_disk_space(w.b, false);
+    for (unsigned ms = 0; ms < 3000; ms += 10) {
+        if (waiting_first(named("work")) != NULL)
+            dead_letter(waiting_first(named("work")), DEAD_NACK);
+        tick(10);
+    }
+    ck_assert_uint_eq(named("work")->ledger.entered, 4);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -751,6 +784,9 @@ suite_forward(void)
         c, a_revocation_suspends_until_the_permission_returns_or_another_key_declares, 0, 2);
     tcase_add_test(c, a_delay_queue_on_disk_is_read_once_and_forwarded_in_order);
     tcase_add_test(c, a_dead_letter_stays_if_its_successor_would_expire_during_a_delay);
+    tcase_add_loop_test(c, a_dead_letter_enters_an_overflow_only_if_a_subscription_will_read_it, 0,
+                        2);
+    tcase_add_test(c, a_reject_loop_makes_one_round_per_second_on_a_full_disk);
     suite_add_tcase(s, c);
     return s;
 }
