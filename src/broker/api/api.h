@@ -61,9 +61,6 @@ void api_topic(struct broker *b, const struct queue *topic, struct api_request *
 /* Creates, changes, describes, deletes or lists subscriptions. `topic` is the topic that the
  * request names, or NULL. */
 void api_subscription(struct broker *b, const struct queue *topic, struct api_request *request);
-/* Returns the first topic whose plain name sorts at or after `name`, or NULL. If `strictly` is
- * true, skips an exact match. state_queue_next() returns the following topics, and then queues. */
-const struct queue *api_topic_from(const struct broker *b, struct slice name, bool strictly);
 /* Converts a status from broker/admin/operate.c to an error code for clients. */
 unsigned api_code_of(enum status status);
 /* Calls api_reply() with required_batch if `code` is 0, and otherwise api_refuse(). */

@@ -20,6 +20,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/grants.h"
+#include "broker/tenant/name_walk.h"
 #include "broker/topic/exchanges.h"
 #include "broker/topic/rewind.h"
 #include "broker/topic/topics.h"
@@ -272,6 +273,18 @@ describe(const struct broker *b, const struct subscription *sub, struct api_requ
     return 0;
 }
 
+static void
+add_row(const struct subscription *sub, uint32_t *left, struct api_request *request)
+{
+    request->has_more = *left == 0;
+    if (request->has_more)
+        return;
+    (*left)--;
+    struct api_subscription row = description_of(sub);
+    row.policy = row.redrive_policy = row.replay_policy = slice_of(NULL, 0);
+    api_subscription_put(&request->names, &row);
+}
+
 /* Adds the subscriptions of one topic whose queue names sort after `after` to the reply. *left
  * is the number of subscriptions that still fit in the page. */
 static void
@@ -288,16 +301,71 @@ list_topic(const struct broker *b,
     for (uint32_t i = topic_subscription_from(t, after, true); i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         work_charge(b, WORK_VISIT_STEPS);
-        if (!sees_all && !allows(b, request, sub->fields.queue, ACCESS_ANY))
-            continue;
-        request->has_more = *left == 0;
+        if (sees_all || allows(b, request, sub->fields.queue, ACCESS_ANY))
+            add_row(sub, left, request);
         if (request->has_more)
             return;
-        (*left)--;
-        struct api_subscription description = description_of(sub);
-        description.policy = description.redrive_policy = description.replay_policy =
-            slice_of(NULL, 0);
-        api_subscription_put(&request->names, &description);
+    }
+}
+
+/* Ends the page if the turn is over, and then returns true. The last row is `position`, which lacks
+ * either the topic or the queue. The client must be allowed to see its other name. */
+static bool
+pause_list(const struct broker *b, struct api_subscription position, struct api_request *request)
+{
+    request->has_more = !work_may_continue(b);
+    if (request->has_more)
+        api_subscription_put(&request->names, &position);
+    return request->has_more;
+}
+
+/* Lists the subscriptions of the visible topics, starting in the one with the stored name `from`. */
+static void
+list_by_topics(const struct broker *b,
+               struct slice from,
+               struct slice after,
+               uint32_t *left,
+               struct api_request *request)
+{
+    struct name_walk walk = {.broker = b,
+                             .prefix = slice_from_text(TOPIC_NAME_PREFIX),
+                             .viewer = request->viewer,
+                             .permissions = ACCESS_TO_SEE,
+                             .at = {.name = from}};
+    while (!request->has_more && name_walk_next(&walk)) {
+        const struct api_subscription position = {.topic = name_plain(walk.at.name)};
+        work_charge(b, WORK_VISIT_STEPS);
+        if (slice_equal(walk.at.name, from))
+            list_topic(b, walk.at.queue, after, left, request);
+        else if (!pause_list(b, position, request))
+            list_topic(b, walk.at.queue, slice_of(NULL, 0), left, request);
+    }
+}
+
+/* Lists the subscriptions of visible queues to hidden topics. */
+static void
+list_by_queues(const struct broker *b,
+               struct name_entry after,
+               uint32_t *left,
+               struct api_request *request)
+{
+    struct name_walk walk = {.broker = b,
+                             .index = NAMES_OF_SUBSCRIPTIONS,
+                             .viewer = request->viewer,
+                             .permissions = ACCESS_ANY,
+                             .omits_topics = true,
+                             .at = after};
+    while (request->viewer != NULL && !request->has_more && name_walk_next(&walk)) {
+        const struct subscription *sub = walk.at.subscription;
+        work_charge(b, WORK_VISIT_STEPS);
+        if (!slice_equal(walk.at.name, after.name) &&
+            pause_list(b, (struct api_subscription){.queue = walk.at.name}, request))
+            return;
+        after = walk.at;
+        if (!topic_is_exchange(sub->topic) &&
+            !allows_topic(b, request, sub->topic, ACCESS_TO_SEE) &&
+            allows(b, request, sub->fields.queue, ACCESS_ANY))
+            add_row(sub, left, request);
     }
 }
 
@@ -319,12 +387,21 @@ list(const struct broker *b,
         list_topic(b, topic, after->queue, &left, request);
         return 0;
     }
-    for (const struct queue *q = api_topic_from(b, after->topic, false);
-         q != NULL && q->topic != NULL && !request->has_more; q = state_queue_next(q)) {
-        work_charge(b, WORK_VISIT_STEPS);
-        bool is_begun = slice_equal(name_plain(slice_from_text(q->name)), after->topic);
-        list_topic(b, q, is_begun ? after->queue : slice_of(NULL, 0), &left, request);
+    char stored[STORED_NAME_BYTES + 1];
+    struct slice from = name_of_topic(after->topic, stored);
+    struct name_entry at = {.part = 0};
+    if (after->queue.size == 0 ||
+        (after->topic.size > 0 && allows(b, request, from, ACCESS_TO_SEE))) {
+        list_by_topics(b, from, after->queue, &left, request);
+    } else {
+        /* If that subscription is gone, its queue is listed again. A forged position must not reveal
+         * whether a hidden topic exists. */
+        const struct queue *last = state_topic_by_name(b->state, after->topic);
+        at.name = after->queue;
+        if (!topic_is_exchange(last) && subscription_find(last, after->queue) != NULL)
+            at.part = last->number;
     }
+    list_by_queues(b, at, &left, request);
     return 0;
 }
 

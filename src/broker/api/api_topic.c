@@ -64,15 +64,6 @@ api_topic_has_archive_policy(const struct queue *topic)
     return metadata_attribute(metadata_slice(topic->metadata), METADATA_ARCHIVE_POLICY).size > 0;
 }
 
-const struct queue *
-api_topic_from(const struct broker *b, struct slice name, bool strictly)
-{
-    char stored[STORED_NAME_BYTES + 1];
-    struct slice from = name_of_topic(name, stored);
-    const struct queue *q = from.size == 0 ? NULL : state_queue_from(b->state, from, strictly);
-    return q != NULL && q->topic != NULL ? q : NULL;
-}
-
 /* Stores one page of topic names in the request. The stored names of all topics have the
  * same prefix, so the topics are adjacent in the index of names. */
 static void

@@ -468,6 +468,8 @@ sns_list_subscriptions_respond(struct sns_exchange *e, const struct api_request 
         return sns_fail_code(e, request->code);
     output_item_begin(&e->out, "Subscriptions");
     for (; api_subscription_next(&r, &s); last = s) {
+        if (s.topic.size == 0 || s.queue.size == 0)
+            continue; /* The row is only the position of the next page. */
         output_item_begin(&e->out, "member");
         put_summary(e, &s, put_member);
         output_item_end(&e->out, "member");

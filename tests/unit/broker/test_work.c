@@ -2,9 +2,12 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
+#include "base/mem.h"
 #include "broker/internal.h"
+#include "broker/topic/topics.h"
 #include "filter/view.h"
 #include "queue/tenant/access.h"
+#include "rpc/api_subscription.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -313,6 +316,66 @@ START_TEST(an_unknown_receipt_handle_does_not_search_idle_queues)
 }
 END_TEST
 
+/* Lists the subscriptions that the rules show, and returns their number. Each has its own topic. */
+static unsigned
+count_subscriptions(const char *rules, uint64_t max_steps)
+{
+    struct bytes position = {0};
+    bool is_seen[1000] = {false};
+    unsigned count = 0;
+    api_subscription_put(&position, &(struct api_subscription){.sets = 0});
+    for (bool has_more = true; has_more;) {
+        const char *error;
+        struct api_request *r = api_request_new(API_SUBSCRIPTION_LIST, 1, slice_from_text(""), 0);
+        r->viewer = mem_calloc(1, sizeof *r->viewer);
+        ck_assert_int_eq(access_rules_parse(slice_from_text(rules), r->viewer, &error), ST_OK);
+        bytes_put(&r->subscription, position.data, position.size);
+        work_begin_iteration(w.b);
+        ck_assert_uint_eq(execute(&w, r)->code, 0);
+        ck_assert_uint_le(work_report(w.b).largest_steps, max_steps);
+        struct reader rows = reader_of(slice_of(r->names.data, r->names.size));
+        for (struct api_subscription s; api_subscription_next(&rows, &s);) {
+            bytes_clear(&position);
+            api_subscription_put(&position, &s);
+            if (s.topic.size == 0 || s.queue.size == 0)
+                continue;
+            const uint8_t *digits = s.topic.data + 1;
+            int number = (digits[0] - '0') * 100 + (digits[1] - '0') * 10 + digits[2] - '0';
+            ck_assert(!is_seen[number]);
+            is_seen[number] = true;
+            count++;
+        }
+        has_more = r->has_more;
+        rpc_free(&r->rpc);
+    }
+    bytes_fini(&position);
+    return count;
+}
+
+START_TEST(a_list_of_subscriptions_skips_hidden_topics_and_ends_each_page_with_its_turn)
+{
+    for (unsigned i = 0; i < 500; i++) {
+        char name[16];
+        struct queue_spec spec;
+        (void)snprintf(name, sizeof name, "t%03u", i);
+        world_spec(&spec, name);
+        ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+        const struct queue *topic = state_topic_by_name(w.state, slice_from_text(name));
+        const struct subscription_options options = {.form = FORM_SNS, .outlives_queue = true};
+        (void)snprintf(name, sizeof name, "q%u", i % 7);
+        if (i >= 280)
+            ck_assert_uint_eq(broker_bind(w.b, topic, slice_from_text(name), &options, 0), 0);
+    }
+    world_commit(&w);
+    ck_assert_uint_eq(count_subscriptions("t499:monitor", 4000), 1);
+    ck_assert_uint_eq(count_subscriptions("q0:consume", 8000), 32);
+    ck_assert_uint_eq(count_subscriptions("t3*:monitor q*:consume", WORK_TURN_STEPS), 220);
+    w.b->work.limits[WORK_REQUESTS].turn_steps = w.b->work.limits[WORK_OTHER].turn_steps = 2000;
+    ck_assert_uint_eq(count_subscriptions("*:monitor", 8000), 220);
+    ck_assert_uint_eq(count_subscriptions("t3*:monitor q*:consume", 8000), 220);
+}
+END_TEST
+
 Suite *
 suite_work(void)
 {
@@ -329,6 +392,8 @@ suite_work(void)
     tcase_add_test(tc, a_long_poll_that_expires_messages_keeps_its_queue_active);
     tcase_add_test(tc, a_leader_resigns_while_timers_of_idle_queues_wait_for_their_turn);
     tcase_add_test(tc, an_unknown_receipt_handle_does_not_search_idle_queues);
+    tcase_add_test(tc,
+                   a_list_of_subscriptions_skips_hidden_topics_and_ends_each_page_with_its_turn);
     suite_add_tcase(suite, tc);
     return suite;
 }
