@@ -99,6 +99,8 @@ broker_free(struct broker *b)
     broker_stop_leading(b);
     batches_fini(&b->batches);
     router_free(b->router);
+    bytes_fini(&b->disk.overflows.found);
+    bytes_fini(&b->disk.archives.found);
     map_fini(&b->clients);
     map_fini(&b->polls);
     zone_cache_fini(&b->zones);
@@ -295,7 +297,7 @@ broker_deadline(const struct broker *b)
     uint64_t at = scheduler_deadline(b);
     if (b->is_quiet)
         at = max_u64(at, b->clock.mono_ms + 1);
-    if (b->pager.has_work)
+    if (b->pager.has_work || b->disk.overflows.next != 0 || b->disk.archives.next != 0)
         at = min_u64(at, b->clock.mono_ms + 1);
     uint64_t deferred_until_ms = batch_deferred_until(b);
     return deferred_until_ms != 0 && deferred_until_ms < at ? deferred_until_ms : at;

@@ -20,6 +20,7 @@
 #include "queue/topic/topic.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* A queue or topic may use this multiple of the free space, not counting the margin
  * that is reserved for the Raft log. A single queue can therefore fill 16/17 of the
@@ -284,6 +285,42 @@ disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_b
         b->disk.is_trim_due = has_unneeded_segment(topic->topic, protected_from(b, topic));
 }
 
+struct queue *
+trim_search_next(const struct broker *b, struct trim_search *search, const struct queue *after)
+{
+    struct queue *q = after == NULL ? state_queue(b->state, search->next) : NULL;
+    search->next = 0;
+    /* The search starts again if the topic at which it has paused has left the subset. */
+    if (q == NULL || !list_is_linked(&q->in_subsets[SUBSET_ARCHIVES])) {
+        if (after == NULL)
+            bytes_fini(&search->found);
+        q = subset_next(b->state, SUBSET_ARCHIVES, after);
+    }
+    if (after == NULL)
+        search->steps = 0;
+    else
+        search->steps += WORK_VISIT_STEPS * (4 + after->topic->subscription_count);
+    if (q == NULL || search->steps <= b->work.limits[WORK_STORAGE].turn_steps / 4)
+        return q;
+    search->next = q->number;
+    return NULL;
+}
+
+struct queue *
+trim_search_take(const struct broker *b, struct trim_search *search)
+{
+    while (search->found.size > 0) {
+        uint64_t number;
+        search->found.size -= sizeof number;
+        memcpy(&number, search->found.data + search->found.size, sizeof number);
+        struct queue *q = state_queue(b->state, number);
+        if (q != NULL && q->topic != NULL)
+            return q;
+    }
+    bytes_fini(&search->found);
+    return NULL;
+}
+
 /* A topic whose archive was too large when disk_space_trim() began. */
 struct candidate {
     struct queue *queue;
@@ -341,23 +378,40 @@ keep_first_candidates(struct candidates *all)
 }
 
 static void
+add_candidate(struct broker *b, struct candidates *all, struct queue *q)
+{
+    if (!is_over_threshold(b, q))
+        return;
+    struct candidate c = {
+        .queue = q, .needed_from = archive_needed_from(q), .protected_from = protected_from(b, q)};
+    if (rank(b, &c) && (all->omitted.queue == NULL || compare_ranks_cb(&c, &all->omitted) < 0))
+        all->items[all->count++] = c;
+    if (all->count == 2 * CANDIDATES_MAX)
+        keep_first_candidates(all);
+}
+
+/* Returns false if the search needs another turn. */
+static bool
 find_candidates(struct broker *b, struct candidates *all)
 {
-    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
-        if (!is_over_threshold(b, q))
-            continue;
-        struct candidate c = {.queue = q,
-                              .needed_from = archive_needed_from(q),
-                              .protected_from = protected_from(b, q)};
-        if (rank(b, &c) && (all->omitted.queue == NULL || compare_ranks_cb(&c, &all->omitted) < 0))
-            all->items[all->count++] = c;
-        if (all->count == 2 * CANDIDATES_MAX)
-            keep_first_candidates(all);
-    }
+    struct trim_search *search = &b->disk.archives;
+    struct queue *q;
+    while ((q = trim_search_take(b, search)) != NULL)
+        add_candidate(b, all, q);
+    while ((q = trim_search_next(b, search, q)) != NULL)
+        add_candidate(b, all, q);
     keep_first_candidates(all);
+    if (search->next != 0) {
+        if (all->omitted.queue != NULL)
+            all->items[all->count++] = all->omitted;
+        for (size_t i = 0; i < all->count; i++)
+            bytes_put(&search->found, &all->items[i].queue->number, sizeof(uint64_t));
+        return false;
+    }
     /* Each trim lowers the rank of all topics of its tenant. Without this tolerance, two tenants of
      * equal size would need a new search after each trim. */
     all->omitted.size_bytes -= all->omitted.size_bytes / 16;
+    return true;
 }
 
 /* Returns the topic to trim next, or NULL if there is none or it may be an omitted one. */
@@ -438,24 +492,30 @@ trim_for_quotas(struct broker *b)
     }
 }
 
-/* Trims segments for one turn. Returns true if more may have to be trimmed. */
+/* All topics have the same share, and no trim_size_bytes() exceeds the sum of all files. */
+static bool
+may_have_candidates(const struct broker *b)
+{
+    const struct queue *any = subset_next(b->state, SUBSET_ARCHIVES, NULL);
+    const uint64_t *sum = b->state->accounts.sum.bytes;
+    return any != NULL && exceeds_share(b, any, 2 * (sum[ACCOUNT_ARCHIVE] + sum[ACCOUNT_BACKLOG]));
+}
+
+/* Searches and trims for one turn. Returns true if more may have to be trimmed. */
 static bool
 trim_largest(struct broker *b)
 {
-    const struct queue *any = subset_next(b->state, SUBSET_ARCHIVES, NULL);
-    if (any == NULL)
-        return false;
-    trim_for_quotas(b);
-    /* All topics have the same share, and no trim_size_bytes() exceeds the sum of all files. */
-    const uint64_t *sum = b->state->accounts.sum.bytes;
-    if (!exceeds_share(b, any, 2 * (sum[ACCOUNT_ARCHIVE] + sum[ACCOUNT_BACKLOG])))
-        return false;
+    if (b->disk.archives.next == 0) {
+        trim_for_quotas(b); /* It reorders the subset, so no search may be paused. */
+        if (!may_have_candidates(b))
+            return false;
+    }
     struct candidates *all = mem_calloc(1, sizeof *all);
-    struct queue *q;
-    find_candidates(b, all);
-    while ((q = find_next(b, all)) != NULL && work_may_continue(b))
+    struct queue *q = NULL;
+    bool is_found = find_candidates(b, all);
+    while (is_found && (q = find_next(b, all)) != NULL && work_may_continue(b))
         (void)disk_space_trim_segment(b, q, all->count);
-    bool has_more = q != NULL || all->omitted.queue != NULL;
+    bool has_more = !is_found || q != NULL || all->omitted.queue != NULL;
     mem_free(all);
     return has_more;
 }
@@ -484,7 +544,7 @@ report_trims(struct broker *b)
 void
 disk_space_trim(struct broker *b)
 {
-    b->disk.is_trim_due = overflow_trim(b) || trim_largest(b);
+    b->disk.is_trim_due = (b->disk.archives.next == 0 && overflow_trim(b)) || trim_largest(b);
     if (b->disk.has_unreported_trims)
         report_trims(b);
 }

@@ -18,6 +18,7 @@
 #ifndef HF_BROKER_DISK_SPACE_H
 #define HF_BROKER_DISK_SPACE_H
 
+#include "base/bytes.h"
 #include "broker/segments.h"
 
 struct account;
@@ -51,7 +52,17 @@ uint64_t broker_trimmed_bytes(const struct broker *b);
 
 /* --- Private to src/broker. Leader only --- */
 
+/* A search of the topics with segments, which can take several turns. Its results may be outdated,
+ * so they are examined again in the turn that trims. */
+struct trim_search {
+    uint64_t next;      /* The number of the next topic if the search is paused, and otherwise 0. */
+    uint64_t steps;     /* Its work in this turn. The trims have the whole budget of the turn. */
+    struct bytes found; /* Topic numbers. */
+};
+
 struct disk_budget {
+    struct trim_search overflows;
+    struct trim_search archives;
     struct disk_space space[STORE_KINDS];
     /* For each element of `space`, the value of backlog_file_bytes() + archived_bytes at
      * the time when the element was set. It is used to compute the growth since
@@ -106,6 +117,14 @@ bool disk_space_allows_account(const struct broker *b,
 /* Accounts for size_bytes that were appended to the topic's archive, and schedules a trim if
  * the archive is now too large. */
 void disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
+
+/* Returns the topic that the search examines after `after`, which is NULL at the start of a turn.
+ * Returns NULL at the end, or if the search pauses. */
+struct queue *
+trim_search_next(const struct broker *b, struct trim_search *search, const struct queue *after);
+
+/* Removes and returns a result that is still a topic, or returns NULL if there is none. */
+struct queue *trim_search_take(const struct broker *b, struct trim_search *search);
 
 /* Drops the topic's oldest segment to free space, and returns its size in bytes. The trim is
  * reported later. The work budget is also charged for having chosen among candidate_count

@@ -197,18 +197,49 @@ drop_unneeded(struct broker *b, struct queue *topic)
     }
 }
 
+/* Searches for abandoned segments for one turn, and adds their size to overflow_bytes. */
+static void
+find_abandoned(struct broker *b, struct trim_search *search)
+{
+    for (struct queue *q = NULL; (q = trim_search_next(b, search, q)) != NULL;) {
+        if (overflow_bytes(q) == 0)
+            continue;
+        drop_unneeded(b, q);
+        uint64_t size_bytes = abandoned_bytes(b, q);
+        b->disk.overflow_bytes += size_bytes;
+        if (size_bytes > 0)
+            bytes_put(&search->found, &q->number, sizeof q->number);
+    }
+}
+
+static int
+compare_numbers_cb(const void *a, const void *b)
+{
+    return compare_u64(*(const uint64_t *)a, *(const uint64_t *)b);
+}
+
 bool
 overflow_trim(struct broker *b)
 {
+    struct trim_search *search = &b->disk.overflows;
     uint64_t max_bytes = total_max_bytes(b);
-    b->disk.overflow_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE];
-    if (b->disk.overflow_bytes <= max_bytes)
-        return false;
-    struct candidate *candidates = mem_alloc(b->state->queue_count * sizeof *candidates);
+    if (search->next == 0) {
+        b->disk.overflow_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE];
+        if (b->disk.overflow_bytes <= max_bytes)
+            return false;
+        b->disk.overflow_bytes = 0;
+    }
+    find_abandoned(b, search);
+    size_t found_count = search->found.size / sizeof(uint64_t);
+    if (search->next != 0 || b->disk.overflow_bytes <= max_bytes || found_count == 0)
+        return search->next != 0;
+    /* A topic that has left the subset and entered it again may have been found twice. */
+    qsort(search->found.data, found_count, sizeof(uint64_t), compare_numbers_cb);
+    struct candidate *candidates = mem_alloc(found_count * sizeof *candidates);
     size_t count = 0;
     b->disk.overflow_bytes = 0;
-    SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
-        if (overflow_bytes(q) == 0)
+    for (struct queue *q; (q = trim_search_take(b, search)) != NULL;) {
+        if (overflow_bytes(q) == 0 || (count > 0 && candidates[count - 1].topic == q))
             continue;
         drop_unneeded(b, q);
         candidates[count] = (struct candidate){

@@ -47,7 +47,7 @@ uint64_t overflow_archive_max_bytes(const struct broker *b, const struct queue *
  * the overflows may now exceed their limit, so that overflow_trim() is due. */
 bool overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
 
-/* Trims the overflows to their common limit for one turn, and returns true if more must be trimmed.
+/* Trims the overflows to their common limit for one turn, and returns true if it needs another.
  * Topics are compared by owner first, so that a tenant gains nothing from having many topics. */
 bool overflow_trim(struct broker *b);
 

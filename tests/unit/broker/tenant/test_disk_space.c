@@ -285,12 +285,14 @@ START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
 }
 END_TEST
 
-/* Each topic has one segment, whose size is unrelated to the order of creation. If _i is 1, the
- * segments are the overflows of abandoned subscribers. */
-START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
+enum { TOPICS = 500 };
+static char names[TOPICS][16]; /* The largest topic comes first. */
+
+/* Each topic has one segment, whose size is unrelated to the order of creation. An overflow belongs
+ * to an abandoned subscriber. */
+static void
+fill_disk_with_topics(bool is_overflow)
 {
-    enum { TOPICS = 500 };
-    static char names[TOPICS][16];
     const struct slice subscriber = slice_from_text(DURABLE_PREFIX "app.d");
     struct broker *b = n.w.b;
     set_space(100 * SPACE_BYTES);
@@ -299,9 +301,9 @@ START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
         char *name = names[rank];
         (void)snprintf(name, sizeof names[0], "t%03u", rank);
         create_topic(name, false);
-        if (_i == 1 && i == 0)
+        if (is_overflow && i == 0)
             ck_assert_uint_eq(link_create(b, subscriber, 0, news_queue(&n, name)), 0);
-        if (_i == 1) {
+        if (is_overflow) {
             news_set(&n, name, SETTING_ARCHIVE_MAX_BYTES, 0);
             ck_assert_uint_eq(broker_bind(b, news_queue(&n, name), subscriber,
                                           &(struct subscription_options){.form = FORM_NATIVE}, 0),
@@ -313,6 +315,12 @@ START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
         world_drain(&n.w);
     }
     broker_set_free_space(b, STORE_ARCHIVE, (struct disk_space){-SPACE_BYTES, 1});
+}
+
+START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
+{
+    struct broker *b = n.w.b;
+    fill_disk_with_topics(_i == 1);
     /* The overflows may keep a quarter of the disk, so they need no third turn. */
     for (unsigned turn = 1; turn <= (_i == 1 ? 2 : 3); turn++) {
         unsigned trimmed = 0;
@@ -326,6 +334,29 @@ START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
         for (unsigned i = trimmed; i < TOPICS; i++)
             ck_assert_uint_gt(archive_bytes(names[i]), 0);
     }
+}
+END_TEST
+
+/* The largest topic is deleted after the search has seen it. */
+START_TEST(a_search_of_many_topics_takes_several_turns)
+{
+    struct broker *b = n.w.b;
+    unsigned turns = 0;
+    uint64_t batch;
+    fill_disk_with_topics(_i == 1);
+    b->work.limits[WORK_STORAGE].turn_steps = 40000;
+    for (; broker_trimmed_bytes(b) == 0; turns++) {
+        ck_assert(b->disk.is_trim_due && turns < 30);
+        if (turns == (_i == 1 ? 3 : 10))
+            ck_assert_int_eq(broker_delete_queue(b, slice_from_text("topics/t000"), &batch), ST_OK);
+        work_start(b, WORK_STORAGE, "archive-trim");
+        disk_space_trim(b);
+        world_commit(&n.w);
+    }
+    ck_assert_uint_gt(turns, _i == 1 ? 3 : 10);
+    ck_assert_uint_eq(archive_bytes(names[1]) + archive_bytes(names[2]), 0);
+    for (unsigned i = 4; i < TOPICS; i++)
+        ck_assert_uint_gt(archive_bytes(names[i]), 0);
 }
 END_TEST
 
@@ -347,6 +378,7 @@ suite_disk_space(void)
     tcase_add_test(tc, a_small_revoked_lag_survives_a_backlog_of_its_publisher);
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
+    tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
