@@ -21,7 +21,6 @@
 
 #define LINK_DEPTH_MAX 8
 #define OVERFLOW_UID   65534
-#define DIR_FLAGS      (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 
 /* The capabilities that owner_use_root_access() enables. They are set before any thread starts. */
 static uint32_t reserved_capabilities;
@@ -132,9 +131,9 @@ static int
 open_dir(const char *dir)
 {
     if (!is_root())
-        return open(dir, DIR_FLAGS);
+        return open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int path_fd = walk(AT_FDCWD, dir, 0);
-    int fd = path_fd < 0 ? -1 : openat(path_fd, ".", DIR_FLAGS);
+    int fd = path_fd < 0 ? -1 : openat(path_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     release(path_fd);
     return fd;
 }

@@ -225,6 +225,7 @@ grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name
 bool
 grants_would_expose(struct broker *b, struct dead_grant grant, const char *from, const char *to)
 {
+    /* NOLINTNEXTLINE(misc-redundant-expression) */
     const uint8_t reads = ACCESS_CONSUME | ACCESS_TO_READ | ACCESS_TO_SET;
     struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
     return needs_permissions(grantor) && !authz_key_allows(b, grantor, from, reads) &&

@@ -83,7 +83,7 @@ copy_to_input(const struct options *o, FILE *from, const char *dir)
     char *existing = path;
     while (strlen(existing) > 1 && access(existing, F_OK) != 0)
         existing = dirname(existing);
-    int fd = open(existing, O_TMPFILE | O_EXCL | O_RDWR, 0600);
+    int fd = open(existing, O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
     bool is_copied = fd >= 0;
     for (size_t size; is_copied && (size = fread(buffer, 1, sizeof buffer, from)) > 0;)
         is_copied = file_write_all(fd, slice_of(buffer, size));

@@ -25,6 +25,7 @@
 
 _Static_assert(sizeof(struct job_entry) + sizeof(size_t) <= JOB_COST_BYTES,
                "an entry uses more memory than is charged");
+/* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(ACCOUNT_ID_MAX == (UINT64_C(1) << 49) - 1 && BACKLOG_PAGE_BYTES <= BYTES_MASK &&
                    (BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES) /
                            (STORED_HEADER_BYTES + SNAPSHOT_MESSAGE_HEADER_BYTES) <=

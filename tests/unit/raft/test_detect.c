@@ -172,7 +172,7 @@ START_TEST(a_silent_or_deaf_leader_is_replaced_within_300_ms)
         net.term_write_ms[id] = 2;
     for (int round = 0; round < 6; round++) {
         run(1500);
-        ck_assert_uint_le(fail_over(_i % FAULTS), round == 0 ? 550 : 300);
+        ck_assert_uint_le(fail_over((enum fault)(_i % FAULTS)), round == 0 ? 550 : 300);
     }
 }
 END_TEST
@@ -184,7 +184,7 @@ START_TEST(latency_causes_no_election_and_no_split_vote)
     net.latency_ms = 20;
     run(10000);
     expect_term(term);
-    ck_assert_uint_le(fail_over(_i % FAULTS), 600);
+    ck_assert_uint_le(fail_over((enum fault)(_i % FAULTS)), 600);
     run(500);
     expect_term(term + 1);
 }
