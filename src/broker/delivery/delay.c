@@ -65,7 +65,10 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
 void
 delay_store(const struct broker *b, const struct message *m, struct message_fields *fields)
 {
-    if (max_u64(m->ready_ms, message_fields_ready_ms(fields)) <= b->clock.time_ms)
+    uint64_t stored_ms = message_fields_ready_ms(fields);
+    /* A ready time in the past still matters if message-ttl-ms has started again. */
+    if (max_u64(m->ready_ms, stored_ms) <= b->clock.time_ms &&
+        message_waiting_since_ms(m) <= stored_ms)
         return;
     uint64_t delay_ms =
         min_u64(excess_u64(m->ready_ms, fields->received_ms), UINT64_C(1000) * LIMIT_SCHEDULE_SECS);

@@ -187,6 +187,8 @@ message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now
     struct message_position position = message_position(m);
     position.order = order;
     position.ready_ms = now_ms;
+    if (message_waiting_since_ms(m) > now_ms)
+        position_postpone(&position, &m->fields);
     struct msg_history_event event = {now_ms, 0, MSG_HISTORY_PROMOTED};
     message_move(s, m, &position, &event);
 }

@@ -568,14 +568,16 @@ outcomes_find_job(const struct queue *q, struct slice job_id, struct message_out
         if (!slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
                          is_tombstone(row) ? hash : job_id_text(job_id)))
             continue;
-        if (is_tombstone(row))
+        int order = is_found ? memcmp(row, ret_outcome->id.b, UUID_SIZE) : 1;
+        if (is_tombstone(row) || order == 0)
             break;
-        if (is_found && memcmp(row, ret_outcome->id.b, UUID_SIZE) <= 0)
+        if (order < 0)
             continue;
         read_row(walk.chunk, row, ret_outcome);
         is_found = true;
         /* An old dead letter can be deleted or expire after a later job with its id has finished. */
-        if (ret_outcome->removal != REMOVED_DELETED && ret_outcome->removal != REMOVED_EXPIRED)
+        if (ret_outcome->dead_reason != 0 ||
+            (ret_outcome->removal != REMOVED_DELETED && ret_outcome->removal != REMOVED_EXPIRED))
             break;
     }
     return is_found;

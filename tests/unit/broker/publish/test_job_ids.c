@@ -623,6 +623,17 @@ END_TEST
 
 /* --- Postponements and reused ids --- */
 
+static void
+snooze_for_a_minute(struct uuid id)
+{
+    subscribe(&w, 8);
+    struct request *r = world_request(RPC_SETTLE, 8);
+    r->settle = (struct settle_fields){
+        .id = id, .has_id = true, .outcome = OUTCOME_SNOOZE, .retry_ms = 60000};
+    world_send(&w, r);
+    world_send(&w, world_request(RPC_LOGOUT, 8));
+}
+
 START_TEST(message_ttl_counts_from_the_end_of_a_postponement)
 {
     enum { RESCHEDULE_NEW, RESCHEDULE_FAILED, SNOOZE };
@@ -630,16 +641,10 @@ START_TEST(message_ttl_counts_from_the_end_of_a_postponement)
     (void)publish_job(0, 0, 0, false);
     if (_i == RESCHEDULE_FAILED)
         settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
-    if (_i == SNOOZE) {
-        subscribe(&w, 8);
-        struct request *r = world_request(RPC_SETTLE, 8);
-        r->settle = (struct settle_fields){
-            .id = find(0).id, .has_id = true, .outcome = OUTCOME_SNOOZE, .retry_ms = 60000};
-        world_send(&w, r);
-        world_send(&w, world_request(RPC_LOGOUT, 8));
-    } else {
+    if (_i == SNOOZE)
+        snooze_for_a_minute(find(0).id);
+    else
         ck_assert_uint_eq(change(0, in_ms(60000), ""), 0);
-    }
     segments_page_out(&w, demo(), 1, NULL);
     run_for(61000, 500);
     ck_assert_int_eq(find(0).state, JOB_WAITING);
@@ -666,6 +671,38 @@ START_TEST(deleting_an_old_dead_letter_does_not_change_the_outcome_of_a_later_jo
                      ST_OK);
     ck_assert_str_eq(outcome_of(0), removal_reason_name(REMOVED_ACKED));
     ck_assert_str_eq(outcome_of(1), removal_reason_name(REMOVED_DELETED));
+}
+END_TEST
+
+START_TEST(a_redriven_job_that_fails_again_does_not_get_the_outcome_of_a_later_job)
+{
+    struct bulk_result result;
+    struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    (void)publish_job(0, 0, 0, false);
+    settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    (void)publish_job(0, 1, 0, false);
+    consume_in_order(1, 1);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &redrive, false, &result), ST_OK);
+    settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    ck_assert_str_eq(outcome_of(0), "dead");
+    struct bulk purge = {.states = BULK_STATE_DEAD};
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &purge, false, &result), ST_OK);
+    ck_assert_str_eq(outcome_of(0), removal_reason_name(REMOVED_DELETED));
+}
+END_TEST
+
+START_TEST(message_ttl_counts_from_a_promotion_despite_retries)
+{
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 5000);
+    (void)publish_job(0, 0, in_ms(60000), false);
+    if (_i == 1)
+        ck_assert_uint_eq(change(0, in_ms(90000), ""), 0);
+    promote_all();
+    tick(2000);
+    settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    run_for(3000, 500);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
 }
 END_TEST
 
@@ -702,14 +739,32 @@ START_TEST(a_job_can_have_a_deduplication_id)
 }
 END_TEST
 
-START_TEST(a_move_keeps_the_retry_delay_of_a_volatile_message)
+static void
+publish_volatile(void)
 {
-    struct fence_group group = {.count = 1, .members = {demo()}};
     struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
     r->publish.fields = message_fields_default();
     r->publish.fields.durability = 0;
     r->publish.body = world_body("0 ", NULL);
     world_send(&w, r);
+}
+
+START_TEST(a_volatile_message_whose_snooze_has_ended_does_not_expire_in_a_transfer)
+{
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 30000);
+    publish_volatile();
+    snooze_for_a_minute(waiting_first(demo())->id);
+    run_for(61000, 1000);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+    world_transfer_leadership(&w);
+    ck_assert_uint_eq(consume(1).count, 1);
+}
+END_TEST
+
+START_TEST(a_move_keeps_the_retry_delay_of_a_volatile_message)
+{
+    struct fence_group group = {.count = 1, .members = {demo()}};
+    publish_volatile();
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 60);
     (void)receive(&w);
     tick(10000);
@@ -753,8 +808,11 @@ suite_job_ids(void)
     tcase_add_test(tc, a_drained_segment_is_compacted_after_ten_minutes_despite_job_changes);
     tcase_add_loop_test(tc, message_ttl_counts_from_the_end_of_a_postponement, 0, 3);
     tcase_add_test(tc, deleting_an_old_dead_letter_does_not_change_the_outcome_of_a_later_job);
+    tcase_add_test(tc, a_redriven_job_that_fails_again_does_not_get_the_outcome_of_a_later_job);
+    tcase_add_loop_test(tc, message_ttl_counts_from_a_promotion_despite_retries, 0, 2);
     tcase_add_test(tc, the_size_bound_of_a_stored_message_covers_every_optional_field);
     tcase_add_test(tc, a_job_can_have_a_deduplication_id);
+    tcase_add_test(tc, a_volatile_message_whose_snooze_has_ended_does_not_expire_in_a_transfer);
     tcase_add_test(tc, a_move_keeps_the_retry_delay_of_a_volatile_message);
     suite_add_tcase(suite, tc);
     return suite;
