@@ -270,11 +270,11 @@ adapt_window(const struct step *s, struct backlog_segment *g)
 
 /* Returns the size of a full reply if a receive request waits for a page-in, and otherwise 0. */
 static uint64_t
-reply_bytes(const struct step *s)
+reply_bytes(const struct leader_queue *lq)
 {
-    return list_is_empty(&s->lq->pager.polls)
+    return list_is_empty(&lq->pager.polls)
                ? 0
-               : min_u64(API_ENTRIES * pager_average_bytes(s->q), LIMIT_RECEIVE_BYTES);
+               : min_u64(API_ENTRIES * pager_average_bytes(lq->queue), LIMIT_RECEIVE_BYTES);
 }
 
 /* Returns true if the resident messages can be useless to a waiting consumer, because their
@@ -315,7 +315,7 @@ plan_look_ahead(struct step *s)
     } else if (is_look_ahead(s)) {
         window = adapt_window(s, g);
     }
-    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
+    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s->lq));
     (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
 }
 
@@ -329,7 +329,7 @@ plan_due_delays(struct step *s)
     if (g == NULL || is_fetching(s->in, g) || (!s->is_starved && s->in->share_bytes <= 0))
         return;
     struct window window = adapt_window(s, g);
-    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
+    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s->lq));
     uint64_t bytes = plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
     if (!s->is_starved)
         s->in->share_bytes -= (int64_t)bytes;
@@ -360,13 +360,12 @@ plan_shared(struct step *s)
     }
 }
 
-/* Returns true if the next deliverable message has this message key. A receive request can then
- * get several messages with that key. */
-static bool
-is_next_key(const struct step *s, struct slice key)
+uint64_t
+page_in_key_min_bytes(const struct broker *b, const struct leader_queue *lq, struct slice key)
 {
-    const struct message *next = waiting_ready(s->q, s->now_ms);
-    return next != NULL && slice_equal(message_key(next), key);
+    const struct message *next =
+        reply_bytes(lq) > 0 ? waiting_ready(lq->queue, b->clock.time_ms) : NULL;
+    return next != NULL && slice_equal(message_key(next), key) ? reply_bytes(lq) : 0;
 }
 
 /* Reduces the read-ahead window of a slowly consumed key so that the windows of all keys fit into
@@ -396,7 +395,7 @@ plan_key_window(struct step *s, struct backlog_segment *g)
     const struct tree *members = keys_members(s->q, key, g->stream.priority);
     struct resident_walk walk = {WALK_KEY, members == NULL ? NULL : tree_first(members)};
     struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
-    uint64_t min_bytes = is_next_key(s, key) ? reply_bytes(s) : 0;
+    uint64_t min_bytes = page_in_key_min_bytes(s->b, s->lq, key);
     uint64_t low_bytes = max_u64(window.low_bytes, min_bytes);
     uint64_t bytes = measure_before(s, &walk, g, low_bytes);
     if (bytes >= low_bytes)
@@ -467,7 +466,7 @@ plan_keys(struct step *s)
     if (!s->in->has_more_keys)
         key_plan_repeat(s->q, KEY_WAIT_FETCH);
     /* A receive request enlarges the window of the next key. */
-    const struct message *next = reply_bytes(s) > 0 ? waiting_ready(s->q, s->now_ms) : NULL;
+    const struct message *next = reply_bytes(s->lq) > 0 ? waiting_ready(s->q, s->now_ms) : NULL;
     if (next != NULL)
         key_plan_touch(s->q, message_key(next));
     if (is_searching(s) && !pager_may_look_ahead(s->b, s->q) &&

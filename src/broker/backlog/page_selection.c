@@ -297,6 +297,8 @@ key_front_end(const struct selector *s,
 {
     const struct backlog_segment *g = first_segment(s->q, stream);
     struct window window = pager_window_of(s->b, s->q, g == NULL ? 0 : g->leader.window_bytes);
+    window.high_bytes =
+        max_u64(window.high_bytes, page_in_key_min_bytes(s->b, s->lq, backlog_stream_key(stream)));
     const struct message *end = NULL;
     uint64_t bytes = 0;
     for (const struct tree_node *n = tree_first(members); n != NULL; n = tree_next(n)) {

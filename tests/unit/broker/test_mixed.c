@@ -403,7 +403,9 @@ check_queue_drains(void)
     for (size_t i = 0; i < COUNT_OF(choices); i++)
         choose_setting(i, 0);
     for (int misses = 0; demo()->counts.messages > demo()->counts.dead;) {
-        if (consume(10).count > 0)
+        struct received r = consume(10);
+        ck_assert_msg(r.waited_ms < 200, "a receive has waited too long for the pager");
+        if (r.count > 0)
             continue;
         ck_assert_msg(++misses < 20, "%d messages are stuck", (int)demo()->counts.messages);
         tick(700000);
@@ -458,6 +460,8 @@ suite_mixed(void)
     /* In these runs, page-out must wake a selective consumer. */
     tcase_add_loop_test(tc, features_work_together, 1561, 1562);
     tcase_add_loop_test(tc, features_work_together, 2125, 2126);
+    /* In this run, page-out has taken the messages that were read for a waiting receive. */
+    tcase_add_loop_test(tc, features_work_together, 4557, 4558);
     suite_add_tcase(suite, tc);
     return suite;
 }
