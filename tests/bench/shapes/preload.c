@@ -4,7 +4,7 @@
  * SHAPE_AGE_DAYS  The main thread's wall clock starts this far in the past. Once the file SHAPE_AGE_FILE exists,
  *              that thread's clocks skip five minutes whenever it is idle. When they reach the present,
  *              the library deletes the file. */
-#define _GNU_SOURCE
+#define _GNU_SOURCE 1
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdbool.h>
@@ -41,8 +41,8 @@ static int
 sync_slowly(long call, int fd)
 {
     if (fsync_us > 0)
-        usleep(fsync_us);
-    return syscall(call, fd);
+        usleep((useconds_t)fsync_us);
+    return (int)syscall(call, fd);
 }
 
 int
@@ -74,7 +74,7 @@ epoll_pwait(int fd, struct epoll_event *events, int max, int timeout_ms, const s
 {
     bool skips = is_aging && skipped_secs < age_secs && timeout_ms >= IDLE_MS &&
                  (skipped_secs > 0 || access(getenv("SHAPE_AGE_FILE"), F_OK) == 0);
-    int count = syscall(SYS_epoll_pwait, fd, events, max, skips ? 0 : timeout_ms, mask, 8);
+    int count = (int)syscall(SYS_epoll_pwait, fd, events, max, skips ? 0 : timeout_ms, mask, 8);
     if (skips && count == 0 && (skipped_secs += STEP_SECS) >= age_secs)
         unlink(getenv("SHAPE_AGE_FILE"));
     return count;

@@ -24,6 +24,7 @@
 #include "base/minmax.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
+#include "raft/internal.h"
 #include "raft/wire.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"

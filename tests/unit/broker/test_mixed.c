@@ -415,8 +415,8 @@ check_queue_drains(void)
 START_TEST(features_work_together)
 {
     begin_with(&(struct broker_options){.seed = (uint64_t)_i,
-                                        .resident_bytes = TINY_BUDGET << _i % 3,
-                                        .segment_bytes = TINY_SEGMENT << _i % 4,
+                                        .resident_bytes = (uint64_t)TINY_BUDGET << _i % 3,
+                                        .segment_bytes = (uint32_t)TINY_SEGMENT << _i % 4,
                                         .messages_bytes = _i % 7 < 3 ? 256u << 10 : 0},
                (enum key_mode)(_i % (KEY_MODE_AUTO + 1)));
     create_other();

@@ -170,7 +170,8 @@ START_TEST(a_message_is_retained_until_the_receiver_consumes_it)
     ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, 0);
     run_heartbeats(1);
     ck_assert(received_count == 3 && list_is_empty(&ends[GATEWAY_LEADER].channel.rpcs));
-    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel), now_ms + HEARTBEAT_MS * 5 / 4);
+    ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel),
+                      now_ms + HEARTBEAT_MS * 5 / 4);
 }
 END_TEST
 
