@@ -44,7 +44,7 @@ broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space 
     b->disk.space[kind] = space;
     b->disk.baseline_bytes[kind] = used_bytes(b);
     if (kind == STORE_ARCHIVE)
-        b->disk.is_trim_due = b->state->has_had_topic;
+        b->disk.is_trim_due |= b->state->has_had_topic;
 }
 
 uint64_t

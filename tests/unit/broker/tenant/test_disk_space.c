@@ -360,6 +360,22 @@ START_TEST(a_search_of_many_topics_takes_several_turns)
 }
 END_TEST
 
+START_TEST(a_paused_search_ends_in_a_state_that_never_had_a_topic)
+{
+    fixture_end(&n.w);
+    fixture_begin(&n.w);
+    struct broker *b = n.w.b;
+    /* The search has paused before a snapshot replaced the state. */
+    (_i == 0 ? &b->disk.archives : &b->disk.overflows)->next = 99;
+    b->disk.is_trim_due = true;
+    ck_assert(!b->state->has_had_topic);
+    set_space(SPACE_BYTES);
+    world_tick(&n.w, 1);
+    world_commit(&n.w);
+    ck_assert_uint_gt(broker_deadline(b), b->clock.mono_ms + 1);
+}
+END_TEST
+
 Suite *
 suite_disk_space(void)
 {
@@ -379,6 +395,7 @@ suite_disk_space(void)
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
+    tcase_add_loop_test(tc, a_paused_search_ends_in_a_state_that_never_had_a_topic, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
