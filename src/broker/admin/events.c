@@ -175,16 +175,17 @@ broker_read_latest(const struct broker *b,
     const struct event_query query = {.list = which == LATEST_AUDIT ? EVENTS_AUDIT
                                                                     : EVENTS_NOTIFICATIONS};
     const struct stored_event *e = events_newest(b->state);
-    for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; scanned++) {
+    for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; e = events_prev(e)) {
         work_charge(b, WORK_VISIT_STEPS);
-        bool is_wanted = which == LATEST_AUDIT ? e->fields.action != EVENT_READ
-                                               : e->fields.action == EVENT_LEADER;
+        if (e->fields.action == EVENT_READ) /* bound: EVENTS_CAPACITY_BYTES */
+            continue;
+        scanned++;
+        bool is_wanted = which == LATEST_AUDIT || e->fields.action == EVENT_LEADER;
         enum sight sight = is_wanted ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING && fits(b, &query, &e->fields)) {
             put_event(w, e, viewer, sight);
             count--;
         }
-        e = events_prev(e);
     }
 }
 

@@ -589,6 +589,29 @@ START_TEST(N1_pushes_go_only_to_listeners_that_have_caught_up)
 }
 END_TEST
 
+START_TEST(reads_do_not_hide_the_latest_changes)
+{
+    struct world w;
+    struct bytes out = {0};
+    struct json_writer writer;
+    fixture_begin(&w);
+    for (int i = 0; i < 4100; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "k%d", i);
+        act_as(&w, key);
+        broker_audit_read(w.b, world_queue(&w));
+    }
+    world_commit(&w);
+    json_write_begin(&writer, &out);
+    broker_read_latest(w.b, LATEST_AUDIT, 5, &OPERATOR, &writer);
+    bytes_put_u8(&out, 0);
+    expect((const char *)out.data, 1, "queue.create");
+    expect((const char *)out.data, 0, "msg.read");
+    bytes_fini(&out);
+    fixture_end(&w);
+}
+END_TEST
+
 Suite *
 suite_audit(void)
 {
@@ -613,6 +636,7 @@ suite_audit(void)
                         4);
     tcase_add_test(tc, N1_a_trimmed_archive_and_missed_messages_are_notified);
     tcase_add_test(tc, N1_pushes_go_only_to_listeners_that_have_caught_up);
+    tcase_add_test(tc, reads_do_not_hide_the_latest_changes);
     suite_add_tcase(suite, tc);
     return suite;
 }
