@@ -103,19 +103,6 @@ forward_target_of(const struct state *s, const struct queue *q)
     return to != NULL && to->fence.phase != FENCE_MOVED ? to : NULL;
 }
 
-/* Adds the queues that forward to a member of `sorted`. They cannot change their target, so they
- * cannot stay. Returns false if the group is full. */
-static bool
-add_forwarders(const struct state *s, struct fence_group *group, const struct fence_group *sorted)
-{
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (is_in_sorted(sorted, forward_target_of(s, q)) && !add_member(group, q))
-            return false;
-    }
-    return true;
-}
-
 /* Adds the exchanges that have a binding to q. Returns false if the group is full. */
 static bool
 add_sources(const struct state *s, struct fence_group *group, const struct queue *q)
@@ -191,6 +178,24 @@ check_outsider(const struct state *s, const struct fence_group *sorted, const st
     return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
 }
 
+/* Adds the queues that forward to a member of `sorted`. They cannot change their target, so they
+ * cannot stay. Also adds the senders that are already part of the group's move, because a resumed
+ * move can be planned from any member. Returns false if the group is full. */
+static bool
+add_senders(const struct state *s, struct fence_group *group, const struct fence_group *sorted)
+{
+    LIST_FOREACH (node, &s->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        bool has_joined = q->fence.phase == FENCE_DRAINING &&
+                          uuid_compare(&q->fence.move, &group->members[0]->fence.move) == 0;
+        bool is_sender = is_in_sorted(sorted, forward_target_of(s, q)) ||
+                         (has_joined && check_outsider(s, sorted, q).kind != OBSTACLE_NONE);
+        if (is_sender && !add_member(group, q))
+            return false;
+    }
+    return true;
+}
+
 struct fence_obstacle
 fence_plan(const struct state *s, const struct queue *root, struct fence_group *ret_group)
 {
@@ -206,7 +211,7 @@ fence_plan(const struct state *s, const struct queue *root, struct fence_group *
                 return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
         sorted = *ret_group;
         qsort(sorted.members, sorted.count, sizeof(struct queue *), compare_addresses);
-        if (round == PLAN_ROUNDS || !add_forwarders(s, ret_group, &sorted))
+        if (round == PLAN_ROUNDS || !add_senders(s, ret_group, &sorted))
             return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
     }
     LIST_FOREACH (node, &s->queues) {

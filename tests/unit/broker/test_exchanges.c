@@ -486,6 +486,25 @@ START_TEST(no_route_enters_a_fenced_queue_or_exchange)
 }
 END_TEST
 
+START_TEST(a_draining_move_has_the_same_plan_from_each_member)
+{
+    static struct fence_group group, again;
+    declare("rest", false);
+    ck_assert_uint_eq(declare_alternate("a", "rest"), 0);
+    BIND("rest", "demo", "");
+    ck_assert_int_eq(fence_plan(n.w.state, topic("a"), &group).kind, OBSTACLE_NONE);
+    broker_set_fence(
+        n.w.b, &group,
+        &(struct queue_fence){.phase = FENCE_DRAINING, .move.b = {1}, .target.b = {2}});
+    for (uint32_t i = 0; i < group.count; i++) {
+        ck_assert_int_eq(fence_plan(n.w.state, group.members[i], &again).kind, OBSTACLE_NONE);
+        ck_assert_uint_eq(again.count, 3);
+    }
+    ck_assert_uint_eq(declare_alternate("late", "rest"), 0);
+    ck_assert_int_eq(fence_plan(n.w.state, topic("rest"), &again).kind, OBSTACLE_SUBSCRIPTION);
+}
+END_TEST
+
 Suite *
 suite_exchanges(void)
 {
@@ -508,6 +527,7 @@ suite_exchanges(void)
     tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
     tcase_add_test(tc, a_new_key_can_replace_one_of_the_most_grantors);
     tcase_add_test(tc, an_alternate_exposes_no_message_through_further_exchanges);
+    tcase_add_test(tc, a_draining_move_has_the_same_plan_from_each_member);
     suite_add_tcase(suite, tc);
     return suite;
 }
