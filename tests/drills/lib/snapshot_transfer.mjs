@@ -30,6 +30,7 @@ const SIZES = [1024, 8192, 60000]; // The message sizes of the backlog. Each mak
 // The window of each of the four publishers. It keeps entries small, so that their number exceeds the trailing entries
 // that a snapshot keeps.
 const WINDOW_BYTES = 32768;
+const EXIT_NO_LEADER = 3;
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
 const ctl = [join(bin, "holdfastctl"), join(bin, "src", "ctl", "holdfastctl")].find(existsSync);
@@ -225,6 +226,15 @@ class Run {
     await this.cluster.verb("start", victim.id);
   }
 
+  /** Returns the number of backlog files that a node reports as missing, or undefined during a leader change. */
+  missing(node) {
+    try {
+      return this.ctl(node, "backlog", "status").nodes.find((n) => n.node === node.id).missing;
+    } catch (error) {
+      if (error.status !== EXIT_NO_LEADER) throw error;
+    }
+  }
+
   /** Kills the leader as the receiver returns. The third node cannot supply any backlog file. */
   async replaceLeader(receiver) {
     const { cluster } = this;
@@ -249,7 +259,14 @@ class Run {
     }
     check(count(receiver, "snapshot.restored") > 0, "the follower needed a snapshot");
     check(count(receiver, "snapshot.incomplete") === 0, "the follower gave up no copy");
+    // The survivor notices a deleted file when the receiver requests it. Once the old leader is back, the receiver
+    // asks that node first.
+    await until(() => this.missing(survivor) > 0, "the survivor reports missing files");
     await cluster.verb("start", leader.id);
+    await until(() => this.missing(survivor) === 0, "the survivor has fetched the missing files");
+    // The receiver requests no file that it can write from the log. Only a restart or the daily scrub finds those.
+    await cluster.verb("kill", survivor.id);
+    await cluster.verb("start", survivor.id);
     await until(() => segmentCounts(cluster).every((n) => n >= files.length), "all nodes have the backlog files");
     await this.equal();
   }
