@@ -360,7 +360,7 @@ for (const order of [["topic"], ["queue"], ["topic", "queue"], ["queue", "topic"
     const names = { topic: name, queue: ctl("subscription", "list", "--topic", name).subscriptions[0].subscription };
     const file = `${cluster.dir}/${name}.backup`;
     ctl("backup", file, "--no-secrets");
-    for (const noun of order.toSorted()) ctl(noun, "delete", names[noun], "--yes");
+    for (const noun of [...order].sort()) ctl(noun, "delete", names[noun], "--yes");
     for (const noun of order) {
       // The subscriber must not replace a restored queue that waits for its topic.
       if (noun === "topic" && order[0] === "queue") await assert.rejects(durable(connection, name, name));
