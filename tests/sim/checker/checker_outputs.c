@@ -7,6 +7,8 @@
  *                 from the log.
  *   in-order      Pushes keep their order, and none is skipped within a leader epoch.
  *   logged-reply  Every logged reply and every presettled message is delivered.
+ *   fresh-reads   A leader replies to an admin read only after it has committed an entry that
+ *                 is newer than the request.
  *
  * All tracked outputs of a connection belong to the leader epoch conn->epoch. Older
  * outputs are discarded. */
@@ -28,6 +30,7 @@ struct tracked_output {
     uint32_t number; /* The `seq` field of the RPC message. */
     /* A copy of the request that this output replies to, or NULL. */
     struct rpc_msg *request;
+    uint64_t last_index; /* The end of the leader's log when the request arrived. */
     /* The encoded output, including message bodies. Empty until the broker has produced
      * the output. */
     struct bytes item;
@@ -165,7 +168,11 @@ outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *
                       "known-output: a leader receives a request that is not pending "
                       "for client %u",
                       c->client);
-    tracked_new(c, rpc)->request = rpc_copy(kept);
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(s->nodes[c->leader].replica), &log);
+    struct tracked_output *w = tracked_new(c, rpc);
+    w->request = rpc_copy(kept);
+    w->last_index = log.last_index;
 }
 
 /* Records an output. Returns NULL if no client will receive it. */
@@ -243,6 +250,21 @@ check_encoded(struct sim *s, struct tracked_output *w)
     check_output(s, w, w->request);
 }
 
+/* Fencing hides a missing barrier from clients in almost every run, so this checks the log. */
+static void
+check_read_barrier(struct sim *s, const struct tracked_output *w, const struct request *r)
+{
+    enum admin_command command = r->admin->command;
+    bool is_read = command == ADMIN_GETMSG || command == ADMIN_GETMSGS ||
+                   command == ADMIN_GETDLQMSG || command == ADMIN_GETDLQMSGS ||
+                   command == ADMIN_GETCFG || command == ADMIN_GETLIVESTATS;
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(s->nodes[w->conn->leader].replica), &log);
+    if (is_read && r->reply.code == 0 && log.commit_index <= w->last_index)
+        sim_violation(s, "fresh-reads: a read of client %u does not wait for a commit",
+                      w->conn->client);
+}
+
 void
 outputs_sent(struct sim *s, const struct broker *b, const struct mail_list *out)
 {
@@ -251,6 +273,8 @@ outputs_sent(struct sim *s, const struct broker *b, const struct mail_list *out)
     for (struct mail *mail = out->first; mail != NULL; mail = mail->next) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         struct tracked_output *w = decide(s, b, rpc);
+        if (w != NULL && rpc->kind == RPC_ADMIN)
+            check_read_barrier(s, w, CONTAINER_OF(rpc, struct request, rpc));
         if (w == NULL || w->is_checked)
             continue;
         if (w->request != NULL && w->conn->node != w->conn->leader)

@@ -183,8 +183,7 @@ static const struct mutant mutants[] = {
      * are deleted. */
     {.name = "stale-read",
      .what = "an admin read does not wait for a commit",
-     .broken = BROKEN_READ,
-     .plan = "0 durable - 9000 0, 500 sluggish all 9000 200"},
+     .broken = BROKEN_READ},
     {.name = "no-session-undo",
      .what = "session changes are not rolled back",
      .broken = BROKEN_UNDO},
@@ -198,8 +197,9 @@ static const struct mutant mutants[] = {
     {.name = "no-id-floor",
      .what = "a new leader's ids start at the current time",
      .broken = BROKEN_FLOOR,
-     .plan = "1000 durable - 9000 0, 2000 stall all 800, 2700 jump all 0 -60000, "
-             "2700 kill all 100"},
+     /* The leader returns last, because its log is the most likely to keep a recent timestamp. */
+     .plan = "500 durable - 9500 0, 500 jump all 0 -60000, 1000 mark leader, 1000 stall all 1200, "
+             "2100 kill m0 600, 2100 kill all 100"},
     {.name = "unsaved-sessions",
      .what = "a new leader epoch saves no sessions",
      .broken = BROKEN_SAVE},
@@ -223,7 +223,12 @@ static const struct mutant mutants[] = {
     {.name = "attempt-not-logged",
      .what = "only the leader remembers a receive attempt",
      .broken = BROKEN_ATTEMPT,
-     .plan = PLAN_UNHEARD},
+     /* The leader must change in the short time between a receive and its repetition. */
+     .plan = "600 transfer -, 1000 transfer -, 1400 transfer -, 1800 transfer -, "
+             "2200 transfer -, 2600 transfer -, 3000 transfer -, 3400 transfer -, "
+             "3800 transfer -, 4200 transfer -, 4600 transfer -, 5000 transfer -, "
+             "5400 transfer -, 5800 transfer -, 6200 transfer -, 6600 transfer -, "
+             "7000 transfer -, 7400 transfer -, 7800 transfer -, 8200 transfer -"},
     {.name = "exhausted-delivery",
      .what = "a message that waits at max-deliveries is delivered again",
      .broken = BROKEN_EXHAUST},
