@@ -21,6 +21,13 @@
 #define PLAN_SLOW_CLOCK                                                                            \
     "1000 kill n1 6000, 1000 kill n2 6000, 1000 kill n3 8000, 1100 jump n1 0 -60000"
 
+/* The leader changes so often that even a short-lived state of a client meets a change. */
+#define PLAN_TRANSFERS                                                                             \
+    "600 transfer -, 1000 transfer -, 1400 transfer -, 1800 transfer -, 2200 transfer -, "         \
+    "2600 transfer -, 3000 transfer -, 3400 transfer -, 3800 transfer -, 4200 transfer -, "        \
+    "4600 transfer -, 5000 transfer -, 5400 transfer -, 5800 transfer -, 6200 transfer -, "        \
+    "6600 transfer -, 7000 transfer -, 7400 transfer -, 7800 transfer -, 8200 transfer -"
+
 /* A follower stops receiving from its leader, which then crashes. This repeats five
  * times. */
 #define PLAN_UNHEARD                                                                               \
@@ -223,12 +230,7 @@ static const struct mutant mutants[] = {
     {.name = "attempt-not-logged",
      .what = "only the leader remembers a receive attempt",
      .broken = BROKEN_ATTEMPT,
-     /* The leader must change in the short time between a receive and its repetition. */
-     .plan = "600 transfer -, 1000 transfer -, 1400 transfer -, 1800 transfer -, "
-             "2200 transfer -, 2600 transfer -, 3000 transfer -, 3400 transfer -, "
-             "3800 transfer -, 4200 transfer -, 4600 transfer -, 5000 transfer -, "
-             "5400 transfer -, 5800 transfer -, 6200 transfer -, 6600 transfer -, "
-             "7000 transfer -, 7400 transfer -, 7800 transfer -, 8200 transfer -"},
+     .plan = PLAN_TRANSFERS},
     {.name = "exhausted-delivery",
      .what = "a message that waits at max-deliveries is delivered again",
      .broken = BROKEN_EXHAUST},
@@ -298,8 +300,7 @@ static const struct mutant mutants[] = {
     {.name = "lost-cancel",
      .what = "a new leader counts a cancelled link as a consumer",
      .broken = BROKEN_LINK_CANCEL,
-     .plan =
-         "2000 kill leader 500, 4000 kill leader 500, 6000 kill leader 500, 8000 kill leader 500"},
+     .plan = PLAN_TRANSFERS},
     {.name = "lost-standby",
      .what = "a new leader serves the consumers on standby",
      .broken = BROKEN_LINK_STANDBY,
@@ -530,7 +531,9 @@ static const struct mutant mutants[] = {
     {.name = "no-logged-reply", .what = "replies are not logged", .broken = BROKEN_LOGGED_REPLY},
     {.name = "late-logged-reply",
      .what = "a logged reply is in a later entry than its records",
-     .broken = BROKEN_APART},
+     .broken = BROKEN_APART,
+     .plan = "1000 kill leader 100, 1800 kill leader 100, 2600 kill leader 100, "
+             "3400 kill leader 100, 4200 kill leader 100, 5000 kill leader 100"},
     {.name = "no-buffered-reply",
      .what = "replies that needed no record are not logged",
      .broken = BROKEN_KEPT},
@@ -544,7 +547,8 @@ static const struct mutant mutants[] = {
      .what = "clients stay connected although a snapshot may have skipped their logged "
              "replies",
      .broken = BROKEN_BLIND,
-     .plan = "1000 mark leader, 1500 cut m0>m1 1500, 3000 kill m0 2000"},
+     .plan = "1000 mark leader, 1500 cut m0>m1 1500, 3000 kill m0 2000",
+     .needs_no_paging = true},
     {.name = "endless-retries",
      .what = "a gateway retries a request that kills every leader",
      .broken = BROKEN_RETRY_LIMIT,
@@ -557,7 +561,8 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_RESEND},
     {.name = "reattach-skips-unsent",
      .what = "a reattached session is not sent the messages that it missed",
-     .broken = BROKEN_UNSENT},
+     .broken = BROKEN_UNSENT,
+     .plan = PLAN_UNHEARD},
     {.name = "no-link-wait", .what = "links do not wait for their node", .broken = BROKEN_AWAIT},
     {.name = "forget-extended",
      .what = "a reattached client loses its extended mode",
@@ -623,7 +628,8 @@ static const struct mutant mutants[] = {
     {.name = "fence-send", .what = "a fenced queue accepts a message", .broken = BROKEN_FENCE_SEND},
     {.name = "fence-timers",
      .what = "an expired lease dead-letters a message of a fenced queue",
-     .broken = BROKEN_FENCE_TIMERS},
+     .broken = BROKEN_FENCE_TIMERS,
+     .plan = "0 mark leader"}, /* Without faults, more leases exist when the fence closes. */
     /* The mutants of selective consumers. */
     {.name = "selector-lost",
      .what = "a reattached link loses its selector",
