@@ -4,7 +4,10 @@
  * A segment that is suspected to be corrupt is verified immediately. In addition, a
  * background scrub slowly verifies all files in descending order of their names. It runs
  * after startup and again one day after each pass. Both read one buffer in each step, so
- * that they barely delay the store's jobs. */
+ * that they barely delay the store's jobs.
+ *
+ * Files are rarely deleted alone. If one has shrunk or disappeared, a size check therefore
+ * visits all files immediately, without reading them. */
 #include "base/crc32c.h"
 #include "store/internal.h"
 
@@ -162,6 +165,27 @@ scrub(struct segment_store *k)
         verify_some(k, s);
 }
 
+/* Advances the size check by one file. Returns false if no size check is due. */
+static bool
+check_next_size(struct segment_store *k)
+{
+    struct stored_segment *s = k->is_checking_sizes ? segment_from(k, k->size_check_from) : NULL;
+    if (s == NULL && k->needs_size_check) {
+        k->needs_size_check = false;
+        s = segment_of(tree_first(&k->segments));
+    }
+    const struct stored_segment *next = s == NULL ? NULL : segment_of(tree_next(&s->in_segments));
+    k->is_checking_sizes = next != NULL;
+    if (next != NULL)
+        k->size_check_from = next->listed.name;
+    if (s != NULL && s->state == SEGMENT_INTACT) {
+        segment_measure(k, s);
+        if (s->file_bytes < s->end)
+            (void)conclude(k, s, &s->listed, false);
+    }
+    return s != NULL;
+}
+
 uint64_t
 check_step(struct segment_store *k)
 {
@@ -178,6 +202,8 @@ check_step(struct segment_store *k)
     }
     if (!k->view.is_current)
         return STORE_NEVER;
+    if (check_next_size(k))
+        return k->now_ms;
     if (k->now_ms < k->scrub_at_ms)
         return k->scrub_at_ms;
     scrub(k);

@@ -186,6 +186,11 @@ struct segment_store {
     struct segment_name scrubbed;
     bool is_scrubbing;
     uint64_t scrub_at_ms;
+    /* True if a file was found deleted or truncated from outside since the last size check
+     * began. */
+    bool needs_size_check;
+    bool is_checking_sizes;
+    struct segment_name size_check_from; /* The name at which the size check continues. */
     /* The following fields belong to fetch.c, which fetches missing segments from
      * peers. */
     struct fetch fetch;
@@ -238,7 +243,8 @@ void segment_enter(struct segment_store *k, struct stored_segment *s, enum segme
 /* Marks the first size_bytes of a segment as unverified. */
 void segment_mark_suspect(struct segment_store *k, struct stored_segment *s, uint32_t size_bytes);
 
-/* Updates s->file_bytes and the space accounting from the file's size. */
+/* Updates s->file_bytes and the space accounting from the file's size. Requests a size check
+ * of all files (check.c) if the file has shrunk. */
 void segment_measure(struct segment_store *k, struct stored_segment *s);
 
 /* Truncates the file of a segment, or deletes it if size_bytes is 0. */
@@ -347,8 +353,8 @@ void check_stop(struct segment_store *k, const struct stored_segment *s);
  * is unavailable. */
 struct blob *check_and_read(struct segment_store *k, const struct segment_read *read);
 
-/* Verifies a part of a suspect segment. If there is none, advances the scrub, which is the slow
- * periodic verification of all files. */
+/* Verifies a part of a suspect segment. If there is none, advances the size check or else the
+ * scrub, which is the slow periodic verification of all files. */
 uint64_t check_step(struct segment_store *k);
 
 /* Asks the core thread to send a frame to a peer. */

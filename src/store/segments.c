@@ -113,8 +113,8 @@ segment_mark_suspect(struct segment_store *k, struct stored_segment *s, uint32_t
         segment_enter(k, s, s->file_bytes < size_bytes ? SEGMENT_MISSING : SEGMENT_SUSPECT);
 }
 
-void
-segment_measure(struct segment_store *k, struct stored_segment *s)
+static void
+measure(struct segment_store *k, struct stored_segment *s)
 {
     k->status.report.file_bytes -= s->file_bytes;
     uint64_t free_bytes = k->space.free_bytes + s->file_bytes;
@@ -124,11 +124,20 @@ segment_measure(struct segment_store *k, struct stored_segment *s)
 }
 
 void
+segment_measure(struct segment_store *k, struct stored_segment *s)
+{
+    uint64_t before_bytes = s->file_bytes;
+    measure(k, s);
+    if (s->file_bytes < before_bytes)
+        k->needs_size_check = true;
+}
+
+void
 segment_truncate(struct segment_store *k, struct stored_segment *s, uint32_t size_bytes)
 {
     if (k->files.truncate(k->files.ctx, s->listed.name, size_bytes) == ST_OK)
         k->has_removed = true;
-    segment_measure(k, s);
+    measure(k, s);
 }
 
 void

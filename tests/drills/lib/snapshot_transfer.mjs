@@ -264,9 +264,6 @@ class Run {
     await until(() => this.missing(survivor) > 0, "the survivor reports missing files");
     await cluster.verb("start", leader.id);
     await until(() => this.missing(survivor) === 0, "the survivor has fetched the missing files");
-    // The receiver requests no file that it can write from the log. Only a restart or the daily scrub finds those.
-    await cluster.verb("kill", survivor.id);
-    await cluster.verb("start", survivor.id);
     await until(() => segmentCounts(cluster).every((n) => n >= files.length), "all nodes have the backlog files");
     await this.equal();
   }

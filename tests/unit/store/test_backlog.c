@@ -295,6 +295,34 @@ START_TEST(a_flipped_torn_or_missing_file_is_repaired)
 }
 END_TEST
 
+START_TEST(one_deleted_file_reveals_the_others)
+{
+    enum { READ, APPENDED, SYNCED, REQUESTED };
+    store_node_sync(a);
+    stores_run(&t, 1);
+    append(FIRST, 1, 10);
+    memfiles_clear(&a->files);
+    const struct store_frame want = {.type = STORE_FRAME_WANT, .segment = segment(FIRST)};
+    if (_i == READ)
+        ck_assert_ptr_null(store_node_read(a, segment(FIRST), 0, false));
+    else if (_i == APPENDED)
+        append(FIRST, 1, 10);
+    else if (_i == SYNCED)
+        store_node_sync(a);
+    else
+        store_node_receive(a, 2, store_frame_encode(&want));
+    stores_run(&t, 500);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(a_dropped_segment_causes_no_size_check)
+{
+    drop(SECOND);
+    ck_assert_uint_gt(segment_store_step(a->store, t.now_ms), t.now_ms);
+}
+END_TEST
+
 START_TEST(a_scrub_step_reads_only_one_chunk)
 {
     t.now_ms += DAY_MS;
@@ -512,6 +540,8 @@ backlog_store_suite(void)
     tcase_add_test(tc, fetched_files_become_durable_without_a_sync_job);
     tcase_add_loop_test(tc, segments_are_fetched_in_the_order_in_which_they_are_needed, 0, 2);
     tcase_add_loop_test(tc, a_flipped_torn_or_missing_file_is_repaired, 0, 4);
+    tcase_add_loop_test(tc, one_deleted_file_reveals_the_others, 0, 4);
+    tcase_add_test(tc, a_dropped_segment_causes_no_size_check);
     tcase_add_test(tc, a_scrub_step_reads_only_one_chunk);
     tcase_add_test(tc, partial_copies_merge_into_an_intact_segment);
     tcase_add_test(tc, a_suspect_read_returns_corrupt_bytes_only_if_no_node_can_repair_them);
