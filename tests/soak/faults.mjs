@@ -16,7 +16,7 @@ const TICKS_PER_CONNECTION = 90;
 const REQUEST_MS = 60000;
 const DELAY_SECS = 20;
 
-// Node 1 is never restarted, because a restart would hide a leak. Each third begins this list anew.
+// Node 1 is never restarted, because a restart would hide a leak. Each third restarts this list.
 const FAULTS = [
   { leader: 2, verb: "kill", ids: [2] },
   { leader: 1, verb: "kill", ids: [3] },

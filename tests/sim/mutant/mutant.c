@@ -186,8 +186,6 @@ static const struct mutant mutants[] = {
      .what = "entries of durability 2 are not synced",
      .broken = BROKEN_FLAG},
     {.name = "early-reply", .what = "replies leave before the commit", .broken = BROKEN_EARLY},
-    /* In this plan, deliveries of durability 0 wait for a commit while their messages
-     * are deleted. */
     {.name = "stale-read",
      .what = "an admin read does not wait for a commit",
      .broken = BROKEN_READ},
