@@ -7,7 +7,7 @@
  * that they barely delay the store's jobs.
  *
  * Files are rarely deleted alone. If one has shrunk or disappeared, a size check therefore
- * visits all files immediately, without reading them. */
+ * visits all files, without reading them. */
 #include "base/crc32c.h"
 #include "store/internal.h"
 
@@ -165,19 +165,23 @@ scrub(struct segment_store *k)
         verify_some(k, s);
 }
 
-/* Advances the size check by one file. Returns false if no size check is due. */
+/* Advances the size check by one file. Returns false if no size check is due. The order is
+ * descending, because the segment that is found last is fetched first. */
 static bool
 check_next_size(struct segment_store *k)
 {
-    struct stored_segment *s = k->is_checking_sizes ? segment_from(k, k->size_check_from) : NULL;
+    struct stored_segment *s = NULL;
+    if (k->is_checking_sizes) {
+        const struct stored_segment *after = segment_from(k, k->size_checked);
+        s = segment_of(after == NULL ? tree_last(&k->segments) : tree_prev(&after->in_segments));
+    }
     if (s == NULL && k->needs_size_check) {
         k->needs_size_check = false;
-        s = segment_of(tree_first(&k->segments));
+        s = segment_of(tree_last(&k->segments));
     }
-    const struct stored_segment *next = s == NULL ? NULL : segment_of(tree_next(&s->in_segments));
-    k->is_checking_sizes = next != NULL;
-    if (next != NULL)
-        k->size_check_from = next->listed.name;
+    k->is_checking_sizes = s != NULL;
+    if (s != NULL)
+        k->size_checked = s->listed.name;
     if (s != NULL && s->state == SEGMENT_INTACT) {
         segment_measure(k, s);
         if (s->file_bytes < s->end)

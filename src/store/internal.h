@@ -190,7 +190,7 @@ struct segment_store {
      * began. */
     bool needs_size_check;
     bool is_checking_sizes;
-    struct segment_name size_check_from; /* The name at which the size check continues. */
+    struct segment_name size_checked; /* The name that the size check visited last. */
     /* The following fields belong to fetch.c, which fetches missing segments from
      * peers. */
     struct fetch fetch;
