@@ -3,7 +3,8 @@
  * A secret appears only in the reply of the command that generates it, and never in a
  * list or the server's log file. With --keep, the old secret remains valid for a time
  * after a rotation, so that clients can switch without errors. */
-#include "admin/args.h"
+#include "admin/commands/key.h"
+
 #include "admin/authz.h"
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
@@ -25,6 +26,7 @@
 #include <string.h>
 
 #define LIFETIME_MAX_SECS (UINT64_C(100) * 365 * 24 * 3600)
+#define NOT_EXPORTED      "the argument is not the result of 'key export'"
 
 static uint64_t
 wall_ms(const struct command *command)
@@ -178,33 +180,53 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     mem_free_secret(secret);
 }
 
-/* Returns true if a new key would resume nothing that an earlier key with its id has set up.
- * Otherwise the command has failed, or has yielded and will continue with the next queue. */
-static bool
-check_dependents(struct command *command, struct slice id)
+bool
+key_find_dependent(struct command *command, struct slice id, const struct queue **ret_queue)
 {
     struct broker *b = replica_broker(command->node->replica);
     const struct state *s = replica_state(command->node->replica);
+    *ret_queue = NULL;
     if (command->job == NULL)
         command->job = mem_calloc(1, sizeof(uint64_t));
     uint64_t *next = command->job;
-    for (const struct queue *q = state_queue_resume(s, *next); q != NULL;) {
-        const char *dependent = grants_find_dependent(b, q, id);
-        if (dependent != NULL) {
-            command_fail(command, EXIT_REFUSED,
-                         "the key '%s' could resume what an earlier key of that name has set up: "
-                         "choose another name, or use --force after you have reviewed 'problems' "
-                         "and %s of %s",
-                         command->args[0], dependent, q->name);
-            return false;
-        }
+    const struct queue *q = state_queue_resume(s, *next);
+    *next = 0;
+    if (command->options.is_forced || id.size == 0 || access_find(s, id) != NULL)
+        return true;
+    while (q != NULL && grants_find_dependent(b, q, id) == NULL) {
         if ((q = state_queue_after(s, q)) != NULL && !work_may_continue(b)) {
             *next = q->number;
-            command_yield(command);
             return false;
         }
     }
+    *ret_queue = q;
     return true;
+}
+
+void
+key_refuse_dependent(struct command *command, struct slice id, const struct queue *q)
+{
+    command_fail(command, EXIT_REFUSED,
+                 "the key '%.*s' could resume what an earlier key of that name has set up: "
+                 "choose another name, or use --force after you have reviewed 'problems' "
+                 "and %s of %s",
+                 (int)id.size, (const char *)id.data,
+                 grants_find_dependent(replica_broker(command->node->replica), q, id), q->name);
+}
+
+/* Returns true if the key may be created. Otherwise the command has failed, or has yielded and will
+ * continue with the next queue. */
+static bool
+check_dependents(struct command *command, struct slice id)
+{
+    const struct queue *q;
+    if (!key_find_dependent(command, id, &q)) {
+        command_yield(command);
+        return false;
+    }
+    if (q != NULL)
+        key_refuse_dependent(command, id, q);
+    return q == NULL;
 }
 
 void
@@ -227,7 +249,7 @@ handle_key_create(struct command *command)
         return;
     }
     if (read_expiry(command, &key) && key_quotas_read(command, &key.quotas) &&
-        (command->options.is_forced || key.id.size == 0 || check_dependents(command, key.id)))
+        check_dependents(command, key.id))
         set_key(command, &key, "");
 }
 
@@ -391,35 +413,28 @@ handle_key_export(struct command *command)
     command_reply(command);
 }
 
-/* Creates an access key from `encoded`, which handle_key_export() has produced. Returns
- * ST_INVALID if `encoded` is malformed, ST_EXISTS if a key with the same id exists, and
- * otherwise the result of broker_set_access(). */
-static enum status
-import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
+/* Creates an access key from `encoded`, which handle_key_export() has produced. */
+static void
+import_key(struct command *command, struct slice encoded)
 {
+    struct replica *replica = command->node->replica;
     struct reader r = reader_of(encoded);
     struct record_access key = {.number = 0};
+    uint64_t batch = 0;
+    enum status st;
     access_decode(&r, &key);
-    if (!reader_done(&r))
-        return ST_INVALID;
-    if (access_find(replica_state(replica), key.id) != NULL)
-        return ST_EXISTS;
     /* If the access key was exported during a rotation, it still has its previous secret.
      * Drop that secret, because the import creates a new key, which can have only one. */
     key.secrets[1] = slice_of(NULL, 0);
     key.until_ms = 0;
-    return broker_set_access(replica_broker(replica), &key, ret_batch);
-}
-
-void
-handle_key_import(struct command *command)
-{
-    struct bytes encoded = {.is_secret = true};
-    uint64_t batch = 0;
-    enum status st = base64_decode(slice_from_text(command->args[0]), &encoded);
-    if (st == ST_OK)
-        st = import_key(command->node->replica, slice_of(encoded.data, encoded.size), &batch);
-    bytes_fini(&encoded);
+    if (!reader_done(&r))
+        st = ST_INVALID;
+    else if (access_find(replica_state(replica), key.id) != NULL)
+        st = ST_EXISTS;
+    else if (check_dependents(command, key.id))
+        st = broker_set_access(replica_broker(replica), &key, &batch);
+    else
+        return;
     if (st == ST_OK)
         command_wait_batch(command, batch);
     else if (st == ST_EXISTS)
@@ -429,9 +444,26 @@ handle_key_import(struct command *command)
                      "the cluster has the maximum of %d access keys: delete one first",
                      LIMIT_ACCESS_KEYS);
     else if (st == ST_INVALID || st == ST_CORRUPT)
-        command_fail(command, EXIT_USAGE, "the argument is not the result of 'key export'");
+        command_fail(command, EXIT_USAGE, NOT_EXPORTED);
     else
         command_fail_status(command, st, "");
+}
+
+/* A dry run takes only the key's id, so that it reveals no secret to this cluster. */
+void
+handle_key_import(struct command *command)
+{
+    struct slice argument = slice_from_text(command->args[0]);
+    struct bytes encoded = {.is_secret = true};
+    if (command->options.is_dry_run) {
+        if (check_dependents(command, argument))
+            command_reply(command);
+    } else if (base64_decode(argument, &encoded) == ST_OK) {
+        import_key(command, slice_of(encoded.data, encoded.size));
+    } else {
+        command_fail(command, EXIT_USAGE, NOT_EXPORTED);
+    }
+    bytes_fini(&encoded);
 }
 
 void

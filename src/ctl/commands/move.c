@@ -804,6 +804,9 @@ ctl_move(const struct options *o, int argc, char **argv)
             ctl_fail(o, CTL_USAGE, "name the target cluster with --to CONTEXT (see 'context set')");
     if (code == CTL_DONE && o->is_abort && o->is_dry_run)
         code = ctl_fail(o, CTL_USAGE, "--abort cannot be combined with --dry-run");
+    /* A --force that was meant for the keys must not force an abort. */
+    if (code == CTL_DONE && o->is_abort && o->is_forced && o->keys != NULL)
+        code = ctl_fail(o, CTL_USAGE, "--abort --force cannot be combined with --keys");
     if (code == CTL_DONE)
         code = step(m, o->is_abort ? "status" : "plan");
     if (code == CTL_DONE && is_phase(&m->status, "absent"))

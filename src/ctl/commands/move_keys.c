@@ -43,17 +43,22 @@ is_same(const struct exported_key *a, const struct exported_key *b, const char *
     return slice_equal(reply_text(&a->fields, field), reply_text(&b->fields, field));
 }
 
-/* A retry after a lost reply finds that the key exists, which is not an error. */
+/* A retry after a lost reply finds that the key exists, which is not an error. A check sends
+ * only the key's id. */
 static enum ctl_exit
-import_key(struct move_cluster *target, const struct exported_key *key)
+import_key(struct move_cluster *target, const struct exported_key *key, bool is_check)
 {
+    struct options *o = &target->options;
     struct control_reply reply = {.exit = CTL_DONE};
     struct bytes data = {.is_secret = true};
-    bytes_put_slice(&data, reply_text(&key->fields, "data"));
+    bytes_put_slice(&data, reply_text(&key->fields, is_check ? "id" : "data"));
     bytes_put_u8(&data, 0);
+    o->given[OPTION_DRY_RUN] = is_check;
+    o->given[OPTION_FORCE] = o->is_forced;
     enum ctl_exit code =
         move_request(target, (const char *[]){"key", "import", (const char *)data.data, NULL},
                      CTL_EXISTS, &reply);
+    o->given[OPTION_DRY_RUN] = o->given[OPTION_FORCE] = false;
     bytes_fini(&data);
     control_reply_fini(&reply);
     return code;
@@ -84,12 +89,12 @@ move_key(const struct options *o,
                         "lacks. Add '--keys copy' to copy "
                         "such keys with all their permissions, or '--keys ignore'",
                         id);
-    } else if (is_missing && is_check) {
-        ctl_note(o, "the move copies the access key '%s', which allows %.*s", id,
-                 (int)reply_text(&here.fields, "allow").size,
-                 (const char *)reply_text(&here.fields, "allow").data);
     } else if (is_missing) {
-        code = import_key(target, &here);
+        code = import_key(target, &here, is_check);
+        if (code == CTL_DONE && is_check)
+            ctl_note(o, "the move copies the access key '%s', which allows %.*s", id,
+                     (int)reply_text(&here.fields, "allow").size,
+                     (const char *)reply_text(&here.fields, "allow").data);
     } else if (reply_text(&here.fields, "secret").size > 0 && !is_same(&here, &there, "secret")) {
         code = ctl_fail(o, CTL_REFUSED,
                         "the access key '%s' has another secret in the target cluster, "

@@ -372,6 +372,10 @@ test("a limited key works within its names and its quota, and its objects surviv
     /t-news.t-c: .*max-queues/,
     ...team,
   );
+  const withTeam = await exported();
+  ctl("key delete team --yes");
+  await refused(withTeam, /keys.team: .*--force.* of t-a/);
+  await apply(withTeam, "--force");
   await apply({ ...(await exported()), keys: original.keys }, "--prune");
   assert.equal(ctl("schedule show s").owner, undefined);
   assert.equal(ctl("subscription show t-a").state, ctl("subscription show cms").state);

@@ -390,6 +390,16 @@ test("a move checks and copies the key that a subscription depends on", async ()
   target.ctl(1, "key", "delete", "deployer", "--yes");
   succeeds(move("topic", "wire", "--keys", "copy"));
   assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
+
+  // Another move must not undo the revocation in the target.
+  target.ctl(1, "key", "delete", "deployer", "--yes");
+  source.ctl(1, "key", "set", "deployer", "--allow", "wire*:admin,publish");
+  source.ctl(1, "queue", "create", "wire2");
+  for (const more of [["--dry-run"], []])
+    fails(move("queue", "wire2", "--keys", "copy", ...more), /--force.* a subscription of topics\/wire/);
+  fails(move("queue", "wire2", "--keys", "copy", "--force", "--abort"), /cannot be combined/);
+  succeeds(move("queue", "wire2", "--keys", "copy", "--force"));
+  assert.equal(target.ctl(1, "key", "show", "deployer").id, "deployer");
 });
 
 test("a move copies a key without a secret, which clients with certificates can use", () => {

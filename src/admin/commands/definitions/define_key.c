@@ -1,6 +1,7 @@
 /* The section "keys". No reply contains a secret. If the file supplies no secret, an existing key
  * keeps its own, and a new key has none until `key rotate` generates one. */
 #include "admin/commands/definitions/item.h"
+#include "admin/commands/key.h"
 #include "admin/commands/key_quotas.h"
 #include "base/text/calendar.h"
 #include "base/text/key_token.h"
@@ -191,6 +192,10 @@ define_cb(struct item *item)
         return item_fail(item, EXIT_REFUSED,
                          "a cluster can have at most %d access keys: delete some first",
                          LIMIT_ACCESS_KEYS);
+    if (item->dependent != NULL) {
+        key_refuse_dependent(item->command, id, item->dependent);
+        return false;
+    }
     compare(item, &old, &key);
     return store(item, &key);
 }

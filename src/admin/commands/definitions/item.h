@@ -37,6 +37,7 @@ struct item {
     bool
         is_foreign; /* True if RabbitMQ has exported the file. Existing objects stay as they are. */
     const struct json_node *exported; /* The definition of a binding that is to be deleted. */
+    const struct queue *dependent;    /* For a key, the result of key_find_dependent(). */
     uint32_t *tally;                  /* Has TALLY_COUNT elements. */
 
     /* The members that lead from the definition to the value that is being checked, or NULL. */

@@ -13,6 +13,7 @@
  * of subscriptions that its queue has after adding only this one. */
 #include "admin/command.h"
 #include "admin/commands/definitions/item.h"
+#include "admin/commands/key.h"
 #include "admin/commands/table.h"
 #include "broker/work.h"
 
@@ -93,6 +94,7 @@ item_done_cb(void *ctx, struct command *command)
 static bool
 run_item(const struct command *batch,
          const struct json_node *request,
+         const struct queue *dependent,
          uint32_t *tally,
          struct json_writer *w)
 {
@@ -108,6 +110,7 @@ run_item(const struct command *batch,
         .is_dry_run = batch->options.is_dry_run,
         .is_foreign = json_tree_has(request, "foreign"),
         .exported = json_tree_get(request, "exported"),
+        .dependent = dependent,
         .tally = tally,
         .w = w,
     };
@@ -128,6 +131,19 @@ run_item(const struct command *batch,
     return true;
 }
 
+/* Calls key_find_dependent() if the item defines a key. That search can need several turns. */
+static bool
+find_dependent(struct command *batch,
+               const struct json_node *request,
+               const struct queue **ret_queue)
+{
+    *ret_queue = NULL;
+    return strcmp(json_tree_get(request, "section")->text, SECTION_KEYS.name) != 0 ||
+           !json_tree_has(request, "definition") || !caller_has(batch, ACCESS_ADMIN, ALL_NAMES) ||
+           key_find_dependent(batch, slice_from_text(json_tree_get(request, "name")->text),
+                              ret_queue);
+}
+
 static void
 run_batch(struct command *command, const struct json_node *request)
 {
@@ -140,10 +156,19 @@ run_batch(struct command *command, const struct json_node *request)
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "results");
-    for (uint32_t i = 0; i < items->count && command->json.size < REPLY_BYTES; i++)
-        if ((!run_item(command, &items->children[i], tally, &w) && !command->options.is_dry_run) ||
+    for (uint32_t i = 0; i < items->count && command->json.size < REPLY_BYTES; i++) {
+        const struct queue *dependent;
+        if (!find_dependent(command, &items->children[i], &dependent)) {
+            if (i > 0)
+                break; /* The next batch begins with this item. */
+            command_yield(command);
+            return;
+        }
+        if ((!run_item(command, &items->children[i], dependent, tally, &w) &&
+             !command->options.is_dry_run) ||
             !work_may_continue(replica_broker(command->node->replica)))
             break;
+    }
     json_array_end(&w);
     json_array_begin(&w, "tally");
     for (size_t i = 0; i < TALLY_COUNT; i++)
@@ -159,10 +184,13 @@ handle_definitions_batch(struct command *command)
     struct slice text = slice_from_text(command->args[0]);
     struct json_tree_error error;
     struct json_node request;
-    work_charge(replica_broker(command->node->replica), BYTE_STEPS * text.size);
+    struct broker *b = replica_broker(command->node->replica);
+    /* Even a large request leaves half a turn, so that find_dependent() advances. */
+    work_charge(b, min_u64(BYTE_STEPS * text.size, WORK_TURN_STEPS / 2));
     if (json_tree_parse(text, BATCH_VALUES_MAX, &request, &error) == ST_OK)
         run_batch(command, &request);
     else
         command_fail(command, EXIT_USAGE, "malformed definitions: %s", error.text);
+    work_charge(b, excess_u64(BYTE_STEPS * text.size, WORK_TURN_STEPS / 2));
     json_tree_fini(&request);
 }

@@ -55,6 +55,7 @@ request(struct definitions_remote *r,
         struct json_node *ret_reply)
 {
     const struct options *o = &r->options;
+    r->options.given[OPTION_FORCE] = o->is_forced && strcmp(verb, "batch") == 0;
     uint64_t until_ms = now_monotonic_ms() + o->reconnect_secs * 1000;
     for (bool is_first = true;; is_first = false) {
         ctl_silence(o, true);
