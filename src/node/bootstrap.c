@@ -5,6 +5,7 @@
 #include "diagnostics/problem_text.h"
 #include "node/members.h"
 #include "raft/bootstrap.h"
+#include "raft/members.h"
 #include "replica/storage.h"
 
 #include <stdio.h>
@@ -54,6 +55,11 @@ node_begin_bootstrap(struct node *n)
                   log_quote(n->config->data_dir),
                   log_quote("this node has no data and asks the other members whether "
                             "the cluster exists"));
+    if (!n->config->is_auto_init && is_newly_restored(n) &&
+        rlog_members_can_spare(&n->config->initial_cluster, n->config->node_id))
+        log_event(LOG_WARN, "bootstrap.unguarded", "detail=%s consequence=%s",
+                  log_quote("without auto-init, this restored node does not wait for all members"),
+                  log_quote("if an absent member has newer data, that data can be lost"));
 }
 
 enum node_wait

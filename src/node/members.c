@@ -115,7 +115,7 @@ watch_removal(struct node *n)
 {
     bool is_removed =
         !node_is_joining(n) && !rlog_is_blank(replica_rlog(n->replica)) && is_rejected_by_peers(n);
-    if (is_removed == n->is_removed)
+    if (is_removed == n->is_removed || n->is_split)
         return;
     n->is_removed = is_removed;
     if (is_removed)
@@ -200,16 +200,44 @@ node_membership(const struct node *n)
     return self->is_voter ? "voter" : "standby";
 }
 
+/* No membership change commits without the only voter. If a peer knows a newer one, this node has
+ * therefore lost it, and has since written other entries with the same terms and indexes.
+ * `cluster recover` abandons the other members on purpose, so a non-member counts only if this
+ * node still has its initial members. */
+static bool
+is_split_from(const struct node *n, const struct cluster_peer_info *peer)
+{
+    struct rlog_members members;
+    struct rlog_status log;
+    uint64_t index = rlog_newest_members(replica_rlog(n->replica), &members);
+    rlog_get_status(replica_rlog(n->replica), &log);
+    return log.role == RLOG_LEADER && rlog_members_is_sole_voter(&members, n->config->node_id) &&
+           peer->members_index > index &&
+           (index == 1 || rlog_members_find(&members, peer->id) != NULL);
+}
+
 void
 node_on_peer_hello(struct node *n, uint64_t peer)
 {
     struct cluster_peer_info info;
+    if (n->is_split || cluster_peer(n->cluster, peer, &info) != ST_OK)
+        return;
+    if (is_split_from(n, &info)) {
+        /* The node does not exit, because each restart would accept clients for a moment. */
+        n->is_split = n->is_removed = true;
+        net_drain(n->net, 0);
+        log_event(
+            LOG_ERROR, "cluster.split", "peer=%llu detail=%s consequence=%s",
+            (unsigned long long)peer,
+            log_quote("this node has served alone, but the peer has a newer membership"),
+            log_quote("this node accepts no clients; see 'Lost disk' in holdfast-cluster(7)"));
+        return;
+    }
     /* If this node is newly initialized but a peer already has data, this node may be a
      * voter that lost its disk, so it must not vote until it has caught up. A node with
      * auto-init needs no such check, because it asked all members for their data before
      * it initialized its directory, unless a restore created that directory. */
     if ((n->config->is_auto_init && n->restored_index == 0) ||
-        cluster_peer(n->cluster, peer, &info) != ST_OK ||
         (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
         !rlog_mark_empty(replica_rlog(n->replica), n->restored_index))
         return;

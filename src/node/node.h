@@ -100,6 +100,9 @@ struct node {
     uint64_t members_committed;
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
+    /* True if this node has served alone although its cluster has other voters. It then counts as
+     * removed, and exchanges no frames with its peers. */
+    bool is_split;
     /* The numbers of the queues that the network threads have yet to be told about. */
     struct bytes changed_queues;
     struct keyring keyring;     /* The access keys, shared with the network threads. */

@@ -265,6 +265,10 @@ print_plan(const struct disk_repair *m, const char *dir)
                       (unsigned long long)m->truncate_segment,
                       (unsigned long long)m->truncate_offset);
     print_lost(m);
+    if (m->lost_first != 0)
+        (void)fprintf(stderr,
+                      "If a destroyed entry added a voter, this node can form a second "
+                      "cluster. If another node has the data, replace this node instead.\n");
     (void)fprintf(stderr,
                   "The current log and snapshots will be preserved in %s/quarantine-DATE.\n", dir);
 }

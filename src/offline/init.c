@@ -53,6 +53,10 @@ init_data(const struct config *c, bool is_json)
                                                  &c->initial_cluster, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
+    if (!is_json && c->initial_cluster.count == 1)
+        (void)fprintf(stderr,
+                      "initial-cluster lists only this node. If it is a member of a larger "
+                      "cluster, do not start it, because it would form a second cluster.\n");
     init_print_result(c, is_json, c->is_auto_init ? "auto-init" : "a new cluster");
     return EXIT_DONE;
 }

@@ -162,6 +162,12 @@ backup_restore(const struct backup_options *options)
                          (unsigned long long)options->config->node_id, options->config->data_dir,
                          (unsigned long long)l.info.index, text);
     }
+    if (code == EXIT_DONE && !options->is_json && !options->config->is_auto_init &&
+        rlog_members_can_spare(&options->config->initial_cluster, options->config->node_id))
+        (void)fprintf(stderr,
+                      "A majority of restored nodes will not wait for the other members. If "
+                      "any node has run with this cluster-token, set auto-init = yes before "
+                      "the start, or confirmed changes can be lost.\n");
     backup_unload(&l);
     return code;
 }

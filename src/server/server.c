@@ -53,7 +53,7 @@ static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct node *n = ctx;
-    if (n->cluster != NULL)
+    if (n->cluster != NULL && !n->is_split)
         cluster_send(n->cluster, peer, frame);
 }
 
@@ -138,6 +138,8 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
     struct node *n = ctx;
     if (n->is_failed || n->cluster == NULL)
         return ST_CLOSED;
+    if (n->is_split)
+        return ST_OK;
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
     /* A node that may not vote must not win an election either, because its own vote would count. */

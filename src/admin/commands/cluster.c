@@ -87,7 +87,8 @@ handle_cluster_status(struct command *command)
         bytes_put_text(&command->text, "none");
     bytes_printf(&command->text, ", commit %llu, applied %llu%s%s%s%s",
                  (unsigned long long)s.log.commit_index, (unsigned long long)s.log.applied_index,
-                 n->is_removed        ? ", REMOVED: the other nodes reject this node"
+                 n->is_split          ? ", SPLIT: the other nodes have a different log"
+                 : n->is_removed      ? ", REMOVED: the other nodes reject this node"
                  : s.log.is_rejoining ? ", rejoining: does not vote until it has recovered all data"
                  : s.log.is_recovering ? ", recovering"
                                        : "",

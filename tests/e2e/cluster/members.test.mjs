@@ -16,7 +16,7 @@ import {
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
-import { Cluster, program, sleep, until } from "../lib/harness.mjs";
+import { Client, Cluster, program, sleep, until } from "../lib/harness.mjs";
 
 let cluster;
 before(
@@ -148,24 +148,27 @@ test("an invitation can be signed only by the cluster's CA", () => {
   assert.match(JSON.parse(readFileSync(join(cluster.dir, "right.json"), "utf8")).cert, /BEGIN CERTIFICATE/);
 });
 
-test("a node that has joined but was not added reports that state", async () => {
-  const dir = join(cluster.dir, "node9");
+/** Creates the data directory of node 9, which is to join the cluster `c`. */
+function joinNinth(c) {
+  const [first] = c.info.nodes;
+  const dir = join(c.dir, "node9");
   mkdirSync(dir);
-  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(sqs|amqp|admin)-.*\n/gm, "");
+  const text = readFileSync(join(first.dir, "holdfast.conf"), "utf8").replace(/^(sqs|amqp|admin)-.*\n/gm, "");
   // These are the ports of a ninth node.
   const free = [18, 8, 28].map((i) => Number(text.match(/^websocket-listen = .*:([0-9]+)$/m)[1]) + i);
-  const invitation = join(cluster.dir, "nine.json");
+  const invitation = join(c.dir, "nine.json");
   assert.equal(
-    at(
-      1,
+    run(
+      "--socket",
+      first.socket,
       "cluster",
       "invite",
       "9",
       `127.0.0.1:${free[0]}`,
       "--ca-cert",
-      join(cluster.dir, "cluster-ca.pem"),
+      join(c.dir, "cluster-ca.pem"),
       "--ca-key",
-      join(cluster.dir, "cluster-ca.key"),
+      join(c.dir, "cluster-ca.key"),
       "--out",
       invitation,
     ).code,
@@ -184,9 +187,13 @@ test("a node that has joined but was not added reports that state", async () => 
   ].reduce((t, change) => change(t), text.replaceAll("/node1/", "/node9/"));
   writeFileSync(join(dir, "holdfast.conf"), conf);
   assert.equal(run("cluster", "join", "--config", join(dir, "holdfast.conf"), "--invite", invitation).code, 0);
+  return { dir, address: `127.0.0.1:${free[0]}`, socket: conf.match(/^control-socket *= *(.*)$/m)[1] };
+}
+
+test("a node that has joined but was not added reports that state", async () => {
+  const { dir, socket } = joinNinth(cluster);
   const child = runNode(dir);
   try {
-    const socket = conf.match(/^control-socket *= *(.*)$/m)[1];
     const shown = await until(() => {
       const { code, out } = run("--socket", socket, "cluster", "members");
       return code === 0 && out.members.length === 4 && out;
@@ -212,6 +219,35 @@ function runNode(dir) {
   });
   return child;
 }
+
+test("a reinitialized first node stops serving when a later member contacts it", async (t) => {
+  const c = await Cluster.up({ nodes: 1 });
+  const [first] = c.info.nodes;
+  const { dir, address } = joinNinth(c);
+  const children = [runNode(dir)];
+  t.after(() => {
+    for (const child of children) child.kill("SIGKILL");
+    c.down();
+  });
+  c.ctl(1, "cluster", "add", "9", address);
+  c.ctl(1, "queue", "create", "later");
+  children[0].kill("SIGSTOP");
+  c.run("kill", "1");
+  rmSync(join(first.dir, "data"), { recursive: true });
+  const init = spawnSync(ctl, ["data", "init", "--config", join(first.dir, "holdfast.conf")], { encoding: "utf8" });
+  children.push(runNode(first.dir));
+  const { logins } = await until(() => c.ctl(1, "queue", "create", "alone"));
+  const publisher = await Client.open(`${first.url}alone`, c.ca);
+  assert.ok(!(await publisher.ask({ ...logins.publisher, role: "publisher", queuetype: "distribute" })).code);
+  children[0].kill("SIGCONT");
+  await until(() => publisher.closeCode !== undefined);
+  await until(() => children[1].text.includes("event=cluster.split peer=9"));
+  await until(async () => !(await fetch(new URL("/readyz", first.metrics))).ok);
+  c.ctl(1, "backup", join(c.dir, "salvaged"));
+  assert.match(init.stderr, /second cluster/);
+  children[1].kill("SIGTERM");
+  await until(() => children[1].exitCode === 0);
+});
 
 const ELECTION_MS = 1000;
 

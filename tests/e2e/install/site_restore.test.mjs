@@ -226,7 +226,12 @@ test("a majority of restored nodes is enough without auto-init", async () => {
   for (const host of [b, c]) must(`rm -r ${host}/*; ${install(host, "cat late")}`);
   for (const host of [b, c]) start(host, "env HOLDFAST_AUTO_INIT=no");
   await ready();
+  await logged(c, "event=bootstrap.unguarded");
   await kill(b, c);
+  const restore = (value) =>
+    must(`rm -r ${data(c)}; HOLDFAST_AUTO_INIT=${value} holdfastctl restore late --config ${config(c)} 2>&1`);
+  assert.match(restore("no"), /auto-init = yes/);
+  assert.doesNotMatch(restore("yes"), /auto-init/);
 });
 
 test("root leaves only files of the node's user", asRoot, async () => {
