@@ -72,12 +72,17 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     record.type = RECORD_PUBLISH;
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
-    delay_store(p->b, m, &record.publish.fields);
+    delay_store(m, &record.publish.fields);
     /* The body's checksum was computed when the message was published. */
     assert(record_publish_is_intact(&record.publish));
     batch_add(p->b, lq, &record);
-    if (m->delivery.lease > 0)
+    if (m->delivery.lease > 0) {
         forward_lease(p->b, m);
+    } else {
+        struct record retry[2];
+        for (unsigned i = 0, count = delay_retry_records(p->b, m, retry); i < count; i++)
+            batch_add(p->b, lq, &retry[i]);
+    }
     if (m->state == MESSAGE_UNACKED)
         forward_assignment(p->b, lq, m);
 }

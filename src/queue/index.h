@@ -97,6 +97,8 @@ position_renew(struct message_position *position, const struct message_fields *f
 {
     if (now_ms > f->received_ms)
         position->delivery.renewed_secs = (uint32_t)((now_ms - f->received_ms + 999) / 1000);
+    if (position->delivery.postponed_secs != 0)
+        position->delivery.postponed_secs = position->delivery.renewed_secs;
 }
 /* Makes the message's wait, which message-ttl-ms limits, begin at position->ready_ms. */
 static inline void

@@ -42,8 +42,8 @@ struct delivery_info {
     /* The number of the message's last lease, or 0. The message id and this number form
      * the receipt handle with which an SQS or SMQ consumer identifies the delivery. */
     uint32_t lease;
-    /* The end of the last snooze or rescheduling, in seconds (rounded up) after the message was
-     * accepted, or 0. See message_waiting_since_ms(). */
+    /* The ready time that the last snooze, rescheduling, promotion or redrive has set, in seconds
+     * (rounded up) after the message was accepted, or 0. See message_waiting_since_ms(). */
     uint32_t postponed_secs;
     /* The number of the queue that dead-lettered the message, or 0. */
     uint64_t source_queue;
@@ -576,10 +576,10 @@ message_has_ttl(const struct message *m)
 static inline uint64_t
 message_waiting_since_ms(const struct message *m)
 {
-    uint64_t due_ms = m->delivery.postponed_secs == 0
-                          ? message_fields_ready_ms(&m->fields)
-                          : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
-    uint64_t since_ms = max_u64(message_retained_since_ms(m), due_ms);
+    uint64_t since_ms =
+        m->delivery.postponed_secs == 0
+            ? max_u64(message_retained_since_ms(m), message_fields_ready_ms(&m->fields))
+            : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
     return m->delivery.first_ms == 0 || m->delivery.source_queue != 0
                ? m->ready_ms
                : min_u64(since_ms, m->ready_ms);

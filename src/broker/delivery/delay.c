@@ -63,17 +63,30 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
 }
 
 void
-delay_store(const struct broker *b, const struct message *m, struct message_fields *fields)
+delay_store(const struct message *m, struct message_fields *fields)
 {
-    uint64_t stored_ms = message_fields_ready_ms(fields);
-    /* A ready time in the past still matters if message-ttl-ms has started again. */
-    if (max_u64(m->ready_ms, stored_ms) <= b->clock.time_ms &&
-        message_waiting_since_ms(m) <= stored_ms)
-        return;
-    uint64_t delay_ms =
-        min_u64(excess_u64(m->ready_ms, fields->received_ms), UINT64_C(1000) * LIMIT_SCHEDULE_SECS);
+    uint64_t delay_ms = min_u64(excess_u64(message_waiting_since_ms(m), fields->received_ms),
+                                UINT64_C(1000) * LIMIT_SCHEDULE_SECS);
     fields->delay_secs = (uint32_t)(delay_ms / 1000);
     fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
+}
+
+unsigned
+delay_retry_records(const struct broker *b, const struct message *m, struct record ret_records[2])
+{
+    if (m->state != MESSAGE_WAITING ||
+        m->ready_ms <= max_u64(b->clock.time_ms, message_waiting_since_ms(m)))
+        return 0;
+    uint32_t lease = m->delivery.lease > 0 ? m->delivery.lease : 1;
+    ret_records[0] =
+        (struct record){.type = RECORD_LEASE,
+                        .queue = m->queue->number,
+                        .lease = {.id = m->id, .lease = lease, .until_ms = m->ready_ms}};
+    ret_records[1] = (struct record){
+        .type = RECORD_RETURN,
+        .queue = m->queue->number,
+        .back = {.id = m->id, .cause = RETURN_UNSEEN, .ready_ms = m->ready_ms, .order = m->order}};
+    return 2;
 }
 
 /* A scan covers the ready times up to the moment at which it started. Messages that

@@ -34,8 +34,12 @@ void delays_end(struct leader_queue *lq);
 
 struct message_fields;
 
-/* Stores the ready time of m as the delay in `fields`, if a retry, snooze or promotion has changed
- * it. This is for the PUBLISH record of a durability-0 message that is logged after all. */
-void delay_store(const struct broker *b, const struct message *m, struct message_fields *fields);
+/* Stores message_waiting_since_ms() as the delay in `fields`, so that message-ttl-ms ends at the same
+ * time. This is for the PUBLISH record of a durability-0 message that is logged after all. */
+void delay_store(const struct message *m, struct message_fields *fields);
+/* Builds the records that must follow such a PUBLISH record if m waits for a retry. They restore
+ * its ready time with a lease that does not count as a delivery. Returns their number. */
+unsigned
+delay_retry_records(const struct broker *b, const struct message *m, struct record ret_records[2]);
 
 #endif

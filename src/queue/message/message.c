@@ -210,6 +210,9 @@ message_redrive(
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.node_losses = 0;
     position_renew(&position, &m->fields, ready_ms);
+    /* The new wait replaces a delay that has not ended. */
+    if (message_fields_ready_ms(&m->fields) > ready_ms)
+        position_postpone(&position, &m->fields);
     if (to != m->queue) {
         position.queue = to;
         position.has_outcome = true;

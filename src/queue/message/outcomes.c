@@ -399,10 +399,13 @@ last_error_of(const struct message *m)
                                                                 : msg_history_text(m);
 }
 
-/* An imported or corrupt message can have a job id that would make its chunk invalid. */
+/* A message that has given up its job id must not supersede the outcome of a later owner. An
+ * imported or corrupt message can have a job id that would make its chunk invalid. */
 static struct slice
 job_id_of(const struct message *m)
 {
+    if (m->state == MESSAGE_DEAD || m->delivery.has_lost_job_id)
+        return slice_of(NULL, 0);
     bool is_valid = m->fields.job_size > 0 && msg_history_is_text(job_id_text(message_job_id(m)));
     return is_valid ? job_id_text(message_job_id(m)) : slice_of(NULL, 0);
 }
@@ -563,24 +566,18 @@ outcomes_find_job(const struct queue *q, struct slice job_id, struct message_out
     char buffer[TOMBSTONE_BYTES];
     const struct slice hash = tombstone_text(job_id.data, buffer);
     struct outcome_walk walk = {.queue = q};
-    bool is_found = false;
-    for (const uint8_t *row; (row = next_row(&walk)) != NULL; *q->work_steps += 1) {
-        if (!slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
-                         is_tombstone(row) ? hash : job_id_text(job_id)))
-            continue;
-        int order = is_found ? memcmp(row, ret_outcome->id.b, UUID_SIZE) : 1;
-        if (is_tombstone(row) || order == 0)
-            break;
-        if (order < 0)
-            continue;
-        read_row(walk.chunk, row, ret_outcome);
-        is_found = true;
-        /* An old dead letter can be deleted or expire after a later job with its id has finished. */
-        if (ret_outcome->dead_reason != 0 ||
-            (ret_outcome->removal != REMOVED_DELETED && ret_outcome->removal != REMOVED_EXPIRED))
-            break;
+    const uint8_t *row = next_row(&walk);
+    while (row != NULL && !slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
+                                       is_tombstone(row) ? hash : job_id_text(job_id))) {
+        *q->work_steps += 1;
+        row = next_row(&walk);
     }
-    return is_found;
+    if (row == NULL || is_tombstone(row))
+        return false;
+    read_row(walk.chunk, row, ret_outcome);
+    /* The removal of a dead letter adds a row without the job id. */
+    const struct uuid id = ret_outcome->id;
+    return ret_outcome->dead_reason == 0 || outcomes_find(q, &id, ret_outcome);
 }
 
 const char *

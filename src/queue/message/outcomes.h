@@ -70,7 +70,7 @@ bool outcomes_find(const struct queue *q,
                    const struct uuid *id,
                    struct message_outcome *ret_outcome) MUST_USE;
 
-/* Works like outcomes_find() for the stored form of a job id. */
+/* Works like outcomes_find() for the last owner of a job id, which is in its stored form. */
 bool outcomes_find_job(const struct queue *q,
                        struct slice job_id,
                        struct message_outcome *ret_outcome) MUST_USE;

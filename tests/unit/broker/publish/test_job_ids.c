@@ -7,6 +7,8 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/requeue.h"
 #include "broker/internal.h"
 #include "broker/jobs/pending.h"
 #include "queue/jobs/job_index.h"
@@ -776,6 +778,136 @@ START_TEST(a_move_keeps_the_retry_delay_of_a_volatile_message)
 }
 END_TEST
 
+static void
+fail_next(void)
+{
+    settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+}
+
+static void
+run_bulk(struct bulk bulk)
+{
+    struct bulk_result result;
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result), ST_OK);
+}
+
+/* Bit 0 of _i adds a snooze, bit 1 lets the retry delay end, and bit 2 selects a move. */
+START_TEST(a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_message)
+{
+    struct fence_group group = {.count = 1, .members = {demo()}};
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 30000);
+    publish_volatile();
+    struct uuid id = waiting_first(demo())->id;
+    if (_i & 1) {
+        snooze_for_a_minute(id);
+        tick(61000);
+    }
+    subscribe(&w, 9);
+    (void)requeue_released(w.b, queue_message(demo(), &id), RETURN_RETRY, in_ms(10000));
+    world_send(&w, world_request(RPC_LOGOUT, 9));
+    tick(_i & 2 ? 11000 : 1000);
+    uint64_t ready_ms = waiting_first(demo())->ready_ms;
+    uint64_t end_ms = message_ttl_end_ms(waiting_first(demo()));
+    if (_i & 4)
+        broker_set_fence(w.b, &group, &(struct queue_fence){.phase = FENCE_CLOSED, .move = {{1}}});
+    else
+        world_transfer_leadership(&w);
+    run_for(100, 10);
+    ck_assert_uint_eq(demo()->counts.durable, _i & 4 ? 1 : 0);
+    ck_assert_uint_eq(message_ttl_end_ms(waiting_first(demo())), end_ms);
+    ck_assert_uint_eq(max_u64(waiting_first(demo())->ready_ms, in_ms(0)),
+                      max_u64(ready_ms, in_ms(0)));
+    if (_i < 4) {
+        tick(10000);
+        ck_assert_uint_eq(consume(1).count, 1);
+    }
+}
+END_TEST
+
+static void
+move_all(const char *from, const char *to)
+{
+    const struct task_spec spec = {.kind = TASK_MOVE, .target = slice_from_text(to)};
+    tick(1);
+    ck_assert_uint_eq(
+        broker_start_task(w.b, state_queue_by_name(w.state, slice_from_text(from)), &spec), 0);
+    run_for(500, 5);
+}
+
+START_TEST(a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early)
+{
+    enum { PROMOTE, RESCHEDULE, REDRIVE };
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 9000);
+    (void)publish_job(0, 0, in_ms(60000), false);
+    create_queue(&w, "other");
+    move_all("demo", "other");
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+    move_all("other", "demo");
+    if (_i == PROMOTE) {
+        promote_all();
+    } else if (_i == RESCHEDULE) {
+        ck_assert_uint_eq(change(0, in_ms(1), ""), 0);
+    } else {
+        struct message *m = waiting_first(demo());
+        struct record record = {.type = RECORD_MOVE_TO_DLQ,
+                                .queue = demo()->number,
+                                .message = {.id = m->id, .cause = MOVE_REQUESTED}};
+        delay_message_leaves(leader_queue_of(demo()), m);
+        state_apply_record(w.state, &record, batch_begin(w.b, false));
+        batch_add(w.b, leader_queue_of(demo()), &record);
+        tick(1);
+        run_bulk((struct bulk){.states = BULK_STATE_DEAD, .is_redrive = true});
+    }
+    tick(4000);
+    uint64_t end_ms = message_ttl_end_ms(waiting_first(demo()));
+    fail_next();
+    ck_assert_uint_lt(message_ttl_end_ms(waiting_first(demo())) - end_ms, 1000);
+}
+END_TEST
+
+START_TEST(a_redrive_restarts_the_message_ttl_of_a_postponed_job)
+{
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 9000);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    (void)publish_job(0, 0, in_ms(60000), false);
+    promote_all();
+    fail_next();
+    tick(90000);
+    run_bulk((struct bulk){.states = BULK_STATE_DEAD, .is_redrive = true});
+    run_for(8000, 1000);
+    consume_in_order(0, 1);
+}
+END_TEST
+
+START_TEST(a_reused_id_has_the_outcome_of_its_last_owner)
+{
+    enum { REDRIVEN_AFTER, REDRIVEN_DURING, FORWARDED };
+    const struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    (void)publish_job(0, 0, 0, false);
+    struct record forward = {.type = RECORD_DLQ_DELETE,
+                             .queue = demo()->number,
+                             .message = {.id = find(0).id, .removal = REMOVED_MOVED}};
+    fail_next();
+    (void)publish_job(0, 1, 0, false);
+    if (_i == REDRIVEN_DURING)
+        run_bulk(redrive);
+    ck_assert_uint_eq(change(0, 0, ""), 0);
+    if (_i == REDRIVEN_AFTER) {
+        run_bulk(redrive);
+        run_bulk((struct bulk){.states = BULK_STATE_WAITING});
+    } else if (_i == REDRIVEN_DURING) {
+        consume_in_order(0, 1);
+    } else {
+        state_apply_record(w.state, &forward, batch_begin(w.b, false));
+        batch_add(w.b, leader_queue_of(demo()), &forward);
+    }
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+    ck_assert_str_eq(outcome_of(0),
+                     _i == REDRIVEN_AFTER ? removal_reason_name(REMOVED_DELETED) : "cancelled");
+}
+END_TEST
+
 Suite *
 suite_job_ids(void)
 {
@@ -814,6 +946,12 @@ suite_job_ids(void)
     tcase_add_test(tc, a_job_can_have_a_deduplication_id);
     tcase_add_test(tc, a_volatile_message_whose_snooze_has_ended_does_not_expire_in_a_transfer);
     tcase_add_test(tc, a_move_keeps_the_retry_delay_of_a_volatile_message);
+    tcase_add_loop_test(tc, a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_message,
+                        0, 8);
+    tcase_add_loop_test(
+        tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
+    tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
+    tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }
