@@ -272,6 +272,8 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
 void
 broker_set_disk_space(struct broker *b, bool has_capacity)
 {
+    if (!b->is_full)
+        b->disk.full_since_ms = b->clock.time_ms;
     b->is_full = !has_capacity;
 }
 

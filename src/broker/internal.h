@@ -186,6 +186,7 @@ struct leader_queue {
     struct failures *failures; /* NULL unless a delivery has failed recently. */
     /* A decaying count of the acks up to acked_ms (broker/delivery/failures.c). */
     uint32_t recent_acks;
+    uint16_t unknown_matches; /* The number of bits in `matches` that stand for FANOUT_UNKNOWN. */
     /* True while the scan for delays that have ended is unfinished. */
     bool is_scanning_due;
     struct waiting_walk due;

@@ -24,9 +24,9 @@
 #define BLOCK_MAX_BYTES   131000
 /* Forwarding may overdraw a rate quota by this time, so that publishers cannot starve it. */
 #define OVERDRAFT_MS      500
-/* Each round of a retry loop logs the body again, so on a full disk it takes at least this time. The
- * loop must not stop, because a retry that succeeds frees space. */
-#define FULL_ROUND_MS     1000
+/* The range of the wait in is_early_retry(). */
+#define FULL_WAIT_MIN_MS  1000
+#define FULL_WAIT_MAX_MS  600000
 
 /* The values of `reason` in x-death. Dead letters with other reasons are not forwarded. */
 static const char *const REASONS[DEAD_REASONS] = {
@@ -49,9 +49,10 @@ struct survey {
     uint32_t unbounded;
     uint64_t max_alive; /* The most messages in one destination, without its dead letters. */
     uint64_t max_dead;
-    size_t death_bytes; /* The size of the headers that forwarding has added. */
-    bool is_oversized;  /* True if the message would not fit in a destination that was empty. */
-    bool is_exposed;    /* See grants_would_expose(). */
+    size_t death_bytes;   /* The size of the headers that forwarding has added. */
+    bool is_oversized;    /* True if the message would not fit in a destination that was empty. */
+    bool is_exposed;      /* See grants_would_expose(). */
+    bool may_match_later; /* True if a filter that was not evaluated may select the message. */
 };
 
 static struct slice
@@ -127,8 +128,12 @@ route(const struct successor *s, struct survey *v, bool is_for_progress)
     if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
         return r;
     add_subscriptions(v, s->to);
-    if (v->destinations == 0 && s->to->queue->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
-        !fanout_is_awaited(v->b, s->to->queue, &s->publish))
+    if (v->destinations > s->to->unknown_matches ||
+        s->to->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+        return r;
+    enum fanout_match behind = fanout_match_behind(v->b, s->to->queue, &s->publish);
+    v->may_match_later = v->destinations > 0 || behind == FANOUT_UNKNOWN;
+    if (behind != FANOUT_MATCH)
         r.result = SEND_UNROUTABLE;
     return r;
 }
@@ -168,6 +173,8 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         return ordinary.result == SEND_STORED || may_overdraw(s, v, ordinary.code)
                    ? SUCCESSOR_ADMITTED
                    : SUCCESSOR_WAITS;
+    if (v->may_match_later && !v->is_exposed)
+        return SUCCESSOR_PAUSED;
     if (v->is_exposed || r.result == SEND_UNROUTABLE || v->is_oversized ||
         r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
         r.code == FAILURE_REQUEST_SIZE || failure_is_late_delay(r.code))
@@ -230,6 +237,17 @@ find_target(struct broker *b,
     return true;
 }
 
+/* Each round of a retry loop logs the body again. On a full disk, a rejected message therefore waits
+ * for as long as the disk had been full at its rejection, which doubles the wait in each round. The
+ * loop must not stop, because a retry that succeeds frees space. */
+static bool
+is_early_retry(const struct broker *b, const struct message *m)
+{
+    uint64_t wait_ms = clamp_u64(excess_u64(m->dead_ms, b->disk.full_since_ms), FULL_WAIT_MIN_MS,
+                                 FULL_WAIT_MAX_MS);
+    return b->is_full && m->dead_reason == DEAD_NACK && b->clock.time_ms - m->dead_ms < wait_ms;
+}
+
 enum successor_verdict
 successor_admit(struct broker *b, const struct message *m, struct successor *ret)
 {
@@ -248,10 +266,9 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
         target.key = old.routing_key;
     if (target.key.size > AMQP091_SHORT_BYTES || !find_target(b, q, &target, ret))
         return SUCCESSOR_UNROUTABLE;
-    bool is_early =
-        b->is_full && m->dead_reason == DEAD_NACK && b->clock.time_ms - m->dead_ms < FULL_ROUND_MS;
     if (queue_is_fenced(ret->to->queue) ||
-        (old.is_forwarded && (is_early || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
+        (old.is_forwarded &&
+         (is_early_retry(b, m) || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);

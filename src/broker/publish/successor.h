@@ -17,7 +17,7 @@ struct message;
 enum successor_verdict {
     SUCCESSOR_ADMITTED,
     SUCCESSOR_WAITS,      /* A destination is full or is moving, or space is short. */
-    SUCCESSOR_PAUSED,     /* A destination is behind a stopped binding. */
+    SUCCESSOR_PAUSED,     /* A destination is behind a stopped binding or a throttled filter. */
     SUCCESSOR_UNROUTABLE, /* The message has no permitted destination that can ever accept it. */
     SUCCESSOR_NONE,       /* The message is corrupt, or an operator has dead-lettered it. */
 };

@@ -71,6 +71,7 @@ struct disk_budget {
     /* The bytes that this broker has added to archives, minus those that it has dropped. */
     int64_t archived_bytes;
     uint64_t trimmed_bytes;
+    uint64_t full_since_ms; /* Valid while broker.is_full is set. */
     /* An upper bound of the overflows' abandoned bytes at the last trim, plus all appends since. */
     uint64_t overflow_bytes;
     bool is_trim_due;

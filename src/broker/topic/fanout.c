@@ -87,17 +87,16 @@ is_out_of_pace(const struct broker *b, const struct subscription *sub)
 }
 
 /* Evaluates the subscription's filter, and adds the work to view->steps unless a JMS subscriber
- * pays for it. Also returns true if is_out_of_pace() prevents the evaluation, so that
- * leave_full_ones_behind() then handles the subscription. */
-static bool
-matches_filter(const struct broker *b, struct subscription *sub, struct filter_view *view)
+ * pays for it. Returns FANOUT_UNKNOWN if is_out_of_pace(). */
+static enum fanout_match
+match_filter(const struct broker *b, struct subscription *sub, struct filter_view *view)
 {
     const struct predicate *p = sub->is_compiled ? sub->predicate : subscription_predicate(sub);
     uint64_t *pace_ns = subscriber_pace(sub);
     if (pace_ns == NULL || view->is_exhausted)
-        return predicate_matches(p, view);
+        return predicate_matches(p, view) ? FANOUT_MATCH : FANOUT_NO_MATCH;
     if (is_out_of_pace(b, sub))
-        return true;
+        return FANOUT_UNKNOWN;
     uint64_t publisher_steps = view->steps;
     view->steps = 0;
     bool is_match = predicate_matches(p, view);
@@ -111,17 +110,25 @@ matches_filter(const struct broker *b, struct subscription *sub, struct filter_v
         filter_view_init(view, source);
     }
     view->steps = publisher_steps;
-    return is_match;
+    return is_match ? FANOUT_MATCH : FANOUT_NO_MATCH;
 }
 
-/* Returns true if a match of the subscription would reject the message (fanout_retention_secs()). */
+/* Returns true if q's copy of a message would expire during its delay, which is at least the
+ * queue's delay-secs. */
+static bool
+expires_during_delay(const struct queue *q, const struct message_fields *f)
+{
+    uint64_t secs = q->settings[SETTING_RETENTION_SECS];
+    return secs != 0 && max_u64(f->delay_secs, q->settings[SETTING_DELAY_SECS]) >= secs;
+}
+
+/* Returns true if a match of the subscription would reject the message (fanout_expiring_queue()). */
 static bool
 must_reject_delay(const struct broker *b,
                   const struct subscription *sub,
                   const struct message_fields *f)
 {
-    uint64_t secs = sub->queue == NULL ? 0 : sub->queue->settings[SETTING_RETENTION_SECS];
-    return secs != 0 && f->delay_secs >= secs && !route_is_revoked(b, sub) &&
+    return sub->queue != NULL && expires_during_delay(sub->queue, f) && !route_is_revoked(b, sub) &&
            !name_is_subscriber(sub->fields.queue);
 }
 
@@ -136,24 +143,31 @@ source_of(const struct broker *b,
     return message_source_of(body->data, &fields, labels);
 }
 
-bool
-fanout_is_awaited(const struct broker *b,
-                  const struct queue *topic,
-                  const struct publish_fields *publish)
+enum fanout_match
+fanout_match_behind(const struct broker *b,
+                    const struct queue *topic,
+                    const struct publish_fields *publish)
 {
     const struct topic *t = topic->topic;
     const struct labels labels = publish_labels(publish);
     struct filter_view view;
-    bool is_awaited = false;
+    enum fanout_match result = FANOUT_NO_MATCH;
     filter_view_init(&view, source_of(b, publish->body, publish->fields, &labels));
-    for (uint32_t i = 0; i < t->subscription_count && !is_awaited; i++) {
+    for (uint32_t i = 0; i < t->subscription_count && result != FANOUT_MATCH; i++) {
         struct subscription *sub = t->subscriptions[i];
-        is_awaited = sub->fields.position.is_behind &&
-                     (t->filter_slots[i] == TOPIC_UNFILTERED || matches_filter(b, sub, &view));
+        if (!sub->fields.position.is_behind)
+            continue;
+        if (t->filter_slots[i] == TOPIC_UNFILTERED) {
+            result = FANOUT_MATCH;
+            break;
+        }
+        enum fanout_match match = match_filter(b, sub, &view);
+        if (match != FANOUT_NO_MATCH)
+            result = view.is_exhausted ? FANOUT_UNKNOWN : match;
     }
     work_charge(b, view.steps + WORK_VISIT_STEPS * t->subscription_count);
     filter_view_fini(&view);
-    return is_awaited;
+    return result;
 }
 
 /* Evaluates a message against the filter of each subscription that could receive or reject it
@@ -173,6 +187,7 @@ match_filters(const struct broker *b,
     if (lq->matches == NULL)
         lq->matches = mem_alloc(MATCHES_BYTES);
     memset(lq->matches, 0, MATCHES_BYTES);
+    lq->unknown_matches = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         struct subscription *sub = t->subscriptions[i];
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
@@ -180,8 +195,13 @@ match_filters(const struct broker *b,
         prefetch_after(t, i);
         if (sub->fields.position.is_behind && !must_reject_delay(b, sub, requested))
             continue;
-        if (matches_filter(b, sub, &view) && !subscriber_rejects_publisher(b, sub))
-            lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
+        enum fanout_match match = match_filter(b, sub, &view);
+        if (match == FANOUT_NO_MATCH || subscriber_rejects_publisher(b, sub))
+            continue;
+        /* leave_full_ones_behind() defers an unknown match to a catch-up. */
+        if (match == FANOUT_UNKNOWN)
+            lq->unknown_matches++;
+        lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
     }
     uint64_t steps = view.steps;
     work_charge(b, steps + WORK_VISIT_STEPS * t->subscription_count);
@@ -320,12 +340,14 @@ fanout_check(const struct broker *b,
  *
  * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
  * other queues. The retention of a subscription that has lost its permission never counts. */
-uint64_t
-fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
+const struct queue *
+fanout_expiring_queue(const struct broker *b,
+                      const struct leader_queue *lq,
+                      const struct message_fields *f)
 {
     const struct topic *t = lq->queue->topic;
-    uint64_t shortest_secs = UINT64_MAX;
-    uint64_t longest_secs = 0;
+    const struct queue *subscriber = NULL;
+    bool is_deliverable = false;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         unsigned slot = t->filter_slots[i];
@@ -335,15 +357,14 @@ fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
         const struct queue *q = subscription_destination(b->state, sub);
         if (q == NULL)
             continue;
-        uint64_t secs = q->settings[SETTING_RETENTION_SECS];
-        if (secs == 0 || !is_receiver || route_is_revoked(b, sub))
-            secs = UINT64_MAX;
-        longest_secs = max_u64(longest_secs, secs);
-        if (!name_is_subscriber(sub->fields.queue))
-            shortest_secs = min_u64(shortest_secs, secs);
+        if (!is_receiver || !expires_during_delay(q, f) || route_is_revoked(b, sub))
+            is_deliverable = true;
+        else if (name_is_subscriber(sub->fields.queue))
+            subscriber = q;
+        else
+            return q;
     }
-    uint64_t limit_secs = min_u64(shortest_secs, longest_secs);
-    return limit_secs == UINT64_MAX ? 0 : limit_secs;
+    return is_deliverable ? NULL : subscriber;
 }
 
 /* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */

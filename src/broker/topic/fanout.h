@@ -10,6 +10,12 @@ struct leader_queue;
 struct queue;
 struct tenant;
 
+enum fanout_match {
+    FANOUT_NO_MATCH,
+    FANOUT_MATCH,
+    FANOUT_UNKNOWN, /* A limit on the work of filters has prevented the evaluation. */
+};
+
 /* Returns an upper bound in bytes on the records about subscriptions that one request with
  * `count` messages to this topic can add to the log. These records mark subscriptions as behind
  * and list the filters that match. */
@@ -30,10 +36,10 @@ struct memory_charge fanout_charge(const struct broker *b,
                                    const struct leader_queue *lq,
                                    const struct publish_fields *publish,
                                    struct memory_charge charge);
-/* Returns true if a subscription of the ordinary topic that is behind may select the message. */
-bool fanout_is_awaited(const struct broker *b,
-                       const struct queue *topic,
-                       const struct publish_fields *publish);
+/* Returns whether a subscription of the ordinary topic that is behind will select the message. */
+enum fanout_match fanout_match_behind(const struct broker *b,
+                                      const struct queue *topic,
+                                      const struct publish_fields *publish);
 /* Publishes a message to a topic, and assigns its delivery order, envelope (queue/topic/envelope.h)
  * and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full
  * queues are first marked as behind, so that they catch up from the archive later. The caller must
@@ -52,9 +58,11 @@ uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
  * subscription has yet to read it, unless the retention of that queue has also ended. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 
-/* Returns the shortest retention-secs of the queues that will receive a message, or 0 if none of
- * them has one. A JMS subscriber counts only if no other queue would retain the message for longer.
+/* Returns a receiving queue whose retention-secs would end during the delay of its copy, or NULL.
+ * A JMS subscriber counts only if no other queue could deliver the message.
  * fanout_check() must just have evaluated the filters for the message. lq must not be an exchange. */
-uint64_t fanout_retention_secs(const struct broker *b, const struct leader_queue *lq);
+const struct queue *fanout_expiring_queue(const struct broker *b,
+                                          const struct leader_queue *lq,
+                                          const struct message_fields *f);
 
 #endif

@@ -2,6 +2,7 @@
  * is usually "demo". */
 #include "broker/admin/operate.h"
 #include "broker/api/declare.h"
+#include "broker/client/link.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
@@ -747,6 +748,76 @@ START_TEST(a_reject_loop_makes_one_round_per_second_on_a_full_disk)
 }
 END_TEST
 
+START_TEST(a_reject_loop_backs_off_while_the_disk_stays_full)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", "", "work"));
+    send_to("", "work", 1);
+    for (unsigned secs = 0; secs < 3600; secs += 10) {
+        broker_set_disk_space(w.b, false);
+        tick(10000);
+        if (waiting_first(named("work")) != NULL)
+            dead_letter(waiting_first(named("work")), DEAD_NACK);
+    }
+    ck_assert_uint_le(named("work")->ledger.entered, 15);
+    broker_set_disk_space(w.b, _i == 0);
+    tick(_i == 0 ? 300 : 600000);
+    ck_assert_uint_eq(named("work")->waiting.count, 1);
+}
+END_TEST
+
+#define SUBSCRIBER DURABLE_PREFIX "jms"
+
+static void
+subscribe_jms(const char *selector)
+{
+    const struct slice name = slice_from_text(SUBSCRIBER);
+    const struct subscription_options options = {.language = FILTER_JMS_SELECTOR,
+                                                 .filter = slice_from_text(selector)};
+    struct queue_spec spec;
+    world_spec(&spec, "x");
+    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    ck_assert_uint_eq(link_create(w.b, name, 0, named("topics/x")), 0);
+    ck_assert_uint_eq(broker_bind(w.b, named("topics/x"), name, &options, 0), 0);
+}
+
+/* Bit 0 of _i makes the selector match, bit 1 pauses the subscriber, and bit 2 adds a destination. */
+START_TEST(a_selector_beyond_its_rate_does_not_count_as_a_destination)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    subscribe_jms(_i & 1 ? "color IS NULL" : "color = 'red'");
+    pause_binding("topics/x", SUBSCRIBER, (_i & 2) != 0);
+    if (_i & 4)
+        bind_fanout("x", "demo");
+    named(SUBSCRIBER)->tenant->archive_filter_pace_ns = (w.b->clock.mono_ms + 5000) * 1000000;
+    declare(expiring("q", "x", NULL, 0));
+    send_to("", "q", 1);
+    run_for(50, 10);
+    ck_assert_uint_eq(named("q")->counts.dead, _i & 4 ? 0 : 1);
+    run_for(70000, 5000);
+    ck_assert_uint_eq(named("q")->counts.dead, _i & 5 ? 0 : 1);
+}
+END_TEST
+
+START_TEST(the_delay_of_a_jms_subscriber_keeps_no_message_from_other_queues)
+{
+    const struct record_settings_set set = {
+        .count = 2, .items = {{SETTING_DELAY_SECS, 60}, {SETTING_RETENTION_SECS, 60}}};
+    struct record record = {.type = RECORD_SETTINGS_SET, .settings = set};
+    begin(0, 0, KEY_MODE_NONE);
+    subscribe_jms("color IS NULL");
+    record.queue = named(SUBSCRIBER)->number;
+    state_apply_record(w.state, &record, batch_begin(w.b, false));
+    batch_add(w.b, leader_queue_of(named(SUBSCRIBER)), &record);
+    send_to("x", "k", 1);
+    ck_assert_uint_eq(named(SUBSCRIBER)->counts.messages, 0);
+    bind_fanout("x", "demo");
+    send_to("x", "k", 2);
+    consume_in_order(2, 1);
+}
+END_TEST
+
 Suite *
 suite_forward(void)
 {
@@ -787,6 +858,9 @@ suite_forward(void)
     tcase_add_loop_test(c, a_dead_letter_enters_an_overflow_only_if_a_subscription_will_read_it, 0,
                         2);
     tcase_add_test(c, a_reject_loop_makes_one_round_per_second_on_a_full_disk);
+    tcase_add_loop_test(c, a_reject_loop_backs_off_while_the_disk_stays_full, 0, 2);
+    tcase_add_loop_test(c, a_selector_beyond_its_rate_does_not_count_as_a_destination, 0, 8);
+    tcase_add_test(c, the_delay_of_a_jms_subscriber_keeps_no_message_from_other_queues);
     suite_add_tcase(s, c);
     return s;
 }

@@ -669,6 +669,57 @@ START_TEST(content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_messa
 }
 END_TEST
 
+START_TEST(an_ordinary_topic_rejects_a_message_that_would_expire_during_the_delay_of_a_queue)
+{
+    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
+    bind_to(Z, "demo", "2");
+    bind_to(Z, "out", "1");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    news_set(&n, "demo", SETTING_DELAY_SECS, 61);
+    news_set(&n, "out", SETTING_DELAY_SECS, 90);
+    set_paused(Z, "demo", _i == 1);
+    add(Z, "1");
+    add(Z, "2");
+    ck_assert_str_eq(commit(), "SF");
+    t->has_send_results = false;
+    add(Z, "2");
+    ck_assert_str_eq(commit(), "");
+    ck_assert(last_late.delay_ms == 61000 && last_late.lifetime_ms == 60000);
+    news_set(&n, "demo", SETTING_DELAY_SECS, 59);
+    bind_to(Z, "out", "2");
+    add(Z, "2");
+    ck_assert_str_eq(commit(), "S");
+}
+END_TEST
+
+/* The slots need two bytes of the bitmap. "demo" gets the slot of "a". */
+START_TEST(each_binding_reads_only_its_own_messages_from_an_overflow)
+{
+    struct binding_spec first = routed_binding("x", "a", "a");
+    for (char name[] = "a"; name[0] <= 'j'; name[0]++) {
+        create_queue(w, name);
+        bind_to(X, name, name);
+        set_paused(X, name, true);
+        add(X, name);
+    }
+    ck_assert_str_eq(commit(), "SSSSSSSSSS");
+    ck_assert_uint_eq(exchange_unbind(w->b, &first), 0);
+    bind_to(X, "demo", "#");
+    ck_assert_uint_eq(news_subscription(&n, "demo")->fields.slot, 0);
+    set_paused(X, "demo", true);
+    add(X, "z");
+    ck_assert_str_eq(commit(), "S");
+    set_paused(X, "demo", false);
+    for (char name[] = "b"; name[0] <= 'j'; name[0]++) {
+        bind_to(X, name, "#");
+        set_paused(X, name, false);
+        news_advance(&n, 5);
+        ck_assert_str_eq(bodies(name), name);
+    }
+    ck_assert_str_eq(bodies("demo"), "z");
+}
+END_TEST
+
 Suite *
 suite_route(void)
 {
@@ -706,6 +757,9 @@ suite_route(void)
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
     tcase_add_loop_test(c, content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message,
                         0, 2);
+    tcase_add_loop_test(
+        c, an_ordinary_topic_rejects_a_message_that_would_expire_during_the_delay_of_a_queue, 0, 2);
+    tcase_add_test(c, each_binding_reads_only_its_own_messages_from_an_overflow);
     suite_add_tcase(s, c);
     return s;
 }
