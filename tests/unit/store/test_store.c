@@ -303,6 +303,18 @@ START_TEST(a_deleted_open_segment_is_restored)
 }
 END_TEST
 
+START_TEST(the_oldest_deleted_segment_is_fetched_first)
+{
+    memfiles_clear(&a->files);
+    ck_assert_ptr_null(store_node_read(a, segment(0), 0, false));
+    for (uint32_t i = 0; i < OPEN; i++) {
+        while (file(a, i)->size == 0)
+            stores_run(&t, 1);
+        ck_assert_uint_eq(file(a, i + 1)->size, 0);
+    }
+}
+END_TEST
+
 START_TEST(a_segment_that_the_broker_reads_is_fetched_first)
 {
     start_empty(a);
@@ -676,6 +688,7 @@ store_suite(void)
     tcase_add_test(tc, a_corrupt_copy_is_not_served_and_is_repaired);
     tcase_add_test(tc, a_new_node_gets_the_open_segment_while_it_grows);
     tcase_add_test(tc, a_deleted_open_segment_is_restored);
+    tcase_add_test(tc, the_oldest_deleted_segment_is_fetched_first);
     tcase_add_test(tc, a_segment_that_the_broker_reads_is_fetched_first);
     tcase_add_test(tc, copies_with_different_gaps_merge_into_an_intact_segment);
     tcase_add_test(tc, two_copies_are_merged_while_the_third_node_is_down);
