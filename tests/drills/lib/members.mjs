@@ -18,6 +18,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
+import { NEW_KEY } from "../../e2e/lib/harness.mjs";
 import { poll, run } from "./support/cluster.mjs";
 import { Load } from "./support/load.mjs";
 
@@ -359,11 +360,7 @@ async function certificates() {
         cnf,
         "-extensions",
         "x",
-        "-newkey",
-        "ec",
-        "-pkeyopt",
-        "ec_paramgen_curve:P-256",
-        "-nodes",
+        ...NEW_KEY,
         "-days",
         "30",
         "-subj",

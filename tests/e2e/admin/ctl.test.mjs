@@ -16,7 +16,7 @@ import {
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { test } from "node:test";
 import tls from "node:tls";
 import {
   EXIT,
@@ -30,10 +30,10 @@ import {
   table,
   testDocumentsWithJq,
 } from "../lib/ctl.mjs";
-import { Cluster, program as programOf, root, sleep, until } from "../lib/harness.mjs";
+import { cluster, logins, node, socket, wss } from "../lib/ctl_cluster.mjs";
+import { program as programOf, root, sleep, until } from "../lib/harness.mjs";
 
 const canScript = hasProgram("script", "--version");
-let cluster, socket, logins;
 
 async function ctlAsync(args) {
   const child = spawn(program, args, { env: environment(), stdio: ["ignore", "pipe", "pipe"] });
@@ -47,8 +47,6 @@ async function ctlAsync(args) {
   });
   return new Promise((done) => child.on("close", (status) => done({ status, stdout, stderr })));
 }
-const wss = () => ["--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", logins];
-const node = () => ["--socket", socket];
 
 /** Runs `sub` until it times out waiting for a message. Retries if the timeout expires before the login completes. */
 async function subUntilTimeout(...args) {
@@ -60,19 +58,6 @@ async function subUntilTimeout(...args) {
   assert.equal(r.status, EXIT.timeout);
   return r;
 }
-
-before(
-  async () => {
-    cluster = await Cluster.up({ nodes: 1 });
-    socket = cluster.info.nodes[0].socket;
-    logins = join(home, "logins.json");
-    writeFileSync(logins, JSON.stringify(cluster.info.logins), { mode: 0o600 });
-  },
-  { timeout: 60000 },
-);
-after(() => {
-  cluster?.down();
-});
 
 test("queue show and queue set work over wss with the permissions of getcfg and setcfg", () => {
   const json = (...args) => document(ctl(["queue", ...args, "--json"]), args.join(" "));

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { constants, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { test } from "node:test";
 import {
   EXIT,
   ctl,
@@ -16,24 +16,7 @@ import {
   testDocumentsWithJq,
   words,
 } from "../lib/ctl.mjs";
-import { Cluster } from "../lib/harness.mjs";
-
-let cluster, socket, logins;
-const wss = () => ["--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", logins];
-const node = () => ["--socket", socket];
-
-before(
-  async () => {
-    cluster = await Cluster.up({ nodes: 1 });
-    socket = cluster.info.nodes[0].socket;
-    logins = join(home, "logins.json");
-    writeFileSync(logins, JSON.stringify(cluster.info.logins), { mode: 0o600 });
-  },
-  { timeout: 60000 },
-);
-after(() => {
-  cluster?.down();
-});
+import { cluster, node, wss } from "../lib/ctl_cluster.mjs";
 
 /** Returns one invocation of every command: its name, its arguments, and its exit code if that is not 0. */
 function calls() {

@@ -6,7 +6,7 @@ import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSy
 import { join } from "node:path";
 import tls from "node:tls";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/harness.mjs";
+import { Cluster, NEW_KEY, until } from "../lib/harness.mjs";
 import { readLog, scrape, value } from "../lib/monitoring.mjs";
 
 let cluster, leader, follower;
@@ -53,11 +53,7 @@ function make(name, { section = "server", ca = "ca", days = 100, sign = [] } = {
     "-new",
     "-config",
     "openssl.cnf",
-    "-newkey",
-    "ec",
-    "-pkeyopt",
-    "ec_paramgen_curve:P-256",
-    "-nodes",
+    ...NEW_KEY,
     "-subj",
     `/CN=${section}`,
     "-keyout",

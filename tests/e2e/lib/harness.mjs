@@ -60,6 +60,9 @@ export function crc32c(bytes) {
   return (crc ^ 0xffffffff) >>> 0;
 }
 
+/** The arguments with which `openssl req` generates an unencrypted key. */
+export const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
+
 /** Creates a certificate in `dir`, signed by `authority`, or a self-signed CA certificate if there is none. */
 export function createCertificate(dir, name, authority) {
   const signer = authority
@@ -67,22 +70,7 @@ export function createCertificate(dir, name, authority) {
     : [];
   execFileSync(
     "openssl",
-    [
-      "req",
-      "-x509",
-      "-newkey",
-      "ec",
-      "-pkeyopt",
-      "ec_paramgen_curve:P-256",
-      "-nodes",
-      "-subj",
-      `/CN=${name}`,
-      "-keyout",
-      `${name}.key`,
-      "-out",
-      `${name}.pem`,
-      ...signer,
-    ],
+    ["req", "-x509", ...NEW_KEY, "-subj", `/CN=${name}`, "-keyout", `${name}.key`, "-out", `${name}.pem`, ...signer],
     { cwd: dir, stdio: "pipe" },
   );
   return { cert: readFileSync(`${dir}/${name}.pem`), key: readFileSync(`${dir}/${name}.key`) };

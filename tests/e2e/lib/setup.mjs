@@ -1,6 +1,7 @@
 // A helper for the tests and the drill of `holdfastctl setup`.
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
+import { NEW_KEY } from "./harness.mjs";
 
 /** Returns a certificate for `name` that has expired, followed by its key. The CA is CA.pem and CA.key in `dir`. */
 export function expiredPem(dir, ca, name) {
@@ -8,11 +9,7 @@ export function expiredPem(dir, ca, name) {
   const both = openssl([
     "req",
     "-new",
-    "-newkey",
-    "ec",
-    "-pkeyopt",
-    "ec_paramgen_curve:P-256",
-    "-nodes",
+    ...NEW_KEY,
     "-keyout",
     "-",
     "-subj",
