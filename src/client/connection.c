@@ -42,6 +42,8 @@
 
 #define TICKS_PER_HEARTBEAT  5
 #define PING_AT_WAITING_TICK 3
+/* A node that is catching up may not know a queue yet, so several attempts must find it missing. */
+#define MISSING_REPORTS_MIN  3
 
 /* holdfast.h includes no internal headers, so it duplicates these codes. */
 static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
@@ -278,6 +280,7 @@ handle_login(struct connection *l, const struct fields *reply)
         return set_failure(l, "the server does not support batches");
     l->is_logged_in = true;
     l->is_adopted = false;
+    l->missing_reports = 0;
     l->has_tried = true;
     connection_announce(l);
     if (!is_control(l))
@@ -495,8 +498,14 @@ back_off(struct connection *l, enum status status)
     l->client->last_failure = l->reason;
     if (l->reason.code == HOLDFAST_QUOTA_CONNECTIONS)
         publisher_close_idle(l->client, 0);
-    if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE && client_has_just_declared(l->client, l->queue))
-        return;
+    if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE && !is_control(l) && !l->is_adopted) {
+        if (++l->missing_reports < MISSING_REPORTS_MIN ||
+            client_has_just_declared(l->client, l->queue))
+            return;
+        /* The next publish starts over. */
+        l->missing_reports = 0;
+        end_outage(l);
+    }
     l->has_tried = true;
     connection_announce(l);
     if (is_final(l))

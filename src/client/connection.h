@@ -90,6 +90,7 @@ struct connection {
     struct ssl_session_st *tls_session;
     uint64_t pause_ms; /* The next backoff delay, before jitter. */
     uint64_t retry_at_ms;
+    unsigned missing_reports; /* The attempts since the last login that found no such queue. */
     /* The deadline of the current outage, or 0 if there is none. */
     uint64_t fail_at_ms;
     size_t pending;         /* The number of requests that wait for a reply. */

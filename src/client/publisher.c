@@ -86,6 +86,7 @@ struct publisher {
     /* True if a connection was lost with publishes in flight. The server can still store them
      * until the next login with the same producer id. */
     bool needs_fencing;
+    uint64_t fence_at_ms; /* Before this time, needs_fencing alone causes no login. */
     bool is_closing;
 };
 
@@ -217,6 +218,12 @@ is_idle(const struct publisher *p)
 }
 
 static uint64_t
+idle_timeout_ms(const struct connection *l)
+{
+    return (uint64_t)IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
+}
+
+static uint64_t
 tick_cb(struct connection *l, uint64_t now_ms)
 {
     struct publisher *p = publisher_of(l);
@@ -229,10 +236,11 @@ tick_cb(struct connection *l, uint64_t now_ms)
         report_login(p, NULL);
         p->needs_fencing = false;
     }
-    l->is_needed = p->unreported > 0 || p->login != NULL || (p->needs_fencing && !p->is_closing);
+    l->is_needed = p->unreported > 0 || p->login != NULL ||
+                   (p->needs_fencing && !p->is_closing && now_ms >= p->fence_at_ms);
     if (!is_idle(p))
         p->busy_ms = now_ms;
-    uint64_t close_at_ms = p->busy_ms + (uint64_t)IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
+    uint64_t close_at_ms = p->busy_ms + idle_timeout_ms(l);
     p->is_closing |= now_ms >= close_at_ms;
     if (p->is_closing && !l->is_needed)
         l->is_over = true;
@@ -440,7 +448,8 @@ static void
 fail_cb(struct connection *l, const struct holdfast_error *reason)
 {
     struct publisher *p = publisher_of(l);
-    p->needs_fencing = false;
+    p->needs_fencing &= reason->code == HOLDFAST_TIMEOUT;
+    p->fence_at_ms = now_monotonic_ms() + idle_timeout_ms(l);
     requeue_sent(p);
     if (reason->code == HOLDFAST_CLOSED && p->count > 0)
         l->client->has_left_undone = true;

@@ -3,6 +3,7 @@ package holdfast
 import (
 	"container/list"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,14 +55,23 @@ type publisher struct {
 func newPublisher(client *Client, to target) *publisher {
 	p := &publisher{client: client, target: to, slots: make(chan struct{}, client.config.MaxPending)}
 	p.ctx, p.stop = context.WithCancelCause(client.closed)
-	p.idleTimer = time.AfterFunc(idleHeartbeats*client.config.Heartbeat, func() {
-		client.mu.Lock()
-		defer client.mu.Unlock()
-		if client.closeIfIdle(p); client.publishers[to] == p {
-			p.idleTimer.Reset(idleHeartbeats * client.config.Heartbeat)
-		}
-	})
+	p.idleTimer = time.AfterFunc(idleHeartbeats*client.config.Heartbeat, p.onIdleTimeout)
 	return p
+}
+
+func (p *publisher) onIdleTimeout() {
+	p.Lock()
+	defer p.Unlock()
+	client := p.client
+	client.mu.Lock()
+	defer client.mu.Unlock()
+	if client.closeIfIdle(p); client.publishers[p.target] != p || client.refusesPublishes {
+		return
+	}
+	p.idleTimer.Reset(idleHeartbeats * client.config.Heartbeat)
+	if p.inFlight.Load() > 0 {
+		p.start() // The login fences the old connection.
+	}
 }
 
 // add waits for a free slot, and then queues the message. The message's report function is called exactly once.
@@ -97,12 +107,16 @@ func (p *publisher) add(ctx context.Context, message *publish) {
 			p.finish(message, cancelled())
 		})
 	}
+	p.start()
+	p.sendSoon()
+}
+
+func (p *publisher) start() {
 	if !p.isRunning {
 		p.isRunning = true
 		p.client.connections.Add(1)
 		go p.run()
 	}
-	p.sendSoon()
 }
 
 func (p *publisher) run() {
@@ -111,7 +125,9 @@ func (p *publisher) run() {
 	p.Lock()
 	defer p.Unlock()
 	p.isRunning = false // The next publish reconnects.
-	p.inFlight.Store(0)
+	if !errors.Is(err, ErrTimeout) {
+		p.inFlight.Store(0)
+	}
 	for _, message := range p.messages() {
 		p.finish(message, Result{Err: err})
 	}

@@ -55,6 +55,7 @@ export class Publisher {
     this.#target = target;
     this.#idleTimer = after(IDLE_HEARTBEATS * config.heartbeat, () => {
       this.#idleTimer.refresh();
+      if (this.#inFlight > 0 && !this.#reconnector) this.#start(); // The login fences the old connection.
       onIdleTimeout();
     })?.unref();
   }
@@ -147,7 +148,7 @@ export class Publisher {
     this.#reconnector = new Reconnector(this.#config, this.#target, this);
     const error = await this.#reconnector.done;
     this.#reconnector = undefined; // The next publish reconnects.
-    this.#inFlight = 0;
+    if (error.code !== Code.TIMEOUT) this.#inFlight = 0;
     for (const entry of this.#pending()) this.#finish(entry, error);
   }
 

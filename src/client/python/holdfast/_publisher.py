@@ -85,9 +85,7 @@ class Publisher:
         entry.result.add_done_callback(lambda _: self._forget(entry))
         self._pending[entry] = self._unsent[entry] = None
         self._is_idle.clear()
-        if not self._reconnector:
-            self._reconnector = Reconnector(self._cluster, self._path, self)
-            self._reconnector.done.add_done_callback(self._on_stopped)
+        self._start()
         self._send_soon()
         self._added_bytes += len(entry.data)
         if self._added_bytes >= MAX_BATCH_BYTES:
@@ -168,8 +166,15 @@ class Publisher:
         timeout = IDLE_HEARTBEATS * self._cluster.options.heartbeat
         left = self._used_at + timeout - self._loop.time()
         self._idle_timer = self._loop.call_later(left if left > 0 else timeout, self._check_idle)
-        if left <= 0:
+        if self._in_flight:
+            self._start()  # the login fences the old connection
+        elif left <= 0:
             self.close_if_idle()
+
+    def _start(self) -> None:
+        if not self._reconnector:
+            self._reconnector = Reconnector(self._cluster, self._path, self)
+            self._reconnector.done.add_done_callback(self._on_stopped)
 
     def login(self) -> Frame:
         return {"role": "publisher", "producerid": self._producer_id}
@@ -212,9 +217,10 @@ class Publisher:
 
     def _on_stopped(self, done: asyncio.Task[HoldfastError | None]) -> None:
         self._reconnector = None  # the next publish reconnects
-        self._in_flight = 0
         error = None if done.cancelled() else done.result()
         error = error or HoldfastError(Code.CLOSED, "the client was closed before the message was confirmed")
+        if error.code != Code.TIMEOUT:
+            self._in_flight = 0
         for entry in self._pending:
             entry.fail(error.code, error.reason)
 

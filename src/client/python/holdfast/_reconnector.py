@@ -34,6 +34,7 @@ TOPIC_PREFIX = "topics/"  # distinguishes a topic from a queue with the same nam
 WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when they have lasted this long
 WARNING_INTERVAL_SECS = 60
 DECLARE_PROPAGATION_SECS = 5  # the time that another node may need to learn of a declared queue
+MIN_MISSING_REPORTS = 3  # a node that is catching up may not know a queue yet, so several must report it missing
 CANNOT_RESUME = 109
 INVALID_CAPACITY = 300
 TOO_MANY_CONNECTIONS = 620
@@ -106,6 +107,7 @@ class Reconnector:
         self._outage_timer: asyncio.TimerHandle | None = None  # None while the role is logged in
         self._warn_at = self._loop.time() + WARN_AFTER_SECS
         self._has_warned = False
+        self._missing_reports = 0
         self._stopped: asyncio.Future[HoldfastError | None] = self._loop.create_future()
         # The empty context keeps the task from retaining the request or the span of the first caller.
         self.done = asyncio.create_task(self._run(), context=contextvars.Context())
@@ -169,6 +171,9 @@ class Reconnector:
         if error.code == Code.CERTIFICATE:
             return self._cluster.has_connected  # a certificate that was valid earlier is probably being renewed
         if error.code == Code.NO_SUCH_QUEUE and self._queue:
+            self._missing_reports += 1
+            if self._missing_reports < max(MIN_MISSING_REPORTS, len(self._cluster.options.urls)):
+                return True
             declared_at = self._cluster.declared_at.get(self._queue, -math.inf)
             return time.monotonic() < declared_at + DECLARE_PROPAGATION_SECS
         return error.code in TRANSIENT_CODES
@@ -214,6 +219,7 @@ class Reconnector:
             return
         self._outage_timer.cancel()
         self._outage_timer = None
+        self._missing_reports = 0
         self._cluster.has_connected = True
         self._cluster.first_attempt = self._attempt
         level = logging.INFO if self._has_warned else logging.DEBUG
