@@ -16,6 +16,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/name_defaults.h \
 	src/queue/number.h \
 	src/queue/ops.h \
+	src/queue/senders.c src/queue/senders.h \
 	src/queue/settings.c src/queue/settings.h \
 	src/queue/shared_settings.c src/queue/shared_settings.h \
 	src/queue/state.c src/queue/state.h \
@@ -37,6 +38,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/jobs/schedule.c src/queue/jobs/schedule.h src/queue/jobs/schedule_fields.h \
 	src/queue/message/bulk.c src/queue/message/bulk.h \
 	src/queue/message/dedup.c src/queue/message/dedup.h \
+	src/queue/message/handle_index.c src/queue/message/handle_index.h \
 	src/queue/message/keys.c src/queue/message/keys.h \
 	src/queue/message/leased.c src/queue/message/leased.h \
 	src/queue/message/ledger.c src/queue/message/ledger.h src/queue/message/ledger_fields.h \

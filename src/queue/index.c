@@ -19,12 +19,14 @@
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
+#include "queue/message/handle_index.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
 #include "queue/metadata.h"
+#include "queue/senders.h"
 #include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
@@ -213,6 +215,8 @@ static void
 leave_queue(struct queue *q, struct message *m)
 {
     remove_id(q, m);
+    if (m->is_in_handle_index)
+        handle_index_remove(q->state, m);
     uncount_message(q, m);
 }
 
@@ -244,13 +248,6 @@ move_ids(struct message *m, struct queue *q, enum message_state to)
 }
 
 void
-index_note_handle(struct queue *q)
-{
-    q->has_had_handles = true;
-    subset_add(q, SUBSET_HANDLES);
-}
-
-void
 index_move_message(struct message *m, const struct message_position *to)
 {
     struct queue *q = to->queue;
@@ -266,8 +263,9 @@ index_move_message(struct message *m, const struct message_position *to)
         queue_request_scan(m->queue);
     }
     queue_request_scan(q);
-    if (to->delivery.lease > 0 && (q != m->queue || m->state == MESSAGE_NONE))
-        index_note_handle(q);
+    if (to->delivery.lease > 0 && to->state != MESSAGE_NONE &&
+        (q != m->queue || m->state == MESSAGE_NONE))
+        handle_index_add(q->state, m);
     m->queue = q;
     m->order = to->order;
     m->ready_ms = to->ready_ms;
@@ -523,6 +521,7 @@ index_add_queue(struct state *s, struct queue *q)
         subset_update(q, subset);
     index_update_tasks(s, q);
     update_dead_sources(s, q);
+    senders_update(s, q);
     schedules_index_queue(q);
     q->accounts = &s->accounts;
     q->work_steps = &s->work_steps;
@@ -561,6 +560,7 @@ index_remove_queue(struct state *s, struct queue *q)
         topic_note_change(q);
     index_update_tasks(s, q);
     update_dead_sources(s, q);
+    senders_update(s, q);
     schedules_index_queue(q);
     s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
@@ -613,6 +613,8 @@ free_messages(struct state *s, struct tree *ids)
     while (chain != NULL) {
         struct message *m = CONTAINER_OF(chain, struct message, in_by_id);
         chain = chain->next;
+        if (m->is_in_handle_index)
+            handle_index_remove(s, m);
         if (queue_has_archive_backlog(m->queue))
             uncount_dedicated(m->queue, m);
         else

@@ -166,7 +166,4 @@ void index_set_setting(struct state *s, struct queue *q, enum setting_id id, uin
  * contents. */
 void queue_unpin(struct state *s, struct queue *q);
 
-/* Records that a message has arrived in q with a lease number. */
-void index_note_handle(struct queue *q);
-
 #endif

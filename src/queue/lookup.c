@@ -1,6 +1,7 @@
 /* Finds queues, messages and sessions by name, number or id. */
 #include "base/minmax.h"
 #include "queue/forward_fields.h"
+#include "queue/senders.h"
 #include "queue/state.h"
 
 #include <string.h>
@@ -114,19 +115,10 @@ queue_dead_letters(const struct state *s, const struct queue *q)
     return q->counts.dead + (target == NULL ? 0 : target->counts.messages);
 }
 
-static int
-compare_dead_target(const void *key, const struct tree_node *node)
-{
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b =
-        CONTAINER_OF(node, struct queue, in_dead_sources)->settings[SETTING_DEAD_LETTER_QUEUE];
-    return (a > b) - (a < b);
-}
-
 bool
 queue_is_dead_target(const struct state *s, const struct queue *q)
 {
-    return tree_find(&s->dead_sources, &q->number, compare_dead_target) != NULL;
+    return senders_next_dead_source(s, q, NULL) != NULL;
 }
 
 static int

@@ -3,6 +3,7 @@
 
 #include "base/minmax.h"
 #include "base/text/text.h"
+#include "queue/senders.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/bookmark.h"
 #include "queue/undo_records.h"
@@ -96,6 +97,7 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
     struct blob *old = q->metadata;
     uint64_t growth = (uint64_t)metadata_slice(map).size - metadata_slice(old).size;
     q->metadata = map;
+    senders_update(s, q);
     if (q->topic != NULL)
         topic_load_routing(q);
     q->is_transient = metadata_is_transient(metadata_slice(map), slice_from_text(q->name));

@@ -152,7 +152,8 @@ struct message {
     /* Leader only. True if the message was paged in for consumers and has been waiting
      * since then. */
     bool is_read_ahead : 1;
-    bool is_unpooled : 1; /* True if the message is an allocation of its own. */
+    bool is_unpooled : 1;        /* True if the message is an allocation of its own. */
+    bool is_in_handle_index : 1; /* See queue/message/handle_index.h. */
 };
 
 struct session {
@@ -305,6 +306,7 @@ struct queue {
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;
     struct queue_fence fence; /* The state of a move to another cluster (queue/fence.h). */
+    uint32_t forward_hash;    /* The key of in_forwarders. */
     /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
     struct blob *metadata;
     struct blob *logins; /* The encoded credentials of all roles. See queue_login(). */
@@ -354,7 +356,12 @@ struct queue {
     /* True if the queue ends soon after its last use (broker/client/temporary.h). The value
      * follows from the name and the metadata. */
     bool is_transient;
+    /* True if the queue was removed from the state but is still referenced (`pins`). */
+    bool is_deleted;
     struct daily_tasks daily_tasks;
+    /* The generation number of the last snapshot that has written the queue's own
+     * fields or must skip the queue. */
+    uint32_t snapshot_generation;
     /* The next value for message.order, which breaks ties in the delivery order. It
      * exceeds every value that this queue has used. */
     uint64_t next_order;
@@ -378,16 +385,11 @@ struct queue {
     struct stats_history *stats;
     struct stats_history *usage;
     struct queue_outcomes *outcomes; /* See queue/message/outcomes.h. May be NULL. */
-    /* The generation number of the last snapshot that has written the queue's own
-     * fields or must skip the queue. */
-    uint32_t snapshot_generation;
-    /* True if the queue was removed from the state but is still referenced (`pins`). */
-    bool is_deleted;
-    bool has_had_handles; /* True if a message has arrived with a lease number (SUBSET_HANDLES). */
-    struct list_node in_unscanned; /* The node in state->unscanned or state->scanning. */
+    struct list_node in_unscanned;   /* The node in state->unscanned or state->scanning. */
     struct list *unscanned; /* Points to state->unscanned. NULL while the queue is deleted. */
     struct state *state;
     struct tree_node in_numbers;
+    struct tree_node in_forwarders; /* Linked unless forward_hash is 0 (queue/senders.h). */
     struct list_node in_subsets[SUBSETS];
     /* The broker's state for this queue (broker/leader_queue.h), or NULL. After the node's
      * leadership it may remain until state.free_leader_cb frees it with the queue. */

@@ -7,8 +7,10 @@
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
+#include "queue/message/handle_index.h"
 #include "queue/message/outcomes.h"
 #include "queue/record/format_version.h"
+#include "queue/senders.h"
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
@@ -29,6 +31,8 @@ state_new(void)
     tree_init(&s->dead_sources, queue_compare_dead_targets);
     for (enum subset subset = 0; subset < SUBSETS; subset++)
         list_init(&s->subsets[subset]);
+    senders_init(s);
+    handle_index_init(s);
     subscriptions_init(s);
     schedules_init(s);
     tenants_init(s);
@@ -70,6 +74,7 @@ state_free(struct state *s)
     }
     while (!list_is_empty(&s->queues))
         free_last(s);
+    assert(s->handles.count == 0);
     job_index_free_step(s, UINT64_MAX);
     map_fini(&s->by_name);
     map_fini(&s->by_number);

@@ -98,6 +98,7 @@ struct state {
     struct tree names; /* The queues, ordered by name. */
     /* The queues that have a dead-letter queue, ordered by its number and then by name. */
     struct tree dead_sources;
+    struct tree forwarders; /* See queue/senders.h. */
     /* All schedules, ordered by name and then by the number of their queue. */
     struct tree schedules;
     struct tree schedule_sets;    /* The queues that have schedules, ordered by name. */
@@ -131,6 +132,7 @@ struct state {
     uint64_t dedicated_bytes;
     /* All subscriptions, ordered by the name of their queue and then by their topic's number. */
     struct tree subscriptions;
+    struct tree fallbacks;        /* The subscriptions that have a fallback, ordered by its name. */
     uint64_t subscriptions_bytes; /* The sum of the subscriptions' cost_bytes. */
     uint64_t dedups;              /* The number of deduplication ids in all queues. */
     uint64_t producers;           /* The number of producers in all queues. */
@@ -204,6 +206,7 @@ struct state {
      * before the snapshot was loaded, and moves out of queues that have been deleted.
      * Not replicated. */
     struct uuid max_untracked_id;
+    struct tree handles; /* See queue/message/handle_index.h. */
     uint32_t snapshot_generation;
     /* True if this follower has durability-0 messages from a leadership transfer. */
     bool has_transferred;

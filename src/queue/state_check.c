@@ -12,6 +12,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
+#include "queue/senders.h"
 #include "queue/stats_history.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -365,6 +366,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         producers_bytes += q->producers_bytes;
         if (!subsets_are_complete(q))
             return fails(&walk, "queue %" PRIu64 " is missing from a subset", q->number);
+        if (!senders_are_current(q))
+            return fails(&walk, "queue %" PRIu64 " is indexed under the wrong target", q->number);
         if (!check_queue(s, q, ret_fault))
             return false;
     }

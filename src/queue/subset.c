@@ -20,8 +20,6 @@ has_property(const struct queue *q, enum subset subset)
         return q->topic != NULL && q->topic->count > 0;
     case SUBSET_BACKLOGS:
         return q->segments.count > 0;
-    case SUBSET_HANDLES:
-        return q->has_had_handles && q->by_id.count > 0;
     case SUBSETS:
         break;
     }
@@ -38,13 +36,10 @@ subset_add(struct queue *q, enum subset subset)
 void
 subset_update(struct queue *q, enum subset subset)
 {
-    if (!q->is_deleted && has_property(q, subset)) {
+    if (!q->is_deleted && has_property(q, subset))
         subset_add(q, subset);
-    } else if (list_is_linked(&q->in_subsets[subset])) {
+    else if (list_is_linked(&q->in_subsets[subset]))
         list_remove(&q->in_subsets[subset]);
-        if (subset == SUBSET_HANDLES && q->by_id.count == 0)
-            q->has_had_handles = false;
-    }
 }
 
 struct queue *
@@ -59,6 +54,14 @@ subset_next(const struct state *s, enum subset subset, const struct queue *after
         subset_update(q, subset);
     }
     return NULL;
+}
+
+void
+subset_rotate(struct queue *q, enum subset subset)
+{
+    struct list_node *head = &q->state->subsets[subset].head;
+    list_remove(head);
+    list_insert_before(&q->in_subsets[subset], head);
 }
 
 bool

@@ -18,8 +18,6 @@ enum subset {
     SUBSET_VOLATILE, /* The queues with durability-0 messages, or with unlogged counts of them. */
     SUBSET_ARCHIVES, /* The topics with segments. */
     SUBSET_BACKLOGS, /* The queues with paged-out messages. */
-    /* The queues with a resident message that may have a receipt handle of another queue. */
-    SUBSET_HANDLES,
     SUBSETS
 };
 
@@ -35,6 +33,9 @@ void subset_update(struct queue *q, enum subset subset);
 
 /* Returns the member after `after`, or the first if `after` is NULL. Returns NULL at the end. */
 struct queue *subset_next(const struct state *s, enum subset subset, const struct queue *after);
+
+/* Makes the member q the first one. Those before it move to the end. */
+void subset_rotate(struct queue *q, enum subset subset);
 
 /* Returns true if q is linked into every subset whose property it has. */
 bool subsets_are_complete(const struct queue *q);

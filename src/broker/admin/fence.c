@@ -16,6 +16,7 @@
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
 #include "queue/forward_fields.h"
+#include "queue/senders.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
 
@@ -24,7 +25,7 @@
 #include <string.h>
 
 #define RANK_MAX          8
-#define PLAN_ROUNDS       32 /* Each visits all queues, and follows forwarding one step backwards. */
+#define PLAN_ROUNDS       32 /* Each follows forwarding one step backwards. */
 #define POSTPONE_MS       1000
 #define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
 #define STEP_RETRY_MS     10
@@ -184,22 +185,72 @@ check_outsider(const struct state *s, const struct fence_group *sorted, const st
 static bool
 add_senders(const struct state *s, struct fence_group *group, const struct fence_group *sorted)
 {
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    for (uint32_t i = 0; i < sorted->count; i++) {
+        const struct queue *to = group->members[i];
+        for (struct queue *q = NULL; (q = senders_next_forwarder(s, to, q)) != NULL;)
+            if (!is_in_sorted(sorted, q) && forward_target_of(s, q) == to && !add_member(group, q))
+                return false;
+    }
+    if (group->members[0]->fence.phase == FENCE_NONE)
+        return true;
+    SUBSET_FOREACH (q, s, SUBSET_MOVING) {
         bool has_joined = q->fence.phase == FENCE_DRAINING &&
                           uuid_compare(&q->fence.move, &group->members[0]->fence.move) == 0;
-        bool is_sender = is_in_sorted(sorted, forward_target_of(s, q)) ||
-                         (has_joined && check_outsider(s, sorted, q).kind != OBSTACLE_NONE);
-        if (is_sender && !add_member(group, q))
+        if (has_joined && check_outsider(s, sorted, q).kind != OBSTACLE_NONE &&
+            !add_member(group, q))
             return false;
     }
     return true;
 }
 
+/* Returns a queue or topic outside the group that sends messages to the member `to` without a task,
+ * or NULL. */
+static const struct queue *
+find_outsider(const struct state *s, const struct fence_group *sorted, const struct queue *to)
+{
+    const struct slice name = slice_from_text(to->name);
+    const struct queue *q = NULL;
+    const struct subscription *sub;
+    while ((q = senders_next_dead_source(s, to, q)) != NULL)
+        if (!is_in_sorted(sorted, q) && queue_dead_target(s, q) == to)
+            return q;
+    while ((q = senders_next_forwarder(s, to, q)) != NULL)
+        if (!is_in_sorted(sorted, q) && alternate_of(s, q) == to)
+            return q;
+    for (sub = subscription_first_of(s, name); sub != NULL; sub = subscription_next_of(sub))
+        if (!is_in_sorted(sorted, sub->topic))
+            return sub->topic;
+    while ((sub = subscription_next_with_fallback(s, name, sub)) != NULL)
+        if (!is_in_sorted(sorted, sub->topic))
+            return sub->topic;
+    return NULL;
+}
+
+static struct fence_obstacle
+find_obstacle(const struct state *s,
+              const struct fence_group *group,
+              const struct fence_group *sorted)
+{
+    struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
+    for (uint32_t i = 0; i < group->count && obstacle.kind == OBSTACLE_NONE; i++)
+        obstacle = check_member(group->members[0], group->members[i]);
+    for (uint32_t i = 0; i < group->count && obstacle.kind == OBSTACLE_NONE; i++) {
+        const struct queue *q = find_outsider(s, sorted, group->members[i]);
+        if (q != NULL)
+            obstacle = check_outsider(s, sorted, q);
+    }
+    const struct tree_node *n = tree_first(&s->task_queues);
+    for (; n != NULL && obstacle.kind == OBSTACLE_NONE; n = tree_next(n)) {
+        const struct queue *q = CONTAINER_OF(n, struct queue, in_task_queues);
+        if (task_running(q, TASK_MOVE) != NULL && !is_in_sorted(sorted, q))
+            obstacle = check_outsider(s, sorted, q);
+    }
+    return obstacle;
+}
+
 struct fence_obstacle
 fence_plan(const struct state *s, const struct queue *root, struct fence_group *ret_group)
 {
-    struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
     ret_group->count = 1;
     ret_group->members[0] = state_queue(s, root->number);
     struct fence_group sorted = {.count = 0};
@@ -214,13 +265,7 @@ fence_plan(const struct state *s, const struct queue *root, struct fence_group *
         if (round == PLAN_ROUNDS || !add_senders(s, ret_group, &sorted))
             return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
     }
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        obstacle = is_in_sorted(&sorted, q) ? check_member(root, q) : check_outsider(s, &sorted, q);
-        if (obstacle.kind != OBSTACLE_NONE)
-            break;
-    }
-    return obstacle;
+    return find_obstacle(s, ret_group, &sorted);
 }
 
 /* Returns q's rank, from 0 to RANK_MAX, by which a group is sorted so that senders

@@ -26,10 +26,13 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
+#include "queue/message/handle_index.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 
 #define MOVE_HOPS_MAX 8
+/* The most copies of a topic's message that one stale handle examines. One publish has fewer. */
+#define COPIES_MAX    (2 * LIMIT_SUBSCRIPTIONS + 1)
 
 /* Returns true if m is the message for which q issued the receipt handle. The caller
  * has found m, which may be NULL, under the handle's id in a queue other than q. */
@@ -54,7 +57,8 @@ is_moved_message(const struct message *m,
 /* Returns true if the handle's message has moved from q to another queue and is
  * resident there. Clients often repeat a delete, so the usual case avoids searching other
  * queues: a message cannot have moved if it is newer than every message that has moved
- * out of q. Otherwise it is usually in the only queue to which q has moved messages. */
+ * out of q. Otherwise it is usually in the only queue to which q has moved messages.
+ * A message with COPIES_MAX copies counts as moved. */
 static bool
 is_in_other_queue(const struct broker *b,
                   const struct queue *q,
@@ -69,12 +73,17 @@ is_in_other_queue(const struct broker *b,
             return false;
         at = at->moved_to == UINT64_MAX ? NULL : state_queue(s, at->moved_to);
     }
-    SUBSET_FOREACH (other, s, SUBSET_HANDLES) {
-        work_charge(b, WORK_VISIT_STEPS);
-        if (is_moved_message(queue_message(other, &handle->id), q, handle))
-            return true;
+    const struct handle_entry *entry = NULL;
+    unsigned count = 0;
+    bool is_found = false;
+    /* The order depends on addresses, so stopping at a match would make the charge vary. */
+    while (count < COPIES_MAX && (entry = handle_index_next(s, &handle->id, entry)) != NULL) {
+        const struct message *m = entry->message;
+        is_found |= is_moved_message(m, q, handle) && !m->queue->is_deleted;
+        count++;
     }
-    return false;
+    work_charge(b, WORK_VISIT_STEPS * count);
+    return is_found || count == COPIES_MAX;
 }
 
 /* Returns true if the receipt handle is from an earlier delivery of m, and that

@@ -169,33 +169,56 @@ windows_max_bytes(const struct broker *b)
     return memory_pool_bytes(b, ACCOUNT_WINDOWS);
 }
 
-/* Selects the queue from which to evict a producer, or returns NULL if there is none.
+/* The search of find_largest(). */
+struct eviction {
+    enum account_counter counter;
+    uint64_t min_bytes;
+    uint64_t idle_ms;
+    const struct queue *largest;
+};
+
+static void
+examine_queue(const struct broker *b, struct eviction *e, const struct queue *q)
+{
+    work_charge(b, WORK_VISIT_STEPS);
+    const struct producer *p = first_idle(leader_queue_read(q));
+    if (p == NULL || p->idle_ms > e->idle_ms)
+        return;
+    uint64_t bytes = account_find(&b->state->accounts, p->account)->bytes[e->counter];
+    if (bytes > e->min_bytes ||
+        (bytes == e->min_bytes &&
+         (e->largest == NULL || q->producers_bytes > e->largest->producers_bytes))) {
+        e->largest = q;
+        e->min_bytes = bytes;
+    }
+}
+
+/* Selects the queue from which to evict a producer, or returns NULL if it finds none.
  *
  * The candidate of each queue is its longest idle producer. The candidate whose tenant
  * uses the most bytes of the resource that `counter` names is selected. In a tie, the
  * queue whose producers use the most memory is selected. A candidate is skipped if it
- * became idle after idle_ms, or if its tenant has less than min_bytes. */
+ * became idle after idle_ms, or if its tenant has less than min_bytes.
+ *
+ * Any publisher can cause this search, so it examines only the client's queue and 4,096 others.
+ * If they have no candidate, the next search continues after them. */
 static struct leader_queue *
 find_largest(const struct broker *b,
+             const struct client *c,
              enum account_counter counter,
              uint64_t min_bytes,
              uint64_t idle_ms)
 {
-    const struct queue *largest = NULL;
-    SUBSET_FOREACH (q, b->state, SUBSET_PRODUCERS) {
-        work_charge(b, WORK_VISIT_STEPS);
-        const struct producer *p = first_idle(leader_queue_read(q));
-        if (p == NULL || p->idle_ms > idle_ms)
-            continue;
-        uint64_t bytes = account_find(&b->state->accounts, p->account)->bytes[counter];
-        if (bytes > min_bytes ||
-            (bytes == min_bytes &&
-             (largest == NULL || q->producers_bytes > largest->producers_bytes))) {
-            largest = q;
-            min_bytes = bytes;
-        }
-    }
-    return largest == NULL ? NULL : leader_queue_of(largest);
+    struct eviction e = {counter, min_bytes, idle_ms, NULL};
+    uint64_t left = max_u64(1, b->work.limits[WORK_REQUESTS].turn_steps / WORK_DECISION_STEPS);
+    struct queue *q = subset_next(b->state, SUBSET_PRODUCERS, NULL);
+    for (; q != NULL && left > 0; q = subset_next(b->state, SUBSET_PRODUCERS, q), left--)
+        examine_queue(b, &e, q);
+    if (q != NULL && e.largest == NULL)
+        subset_rotate(q, SUBSET_PRODUCERS);
+    if (q != NULL)
+        examine_queue(b, &e, c->lq->queue);
+    return e.largest == NULL ? NULL : leader_queue_of(e.largest);
 }
 
 static bool
@@ -211,7 +234,7 @@ static struct leader_queue *
 find_at_least_as_large(const struct broker *b, const struct client *c)
 {
     const struct account *own = account_find(&b->state->accounts, c->tenant->account);
-    return find_largest(b, ACCOUNT_PRODUCERS, own->bytes[ACCOUNT_PRODUCERS], UINT64_MAX);
+    return find_largest(b, c, ACCOUNT_PRODUCERS, own->bytes[ACCOUNT_PRODUCERS], UINT64_MAX);
 }
 
 /* Returns the queue from which an idle producer must be evicted before the client gets
@@ -230,7 +253,7 @@ find_queue_to_evict_from(const struct broker *b, const struct client *c)
     if (!has_share(b, c))
         return find_at_least_as_large(b, c);
     if (windows_bytes(b->state) > windows_max_bytes(b) / 2)
-        return find_largest(b, ACCOUNT_WINDOWS, windows_max_bytes(b) / SMALL_WINDOWS_DIVISOR,
+        return find_largest(b, c, ACCOUNT_WINDOWS, windows_max_bytes(b) / SMALL_WINDOWS_DIVISOR,
                             now_ms - MIN(now_ms, EVICT_WINDOW_AFTER_MS));
     return NULL;
 }

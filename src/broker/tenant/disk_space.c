@@ -481,10 +481,8 @@ trim_for_quotas(struct broker *b)
     qsort(tenants.items, tenants.count, sizeof *tenants.items, compare_accounts_cb);
     uint64_t left = 1 + b->work.limits[WORK_STORAGE].turn_steps / (4 * WORK_DECISION_STEPS);
     SUBSET_FOREACH (q, b->state, SUBSET_ARCHIVES) {
-        if (left-- == 0) { /* Rotate the subset, so that it begins with q. */
-            struct list_node *head = &b->state->subsets[SUBSET_ARCHIVES].head;
-            list_remove(head);
-            list_insert_before(&q->in_subsets[SUBSET_ARCHIVES], head);
+        if (left-- == 0) {
+            subset_rotate(q, SUBSET_ARCHIVES);
             return;
         }
         while (strains_quota(b, &tenants, q) && work_may_continue(b))

@@ -20,6 +20,7 @@
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
+#include "queue/message/handle_index.h"
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -466,7 +467,7 @@ load_delivery(struct snapshot_loader *l, struct reader *r)
     uint64_t without = digest_message(m);
     snapshot_delivery_get(r, m);
     if (m->delivery.lease > 0)
-        index_note_handle(m->queue);
+        handle_index_add(l->state, m);
     l->objects_digest += digest_message(m) - without;
     bool is_valid = reader_done(r) && message_was_delivered(m);
     return is_valid ? ST_OK : ST_CORRUPT;

@@ -2,7 +2,8 @@
  * queues.
  *
  * Each subscription is in two indexes: its topic's array, which a publish traverses, and the
- * state's tree, which finds the subscriptions of a queue name. */
+ * state's tree, which finds the subscriptions of a queue name. A third index has those with a
+ * fallback. */
 #include "queue/topic/subscription.h"
 
 #include "base/crc32c.h"
@@ -48,6 +49,22 @@ compare_nodes(const struct tree_node *x, const struct tree_node *y)
     return order != 0
                ? order
                : (a->topic->number > b->topic->number) - (a->topic->number < b->topic->number);
+}
+
+static int
+compare_fallback(const void *key, const struct tree_node *node)
+{
+    const struct subscription *sub = CONTAINER_OF(node, struct subscription, in_fallbacks);
+    return slice_compare(*(const struct slice *)key, sub->fields.options.fallback);
+}
+
+static int
+compare_fallback_nodes(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct subscription *a = CONTAINER_OF(x, struct subscription, in_fallbacks);
+    const struct subscription *b = CONTAINER_OF(y, struct subscription, in_fallbacks);
+    int order = compare_fallback(&a->fields.options.fallback, y);
+    return order != 0 ? order : compare_nodes(&a->in_state, &b->in_state);
 }
 
 uint32_t
@@ -101,6 +118,19 @@ subscription_next_of(const struct subscription *sub)
 {
     struct subscription *next = subscription_of(tree_next(&sub->in_state));
     return next != NULL && slice_equal(next->fields.queue, sub->fields.queue) ? next : NULL;
+}
+
+const struct subscription *
+subscription_next_with_fallback(const struct state *s,
+                                struct slice fallback,
+                                const struct subscription *after)
+{
+    const struct tree_node *node =
+        after != NULL ? tree_next(&after->in_fallbacks)
+                      : tree_lower(&s->fallbacks, &fallback, false, compare_fallback);
+    return node == NULL || compare_fallback(&fallback, node) != 0
+               ? NULL
+               : CONTAINER_OF(node, struct subscription, in_fallbacks);
 }
 
 struct subscription *
@@ -325,8 +355,10 @@ link_subscription(struct state *s, struct subscription *sub)
     memmove(t->subscriptions + at + 1, t->subscriptions + at,
             (t->subscription_count++ - at) * sizeof(struct subscription *));
     t->subscriptions[at] = sub;
-    sub->in_state = (struct tree_node){0};
+    sub->in_state = sub->in_fallbacks = (struct tree_node){0};
     tree_insert(&s->subscriptions, &sub->in_state);
+    if (sub->fields.options.fallback.size > 0)
+        tree_insert(&s->fallbacks, &sub->in_fallbacks);
     set_receiver(sub, state_queue_by_name(s, sub->fields.queue));
     add_counts(s, sub, 1);
 }
@@ -345,6 +377,8 @@ unlink_subscription(struct state *s, struct subscription *sub)
     if (t->subscription_count < t->subscription_capacity / 8)
         resize_subscriptions(t);
     tree_remove(&s->subscriptions, &sub->in_state);
+    if (sub->fields.options.fallback.size > 0)
+        tree_remove(&s->fallbacks, &sub->in_fallbacks);
     add_counts(s, sub, UINT64_MAX);
 }
 
@@ -352,6 +386,7 @@ void
 subscriptions_init(struct state *s)
 {
     tree_init(&s->subscriptions, compare_nodes);
+    tree_init(&s->fallbacks, compare_fallback_nodes);
 }
 
 void

@@ -51,9 +51,10 @@ struct subscription {
     struct queue *topic;
     struct queue *next_topic; /* The destination if it is a topic. `queue` is then NULL. */
     char *filter;
-    struct tenant *tenant;        /* A reference to fields.owner, or NULL. */
-    struct tree_node in_state;    /* The node in state->subscriptions. */
-    uint32_t snapshot_generation; /* See message.snapshot_generation. */
+    struct tenant *tenant;         /* A reference to fields.owner, or NULL. */
+    struct tree_node in_state;     /* The node in state->subscriptions. */
+    struct tree_node in_fallbacks; /* The node in state->fallbacks, if there is a fallback. */
+    uint32_t snapshot_generation;  /* See message.snapshot_generation. */
     char texts[];
 };
 
@@ -85,6 +86,11 @@ struct subscription *subscription_find_id(const struct queue *topic, const struc
 struct subscription *subscription_first_of(const struct state *s, struct slice queue);
 /* Returns the next subscription of the same queue, in order of topic number, or NULL. */
 struct subscription *subscription_next_of(const struct subscription *sub);
+/* Returns the subscription with the named fallback that follows `after`, or the first if that is
+ * NULL. Returns NULL at the end. */
+const struct subscription *subscription_next_with_fallback(const struct state *s,
+                                                           struct slice fallback,
+                                                           const struct subscription *after);
 /* Returns the subscription of q if q has exactly one, and otherwise NULL. */
 struct subscription *queue_only_subscription(const struct state *s, const struct queue *q);
 /* Returns the subscription through which `task` replays archived messages to q. Returns NULL if the

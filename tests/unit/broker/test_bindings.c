@@ -2,6 +2,7 @@
  * missing queues, paging and quotas. test_topics.c tests dedicated queues. */
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/fence.h"
 #include "broker/backlog/scan_window.h"
 #include "broker/delivery/settle.h"
 #include "broker/gateways.h"
@@ -260,6 +261,16 @@ START_TEST(a_missing_queue_misses_messages_unless_there_is_a_fallback_queue)
     ck_assert_uint_eq(count_in("later"), 1);
     ck_assert_uint_eq(count_in("demo"), 3);
     ck_assert_uint_eq(find("news", "first")->fields.position.missed, 1);
+}
+END_TEST
+
+START_TEST(a_fallback_queue_cannot_move_without_its_topic)
+{
+    struct fence_group group;
+    struct subscription_options options = {.outlives_queue = true,
+                                           .fallback = slice_from_text("demo")};
+    ck_assert_uint_eq(bind_queue("news", "first", options), 0);
+    ck_assert_int_eq(fence_plan(n.w.state, world_queue(&n.w), &group).kind, OBSTACLE_SUBSCRIPTION);
 }
 END_TEST
 
@@ -653,6 +664,7 @@ suite_bindings(void)
     tcase_add_test(tc, the_log_lists_matching_filters_and_a_follower_compiles_none);
     tcase_add_test(tc, changing_a_subscription_keeps_its_id_and_position);
     tcase_add_test(tc, a_missing_queue_misses_messages_unless_there_is_a_fallback_queue);
+    tcase_add_test(tc, a_fallback_queue_cannot_move_without_its_topic);
     tcase_add_test(tc, deleting_a_queue_keeps_only_the_subscriptions_that_outlive_it);
     tcase_add_loop_test(tc, unbinding_or_deleting_the_topic_leaves_the_queue_and_cancels_the_replay,
                         0, 2);

@@ -593,13 +593,13 @@ has_foreign_sender(const struct item *item, const struct queue *q)
 {
     struct name_walk sources = {
         .broker = item->broker, .index = NAMES_OF_DEAD_SOURCES, .dead_target = q->number};
-    struct name_walk subs = {.broker = item->broker, .index = NAMES_OF_SUBSCRIPTIONS};
+    const struct slice name = slice_from_text(q->name);
+    const struct subscription *sub = NULL;
     while (name_walk_next(&sources))
         if (!caller_has(item->command, ACCESS_ADMIN, sources.at.queue->name))
             return true;
-    while (name_walk_next(&subs))
-        if (slice_equal_text(subs.at.subscription->fields.options.fallback, q->name) &&
-            !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(subs.at.subscription)))
+    while ((sub = subscription_next_with_fallback(item->state, name, sub)) != NULL)
+        if (!caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))
             return true;
     return false;
 }

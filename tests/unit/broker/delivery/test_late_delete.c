@@ -6,7 +6,7 @@
 
 #include "broker/admin/task.h"
 #include "broker/internal.h"
-#include "queue/index.h"
+#include "queue/message/handle_index.h"
 
 #include <string.h>
 
@@ -288,7 +288,8 @@ START_TEST(a_repeated_delete_searches_only_where_the_messages_of_its_queue_went)
         const struct queue *unrelated = new_queue(i == 0 ? "a" : "b");
         world_drain(&w);
         ck_assert_uint_eq(tenant_send(&w, "KEY", unrelated->name, 1, NULL), 0);
-        index_note_handle(state_queue(w.state, unrelated->number));
+        handle_index_add(w.state,
+                         CONTAINER_OF(tree_first(&unrelated->messages), struct message, in_ids));
         work_begin_iteration(w.b);
         ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
         steps[i] = work_report(w.b).steps;

@@ -371,6 +371,31 @@ START_TEST(windows_stop_growing_at_their_share_of_the_memory)
 }
 END_TEST
 
+START_TEST(each_login_continues_the_search_for_a_producer_to_evict)
+{
+    static const char *const names[] = {"a", "b", "c", "d", "demo"};
+    struct result large;
+    for (unsigned i = 0; i < 5; i++) {
+        if (i < 4)
+            create_queue(w, names[i]);
+        queue_name = names[i];
+        large = log_in(1 + i, NULL);
+    }
+    const struct queue *demo = queue();
+    for (uint64_t seq = 1; seq <= 160; seq++)
+        publish_and_delete(5, seq);
+    disconnect(5);
+    advance(30000);
+    w->b->memory.budget_bytes = 8 * 300 * PRODUCER_PUBLISH_COST_BYTES;
+    w->b->work.limits[WORK_REQUESTS].turn_steps = 2 * WORK_DECISION_STEPS;
+    queue_name = _i == 0 ? "a" : "demo"; /* Every search includes the client's own queue. */
+    uint64_t logins = 0;
+    while (logins < 5 && producer_find(demo, large.token.producer) != NULL)
+        (void)log_in(10 + logins++, NULL);
+    ck_assert_uint_eq(logins, _i == 0 ? 3 : 1);
+}
+END_TEST
+
 START_TEST(deleting_the_queue_deletes_its_producers)
 {
     uint64_t batch;
@@ -452,6 +477,7 @@ suite_producer(void)
     tcase_add_test(tc, an_idle_producer_expires_and_a_connected_one_loses_its_window);
     tcase_add_test(tc, a_new_leader_restarts_the_idle_time);
     tcase_add_loop_test(tc, a_new_producer_evicts_the_longest_idle_one, 0, 2);
+    tcase_add_loop_test(tc, each_login_continues_the_search_for_a_producer_to_evict, 0, 2);
     tcase_add_test(tc, windows_stop_growing_at_their_share_of_the_memory);
     tcase_add_test(tc, deleting_the_queue_deletes_its_producers);
     tcase_add_test(tc, a_retry_of_a_publish_with_a_duplicate_dedup_id_succeeds);

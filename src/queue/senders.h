@@ -1,0 +1,29 @@
+/* Finds the queues and topics that name a given target, without a search of all queues.
+ *
+ * A forwarder is a queue that forwards all its dead letters to one exchange or queue, or an exchange
+ * with an alternate exchange. Its metadata names the target, which need not exist. The forwarders
+ * are therefore ordered by a hash of that name, and then by number. */
+#ifndef HF_QUEUE_SENDERS_H
+#define HF_QUEUE_SENDERS_H
+
+#include "queue/state.h"
+
+/* Initializes an empty index of forwarders. */
+void senders_init(struct state *s);
+
+/* Updates the index after q was added or removed, or got other metadata. */
+void senders_update(struct state *s, struct queue *q);
+
+/* Returns the forwarder to `to` that follows `after`, or the first if that is NULL. Returns NULL at
+ * the end. Hashes can collide, so the caller must check the result's target. */
+struct queue *
+senders_next_forwarder(const struct state *s, const struct queue *to, const struct queue *after);
+
+/* Iterates in the same way over the queues whose setting dead-letter-queue is `to`. */
+struct queue *
+senders_next_dead_source(const struct state *s, const struct queue *to, const struct queue *after);
+
+/* Returns true if the index agrees with the metadata of q, which must be in a state. */
+bool senders_are_current(const struct queue *q);
+
+#endif
