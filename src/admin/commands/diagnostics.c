@@ -19,6 +19,7 @@
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/tenant/name_walk.h"
+#include "broker/work.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
@@ -512,45 +513,75 @@ handle_msg_search(struct command *command)
     command_reply_query(command);
 }
 
-/* Returns the next queue in name order that has the message in memory and that the
- * caller may read, or NULL. Starts at the first queue if after is NULL. A message in NAME.dlq
- * is reported under its subscription. */
-static const struct queue *
-next_with(const struct command *command, const struct queue *after, const struct uuid *id)
+/* The search for the readable queues that have a message in memory, in name order. A message in
+ * NAME.dlq is reported under its subscription. */
+struct copy_search {
+    char after[STORED_NAME_BYTES + 1];
+    uint64_t queues[ALSO_IN_LISTED];
+    uint32_t count;
+    bool has_yielded;
+    bool is_done;
+    bool is_repeated;
+};
+
+/* Continues the search for one turn. Returns false if the command must yield. */
+static bool
+search_copies(const struct command *command, const struct uuid *id)
 {
     const struct state *s = replica_state(command->node->replica);
+    struct copy_search *search = command->job;
     struct name_walk walk = {
         .broker = replica_broker(command->node->replica),
         .viewer = command->caller,
         .permissions = ACCESS_TO_READ,
         .omits_topics = true,
-        .at = {.name = slice_from_text(after != NULL ? after->name : ""), .part = NAME_LAST_PART},
+        .at = {.name = slice_from_text(search->after), .part = NAME_LAST_PART},
     };
-    while (name_walk_next(&walk)) {
+    while (!search->is_done && name_walk_next(&walk)) {
         const struct queue *q = walk.at.queue;
-        if (message_history_find(s, q, id) != NULL && command_kind_of(command, q) != KIND_DLQ)
+        const struct message *m = message_history_find(s, q, id);
+        work_charge(walk.broker, WORK_DECISION_STEPS);
+        if (m != NULL && command_kind_of(command, q) != KIND_DLQ) {
+            search->queues[search->count++] = q->number;
+            /* Only a message from a topic can be in several queues. */
+            search->is_done = m->fields.envelope_size == 0 || search->count == ALSO_IN_LISTED;
+        } else if (!work_may_continue(walk.broker)) {
+            memcpy(search->after, q->name, strlen(q->name) + 1);
+            search->has_yielded = true;
+            return false;
+        }
+    }
+    search->is_done = true;
+    return true;
+}
+
+/* Returns the first queue, from result *at of the search, that is still readable and still has the
+ * message, or NULL. Advances *at. */
+static const struct queue *
+next_with(const struct command *command, const struct uuid *id, uint32_t *at)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct copy_search *search = command->job;
+    while (*at < search->count) {
+        const struct queue *q = state_queue(s, search->queues[(*at)++]);
+        if (q != NULL && reads_cb(command, q) && message_history_find(s, q, id) != NULL)
             return q;
     }
     return NULL;
 }
 
-/* Lists the other queues that contain the message. Only a message from a topic can be
- * in several queues. */
+/* Lists the other queues that contain the message. */
 static void
 put_also_in(const struct command *command,
             struct json_writer *w,
             const struct queue *q,
             const struct message *m)
 {
-    const struct queue *other = NULL;
+    const struct queue *other;
     json_array_begin(w, "also_in");
-    for (int i = 0; m->fields.envelope_size > 0 && i < ALSO_IN_LISTED; i++) {
-        other = next_with(command, other, &m->id);
-        if (other == NULL)
-            break;
+    for (uint32_t at = 0; (other = next_with(command, &m->id, &at)) != NULL;)
         if (other != q)
             json_put_string(w, NULL, other->name);
-    }
     json_array_end(w);
 }
 
@@ -581,11 +612,40 @@ find_to_inspect(struct broker *b, const struct uuid *id, struct inspection *foun
 {
     const struct scan_ids everywhere = {.count = 1, .ids = {*id}};
     if (found->queue == NULL)
-        found->queue = next_with(found->command, NULL, id);
+        found->queue = next_with(found->command, id, &(uint32_t){0});
     if (found->queue == NULL)
         return scan_ids(b, &everywhere, keep_readable_cb, found);
     unsigned shared = caller_may_read_shared(found->command, found->queue) ? FIND_SHARED : 0;
     return scan_find(b, found->queue, id, FIND_LIVE | FIND_DEAD | shared, &found->message);
+}
+
+/* Searches for the message and its copies. Returns false if the command waits or has failed. */
+static bool
+has_searched(struct command *command, const struct uuid *id, struct inspection *found)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    bool is_everywhere = found->queue == NULL;
+    if (command->job == NULL)
+        command->job = mem_calloc(1, sizeof(struct copy_search));
+    struct copy_search *search = command->job;
+    if (!search->has_yielded) /* A short search starts again after each wait for the disk. */
+        *search = (struct copy_search){.count = 0};
+    if ((is_everywhere || search->has_yielded) && !search_copies(command, id)) {
+        command_yield(command);
+        return false;
+    }
+    if (!command_has_scanned(command, find_to_inspect(b, id, found), command_run))
+        return false;
+    struct message *m = found->message;
+    /* A message can be missed if it is moved or paged in between two turns. */
+    if (m == NULL && is_everywhere && search->has_yielded && !search->is_repeated)
+        *search = (struct copy_search){.has_yielded = true, .is_repeated = true};
+    else if (m != NULL && m->fields.envelope_size > 0 && !search_copies(command, id))
+        scan_release(b, m);
+    else
+        return true;
+    command_yield(command);
+    return false;
 }
 
 void
@@ -601,7 +661,7 @@ handle_msg_inspect(struct command *command)
     if (command->options.queue != NULL &&
         (found.queue = find_readable(command, command->options.queue)) == NULL)
         return;
-    if (!command_has_scanned(command, find_to_inspect(b, &id, &found), command_run))
+    if (!has_searched(command, &id, &found))
         return;
     const struct queue *q = found.queue;
     struct message *m = found.message;

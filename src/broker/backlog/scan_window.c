@@ -24,7 +24,7 @@
 #define CHUNK_BYTES       (1u << 20)
 /* A read counts as at least this many bytes towards the limits. */
 #define READ_MIN_BYTES    4096
-/* Searches for receipt handles may examine this many queues and manifest entries per
+/* The searches of admit_walk() may examine this many queues and manifest entries per
  * microsecond. A search that examines at most SHORT_WALK_STEPS is exempt. */
 #define WALK_STEPS_PER_US 4
 #define SHORT_WALK_STEPS  256
@@ -727,15 +727,14 @@ find_window(const struct broker *b, const struct scan_selection *s, struct scan_
 }
 
 /* Returns true if a search may examine the list of segments (the manifest) now, and
- * charges that work to a rate limit. Only searches for receipt handles are limited. Any
- * consumer can send a stale handle, for which the search may have to examine the
- * manifest entries of all queues. */
+ * charges that work to a rate limit. Only searches for receipt handles and searches of all queues
+ * are limited. With those, any tenant can have the manifest entries of all queues examined. */
 static bool
 admit_walk(struct broker *b, const struct scan_selection *s)
 {
     uint64_t steps = s->queue == 0 ? b->state->backlog_segments
                                    : state_queue(b->state, s->queue)->segments.count;
-    if (s->class == SCAN_FOR_HANDLES && steps > SHORT_WALK_STEPS) {
+    if ((s->class == SCAN_FOR_HANDLES || s->queue == 0) && steps > SHORT_WALK_STEPS) {
         if (is_used_up(b, b->scans.walks_us))
             return false;
         use_rate(b, &b->scans.walks_us, steps / WALK_STEPS_PER_US);

@@ -20,6 +20,10 @@
 
 #include <string.h>
 
+/* After a change of keys, the grants, schedules and leases of this many active queues are checked
+ * ahead of the pass over all queues. */
+#define AHEAD_OF_PASS_MAX 1024
+
 /* --- Checks --- */
 
 /* Returns the broker's parsed copy of the access keys, and creates the copy on first
@@ -333,8 +337,8 @@ authz_enforce_stored(struct broker *b, struct leader_queue *lq)
 }
 
 /* Requeued messages are dispatched in a later turn, so no revoked client gets them. */
-uint32_t
-authz_enforce(struct broker *b, struct leader_queue *lq)
+static uint32_t
+enforce_users(struct broker *b, struct leader_queue *lq)
 {
     work_charge(b, WORK_VISIT_STEPS * (1 + lq->tasks + lq->poll_count));
     polls_enforce(b, lq);
@@ -342,6 +346,13 @@ authz_enforce(struct broker *b, struct leader_queue *lq)
     uint32_t count = enforce_clients(b, lq);
     enforce_sessions(b, lq->queue);
     enforce_tasks(b, lq->queue);
+    return count;
+}
+
+uint32_t
+authz_enforce(struct broker *b, struct leader_queue *lq)
+{
+    uint32_t count = enforce_users(b, lq);
     authz_enforce_stored(b, lq);
     return count;
 }
@@ -359,8 +370,12 @@ authz_keys_changed(struct broker *b)
 {
     authz_drop_keys(b);
     (void)keys_of(b); /* A key must expire even if only bindings or schedules use it. */
-    ACTIVE_FOREACH (lq, b)
-        (void)authz_enforce(b, lq);
+    uint32_t count = 0;
+    ACTIVE_FOREACH (lq, b) {
+        (void)enforce_users(b, lq);
+        if (count++ < AHEAD_OF_PASS_MAX)
+            authz_enforce_stored(b, lq);
+    }
     leader_queues_begin_pass(b);
 }
 

@@ -86,7 +86,8 @@ uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
 void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
 /* Works like authz_enforce_leases(), but begins again with the first lease. Also checks the owners of the schedules. */
 void authz_enforce_stored(struct broker *b, struct leader_queue *lq);
-/* Calls authz_enforce() for every active queue, and begins a pass over the others. Call it when an
+/* Calls authz_enforce() for every active queue, and begins a pass over the others. If very many are
+ * active, their grants, schedules and leases are left to that pass too. Call it when an
  * access key has changed, when TIMER_SECRET fires, and when this node starts leading. The time is
  * linear in the number of active queues, clients, long polls and sessions. */
 void authz_keys_changed(struct broker *b);

@@ -344,7 +344,7 @@ const char *
 grants_find_dependent(struct broker *b, const struct queue *q, struct slice id)
 {
     uint32_t count = q->topic != NULL ? q->topic->subscription_count : 0;
-    work_charge(b, WORK_VISIT_STEPS * (1 + count));
+    work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * count);
     for (uint32_t i = 0; i < count; i++)
         if (has_grantor(q->topic->subscriptions[i], id))
             return "a subscription";

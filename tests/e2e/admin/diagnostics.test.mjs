@@ -2,7 +2,9 @@
 // minutes.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { request } from "node:https";
+import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { until } from "../lib/harness.mjs";
@@ -200,6 +202,24 @@ test("a topic shows its hourly counts and subscriptions, and a paused subscripti
   const { task } = await ask("msg move --queue jobs");
   await until(() => problem("task-failed", "jobs"));
   assert.equal((await ask("overview show")).tasks[0].task, task);
+});
+
+test("msg inspect searches more queues than fit in one turn", async (context) => {
+  const one = await Topics.up(1);
+  context.after(() => one.cluster.down());
+  const file = join(one.cluster.dir, "many.json");
+  const queues = Object.fromEntries(Array.from({ length: 3700 }, (_, i) => [`m${i}`, {}]));
+  writeFileSync(file, JSON.stringify({ queues }));
+  const topic = await one.pair("a");
+  await one.json(`subscription create z --topic ${topic}`);
+  await one.json(`definitions apply ${file}`);
+  const [id] = await one.publish(topic, numbered(1));
+  assert.deepEqual((await one.ask(`msg inspect ${id}`)).also_in, ["z"]);
+  assert.deepEqual((await one.ask(`msg inspect ${id} --queue z`)).also_in, ["a"]);
+  await one.ask("msg purge --queue a");
+  assert.equal((await one.ask(`msg inspect ${id}`)).queue, "z");
+  await one.ask("msg purge --queue z");
+  assert.match((await one.ask(`msg inspect ${id}`)).error, /no such message/);
 });
 
 test("a key sees no other queues, and needs inspect or manage to read messages", async () => {

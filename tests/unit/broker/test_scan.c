@@ -695,6 +695,18 @@ START_TEST(stale_handles_walk_a_large_manifest_at_a_limited_rate)
 }
 END_TEST
 
+START_TEST(searches_of_all_queues_walk_a_large_manifest_at_a_limited_rate)
+{
+    const struct scan_ids missing = {.count = 1};
+    unsigned count = 0;
+    publish_many(1000, 10);
+    segments_page_out(&w, world_queue(&w), 1, NULL);
+    for (unsigned i = 0; i < 50; i++)
+        count += scan_ids(w.b, &missing, NULL, NULL) == ST_OK;
+    ck_assert(count > 0 && count <= 5);
+}
+END_TEST
+
 /* Two queues search for the same 12 MB of messages, with their handles in opposite orders. */
 START_TEST(only_one_search_for_handles_holds_more_than_a_window)
 {
@@ -961,6 +973,7 @@ suite_scan(void)
     tcase_add_test(tc, forged_handles_are_bounded_and_do_not_delay_an_admin);
     tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
     tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);
+    tcase_add_test(tc, searches_of_all_queues_walk_a_large_manifest_at_a_limited_rate);
     tcase_add_test(tc, only_one_search_for_handles_holds_more_than_a_window);
     tcase_add_loop_test(tc, a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete, 0, 2);
     tcase_add_test(tc, a_purge_drops_segments_without_reading_them);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
 #include "filter/view.h"
 #include "queue/tenant/access.h"
@@ -316,6 +317,70 @@ START_TEST(an_unknown_receipt_handle_does_not_search_idle_queues)
 }
 END_TEST
 
+START_TEST(with_many_active_queues_a_revocation_closes_clients_and_leaves_leases_to_the_pass)
+{
+    struct queue *q = NULL;
+    uint64_t batch;
+    for (unsigned i = 0; i < 1025; i++)
+        q = new_queue(NULL, i);
+    ck_assert_uint_eq(tenant_send(&w, "quiet", q->name, 1, NULL), 0);
+    struct api_request *r = api_request_new(API_RECEIVE, 1, slice_from_text(q->name), 1);
+    r->key = tenant_named(&w, "busy")->key->fields.number;
+    r->has_lease = true;
+    r->lease_secs = 100;
+    rpc_free(&execute(&w, r)->rpc);
+    (void)attach(q, "busy", ROLE_PUBLISHER, NULL);
+    const struct leader_queue *lq = leader_queue_peek(q);
+    w.b->work.limits[WORK_OTHER].turn_steps = 0;
+    ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("busy"), &batch), ST_OK);
+    LIST_FOREACH (node, &lq->clients)
+        ck_assert_int_ne(CONTAINER_OF(node, struct client, in_leader_queue)->phase, CLIENT_OPEN);
+    ck_assert(!timer_is_set(queue_timer_peek(lq, TIMER_REVOKE)));
+    ck_assert_uint_eq(q->counts.leased, 1);
+    while (timer_is_set(&w.b->queues.pass))
+        iterate(1);
+    ck_assert_uint_eq(q->counts.leased, 0);
+}
+END_TEST
+
+/* Sends a message to "demo", and lets its only delivery fail into the dead-letter queue `to`. */
+static struct api_receipt_handle
+dead_letter_into(const struct queue *to)
+{
+    tenant_act_as(&w, NULL);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, to->number);
+    (void)send_text(&w, "x", 0);
+    struct api_receipt_handle handle = receive(&w);
+    iterate(11000);
+    ck_assert_uint_eq(receive(&w).lease, 0);
+    ck_assert_uint_eq(to->counts.messages, 1);
+    return handle;
+}
+
+START_TEST(a_stale_receipt_handle_does_not_search_the_queues_with_moved_messages)
+{
+    uint64_t steps[QUEUES], batch;
+    struct api_receipt_handle moved;
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    (void)send_text(&w, "x", 0);
+    struct api_receipt_handle gone = receive(&w);
+    ck_assert_uint_eq(delete_message(&w, &gone), 0);
+    for (unsigned i = 0; i < QUEUES; i++) {
+        moved = dead_letter_into(new_queue("busy", QUEUES - i));
+        ck_assert_uint_eq(delete_message(&w, &moved), FAILURE_NO_LEASE);
+        work_begin_iteration(w.b);
+        ck_assert_uint_eq(delete_message(&w, &gone), FAILURE_GONE);
+        steps[i] = work_report(w.b).steps;
+    }
+    ck_assert_uint_eq(steps[QUEUES - 1], steps[1]);
+
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("q1"), &batch), ST_OK);
+    if (_i == 1) /* This rolls the deletion back. */
+        world_fail_over(&w);
+    ck_assert_uint_eq(delete_message(&w, &moved), _i == 1 ? FAILURE_NO_LEASE : FAILURE_GONE);
+}
+END_TEST
+
 /* Lists the subscriptions that the rules show, and returns their number. Each has its own topic. */
 static unsigned
 count_subscriptions(const char *rules, uint64_t max_steps)
@@ -392,6 +457,10 @@ suite_work(void)
     tcase_add_test(tc, a_long_poll_that_expires_messages_keeps_its_queue_active);
     tcase_add_test(tc, a_leader_resigns_while_timers_of_idle_queues_wait_for_their_turn);
     tcase_add_test(tc, an_unknown_receipt_handle_does_not_search_idle_queues);
+    tcase_add_test(
+        tc, with_many_active_queues_a_revocation_closes_clients_and_leaves_leases_to_the_pass);
+    tcase_add_loop_test(tc, a_stale_receipt_handle_does_not_search_the_queues_with_moved_messages,
+                        0, 2);
     tcase_add_test(tc,
                    a_list_of_subscriptions_skips_hidden_topics_and_ends_each_page_with_its_turn);
     suite_add_tcase(suite, tc);
