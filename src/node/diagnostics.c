@@ -208,7 +208,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
     node_members(n, &members);
     struct cluster_sample c = {
         .node = n->config->node_id,
-        .is_serving = status->is_serving,
+        .is_serving = status->is_serving && !n->is_split,
         .has_disk_space = status->log.has_capacity,
         .time_skew_ms = status->cluster_skew_ms,
         .time_lag_ms = replica_state(n->replica)->time_lag.ms,
@@ -222,7 +222,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         memcpy(f->address, members.members[i].address, sizeof f->address);
         if (f->id == c.node) {
             f->is_connected = true;
-            f->role = c.is_serving                        ? "leader"
+            f->role = status->is_serving                  ? "leader"
                       : status->log.role == RLOG_FOLLOWER ? "follower"
                                                           : "candidate";
             collect_health(n, f->health);
