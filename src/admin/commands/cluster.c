@@ -4,13 +4,18 @@
 #include "admin/commands/table.h"
 #include "base/json/json.h"
 #include "base/log.h"
+#include "base/mem.h"
 #include "base/version.h"
 #include "broker/admin/audit.h"
 #include "node/members.h"
+#include "queue/snapshot/digest.h"
 #include "raft/members.h"
 
 #include <stdio.h>
 #include <string.h>
+
+#define DIGEST_TURN_QUEUES  2048
+#define DIGEST_ATTEMPTS_MAX 8
 
 static void
 put_peers(struct json_writer *w, const struct rlog_status *s)
@@ -125,7 +130,20 @@ handle_cluster_digest(struct command *command)
     const struct state *s = replica_state(command->node->replica);
     struct json_writer w;
     char digest[17];
-    (void)snprintf(digest, sizeof digest, "%016llx", (unsigned long long)state_digest(s));
+    if (command->job == NULL)
+        command->job = mem_calloc(1, sizeof(struct digest_walk));
+    struct digest_walk *walk = command->job;
+    if (!digest_step(walk, s, DIGEST_TURN_QUEUES)) {
+        if (walk->attempts <= DIGEST_ATTEMPTS_MAX)
+            command_yield(command);
+        else
+            command_fail(command, EXIT_FAILED,
+                         "cannot compute the digest, because the state keeps changing: "
+                         "try again when the cluster is idle");
+        return;
+    }
+    (void)snprintf(digest, sizeof digest, "%016llx",
+                   (unsigned long long)digest_join(walk->frame, walk->sum));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", command->node->config->node_id);

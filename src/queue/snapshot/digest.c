@@ -196,17 +196,38 @@ digest_join(uint64_t frame, uint64_t objects)
     return digest_mix(frame, objects);
 }
 
+static uint64_t
+sum_objects(const struct queue *q)
+{
+    uint64_t sum = sum_queue(q) + sum_messages(&q->messages) + sum_messages(&q->dead) +
+                   sum_dedups(q) + sum_segments(q);
+    for (struct job_entry *job = job_index_after(q, NULL); job != NULL; job = job_index_next(job))
+        sum += digest_job(q, job);
+    return sum;
+}
+
 uint64_t
 state_digest(const struct state *s)
 {
     uint64_t sum = 0;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        sum += sum_queue(q) + sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) +
-               sum_segments(q);
-        for (struct job_entry *job = job_index_after(q, NULL); job != NULL;
-             job = job_index_next(job))
-            sum += digest_job(q, job);
-    }
+    LIST_FOREACH (node, &s->queues)
+        sum += sum_objects(CONTAINER_OF(node, struct queue, in_state));
     return digest_join(digest_frame(s), sum);
+}
+
+bool
+digest_step(struct digest_walk *walk, const struct state *s, uint32_t max_queues)
+{
+    uint64_t frame = digest_frame(s);
+    if (walk->applied != s->applied || walk->frame != frame)
+        *walk = (struct digest_walk){
+            .applied = s->applied, .frame = frame, .attempts = walk->attempts + 1};
+    for (uint32_t i = 0; i < max_queues; i++) {
+        const struct queue *q = state_queue_resume(s, walk->next_queue);
+        if (q == NULL)
+            return true;
+        walk->sum += sum_objects(q);
+        walk->next_queue = q->number + 1;
+    }
+    return false;
 }
