@@ -76,13 +76,12 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     /* The body's checksum was computed when the message was published. */
     assert(record_publish_is_intact(&record.publish));
     batch_add(p->b, lq, &record);
-    if (m->delivery.lease > 0) {
+    struct record retry[2];
+    unsigned retry_count = delay_retry_records(p->b, m, retry);
+    for (unsigned i = 0; i < retry_count; i++)
+        batch_add(p->b, lq, &retry[i]);
+    if (retry_count == 0 && m->delivery.lease > 0)
         forward_lease(p->b, m);
-    } else {
-        struct record retry[2];
-        for (unsigned i = 0, count = delay_retry_records(p->b, m, retry); i < count; i++)
-            batch_add(p->b, lq, &retry[i]);
-    }
     if (m->state == MESSAGE_UNACKED)
         forward_assignment(p->b, lq, m);
 }

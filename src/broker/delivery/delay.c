@@ -74,8 +74,8 @@ delay_store(const struct message *m, struct message_fields *fields)
 unsigned
 delay_retry_records(const struct broker *b, const struct message *m, struct record ret_records[2])
 {
-    if (m->state != MESSAGE_WAITING ||
-        m->ready_ms <= max_u64(b->clock.time_ms, message_waiting_since_ms(m)))
+    if (m->state != MESSAGE_WAITING || m->ready_ms <= b->clock.time_ms ||
+        (m->delivery.lease == 0 && m->ready_ms == message_waiting_since_ms(m)))
         return 0;
     uint32_t lease = m->delivery.lease > 0 ? m->delivery.lease : 1;
     ret_records[0] =

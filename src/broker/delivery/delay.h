@@ -37,8 +37,9 @@ struct message_fields;
 /* Stores message_waiting_since_ms() as the delay in `fields`, so that message-ttl-ms ends at the same
  * time. This is for the PUBLISH record of a durability-0 message that is logged after all. */
 void delay_store(const struct message *m, struct message_fields *fields);
-/* Builds the records that must follow such a PUBLISH record if m waits for a retry. They restore
- * its ready time with a lease that does not count as a delivery. Returns their number. */
+/* Builds the records that must follow such a PUBLISH record if m is delayed after a failure or a
+ * lease. They restore its ready time and lease number with a lease that does not count as a
+ * delivery. Returns their number. */
 unsigned
 delay_retry_records(const struct broker *b, const struct message *m, struct record ret_records[2]);
 

@@ -824,6 +824,27 @@ START_TEST(a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_messag
 }
 END_TEST
 
+/* _i selects a snooze instead of a retry delay. */
+START_TEST(a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased)
+{
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, _i ? 0 : 60);
+    publish_volatile();
+    (void)receive(&w);
+    tick(10000);
+    if (_i)
+        snooze_for_a_minute(waiting_first(demo())->id);
+    uint64_t ready_ms = waiting_first(demo())->ready_ms;
+    uint32_t lease = waiting_first(demo())->delivery.lease;
+    ck_assert_uint_gt(ready_ms, in_ms(1000));
+    world_transfer_leadership(&w);
+    run_for(100, 10);
+    ck_assert_uint_eq(waiting_first(demo())->ready_ms, ready_ms);
+    ck_assert_uint_eq(waiting_first(demo())->delivery.lease, lease);
+    tick(70000);
+    ck_assert_uint_eq(consume(1).count, 1);
+}
+END_TEST
+
 static void
 move_all(const char *from, const char *to)
 {
@@ -950,6 +971,7 @@ suite_job_ids(void)
                         0, 8);
     tcase_add_loop_test(
         tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
+    tcase_add_loop_test(tc, a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased, 0, 2);
     tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
     tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
     suite_add_tcase(suite, tc);
