@@ -223,13 +223,8 @@ check_delay(const struct broker *b,
             const struct message_fields *f,
             struct late_delay *ret_late)
 {
-    const struct queue *q = lq->queue;
+    const struct queue *q = lq->queue->topic != NULL ? fanout_expiring_queue(b, lq, f) : lq->queue;
     uint64_t delay_ms = message_fields_ready_ms(f) - f->received_ms;
-    if (q->topic != NULL) {
-        q = fanout_expiring_queue(b, lq, f);
-        if (q != NULL)
-            delay_ms = max_u64(delay_ms, 1000 * q->settings[SETTING_DELAY_SECS]);
-    }
     return publish_check_lifetime(delay_ms, q == NULL ? 0 : q->settings[SETTING_RETENTION_SECS],
                                   f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, ret_late);
 }
@@ -392,8 +387,7 @@ publish_check_capacity(const struct broker *b,
     code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
                             : memory_admit(b, tenant, charge);
     const struct message_fields *f = &publish->fields;
-    bool may_be_delayed = f->delay_secs != 0 || f->delay_rest_ms != 0 || q->topic != NULL;
-    if (!may_be_delayed || code != 0 || publish->allows_late_delay)
+    if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 || publish->allows_late_delay)
         return code;
     /* The route of an exchange has checked each queue. */
     return topic_is_exchange(q) ? 0 : check_delay(b, lq, f, &late);

@@ -113,13 +113,13 @@ match_filter(const struct broker *b, struct subscription *sub, struct filter_vie
     return is_match ? FANOUT_MATCH : FANOUT_NO_MATCH;
 }
 
-/* Returns true if q's copy of a message would expire during its delay, which is at least the
- * queue's delay-secs. */
+/* Returns true if q's copy of a message would expire during the publisher's delay. The queue's
+ * delay-secs does not count, because the queue's owner could then block all publishes. */
 static bool
 expires_during_delay(const struct queue *q, const struct message_fields *f)
 {
     uint64_t secs = q->settings[SETTING_RETENTION_SECS];
-    return secs != 0 && max_u64(f->delay_secs, q->settings[SETTING_DELAY_SECS]) >= secs;
+    return secs != 0 && f->delay_secs >= secs;
 }
 
 /* Returns true if a match of the subscription would reject the message (fanout_expiring_queue()). */

@@ -368,7 +368,8 @@ test("pub on the control socket applies and checks the delay-secs of the queue",
   await run("queue create tardy retention-secs=600 delay-secs=900");
   await t.refused(7, /code 221.*900 s/, "pub x --queue tardy");
   await t.json("pub x --queue tardy --delay 0");
-  await run("queue set tardy delay-secs=500");
+  assert.match((await run("queue set tardy retention-secs=900")).note, /delay-secs is not below retention-secs/);
+  assert.equal((await run("queue set tardy delay-secs=500")).note, undefined);
   await t.json("pub x --queue tardy");
   const { messages, delayed } = await run("queue show tardy");
   assert.deepEqual([messages, delayed], [2, 1]);

@@ -800,24 +800,6 @@ START_TEST(a_selector_beyond_its_rate_does_not_count_as_a_destination)
 }
 END_TEST
 
-START_TEST(the_delay_of_a_jms_subscriber_keeps_no_message_from_other_queues)
-{
-    const struct record_settings_set set = {
-        .count = 2, .items = {{SETTING_DELAY_SECS, 60}, {SETTING_RETENTION_SECS, 60}}};
-    struct record record = {.type = RECORD_SETTINGS_SET, .settings = set};
-    begin(0, 0, KEY_MODE_NONE);
-    subscribe_jms("color IS NULL");
-    record.queue = named(SUBSCRIBER)->number;
-    state_apply_record(w.state, &record, batch_begin(w.b, false));
-    batch_add(w.b, leader_queue_of(named(SUBSCRIBER)), &record);
-    send_to("x", "k", 1);
-    ck_assert_uint_eq(named(SUBSCRIBER)->counts.messages, 0);
-    bind_fanout("x", "demo");
-    send_to("x", "k", 2);
-    consume_in_order(2, 1);
-}
-END_TEST
-
 Suite *
 suite_forward(void)
 {
@@ -860,7 +842,6 @@ suite_forward(void)
     tcase_add_test(c, a_reject_loop_makes_one_round_per_second_on_a_full_disk);
     tcase_add_loop_test(c, a_reject_loop_backs_off_while_the_disk_stays_full, 0, 2);
     tcase_add_loop_test(c, a_selector_beyond_its_rate_does_not_count_as_a_destination, 0, 8);
-    tcase_add_test(c, the_delay_of_a_jms_subscriber_keeps_no_message_from_other_queues);
     suite_add_tcase(s, c);
     return s;
 }

@@ -669,26 +669,22 @@ START_TEST(content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_messa
 }
 END_TEST
 
-START_TEST(an_ordinary_topic_rejects_a_message_that_would_expire_during_the_delay_of_a_queue)
+START_TEST(the_delay_of_one_queue_does_not_block_an_ordinary_topic)
 {
     ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
-    bind_to(Z, "demo", "2");
+    bind_to(Z, "demo", "1");
     bind_to(Z, "out", "1");
     news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
-    news_set(&n, "demo", SETTING_DELAY_SECS, 61);
-    news_set(&n, "out", SETTING_DELAY_SECS, 90);
+    news_set(&n, "demo", SETTING_DELAY_SECS, 600);
     set_paused(Z, "demo", _i == 1);
     add(Z, "1");
-    add(Z, "2");
-    ck_assert_str_eq(commit(), "SF");
-    t->has_send_results = false;
-    add(Z, "2");
-    ck_assert_str_eq(commit(), "");
-    ck_assert(last_late.delay_ms == 61000 && last_late.lifetime_ms == 60000);
-    news_set(&n, "demo", SETTING_DELAY_SECS, 59);
-    bind_to(Z, "out", "2");
-    add(Z, "2");
     ck_assert_str_eq(commit(), "S");
+    ck_assert_str_eq(bodies("out"), "1");
+    set_paused(Z, "demo", false);
+    news_advance(&n, 5);
+    world_tick(w, 120000);
+    const struct queue *q = state_queue_by_name(w->state, slice_from_text("demo"));
+    ck_assert_uint_eq(q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED], 1);
 }
 END_TEST
 
@@ -757,8 +753,7 @@ suite_route(void)
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
     tcase_add_loop_test(c, content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message,
                         0, 2);
-    tcase_add_loop_test(
-        c, an_ordinary_topic_rejects_a_message_that_would_expire_during_the_delay_of_a_queue, 0, 2);
+    tcase_add_loop_test(c, the_delay_of_one_queue_does_not_block_an_ordinary_topic, 0, 2);
     tcase_add_test(c, each_binding_reads_only_its_own_messages_from_an_overflow);
     suite_add_tcase(s, c);
     return s;
