@@ -255,6 +255,10 @@ export class ScenarioRun {
     assert.ok(isMet(), `the ${source} has ended: ${this.#drivers[source]?.stderr}`);
   }
 
+  async awaitEach(source, count, pattern) {
+    for (let n = 1; n <= count; n++) await this.await(source, n, pattern);
+  }
+
   /** Waits for one more matching event. Time is counted in sleeps, so that a stall of the machine does not count. */
   async within(seconds, source, pattern) {
     const before = this.#events(source, pattern).length;
