@@ -73,9 +73,12 @@ export class Tab {
     this.dialog = this.page.getByRole("dialog");
     this.page.on("pageerror", (error) => this.errors.push(error.stack));
     this.page.on("console", (message) => {
+      const [text, source] = [message.text(), message.location().url];
       // The browser logs every failed API request as an error. The console handles those, so they are ignored.
-      const isOfApi = message.text().startsWith("Failed to load resource") && message.location().url.includes("/v1/");
-      if (message.type() === "error" && !isOfApi) this.errors.push(message.text());
+      const isOfApi = text.startsWith("Failed to load resource") && source.includes("/v1/");
+      // Chromium fetches the tab's icon again for every screen, also while the node is down.
+      const isOfIcon = text.endsWith("ERR_CONNECTION_REFUSED") && source.endsWith("/icon.svg");
+      if (message.type() === "error" && !isOfApi && !isOfIcon) this.errors.push(`${text} (${source})`);
     });
     await this.page.goto(url);
   }
