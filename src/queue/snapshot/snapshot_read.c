@@ -539,13 +539,19 @@ load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
     return ST_OK;
 }
 
-/* A job's entry can precede or follow its message, so only the complete state can be checked. */
+/* Checks the invariants that span several frames. A job's entry can precede or follow its message,
+ * and a lease number follows its message. */
 static bool
-job_ids_are_valid(const struct state *s)
+queues_are_complete(const struct state *s)
 {
-    LIST_FOREACH (node, &s->queues)
-        if (job_index_find_fault(CONTAINER_OF(node, struct queue, in_state)) != NULL)
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (job_index_find_fault(q) != NULL)
             return false;
+        for (const struct message *m = leased_first(q); m != NULL; m = leased_next(m))
+            if (m->delivery.lease == 0)
+                return false;
+    }
     return true;
 }
 
@@ -561,7 +567,7 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     finish_queue(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
         digest != digest_join(digest_frame(l->state), l->objects_digest) ||
-        !job_ids_are_valid(l->state))
+        !queues_are_complete(l->state))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;
