@@ -10,6 +10,7 @@
  * the fuzzer reaches the code behind them. */
 #include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/waiting.h"
 #include "queue/record/record_check.h"
 #include "tests/fuzz/support/valid_state.h"
@@ -57,7 +58,7 @@ check_round_trip(struct state *s, struct queue *q, const struct stored_message *
 static void
 page_in(struct state *s, struct queue *q, struct slice file, uint8_t selection)
 {
-    const struct backlog_segment *g = backlog_after(q, 0);
+    const struct backlog_segment *g = backlog_file_after(q, 0);
     struct record record = {.type = RECORD_PAGE_IN, .queue = q->number};
     struct page_in_builder builder;
     struct stored_message stored;
@@ -87,8 +88,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t selection = read_u8(&r);
     uint16_t entry_size = read_u16(&r);
     struct reader entry = reader_of(read_slice(&r, entry_size));
-    if (!r.bad && snapshot_backlog_get(s, &entry, &digest) == ST_OK)
+    /* The snapshot loader checks the job ids when it reaches the trailer. */
+    if (!r.bad && snapshot_backlog_get(s, &entry, &digest) == ST_OK &&
+        job_index_find_fault(q) == NULL) {
+        q->ledger.entered = q->counts.durable; /* A snapshot has this in the queue's frame. */
         page_in(s, q, read_slice(&r, reader_left(&r)), selection);
+    }
     state_free(s);
     return 0;
 }

@@ -33,7 +33,8 @@ check_item(const struct definitions *file, const struct definition *d)
     definition_put_item(file, d, &w);
     require(json_tree_parse(slice_of(request.data, request.size), SIZE_MAX, &item, &error) ==
             ST_OK);
-    require(strcmp(json_tree_get(&item, "name")->text, d->node->key) == 0);
+    const char *name = d->section->is_list ? "" : d->node->key; /* The leader names a binding. */
+    require(strcmp(json_tree_get(&item, "name")->text, name) == 0);
     json_tree_fini(&item);
     bytes_fini(&request);
 }
