@@ -78,6 +78,9 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     batch_add(p->b, lq, &record);
     struct record retry[2];
     unsigned retry_count = delay_retry_records(p->b, m, retry);
+    /* The lease then counts, so that the next delivery is still marked as a redelivery. */
+    if (retry_count > 0 && message_own_deliveries(m) > 0)
+        retry[1].back.cause = RETURN_INTERRUPTED;
     for (unsigned i = 0; i < retry_count; i++)
         batch_add(p->b, lq, &retry[i]);
     if (retry_count == 0 && m->delivery.lease > 0)

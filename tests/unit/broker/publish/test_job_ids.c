@@ -747,7 +747,8 @@ publish_volatile(void)
     struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
     r->publish.fields = message_fields_default();
     r->publish.fields.durability = 0;
-    r->publish.body = world_body("0 ", NULL);
+    struct publish_parts parts = {.body = slice_from_text("0 "), .key = slice_from_text("a")};
+    ck_assert(publish_set_parts(&r->publish, &parts));
     world_send(&w, r);
 }
 
@@ -824,14 +825,15 @@ START_TEST(a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_messag
 }
 END_TEST
 
-/* _i selects a snooze instead of a retry delay. */
+/* Bit 0 of _i selects a snooze instead of a retry delay, and bit 1 an ordered queue. */
 START_TEST(a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased)
 {
-    set_setting(&w, SETTING_RETRY_DELAY_SECS, _i ? 0 : 60);
+    set_setting(&w, SETTING_KEY_MODE, _i & 2 ? KEY_MODE_ORDERED : KEY_MODE_NONE);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, _i & 1 ? 0 : 60);
     publish_volatile();
     (void)receive(&w);
     tick(10000);
-    if (_i)
+    if (_i & 1)
         snooze_for_a_minute(waiting_first(demo())->id);
     uint64_t ready_ms = waiting_first(demo())->ready_ms;
     uint32_t lease = waiting_first(demo())->delivery.lease;
@@ -840,6 +842,7 @@ START_TEST(a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased)
     run_for(100, 10);
     ck_assert_uint_eq(waiting_first(demo())->ready_ms, ready_ms);
     ck_assert_uint_eq(waiting_first(demo())->delivery.lease, lease);
+    ck_assert_uint_eq(waiting_first(demo())->deliveries, 1);
     tick(70000);
     ck_assert_uint_eq(consume(1).count, 1);
 }
@@ -971,7 +974,7 @@ suite_job_ids(void)
                         0, 8);
     tcase_add_loop_test(
         tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
-    tcase_add_loop_test(tc, a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased, 0, 2);
+    tcase_add_loop_test(tc, a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased, 0, 4);
     tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
     tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
     suite_add_tcase(suite, tc);
