@@ -143,7 +143,8 @@ route(struct dispatcher *e, struct command *command)
     /* A command that was forwarded to this node is never forwarded again. */
     bool was_forwarded = command->done_cb == forwarded_done_cb;
     /* A split node still leads its own log, but only so that a backup can save its messages. */
-    bool may_run = !n->is_split || (command->argc > 0 && strcmp(command->argv[0], "backup") == 0);
+    bool may_run = !n->is_split || (command->argc > 1 && strcmp(command->argv[0], "backup") == 0 &&
+                                    strcmp(command->argv[1], "position") == 0);
     replica_get_status(n->replica, &status);
     if (routing == COMMAND_AT_LEADER && must_defer(n, &status))
         list_push_back(&e->deferred, &command->link);

@@ -10,11 +10,22 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 static uint32_t
 majority(const struct cluster_sample *c)
 {
     return c->voters / 2 + 1;
+}
+
+/* Returns true if the observing node leads a log but does not serve, which only a split causes. */
+static bool
+is_split(const struct cluster_sample *c)
+{
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i].id == c->node && c->nodes[i].role != NULL)
+            return !c->is_serving && strcmp(c->nodes[i].role, "leader") == 0;
+    return false;
 }
 
 static void
@@ -24,6 +35,11 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text,
                  "Node %" PRIu64 " has no leader, so it cannot accept or deliver messages.",
                  c->node);
+    if (is_split(c)) {
+        bytes_put_text(&s->cause, "It has a different log than its cluster.");
+        bytes_put_text(&s->next, "Follow 'Lost disk' in holdfast-cluster(7).");
+        return;
+    }
     bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
                  c->voters_connected, phrase_counted(c->voters, "voting node").text, majority(c));
     bytes_put_text(&s->next,

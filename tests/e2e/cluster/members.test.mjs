@@ -243,9 +243,9 @@ test("a reinitialized first node stops serving when a later member contacts it",
   await until(() => publisher.closeCode !== undefined);
   await until(() => children[1].text.includes("event=cluster.split peer=9"));
   await until(async () => !(await fetch(new URL("/readyz", first.metrics))).ok);
-  for (const line of ["queue create lost", "cluster remove 1 --yes"])
+  for (const line of ["queue create lost", "cluster remove 1 --yes", "backup expect 1d", "backup record 1s"])
     assert.throws(() => c.ctl(1, ...line.split(" ")), /different log/);
-  assert.match(JSON.stringify(run("--socket", first.socket, "problems").out), /no-leader/);
+  assert.match(JSON.stringify(run("--socket", first.socket, "problems").out), /no-leader.*Lost disk/);
   c.ctl(1, "backup", join(c.dir, "salvaged"));
   assert.match(init.stderr, /second cluster/);
   children[1].kill("SIGTERM");
