@@ -263,6 +263,16 @@ put_note(
                             "logging is configured in its holdfast.conf");
 }
 
+const char *
+command_delay_note(const uint64_t *values)
+{
+    if (values[SETTING_RETENTION_SECS] == 0 ||
+        values[SETTING_DELAY_SECS] < values[SETTING_RETENTION_SECS])
+        return NULL;
+    return "delay-secs is not below retention-secs: messages with this delay "
+           "are rejected or expire undelivered until you change one of them";
+}
+
 /* Appends a note if the queue's messages will expire during its delay-secs. */
 static void
 put_delay_note(struct bytes *out, const struct queue *q, const struct record_settings_set *set)
@@ -273,10 +283,9 @@ put_delay_note(struct bytes *out, const struct queue *q, const struct record_set
     memcpy(values, q->settings, sizeof values);
     for (uint32_t i = 0; i < set->count; i++)
         values[set->items[i].id] = set->items[i].value;
-    if (values[SETTING_RETENTION_SECS] != 0 &&
-        values[SETTING_DELAY_SECS] >= values[SETTING_RETENTION_SECS])
-        bytes_put_text(out, "\ndelay-secs is not below retention-secs: messages with this delay "
-                            "are rejected or expire undelivered until you change one of them");
+    const char *note = command_delay_note(values);
+    if (note != NULL)
+        bytes_printf(out, "\n%s", note);
 }
 
 /* The subscription that a set command changes, and its new options. `sub` is NULL if

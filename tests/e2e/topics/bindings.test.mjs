@@ -365,7 +365,7 @@ test("the retention of a suspended subscription does not limit the delay of a pu
 });
 
 test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
-  await run("queue create tardy retention-secs=600 delay-secs=900");
+  assert.match((await run("queue create tardy retention-secs=600 delay-secs=900")).note, /delay-secs is not below/);
   await t.refused(7, /code 221.*900 s/, "pub x --queue tardy");
   await t.json("pub x --queue tardy --delay 0");
   assert.match((await run("queue set tardy retention-secs=900")).note, /delay-secs is not below retention-secs/);

@@ -669,6 +669,28 @@ START_TEST(content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_messa
 }
 END_TEST
 
+START_TEST(a_topic_rejects_a_message_if_no_queue_can_deliver_and_it_has_no_archive)
+{
+    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
+    bind_to(Z, "demo", "1");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    news_set(&n, "demo", SETTING_DELAY_SECS, 61);
+    add(Z, "1");
+    ck_assert_str_eq(commit(), "S");
+    news_set(&n, Z, SETTING_ARCHIVE_MAX_BYTES, 0);
+    t->has_send_results = false;
+    add(Z, "1");
+    (void)commit();
+    ck_assert_uint_eq(last_code, FAILURE_DELAY_RETENTION);
+    ck_assert(last_late.delay_ms == 61000 && last_late.lifetime_ms == 60000);
+    add(Z, "2");
+    ck_assert_str_ne(commit(), "F");
+    bind_to(Z, "out", "2");
+    add(Z, "1");
+    ck_assert_str_eq(commit(), "S");
+}
+END_TEST
+
 START_TEST(the_delay_of_one_queue_does_not_block_an_ordinary_topic)
 {
     ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
@@ -753,6 +775,7 @@ suite_route(void)
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
     tcase_add_loop_test(c, content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message,
                         0, 2);
+    tcase_add_test(c, a_topic_rejects_a_message_if_no_queue_can_deliver_and_it_has_no_archive);
     tcase_add_loop_test(c, the_delay_of_one_queue_does_not_block_an_ordinary_topic, 0, 2);
     tcase_add_test(c, each_binding_reads_only_its_own_messages_from_an_overflow);
     suite_add_tcase(s, c);
