@@ -56,7 +56,7 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201, "review the workarounds in docs/inte
  * docs/internals/raft.md). */
 #define RLOG_TRAILING_ENTRIES (2 * RLOG_INFLIGHT_ENTRIES)
 /* The maximum number of entries that stay in the log although a snapshot covers them.
- * They must also fit in LIMIT_TRAILING_BYTES. */
+ * They must also fit in LIMIT_TRAILING_BYTES. Only needed_by_peers() can exceed both. */
 #define RLOG_TRAILING_MAX     32768
 #define RLOG_SNAPSHOT_WINDOW  (4u * LIMIT_SNAPSHOT_CHUNK)
 #define RLOG_PEERS_MAX        16

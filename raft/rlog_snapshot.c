@@ -15,6 +15,8 @@
  * restore, the node starts from the new snapshot, which is already active on disk. */
 #include "raft/internal.h"
 
+#include "base/minmax.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -121,10 +123,26 @@ set_snapshot(struct rlog *r, const struct rlog_snapshot_meta *meta)
         r->disk->ops->snapshot_release(r->disk->ctx, old);
 }
 
+/* Returns how many entries up to `index` are needed by a peer that is catching up from the
+ * snapshot at `previous`. Without them it would need the next snapshot too, which under a steady
+ * load can repeat forever. Older snapshots do not count, so a stuck peer cannot pin the log. */
+static uint64_t
+needed_by_peers(const struct rlog *r, uint64_t previous, uint64_t index)
+{
+    uint64_t first = index + 1;
+    for (int i = 0; i < RLOG_PEERS_MAX; i++) {
+        const struct rlog_peer *p = &r->peers[i];
+        if (p->is_connected && p->out.term == raft_current_term(&r->raft) &&
+            p->out.meta.index == previous)
+            first = min_u64(first, max_u64(previous, p->acked));
+    }
+    return index + 1 - max_u64(first, r->log.first);
+}
+
 /* Returns how many entries stay in the log although the snapshot at `index` covers
  * them. At least RLOG_TRAILING_ENTRIES stay, which is enough for every peer to which
  * the Raft library may still send entries. Unless the disk is full, more entries stay,
- * up to LIMIT_TRAILING_BYTES. */
+ * up to LIMIT_TRAILING_BYTES or needed_by_peers(). r->snapshot is still the previous one. */
 static unsigned
 trailing(const struct rlog *r, uint64_t index)
 {
@@ -134,6 +152,8 @@ trailing(const struct rlog *r, uint64_t index)
            index - count > r->log.first &&
            end - rlog_entries_bytes(&r->log, index - count - 1) <= LIMIT_TRAILING_BYTES)
         count++;
+    if (!r->is_full)
+        count = max_u64(count, needed_by_peers(r, r->snapshot.index, index));
     return (unsigned)count;
 }
 
@@ -144,13 +164,13 @@ snapshot_stored(struct rlog *r, const struct rlog_snapshot_meta *meta)
     assert(meta->index > r->snapshot.index && rlog_entries_has(&r->log, meta->index));
     struct raft_event event;
     memset(&event, 0, sizeof event);
+    event.snapshot.trailing = trailing(r, meta->index);
     set_snapshot(r, meta);
     event.type = RAFT_SNAPSHOT;
     event.snapshot.metadata.index = meta->index;
     event.snapshot.metadata.term = meta->term;
     event.snapshot.metadata.configuration_index = meta->members_index;
     rlog_members_to_raft(&meta->members, &event.snapshot.metadata.configuration);
-    event.snapshot.trailing = trailing(r, meta->index);
     rlog_step(r, &event, NULL);
     if (r->is_stopped)
         return;

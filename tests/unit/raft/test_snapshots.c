@@ -17,6 +17,20 @@ start_cluster(void)
     return rig;
 }
 
+/* Commits more entries than the log normally retains, and takes a snapshot. */
+static void
+outrun_the_log(struct rig *rig, struct rig_node *leader)
+{
+    for (int i = 0; i < 500; i++) {
+        ck_assert_int_eq(rig_submit(leader, LIMIT_TRAILING_BYTES / 400, false, NULL), ST_OK);
+        if (i % 20 == 0)
+            rig_run(rig, 1);
+    }
+    rig_run(rig, 100);
+    rig_snapshot(rig, leader);
+    rig_run(rig, 5);
+}
+
 /* Stops a follower and trims the leader's log past the follower's last entry. Returns
  * the stopped follower. */
 static struct rig_node *
@@ -24,15 +38,8 @@ leave_follower_behind(struct rig *rig, struct rig_node *leader)
 {
     struct rig_node *n = &rig->nodes[leader->id % 3 + 1];
     rig_stop(rig, n->id, false, true);
-    for (int i = 0; i < 1500; i++) {
-        ck_assert_int_eq(rig_submit(leader, 40000, false, NULL), ST_OK);
-        if (i % 20 == 0)
-            rig_run(rig, 1);
-    }
-    rig_converge(rig, 0, 1000);
     leader->snapshot_bytes = SNAPSHOT_BYTES;
-    rig_snapshot(rig, leader);
-    rig_run(rig, 5);
+    outrun_the_log(rig, leader);
     return n;
 }
 
@@ -105,6 +112,27 @@ START_TEST(a_node_that_stops_while_it_restores_starts_with_the_new_snapshot)
     ck_assert_uint_eq(n->applied, at);
     ck_assert_int_eq(rig_submit(leader, 100, true, &index), ST_OK);
     rig_converge(rig, index, 2000);
+    rig_free(rig);
+}
+END_TEST
+
+/* The leader takes _i snapshots during the restore. */
+START_TEST(the_log_is_retained_for_a_restoring_peer_during_one_snapshot)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = leave_follower_behind(rig, leader);
+    n->is_slow_restore = true;
+    ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
+    for (int i = 0; i < 3000 && n->restores == 0; i++)
+        rig_run(rig, 1);
+    leader->snapshot_bytes = 0;
+    for (int i = 0; i < _i; i++)
+        outrun_the_log(rig, leader);
+    n->is_slow_restore = false;
+    rlog_restored(n->r, ST_OK, rig->now_ms);
+    rig_converge(rig, leader->applied, 8000);
+    ck_assert_int_eq((int)n->restores, _i);
     rig_free(rig);
 }
 END_TEST
@@ -217,6 +245,7 @@ suite_snapshots(void)
     tcase_add_test(t, staggered_starts_elect_a_leader_once_two_nodes_are_up);
     tcase_add_test(t, a_slow_restore_applies_nothing_and_causes_no_election);
     tcase_add_test(t, a_node_that_stops_while_it_restores_starts_with_the_new_snapshot);
+    tcase_add_loop_test(t, the_log_is_retained_for_a_restoring_peer_during_one_snapshot, 1, 3);
     tcase_add_test(t, a_failed_restore_is_fatal);
     tcase_add_test(t, a_snapshot_is_sent_no_faster_than_its_rate);
     tcase_add_test(t, a_peer_that_dies_during_a_transfer_pins_no_old_snapshot);
