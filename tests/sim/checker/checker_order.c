@@ -199,13 +199,14 @@ __wrap_message_lease(struct state *s,
         check_key_order(m, lease, now_ms);
     if (s->undo_log != NULL && mode == KEY_MODE_FAIR)
         check_fair(m, now_ms);
-    if (!m->queue->is_dedicated)
+    /* On a follower, the lease of a durability-0 message is not a delivery. It repeats an
+     * earlier lease for a leadership transfer. */
+    bool is_delivery = s->undo_log != NULL || m->fields.durability > 0;
+    if (is_delivery && !m->queue->is_dedicated)
         check_retention(m, now_ms);
     else if (s->undo_log != NULL)
         topics_check_delivery(world, m);
-    /* On a follower, the lease of a durability-0 message is not a delivery. It repeats an
-     * earlier lease for a leadership transfer. */
-    if (s->undo_log != NULL || m->fields.durability > 0)
+    if (is_delivery)
         dispatch_check_delivery(world, m);
     __real_message_lease(s, m, lease, now_ms);
 }
