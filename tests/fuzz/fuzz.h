@@ -9,6 +9,10 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+/* A target for an internal format defines this flag, and sets it when an input gets past the
+ * decoder. The replay fails if no seed does, because a format change has then outdated them. */
+extern bool fuzz_has_accepted __attribute__((weak));
+
 static inline void
 require_at(bool holds, const char *file, int line)
 {

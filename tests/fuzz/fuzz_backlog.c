@@ -15,6 +15,8 @@
 #include "queue/record/record_check.h"
 #include "tests/fuzz/support/valid_state.h"
 
+bool fuzz_has_accepted;
+
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size);
 
 uint32_t
@@ -67,6 +69,7 @@ page_in(struct state *s, struct queue *q, struct slice file, uint8_t selection)
          stored_message_next(&file, g->id, &stored) == ST_OK && stored.message.order >= min_order;
          min_order = stored.message.order + 1) {
         check_round_trip(s, q, &stored);
+        fuzz_has_accepted = true;
         (void)page_in_add(&builder, g, &stored, (selection >> stored.number % 8 & 1) != 0);
     }
     require(backlog_count_delayed(q, g->front.ready_ms + selection) <= g->left.messages);

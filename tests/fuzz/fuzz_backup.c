@@ -16,6 +16,8 @@
 
 #define MEMORY_PLUS (64u << 10)
 
+bool fuzz_has_accepted;
+
 static enum status
 take_cb(void *ctx, struct slice snapshot)
 {
@@ -82,6 +84,7 @@ check_again(struct slice file, const struct bytes *snapshot, const struct backup
     struct backup_writer w;
     struct bytes again = {0};
     require(snapshot->size == info->snapshot_bytes);
+    fuzz_has_accepted = true;
     backup_put_header(&w, info, &again);
     for (size_t at = 0; at < snapshot->size; at += LIMIT_SNAPSHOT_CHUNK) {
         size_t left = snapshot->size - at;

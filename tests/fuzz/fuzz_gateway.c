@@ -23,6 +23,8 @@
 /* The number of clients. Their ids start at 1, and each has one pending request. */
 #define CLIENTS 5
 
+bool fuzz_has_accepted;
+
 static void
 check_up(struct slice items)
 {
@@ -149,6 +151,7 @@ iterate(struct gateway *g, uint64_t now_ms, unsigned replies[CLIENTS + 1])
         const struct rpc_msg *rpc = (const void *)mail;
         require(rpc->conn <= CLIENTS);
         require(!rpc_is_request(rpc->kind) || ++replies[rpc->conn] == 1);
+        fuzz_has_accepted |= rpc->kind == RPC_LOGIN;
     }
     rpc_list_free(&out);
 }

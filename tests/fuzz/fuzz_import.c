@@ -11,6 +11,8 @@
 
 #define WRITES_MAX 64
 
+bool fuzz_has_accepted;
+
 /* The linker replaces crc32c() with this function, so that every checksum is 0. */
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size);
 
@@ -43,6 +45,7 @@ send_frames(struct world *w, struct import_progress *p, struct slice frames, siz
         struct slice data = slice_of(frames.data + offset, min_u64(chunk, frames.size - offset));
         code = broker_import_write(w->b, &task, offset, data, p);
         require(p->next_offset <= frames.size && p->messages <= p->total);
+        fuzz_has_accepted |= p->messages > 0;
         if (i == 1)
             world_fail_over(w);
         world_commit(w);

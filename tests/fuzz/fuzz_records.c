@@ -28,6 +28,8 @@
 #define STEP_MS              7
 #define RECORDS_MAX          256
 
+bool fuzz_has_accepted;
+
 struct replicas {
     struct fit leader; /* The leader's state, which uses the undo log. */
     struct fit follower;
@@ -280,6 +282,7 @@ apply_record(struct replicas *pair, struct record *record)
     } else if (fit_record(&pair->leader, record)) {
         entry_add(&pair->entry, record);
         state_apply_record(pair->leader.state, record, pair->timestamp_ms);
+        fuzz_has_accepted |= record->type == RECORD_ACK; /* This needs a delivered message. */
         if (record->type == RECORD_EPOCH && record->leader % 2 == 1) {
             state_accept_transfer(pair->follower.state);
             pair->is_successor = true;

@@ -28,6 +28,8 @@
 #define MEMORY_TIMES 64u
 #define MEMORY_PLUS  (64u << 10)
 
+bool fuzz_has_accepted;
+
 uint64_t __real_digest_join(uint64_t frame, uint64_t messages);
 uint64_t __wrap_digest_join(uint64_t frame, uint64_t messages);
 
@@ -227,6 +229,7 @@ check_state(struct state *s)
     LIST_FOREACH (node, &s->queues) {
         check_history(CONTAINER_OF(node, struct queue, in_state)->stats);
         check_history(CONTAINER_OF(node, struct queue, in_state)->usage);
+        fuzz_has_accepted |= CONTAINER_OF(node, struct queue, in_state)->counts.messages > 0;
     }
     take_snapshot(s, &first);
     struct slice bytes = slice_of(first.data, first.size);

@@ -73,6 +73,11 @@ main(int argc, char **argv)
         require(file_read(argv[i + 1], FILE_MAX_BYTES, &files[i]) == ST_OK);
         run(&files[i]);
     }
+    if (count > 1 && &fuzz_has_accepted != NULL && !fuzz_has_accepted) {
+        (void)fputs("The target accepts no seed. Update the corpus to the current format.\n",
+                    stderr);
+        abort();
+    }
     size_t done = 0;
     for (clock_t end = clock() + CLOCKS_PER_SEC / 2; clock() < end; done++) {
         bytes_clear(&input);
