@@ -2,6 +2,7 @@
 #include "raft/disk/format.h"
 
 #include "base/crc32c.h"
+#include "raft/members.h"
 #include "raft/wire.h"
 
 #include <assert.h>
@@ -112,6 +113,19 @@ record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h)
     return true;
 }
 
+uint32_t
+disk_voters_crc(const struct rlog_members *members)
+{
+    uint32_t crc = 0;
+    uint8_t id[8];
+    for (uint32_t i = 0; i < members->count; i++) {
+        put_u64(id, members->members[i].id);
+        if (members->members[i].is_voter)
+            crc = crc32c(crc, id, sizeof id);
+    }
+    return rlog_members_voters(members) < 2 ? 0 : crc | 1;
+}
+
 void
 disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m)
 {
@@ -122,6 +136,7 @@ disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m)
     put_u64(out + 48, m->term);
     put_u64(out + 56, m->vote);
     out[64] = (uint8_t)m->rejoin;
+    put_u32(out + 68, m->voters_crc);
     put_frame(out, META_BYTES, meta_magic);
 }
 
@@ -139,6 +154,7 @@ disk_meta_get(const uint8_t in[META_BYTES], struct disk_meta *m)
     if (in[64] > DISK_REJOIN_JOINING)
         return ST_VERSION;
     m->rejoin = (enum disk_rejoin)in[64];
+    m->voters_crc = get_u32(in + 68);
     return ST_OK;
 }
 

@@ -71,6 +71,8 @@ struct disk_meta {
     uint64_t term;
     uint64_t vote;
     enum disk_rejoin rejoin;
+    /* The disk_voters_crc() of the newest configuration. It outlasts damage to that entry. */
+    uint32_t voters_crc;
 };
 
 struct disk_boot {
@@ -106,6 +108,9 @@ void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
 /* Decodes a record header. Returns false if the bytes are not a valid header for the
  * segment with this salt. */
 bool record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
+
+/* Returns a nonzero checksum of the voters' ids, or 0 if there are fewer than two voters. */
+uint32_t disk_voters_crc(const struct rlog_members *members);
 
 /* Encodes a meta file, which stores the node's identity and its Raft term and vote. */
 void disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m);

@@ -5,8 +5,10 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "raft/members.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
@@ -21,6 +23,19 @@ op_write_term(void *ctx, uint64_t term, uint64_t vote)
     d->meta.term = term;
     d->meta.vote = vote;
     return disk_write_meta(d);
+}
+
+/* Records a change of the voters in the meta files, before the log has it. A repair can then
+ * tell that it would undo the change, even if the entry is destroyed. */
+static void
+record_voters(struct disk *d, const struct rlog_members *members)
+{
+    uint32_t crc = disk_voters_crc(members);
+    if (crc == d->meta.voters_crc)
+        return;
+    d->meta.voters_crc = crc;
+    if (disk_write_meta(d) != ST_OK)
+        disk_report_failure(d, "meta", errno);
 }
 
 void
@@ -131,6 +146,11 @@ static uint64_t
 op_append(void *ctx, const struct rlog_entry *entries, uint32_t count)
 {
     struct disk *d = ctx;
+    struct rlog_members members;
+    for (uint32_t i = 0; i < count; i++)
+        if (entries[i].type == RLOG_CHANGE &&
+            rlog_members_decode(rlog_payload(&entries[i]), &members) == ST_OK)
+            record_voters(d, &members);
     while (count > 0) {
         uint32_t n = count_fitting(d, entries, count);
         if (n == 0) {
@@ -298,6 +318,7 @@ op_incoming_install(void *ctx)
 {
     struct disk *d = ctx;
     assert(d->is_incoming);
+    record_voters(d, &d->incoming.members);
     struct disk_job *job = disk_job_new(JOB_INSTALL, 0);
     job->segment = d->next_segment;
     job->meta = copy_meta(&d->incoming);

@@ -307,6 +307,7 @@ disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
         st = require_recovery_if_torn(d, s, e);
     if (st != ST_OK)
         return st;
+    d->meta.voters_crc = disk_voters_crc(&d->damage.members);
     /* All checks have passed, so the directory may now be modified. */
     unlinkat(d->log_fd, "next.tmp", 0);
     unlinkat(d->snap_fd, disk_temporary_name(false), 0);

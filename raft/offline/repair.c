@@ -169,14 +169,6 @@ plan_truncation(struct disk *d, const struct disk_error *reason, struct disk_rep
     d->scan_until = d->scan_offset = 0;
     if (!m->is_possible)
         snprintf(m->reason, sizeof m->reason, "%.300s", e.text);
-    if (m->is_possible && rlog_members_is_sole_voter(&e.members, d->node_id) &&
-        rlog_members_voters(&reason->members) == 2) {
-        m->is_possible = false;
-        snprintf(
-            m->reason, sizeof m->reason,
-            "the log is damaged before the entry that added the second voter, so a repair would "
-            "split the cluster: run 'cluster recover' on the other node if it has its data");
-    }
     m->lost_first = last + 1;
     m->lost_last = seen > last ? seen : last + 1;
 }
@@ -220,6 +212,25 @@ plan_meta(struct disk *d, const struct disk_options *o, struct disk_repair *m)
     }
 }
 
+/* Returns true if the repaired log would make the node one of an earlier set of voters. A former
+ * majority, such as the node alone, could then elect a leader without the current voters. */
+static bool
+undoes_change_of_voters(struct disk *d, const struct disk_repair *m)
+{
+    struct disk_error e;
+    uint64_t last;
+    bool is_discarded;
+    if (d->meta.voters_crc == 0 || (m->lost_first == 0 && !m->drops_snapshots))
+        return false;
+    d->scan_from = m->drop_below;
+    d->scan_until = m->truncate_segment;
+    d->scan_offset = m->truncate_offset;
+    (void)try_scan(d, &last, &is_discarded, &e);
+    d->scan_from = d->scan_until = d->scan_offset = 0;
+    const struct rlog_member *self = rlog_members_find(&e.members, d->node_id);
+    return self != NULL && self->is_voter && disk_voters_crc(&e.members) != d->meta.voters_crc;
+}
+
 static enum status
 plan(struct disk *d, const struct disk_options *o, struct disk_repair *m, struct disk_error *e)
 {
@@ -242,6 +253,13 @@ plan(struct disk *d, const struct disk_options *o, struct disk_repair *m, struct
                      ? "the cluster's members cannot be read from the log or a snapshot"
                      : "both meta files are damaged: this node's last vote is unknown, "
                        "and it is not the only voter");
+    }
+    if (m->is_possible && !m->by_others && undoes_change_of_voters(d, m)) {
+        m->is_possible = false;
+        snprintf(m->reason, sizeof m->reason,
+                 "a repair would undo a change of the voters, which could split the cluster: if "
+                 "the other nodes have a leader, replace this node, and otherwise run 'cluster "
+                 "recover' on one of them");
     }
     return ST_OK;
 }

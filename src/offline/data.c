@@ -265,10 +265,6 @@ print_plan(const struct disk_repair *m, const char *dir)
                       (unsigned long long)m->truncate_segment,
                       (unsigned long long)m->truncate_offset);
     print_lost(m);
-    if (m->lost_first != 0)
-        (void)fprintf(stderr,
-                      "If a destroyed entry added a voter, this node can form a second "
-                      "cluster. If another node has the data, replace this node instead.\n");
     (void)fprintf(stderr,
                   "The current log and snapshots will be preserved in %s/quarantine-DATE.\n", dir);
 }
@@ -331,7 +327,8 @@ check_plan(const struct data_options *o, const struct disk_repair *m)
     else if (!m->is_possible)
         (void)fprintf(stderr,
                       "%s: %s\nThe data cannot be repaired. Only the files that 'data "
-                      "check' reports as ok are intact. Restore a backup.\n",
+                      "check' reports as ok are intact. If no other node has the data, "
+                      "restore a backup.\n",
                       o->dir, m->reason);
     return m->by_others || !m->is_possible ? EXIT_FAILED : -1;
 }

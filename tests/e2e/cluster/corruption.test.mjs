@@ -521,9 +521,7 @@ describe("a single node", () => {
     const bad = found.files.filter((f) => !f.ok && join(dir, f.file) === file);
     assert.equal(bad.length, 1);
     assert.match(found.damage, new RegExp(`at ${bad[0].offset}: damaged record`));
-    const unconfirmed = ctl("data", "repair", dir);
-    assert.equal(unconfirmed.status, 2);
-    assert.match(unconfirmed.stderr, /second cluster/);
+    assert.equal(ctl("data", "repair", dir).status, 2);
     assert.ok(readFileSync(file).equals(damaged));
     const segment = "backlog/0000000001-00000000000000000001.seg";
     mkdirSync(join(dir, "backlog"), { recursive: true });

@@ -604,6 +604,60 @@ START_TEST(a_repair_does_not_make_one_of_two_voters_the_only_one)
 }
 END_TEST
 
+/* The cluster grows from _i voters. The log then lists only those, so no intact entry shows that
+ * the node needs the others. */
+START_TEST(a_repair_does_not_undo_a_destroyed_change_of_the_voters)
+{
+    fill();
+    set_voters((uint32_t)_i);
+    flip_payload(set_voters((uint32_t)_i + 1), 0);
+    struct disk_repair m = plan(&g);
+    ck_assert(!m.is_possible && !m.by_others);
+    ck_assert_ptr_nonnull(strstr(m.reason, "split the cluster"));
+}
+END_TEST
+
+START_TEST(a_repair_does_not_undo_a_change_of_the_voters_in_a_missing_segment)
+{
+    char file[64];
+    char path[PATH_MAX];
+    size_t at;
+    fill();
+    locate(set_voters(3), file, &at);
+    snprintf(path, sizeof path, "%s/%s", g.dir, file);
+    ck_assert_int_eq(unlink(path), 0);
+    ck_assert(!plan(&g).is_possible);
+}
+END_TEST
+
+START_TEST(a_node_that_is_the_only_voter_again_can_be_repaired)
+{
+    fill();
+    set_voters(2);
+    set_voters(1);
+    flip_payload(20, 0);
+    ck_assert(plan(&g).is_possible);
+}
+END_TEST
+
+START_TEST(a_repair_may_undo_the_nodes_own_promotion)
+{
+    struct rlog_members members;
+    struct bytes payload = {0};
+    fill();
+    rig_members(2, &members);
+    members.members[0].is_voter = false;
+    rlog_members_encode(&members, &payload);
+    append_offline(RLOG_CHANGE, slice_of(payload.data, payload.size));
+    bytes_fini(&payload);
+    uint64_t index = append_offline(RLOG_COMMAND, slice_from_text("data"));
+    set_voters(2);
+    flip_payload(index, 0);
+    struct disk_repair m = plan(&g);
+    ck_assert(m.is_possible && !m.by_others);
+}
+END_TEST
+
 Suite *
 suite_disk_check(void)
 {
@@ -627,6 +681,10 @@ suite_disk_check(void)
     tcase_add_test(t, a_cluster_that_shrank_after_the_damage_has_no_other_copy);
     tcase_add_test(t, a_salvaged_log_still_opens_with_a_second_member);
     tcase_add_test(t, a_repair_does_not_make_one_of_two_voters_the_only_one);
+    tcase_add_loop_test(t, a_repair_does_not_undo_a_destroyed_change_of_the_voters, 1, 3);
+    tcase_add_test(t, a_repair_does_not_undo_a_change_of_the_voters_in_a_missing_segment);
+    tcase_add_test(t, a_node_that_is_the_only_voter_again_can_be_repaired);
+    tcase_add_test(t, a_repair_may_undo_the_nodes_own_promotion);
     suite_add_tcase(s, t);
     return s;
 }

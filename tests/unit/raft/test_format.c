@@ -103,7 +103,7 @@ END_TEST
 START_TEST(meta_and_boot_round_trip_and_are_checked)
 {
     uint8_t out[BOOT_BYTES];
-    struct disk_meta m = {.sequence = 5, .node_id = 2, .term = 9, .vote = 3};
+    struct disk_meta m = {.sequence = 5, .node_id = 2, .term = 9, .vote = 3, .voters_crc = 7};
     struct disk_meta m2;
     memcpy(m.cluster_id, "0123456789abcdef", 16);
     disk_meta_put(out, &m);
@@ -111,6 +111,7 @@ START_TEST(meta_and_boot_round_trip_and_are_checked)
     ck_assert(m2.sequence == 5 && m2.node_id == 2 && m2.term == 9 && m2.vote == 3);
     ck_assert_mem_eq(m2.cluster_id, m.cluster_id, sizeof m.cluster_id);
     ck_assert_int_eq(m2.rejoin, m.rejoin);
+    ck_assert_uint_eq(m2.voters_crc, 7);
     for (size_t i = 0; i < META_BYTES; i++) {
         out[i] ^= 1;
         ck_assert_int_ne(disk_meta_get(out, &m2), ST_OK);
