@@ -5,7 +5,6 @@
 #include "diagnostics/problem_text.h"
 #include "node/members.h"
 #include "raft/bootstrap.h"
-#include "raft/members.h"
 #include "replica/storage.h"
 
 #include <stdio.h>
@@ -15,18 +14,13 @@
  * this long to connect. */
 #define FIRST_LOG_MS    1500
 
-static bool
-is_newly_restored(const struct node *n)
-{
-    return n->restored_index != 0 && rlog_is_new(replica_rlog(n->replica), n->restored_index);
-}
-
 uint64_t
 node_awaited_member(const struct node *n)
 {
     struct rlog_members members;
     struct cluster_peer_info info;
-    if (!n->config->is_auto_init || !is_newly_restored(n))
+    if (!rlog_is_new(replica_rlog(n->replica), n->restored_index) ||
+        node_now_ms() >= n->bootstrap.await_until_ms)
         return 0;
     node_members(n, &members);
     for (uint32_t i = 0; i < members.count; i++) {
@@ -44,22 +38,21 @@ node_begin_bootstrap(struct node *n)
 {
     bool is_blank = rlog_is_blank(replica_rlog(n->replica));
     bool is_rejoining = disk_is_rejoining(n->disk) && !disk_is_joining(n->disk);
-    n->bootstrap = (struct bootstrap){
-        .is_incomplete =
-            is_blank || (n->config->is_auto_init && is_rejoining) || node_awaited_member(n) != 0,
+    bool is_restored = n->restored_index != 0;
+    struct bootstrap *b = &n->bootstrap;
+    *b = (struct bootstrap){
         .was_blank = is_blank,
         .log_at_ms = node_now_ms() + FIRST_LOG_MS,
+        .await_until_ms = is_restored ? UINT64_MAX : node_now_ms() + 2 * n->config->election_ms,
     };
+    b->is_awaiting = node_awaited_member(n) != 0;
+    b->is_incomplete =
+        is_blank || (n->config->is_auto_init && is_rejoining) || (is_restored && b->is_awaiting);
     if (is_blank)
         log_event(LOG_INFO, "bootstrap.started", "data_dir=%s detail=%s",
                   log_quote(n->config->data_dir),
                   log_quote("this node has no data and asks the other members whether "
                             "the cluster exists"));
-    if (!n->config->is_auto_init && is_newly_restored(n) &&
-        rlog_members_can_spare(&n->config->initial_cluster, n->config->node_id))
-        log_event(LOG_WARN, "bootstrap.unguarded", "detail=%s consequence=%s",
-                  log_quote("without auto-init, this restored node does not wait for all members"),
-                  log_quote("if an absent member has newer data, that data can be lost"));
 }
 
 enum node_wait
@@ -131,12 +124,29 @@ log_waiting(struct node *n, uint64_t now_ms)
               log_quote(reason));
 }
 
+/* The votes of an election at startup may have been dropped while this node waited for a member.
+ * Reporting the peers again repeats that election without an election timeout. */
+static void
+end_awaiting(struct node *n, uint64_t now_ms)
+{
+    struct rlog_members members;
+    struct cluster_peer_info info;
+    struct rlog *r = replica_rlog(n->replica);
+    n->bootstrap.is_awaiting = false;
+    node_members(n, &members);
+    for (uint32_t i = 0; i < members.count && rlog_is_new(r, n->restored_index); i++)
+        if (cluster_peer(n->cluster, members.members[i].id, &info) == ST_OK && info.is_connected)
+            rlog_peer_up(r, info.id, now_ms);
+}
+
 void
 node_watch_bootstrap(struct node *n, uint64_t now_ms)
 {
     struct bootstrap *b = &n->bootstrap;
     const struct rlog *r = replica_rlog(n->replica);
     const struct rlog_bootstrap_status *s = rlog_bootstrap_status(r);
+    if (b->is_awaiting && node_awaited_member(n) == 0)
+        end_awaiting(n, now_ms);
     if (!b->is_incomplete || n->stop_until_ms != 0)
         return;
     if (s != NULL && s->state == RLOG_BOOTSTRAP_FOUND) {
@@ -150,7 +160,7 @@ node_watch_bootstrap(struct node *n, uint64_t now_ms)
                   log_quote("the cluster exists, and all other members have answered"),
                   log_quote("this node does not vote until it has caught up"));
     }
-    if (node_awaited_member(n) != 0 || !has_all_data(n)) {
+    if (b->is_awaiting || !has_all_data(n)) {
         log_waiting(n, now_ms);
         return;
     }

@@ -9,7 +9,8 @@
 #include "node/node.h"
 
 /* Returns a member whose hello this node must receive before it grants a vote, or 0. Only a node
- * with auto-init that has nothing but a restored backup waits (decision 225). */
+ * that has nothing but its initial data waits. After a restore it waits indefinitely, and otherwise
+ * for two election timeouts (decision 236). */
 uint64_t node_awaited_member(const struct node *n);
 
 /* Sets n->bootstrap. Call it once the log is open. */

@@ -47,7 +47,9 @@ struct bootstrap {
     /* True if the node had neither a log nor a term in the previous event loop
      * iteration. */
     bool was_blank;
-    bool must_found; /* True if the node has stopped in order to create a cluster. */
+    bool is_awaiting;        /* True until node_awaited_member() has returned 0. */
+    uint64_t await_until_ms; /* The time at which the node stops waiting for all members. */
+    bool must_found;         /* True if the node has stopped in order to create a cluster. */
     /* The applied index when the node first caught up with the leader's log, or 0 before
      * that. */
     uint64_t caught_up_index;

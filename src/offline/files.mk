@@ -11,5 +11,6 @@ src_offline_liboffline_a_SOURCES = \
 	src/offline/init.c src/offline/init.h \
 	src/offline/join.c src/offline/join.h \
 	src/offline/log_trial.c src/offline/log_trial.h \
+	src/offline/probe.c src/offline/probe.h \
 	src/offline/recover.c src/offline/recover.h \
 	src/offline/restore.c

@@ -5,6 +5,7 @@
 #include "base/json/json.h"
 #include "offline/check_user.h"
 #include "offline/data.h"
+#include "offline/probe.h"
 #include "raft/disk/disk.h"
 #include "raft/members.h"
 #include "raft/offline/init.h"
@@ -43,6 +44,8 @@ init_data(const struct config *c, bool is_json)
     }
     if (!config_user_enter(c, c->data_dir, true))
         return EXIT_FAILED;
+    if (!c->is_auto_init && probe_cluster(c, &error) != ST_OK)
+        return data_fail(ST_EXISTS, &error);
     config_cluster_id(c, cluster_id);
     /* With auto-init, leave the log empty. The node writes the first entry itself,
      * after its peers have confirmed that no cluster exists. If the entry were written
@@ -53,10 +56,6 @@ init_data(const struct config *c, bool is_json)
                                                  &c->initial_cluster, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    if (!is_json && c->initial_cluster.count == 1)
-        (void)fprintf(stderr,
-                      "initial-cluster lists only this node. If it is a member of a larger "
-                      "cluster, do not start it, because it would form a second cluster.\n");
     init_print_result(c, is_json, c->is_auto_init ? "auto-init" : "a new cluster");
     return EXIT_DONE;
 }

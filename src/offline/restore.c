@@ -5,6 +5,7 @@
 #include "backup/load.h"
 #include "offline/check_user.h"
 #include "offline/data.h"
+#include "offline/probe.h"
 #include "raft/members.h"
 #include "raft/offline/init.h"
 
@@ -84,7 +85,9 @@ create_directory(const struct backup_options *o, struct loaded_backup *l, uint8_
     if (!config_user_enter(o->config, target.dir, true))
         return EXIT_FAILED;
     config_cluster_id(o->config, target.cluster_id);
-    enum status st = disk_restore_begin(&target, &p.restore, &p.error);
+    enum status st = probe_cluster(o->config, &p.error);
+    if (st == ST_OK)
+        st = disk_restore_begin(&target, &p.restore, &p.error);
     if (st != ST_OK)
         return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s", p.error.text);
     /* The state knows only earlier backups, but this one has just proved to be good. */
@@ -162,12 +165,6 @@ backup_restore(const struct backup_options *options)
                          (unsigned long long)options->config->node_id, options->config->data_dir,
                          (unsigned long long)l.info.index, text);
     }
-    if (code == EXIT_DONE && !options->is_json && !options->config->is_auto_init &&
-        rlog_members_can_spare(&options->config->initial_cluster, options->config->node_id))
-        (void)fprintf(stderr,
-                      "A majority of restored nodes will not wait for the other members. If "
-                      "any node has run with this cluster-token, set auto-init = yes before "
-                      "the start, or confirmed changes can be lost.\n");
     backup_unload(&l);
     return code;
 }

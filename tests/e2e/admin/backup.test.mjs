@@ -313,15 +313,14 @@ test(
     assert.notEqual(restore(3, "of-leader"), undefined);
     assert.equal(ctl("data", "check", path("node1/data")).status, 0);
     const third = cluster.command("start", "3").catch(() => {}); // This command waits in vain, because node 3 cannot join.
-    await Promise.all([1, 2].map((id) => cluster.command("start", String(id))));
-    await cluster.waitLeader();
+    const others = Promise.all([1, 2].map((id) => cluster.command("start", String(id))));
     await until(() => /restored from another backup/.test(logOf(3)), 30000);
-    assert.ok([1, 2].includes(await cluster.waitLeader()));
+    await until(() => /node 3 has not answered/.test(logOf(1)));
     await cluster.command("stop", "3");
     await third;
     rmSync(path("node3/data"), { recursive: true });
     restore(3, "of-follower");
-    await cluster.command("start", "3");
+    await Promise.all([others, cluster.command("start", "3")]);
     const admin = await until(() => cluster.admin(), 30000, 300); // The password from before the backup still works.
     const cfg = await admin.ask({ cmd: "getcfg" });
     assert.equal(cfg["max-ws-msg-len"][1], 200000);

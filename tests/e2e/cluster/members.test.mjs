@@ -220,7 +220,8 @@ function runNode(dir) {
   return child;
 }
 
-test("a reinitialized first node stops serving when a later member contacts it", async (t) => {
+/** Starts a cluster of one node and adds node 9. Returns it with a list of processes that end with the test. */
+async function grownCluster(t) {
   const c = await Cluster.up({ nodes: 1 });
   const [first] = c.info.nodes;
   const { dir, address } = joinNinth(c);
@@ -231,10 +232,48 @@ test("a reinitialized first node stops serving when a later member contacts it",
   });
   c.ctl(1, "cluster", "add", "9", address);
   c.ctl(1, "queue", "create", "later");
+  return { c, first, children, address, config: join(first.dir, "holdfast.conf"), data: join(first.dir, "data") };
+}
+
+test("data init and restore refuse to recreate a first node that a later member contacts", async (t) => {
+  const { c, config, data } = await grownCluster(t);
+  const backup = join(cluster.dir, "foreign.backup");
+  assert.equal(at(1, "backup", backup).code, 0);
+  c.run("kill", "1");
+  for (const command of [
+    ["data", "init"],
+    ["restore", backup],
+  ]) {
+    // On a busy machine, node 9 can be too late for one attempt.
+    const refused = await until(() => {
+      rmSync(data, { recursive: true, force: true });
+      const result = spawnSync(ctl, [...command, "--config", config], { encoding: "utf8" });
+      return result.status !== 0 && result;
+    });
+    assert.match(refused.stderr, /^holdfastd: node 9 .*second cluster.*\n$/);
+    assert.equal(refused.status, 5);
+    assert.equal(run("data", "check", data).code, 4);
+  }
+});
+
+test("a repair refuses to make a node the only voter again if the later members are destroyed", async (t) => {
+  const { c, data, address } = await grownCluster(t);
+  c.run("kill", "1");
+  for (const name of readdirSync(join(data, "log"))) {
+    const file = join(data, "log", name);
+    writeFileSync(file, readFileSync(file, "latin1").replaceAll(address, "x".repeat(address.length)), "latin1");
+  }
+  const repair = spawnSync(ctl, ["data", "repair", data, "--yes"], { encoding: "utf8" });
+  assert.match(repair.stderr, /could split the cluster/);
+  assert.equal(repair.status, 1);
+});
+
+test("a reinitialized first node stops serving when a later member contacts it", async (t) => {
+  const { c, first, children, config, data } = await grownCluster(t);
   children[0].kill("SIGSTOP");
   c.run("kill", "1");
-  rmSync(join(first.dir, "data"), { recursive: true });
-  const init = spawnSync(ctl, ["data", "init", "--config", join(first.dir, "holdfast.conf")], { encoding: "utf8" });
+  rmSync(data, { recursive: true });
+  assert.equal(run("data", "init", "--config", config).code, 0);
   children.push(runNode(first.dir));
   const { logins } = await until(() => c.ctl(1, "queue", "create", "alone"));
   const publisher = await Client.open(`${first.url}alone`, c.ca);
@@ -247,9 +286,30 @@ test("a reinitialized first node stops serving when a later member contacts it",
     assert.throws(() => c.ctl(1, ...line.split(" ")), /different log/);
   assert.match(JSON.stringify(run("--socket", first.socket, "problems").out), /no-leader.*Lost disk/);
   c.ctl(1, "backup", join(c.dir, "salvaged"));
-  assert.match(init.stderr, /second cluster/);
   children[1].kill("SIGTERM");
   await until(() => children[1].exitCode === 0);
+});
+
+test("a reinitialized majority waits for a slow member before it elects a leader", async (t) => {
+  const c = await Cluster.up({ nodes: 3 });
+  const children = [];
+  t.after(() => {
+    for (const child of children) child.kill("SIGKILL");
+    c.down();
+  });
+  const [first, ...others] = c.info.nodes;
+  c.run("down");
+  for (const { dir } of others) {
+    const config = join(dir, "holdfast.conf");
+    writeFileSync(config, readFileSync(config, "utf8").replace(/^(election-timeout-ms =) .*/m, "$1 30000"));
+    rmSync(join(dir, "data"), { recursive: true });
+    assert.equal(run("data", "init", "--config", config).code, 0);
+    children.push(runNode(dir));
+  }
+  await until(() => children.every((child) => child.text.includes("event=peer.up")));
+  assert.notEqual(run("--socket", others[0].socket, "--timeout", "2", "queue", "create", "forked").code, 0);
+  children.push(runNode(first.dir));
+  await until(() => children.slice(0, 2).every((child) => child.text.includes("event=node.empty_data_dir")));
 });
 
 const ELECTION_MS = 1000;

@@ -198,8 +198,7 @@ test("a data directory in use is refused", () => {
 test("a port in use is named", () => {
   const dir = join(cluster.dir, "fresh");
   const init = start("init", (text) => replace("data-dir", dir)(text), "--init");
-  assert.equal(init.status, 0);
-  assert.match(init.stderr, /^initial-cluster lists only this node.*\n$/);
+  assert.deepEqual([init.status, init.stderr], [0, ""]);
   const r = start("port", (text) => elsewhere(replace("data-dir", dir)(text)));
   assert.equal(r.status, 1);
   const port = config().match(/^cluster-listen *= *.*:(\d+)$/m)[1];

@@ -209,29 +209,33 @@ test("a node that is restored a second time does not vote until it has caught up
   await kill(a, b, c);
 });
 
-test("a majority that is restored a second time does not outvote the node with newer data", async () => {
-  for (const host of [b, c]) must(`rm -r ${host}/*; ${install(host, "cat late")}`);
-  // Node 2 votes freely, as if it had heard from node 1 earlier. Node 3 must vote neither for it nor for itself.
-  start(b, "env HOLDFAST_AUTO_INIT=no");
-  start(c);
-  await logged(c, "peer.up");
-  await logged(c, "node 1 has not answered");
-  assert.notEqual(sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 2 queue create forked`).status, 0);
-  start(a);
-  for (const host of [b, c]) await logged(host, "node.empty_data_dir");
-  await kill(a, b, c);
-});
+for (const autoInit of ["yes", "no"])
+  test(`a majority that is restored again does not outvote newer data with auto-init = ${autoInit}`, async (t) => {
+    t.after(() => kill(a, b, c));
+    const prefix = `env HOLDFAST_AUTO_INIT=${autoInit}`;
+    must(`mv ${a} newer-${autoInit}`);
+    for (const host of [a, b, c]) must(`rm -rf ${host}; mkdir ${host}; ${install(host, "cat late")}`);
+    // Node 2 hears from a node 1 without newer data, so it votes freely. Node 3 must vote neither for it nor for itself.
+    for (const host of [a, b]) start(host, prefix);
+    await logged(b, "peer.up");
+    await kill(a);
+    must(`rm -r ${a}; mv newer-${autoInit} ${a}`);
+    start(c, prefix);
+    await logged(c, "peer.up");
+    assert.notEqual(sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 4 queue create forked`).status, 0);
+    await logged(c, "node 1 has not answered");
+    start(a, prefix);
+    for (const host of [b, c]) await logged(host, "node.empty_data_dir");
+  });
 
-test("a majority of restored nodes is enough without auto-init", async () => {
-  for (const host of [b, c]) must(`rm -r ${host}/*; ${install(host, "cat late")}`);
-  for (const host of [b, c]) start(host, "env HOLDFAST_AUTO_INIT=no");
-  await ready();
-  await logged(c, "event=bootstrap.unguarded");
-  await kill(b, c);
-  const restore = (value) =>
-    must(`rm -r ${data(c)}; HOLDFAST_AUTO_INIT=${value} holdfastctl restore late --config ${config(c)} 2>&1`);
-  assert.match(restore("no"), /auto-init = yes/);
-  assert.doesNotMatch(restore("yes"), /auto-init/);
+test("the available nodes start if the restore lists only them", async (t) => {
+  t.after(() => kill(b, c));
+  const prefix = `env HOLDFAST_CLUSTER_TOKEN=fewer HOLDFAST_INITIAL_CLUSTER=2=${b}:9453,3=${c}:9453`;
+  for (const host of [b, c]) {
+    must(`rm -r ${data(host)}; ${prefix} holdfastctl restore late --config ${config(host)}`);
+    start(host, prefix);
+  }
+  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue create fewer`).status === 0);
 });
 
 test("root leaves only files of the node's user", asRoot, async () => {
