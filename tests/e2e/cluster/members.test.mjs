@@ -270,6 +270,8 @@ test("a repair refuses to make a node the only voter again if the later members 
 
 test("a reinitialized first node stops serving when a later member contacts it", async (t) => {
   const { c, first, children, config, data } = await grownCluster(t);
+  // As the leader, node 9 will send entries, which must not reach the log of the reinitialized node.
+  c.ctl(1, "cluster", "step-down");
   children[0].kill("SIGSTOP");
   c.run("kill", "1");
   rmSync(data, { recursive: true });
