@@ -44,16 +44,19 @@ init_data(const struct config *c, bool is_json)
     }
     if (!config_user_enter(c, c->data_dir, true))
         return EXIT_FAILED;
-    if (!c->is_auto_init && probe_cluster(c, &error) != ST_OK)
-        return data_fail(ST_EXISTS, &error);
+    enum status st = disk_check_unused(c->data_dir, &error);
+    if (st == ST_OK && !c->is_auto_init)
+        st = probe_cluster(c, &error);
+    if (st != ST_OK)
+        return data_fail(st, &error);
     config_cluster_id(c, cluster_id);
     /* With auto-init, leave the log empty. The node writes the first entry itself,
      * after its peers have confirmed that no cluster exists. If the entry were written
      * here, a node that had lost its disk would assume that it had lost nothing (see
      * node_on_peer_hello()). */
-    enum status st = c->is_auto_init ? disk_init_blank(c->data_dir, c->node_id, cluster_id, &error)
-                                     : disk_init(c->data_dir, c->node_id, cluster_id,
-                                                 &c->initial_cluster, &error);
+    st = c->is_auto_init
+             ? disk_init_blank(c->data_dir, c->node_id, cluster_id, &error)
+             : disk_init(c->data_dir, c->node_id, cluster_id, &c->initial_cluster, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
     init_print_result(c, is_json, c->is_auto_init ? "auto-init" : "a new cluster");

@@ -240,6 +240,8 @@ test("data init and restore refuse to recreate a first node that a later member 
   const backup = join(cluster.dir, "foreign.backup");
   assert.equal(at(1, "backup", backup).code, 0);
   c.run("kill", "1");
+  // A node that still has its data must not be told that it has lost its disk.
+  assert.match(spawnSync(ctl, ["data", "init", "--config", config], { encoding: "utf8" }).stderr, /not empty/);
   for (const command of [
     ["data", "init"],
     ["restore", backup],
