@@ -376,7 +376,9 @@ export function initOnce(w, crash) {
   const dir = mkdtempSync(join(w.dir, "init-"));
   const data = join(dir, "data");
   const config = join(dir, "holdfast.conf");
-  writeFileSync(config, readFileSync(w.config, "utf8").replace(/^data-dir = .*$/m, `data-dir = ${data}`));
+  // Without a certificate, no attempt spends 1.5 s listening for an existing cluster.
+  const text = readFileSync(w.config, "utf8").replace(/^cluster-cert = .*$/m, `cluster-cert = ${dir}/missing.pem`);
+  writeFileSync(config, text.replace(/^data-dir = .*$/m, `data-dir = ${data}`));
   const init = [server, "--config", config, "--init"];
   const first = spawnSync(tracer, ["--dir", data, "--out", w.trace, ...crash, ...init], { encoding: "utf8" });
   const calls = w.calls(data);
