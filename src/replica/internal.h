@@ -196,6 +196,9 @@ void replica_watch_space(struct replica *r);
 /* Returns true if a snapshot should begin. Extends snapshotter_is_due() with requested
  * snapshots, full disks and the retry delay. */
 bool replica_is_snapshot_due(const struct replica *r);
+/* Returns true if the leader must make no changes, because a snapshot or a dry run waits until all
+ * changes are committed. */
+bool replica_is_settling(const struct replica *r);
 /* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
  * frames. wall_ms is this node's UNIX time. */
 void replica_tick_clock(struct replica *r, uint64_t wall_ms);

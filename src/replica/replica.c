@@ -366,7 +366,7 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
         archiving_begin_iteration(r);
     try_epoch(r);
     replica_watch_space(r);
-    broker_set_quiet(r->broker, r->snapshotter.is_wanted);
+    broker_set_quiet(r->broker, replica_is_settling(r));
     schedules_set_lag(r->broker, r->time.lag_ms,
                       r->time.lag_ms == 0 ? 0 : cluster_clock_confirmed_lag_ms(&r->time, now_ms));
     if (r->phase == PHASE_LEADING && !replica_is_transferring(r)) {
@@ -448,19 +448,40 @@ submit_one(struct replica *r)
     return true;
 }
 
-/* Begins a snapshot if one is due and the state contains only committed changes
- * (invariant P4 in replica.h). */
+/* Returns true if the state contains only committed changes (invariant P4 in replica.h). */
+static bool
+is_settled(const struct replica *r)
+{
+    if (r->phase != PHASE_LEADING)
+        return r->phase == PHASE_FOLLOWING;
+    return r->last_applied >= r->last_submitted && !r->has_waiting && broker_is_settled(r->broker);
+}
+
+bool
+replica_is_settling(const struct replica *r)
+{
+    return r->snapshotter.is_wanted ||
+           (r->snapshotter.is_dry_run_wanted && r->phase == PHASE_LEADING);
+}
+
+bool
+replica_poll_digest(struct replica *r, uint64_t min_index, struct replica_digest *ret_digest)
+{
+    struct snapshotter *m = &r->snapshotter;
+    *ret_digest = (struct replica_digest){m->digest, m->digest_index, m->steps_total};
+    if (m->has_digest && m->digest_index >= min_index)
+        return true;
+    m->is_dry_run_wanted = r->state->snapshot == NULL;
+    return false;
+}
+
 static void
 try_begin_snapshot(struct replica *r)
 {
     if (!replica_is_snapshot_due(r))
         return;
     r->snapshotter.is_wanted = r->phase == PHASE_LEADING;
-    bool is_settled = r->phase == PHASE_FOLLOWING;
-    if (r->phase == PHASE_LEADING)
-        is_settled =
-            r->last_applied >= r->last_submitted && !r->has_waiting && broker_is_settled(r->broker);
-    if (!is_settled || !snapshotter_begin(&r->snapshotter, r->rlog, r->state))
+    if (!is_settled(r) || !snapshotter_begin(&r->snapshotter, r->rlog, r->state))
         return;
     r->is_snapshot_watched = true;
     r->paging.snapshot_index = r->paging.append_index;
@@ -486,6 +507,8 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
     replica_continue_restoring(r);
     work_start(r->broker, WORK_SNAPSHOT, "snapshot");
     try_begin_snapshot(r);
+    if (r->snapshotter.is_dry_run_wanted && is_settled(r))
+        snapshotter_begin_dry_run(&r->snapshotter, r->state);
     /* Finish the snapshot only once the segment files are durable. A finished snapshot lets
      * the log be trimmed, and until then the log is the only durable copy of newly archived
      * or paged-out messages (rule TRIM in docs/internals/raft.md). */
@@ -520,7 +543,7 @@ replica_deadline(const struct replica *r)
     }
     if (r->phase == PHASE_CLAIMING && r->has_own_term)
         at = min_u64(at, r->now_ms + LEADER_TICK_MS);
-    if (r->snapshotter.snapshot != NULL && !snapshot_is_done(r->snapshotter.snapshot))
+    if (r->state->snapshot != NULL)
         at = min_u64(at, r->now_ms + 1);
     if (r->catch_up.step == CATCH_UP_SEARCHING)
         at = min_u64(at, r->now_ms + 1);

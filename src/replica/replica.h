@@ -219,6 +219,17 @@ uint64_t replica_verified_index(const struct replica *r);
  * and replica_status.snapshots_failed increases. */
 void replica_request_snapshot(struct replica *r, uint64_t index);
 
+struct replica_digest {
+    uint64_t value;
+    uint64_t index;    /* The last entry that it includes. */
+    uint64_t progress; /* A number that grows while a digest is being computed. */
+};
+
+/* Returns true and the digest of the committed state at min_index or later, if one is known.
+ * Otherwise it sets only `progress`, and has the digest computed in steps. The caller then repeats
+ * the call in later iterations. min_index must not exceed the state's applied index. */
+bool replica_poll_digest(struct replica *r, uint64_t min_index, struct replica_digest *ret_digest);
+
 /* Returns the replica's log, which is borrowed. */
 struct rlog *replica_rlog(struct replica *r);
 

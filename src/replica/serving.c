@@ -66,7 +66,7 @@ serving_committed(struct replica *r, const struct rlog_entry *entry)
 bool
 replica_accepts_commands(const struct replica *r)
 {
-    return !r->snapshotter.is_wanted && !replica_is_transferring(r);
+    return !replica_is_settling(r) && !replica_is_transferring(r);
 }
 
 bool

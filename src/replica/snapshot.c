@@ -74,6 +74,13 @@ snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const s
                    state->queue_count, rlog_log_entries(rlog), rlog_free_bytes(rlog));
 }
 
+static void
+end_dry_run(struct snapshotter *m)
+{
+    snapshot_end(m->dry_run);
+    m->dry_run = NULL;
+}
+
 bool
 snapshotter_begin(struct snapshotter *m, struct rlog *rlog, struct state *state)
 {
@@ -82,24 +89,57 @@ snapshotter_begin(struct snapshotter *m, struct rlog *rlog, struct state *state)
     if (rlog_snapshot_begin(rlog, &m->index) != ST_OK)
         return false;
     assert(state->applied == m->index);
+    end_dry_run(m);
+    m->is_dry_run_wanted = false;
     m->snapshot = snapshot_begin(state);
     m->bytes = 0;
     return true;
 }
 
+void
+snapshotter_begin_dry_run(struct snapshotter *m, struct state *state)
+{
+    assert(m->dry_run == NULL);
+    m->is_dry_run_wanted = false;
+    m->dry_run = snapshot_begin(state);
+}
+
+/* Encodes one step of a snapshot that is not done. Discards the output if rlog is NULL. */
+static void
+encode(struct snapshotter *m, struct snapshot *snapshot, struct rlog *rlog)
+{
+    struct blob *chunk = NULL;
+    snapshot_step(snapshot, SNAPSHOT_STEP_OBJECTS);
+    m->steps_total++;
+    /* One snapshot_step() produces a limited number of chunks, which bounds this
+     * loop. */
+    while ((chunk = snapshot_next(snapshot)) != NULL) {
+        if (rlog == NULL) {
+            blob_put(chunk);
+        } else {
+            m->bytes += chunk->size;
+            rlog_snapshot_write(rlog, chunk);
+        }
+    }
+    if (!snapshot_is_done(snapshot))
+        return;
+    m->has_digest = true;
+    m->digest = snapshot_digest(snapshot);
+    m->digest_index = snapshot_index(snapshot);
+}
+
 bool
 snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
 {
-    struct blob *chunk = NULL;
+    if (m->dry_run != NULL) {
+        encode(m, m->dry_run, NULL);
+        if (snapshot_is_done(m->dry_run))
+            end_dry_run(m);
+    }
     if (m->snapshot == NULL || rlog_snapshot_backlog_bytes(rlog) > SNAPSHOT_BACKLOG_BYTES)
         return false;
-    snapshot_step(m->snapshot, SNAPSHOT_STEP_OBJECTS);
-    /* One snapshot_step() produces a limited number of chunks, which bounds this
-     * loop. */
-    while ((chunk = snapshot_next(m->snapshot)) != NULL) {
-        m->bytes += chunk->size;
-        rlog_snapshot_write(rlog, chunk);
-    }
+    if (!snapshot_is_done(m->snapshot))
+        encode(m, m->snapshot, rlog);
     if (!snapshot_is_done(m->snapshot) || !may_finish)
         return false;
     snapshot_end(m->snapshot);
@@ -112,6 +152,7 @@ snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
 void
 snapshotter_cancel(struct snapshotter *m, struct rlog *rlog)
 {
+    end_dry_run(m);
     if (m->snapshot == NULL)
         return;
     snapshot_end(m->snapshot);

@@ -1,5 +1,8 @@
 /* Decides when a snapshot is due, encodes snapshots while the state keeps changing, and
- * loads snapshots into new states. Core thread only. */
+ * loads snapshots into new states.
+ *
+ * Each snapshot also yields the digest of the state at its index. If only the digest is needed, a
+ * dry run encodes a snapshot and discards the output (decision 233). Core thread only. */
 #ifndef HF_REPLICA_SNAPSHOT_H
 #define HF_REPLICA_SNAPSHOT_H
 
@@ -17,6 +20,14 @@ struct snapshotter {
     /* True if a snapshot is due but must wait until the leader's changes are all
      * committed. */
     bool is_wanted;
+
+    struct snapshot *dry_run; /* The dry run in progress, or NULL. */
+    bool is_dry_run_wanted;
+    /* If has_digest is set, the result of the newest snapshot or dry run that was completed. */
+    bool has_digest;
+    uint64_t digest;
+    uint64_t digest_index;
+    uint64_t steps_total; /* The steps of all snapshots and dry runs. */
 
     struct snapshot_loader *loader; /* The snapshot being loaded, or NULL. */
     uint64_t load_index;
@@ -47,13 +58,16 @@ uint64_t snapshotter_due_bytes(const struct snapshotter *m,
 bool
 snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const struct state *state);
 /* Begins a snapshot. state must be at the log's last applied entry. Returns false if
- * the log cannot start a snapshot now. */
+ * the log cannot start a snapshot now. The snapshot replaces a dry run. */
 bool snapshotter_begin(struct snapshotter *m, struct rlog *rlog, struct state *state);
-/* Encodes a bounded part of the snapshot and passes it to the log. The snapshot is
- * completed only if may_finish is true. Returns true if this call completed it. */
+/* Begins a dry run. state must be at the log's last applied entry, and have no snapshot in
+ * progress. */
+void snapshotter_begin_dry_run(struct snapshotter *m, struct state *state);
+/* Encodes a bounded part of the dry run, or of the snapshot, which it passes to the log. The
+ * snapshot is completed only if may_finish is true. Returns true if this call completed it. */
 bool snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish);
 
-/* Cancels the snapshot that is being encoded, if there is one. */
+/* Cancels the snapshot that is being encoded and the dry run, if they exist. */
 void snapshotter_cancel(struct snapshotter *m, struct rlog *rlog);
 /* Starts loading the log's newest snapshot, which is at index, into a new state.
  * Cancels any load in progress. */

@@ -6,6 +6,7 @@ tests_unit_test_replica_SOURCES = \
 	tests/unit/replica/test_consistency.c \
 	tests/unit/replica/test_archiving.c \
 	tests/unit/replica/test_catch_up.c \
+	tests/unit/replica/test_digest.c \
 	tests/unit/replica/test_disk.c \
 	tests/unit/replica/test_paging.c \
 	tests/unit/replica/test_replica.c \

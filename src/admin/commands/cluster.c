@@ -5,17 +5,17 @@
 #include "base/json/json.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/version.h"
 #include "broker/admin/audit.h"
 #include "node/members.h"
-#include "queue/snapshot/digest.h"
 #include "raft/members.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define DIGEST_TURN_QUEUES  2048
-#define DIGEST_ATTEMPTS_MAX 8
+/* "cluster digest" fails after this time without progress. */
+#define DIGEST_STALL_MS 8000
 
 static void
 put_peers(struct json_writer *w, const struct rlog_status *s)
@@ -121,36 +121,61 @@ handle_cluster_leader(struct command *command)
     command_done(command);
 }
 
-/* Replies with a digest of the entire state, which requires a full traversal. Nodes
- * that have applied the same entries have the same digest, unless the leader has made
- * changes that are not committed yet. */
+struct digest_job {
+    uint64_t min_index;
+    uint64_t progress;
+    uint64_t progress_ms; /* The time at which `progress` last changed. */
+};
+
+static void
+wait_for_digest(struct command *command, struct digest_job *job, uint64_t progress)
+{
+    uint64_t now_ms = node_now_ms();
+    if (progress != job->progress) {
+        job->progress = progress;
+        job->progress_ms = now_ms;
+    }
+    command->deadline_ms = now_ms + CONTROL_DEADLINE_MS;
+    if (command_is_abandoned(command))
+        command_fail(command, EXIT_FAILED, "the client has disconnected");
+    else if (now_ms >= job->progress_ms + DIGEST_STALL_MS)
+        command_fail(command, EXIT_FAILED,
+                     "cannot compute the digest: the node has waited %d s for its disk or for a "
+                     "quorum",
+                     DIGEST_STALL_MS / 1000);
+    else
+        command_yield(command);
+}
+
+/* Replies with a digest of the entire state, which includes at least the entries that were applied
+ * when the command began. */
 void
 handle_cluster_digest(struct command *command)
 {
-    const struct state *s = replica_state(command->node->replica);
+    struct replica *replica = command->node->replica;
+    struct digest_job *job = command->job;
+    struct replica_digest digest;
     struct json_writer w;
-    char digest[17];
-    if (command->job == NULL)
-        command->job = mem_calloc(1, sizeof(struct digest_walk));
-    struct digest_walk *walk = command->job;
-    if (!digest_step(walk, s, DIGEST_TURN_QUEUES)) {
-        if (walk->attempts <= DIGEST_ATTEMPTS_MAX)
-            command_yield(command);
-        else
-            command_fail(command, EXIT_FAILED,
-                         "cannot compute the digest, because the state keeps changing: "
-                         "try again when the cluster is idle");
+    char text[17];
+    if (job == NULL) {
+        struct replica_status s;
+        replica_get_status(replica, &s);
+        command->job = job = mem_calloc(1, sizeof *job);
+        job->min_index = min_u64(s.log.applied_index, replica_state(replica)->applied);
+        job->progress_ms = node_now_ms();
+    }
+    if (!replica_poll_digest(replica, job->min_index, &digest)) {
+        wait_for_digest(command, job, digest.progress);
         return;
     }
-    (void)snprintf(digest, sizeof digest, "%016llx",
-                   (unsigned long long)digest_join(walk->frame, walk->sum));
+    (void)snprintf(text, sizeof text, "%016llx", (unsigned long long)digest.value);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", command->node->config->node_id);
-    json_put_u64(&w, "applied_index", s->applied);
-    json_put_string(&w, "digest", digest);
+    json_put_u64(&w, "applied_index", digest.index);
+    json_put_string(&w, "digest", text);
     json_object_end(&w);
-    bytes_printf(&command->text, "%s at entry %llu", digest, (unsigned long long)s->applied);
+    bytes_printf(&command->text, "%s at entry %llu", text, (unsigned long long)digest.index);
     command_done(command);
 }
 

@@ -214,20 +214,3 @@ state_digest(const struct state *s)
         sum += sum_objects(CONTAINER_OF(node, struct queue, in_state));
     return digest_join(digest_frame(s), sum);
 }
-
-bool
-digest_step(struct digest_walk *walk, const struct state *s, uint32_t max_queues)
-{
-    uint64_t frame = digest_frame(s);
-    if (walk->applied != s->applied || walk->frame != frame)
-        *walk = (struct digest_walk){
-            .applied = s->applied, .frame = frame, .attempts = walk->attempts + 1};
-    for (uint32_t i = 0; i < max_queues; i++) {
-        const struct queue *q = state_queue_resume(s, walk->next_queue);
-        if (q == NULL)
-            return true;
-        walk->sum += sum_objects(q);
-        walk->next_queue = q->number + 1;
-    }
-    return false;
-}

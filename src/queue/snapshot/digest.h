@@ -46,17 +46,4 @@ uint64_t digest_session(const struct session *x);
  * queues and of their objects. */
 uint64_t digest_join(uint64_t frame, uint64_t objects);
 
-/* A computation of the state digest in steps. All fields are zero at first. */
-struct digest_walk {
-    uint64_t applied;
-    uint64_t frame; /* Distinguishes two states with the same index, after a rollback. */
-    uint64_t next_queue;
-    uint64_t sum;
-    uint32_t attempts;
-};
-
-/* Continues the walk, or begins it again if the state has changed. Returns true if it is complete.
- * The result is then digest_join(walk->frame, walk->sum). */
-bool digest_step(struct digest_walk *walk, const struct state *s, uint32_t max_queues);
-
 #endif

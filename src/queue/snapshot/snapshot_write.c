@@ -348,11 +348,12 @@ write_trailer(struct snapshot *snapshot)
     bytes_put_u64(b, snapshot->counts.sessions);
     bytes_put_u64(b, snapshot->counts.blocks);
     bytes_put_u64(b, snapshot->counts.messages);
-    bytes_put_u64(b, digest_join(snapshot->frame_digest, snapshot->objects_digest));
+    bytes_put_u64(b, snapshot_digest(snapshot));
     write_frame(snapshot, SNAPSHOT_TRAILER, slice_of(NULL, 0));
     if (snapshot->filled > 0)
         push_filling(snapshot);
     snapshot->is_complete = true;
+    snapshot->state->snapshot = NULL;
 }
 
 struct snapshot *
@@ -381,7 +382,7 @@ snapshot_begin(struct state *s)
 static bool
 mark(const struct snapshot *snapshot, uint32_t *generation)
 {
-    if (*generation == snapshot->state->snapshot_generation || snapshot->is_complete)
+    if (*generation == snapshot->state->snapshot_generation)
         return false;
     *generation = snapshot->state->snapshot_generation;
     return true;
@@ -724,6 +725,12 @@ snapshot_index(const struct snapshot *snapshot)
     return snapshot->index;
 }
 
+uint64_t
+snapshot_digest(const struct snapshot *snapshot)
+{
+    return digest_join(snapshot->frame_digest, snapshot->objects_digest);
+}
+
 struct blob *
 snapshot_next(struct snapshot *snapshot)
 {
@@ -751,7 +758,8 @@ snapshot_end(struct snapshot *snapshot)
     while ((blob = snapshot_next(snapshot)) != NULL)
         blob_put(blob);
     blob_put(snapshot->filling);
-    snapshot->state->snapshot = NULL;
+    if (!snapshot->is_complete)
+        snapshot->state->snapshot = NULL;
     while (current_queue(snapshot) != NULL)
         release_queue(snapshot);
     bytes_fini(&snapshot->pending);

@@ -31,11 +31,13 @@ struct stored_event;
 struct subscription;
 
 /* Starts a snapshot, which the caller frees with snapshot_end(). A state can have only
- * one snapshot in progress. */
+ * one snapshot in progress, which is state->snapshot until it is complete. */
 struct snapshot *snapshot_begin(struct state *s);
 /* Returns the log index of the snapshot, which is state->applied at
  * snapshot_begin(). */
 uint64_t snapshot_index(const struct snapshot *snapshot);
+/* Returns the digest that the state had at snapshot_begin(). The snapshot must be complete. */
+uint64_t snapshot_digest(const struct snapshot *snapshot);
 /* In the work limit of snapshot_step(), each this many bytes of output count as one
  * additional object. */
 #define SNAPSHOT_OBJECT_BYTES 512

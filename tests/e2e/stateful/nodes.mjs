@@ -229,7 +229,7 @@ export class Nodes {
   async checkAgreement() {
     await this.command(["key", "create", "probe", "--allow", "probe:inspect"], EXIT_EXISTS);
     await this.command(["key", "delete", "probe"], EXIT_NOT_FOUND);
-    // One mismatch proves nothing, because the leader's digest includes changes that have no log index yet.
+    // The nodes can be at different indexes when they reply, so the replies of all rounds are compared.
     const seen = new Set();
     let replies;
     await this.poll(

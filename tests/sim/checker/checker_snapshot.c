@@ -49,7 +49,7 @@ __wrap_snapshot_next(struct snapshot *snapshot)
     uint64_t digest = get_u64(chunk->data + chunk->size - sizeof digest);
     for (uint32_t i = 1; i <= s->node_count; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (n->replica != NULL && n->replica->state->snapshot == snapshot &&
+        if (n->replica != NULL && n->replica->snapshotter.snapshot == snapshot &&
             digest != n->snapshot_digest)
             sim_violation(s, "snapshot-state: the snapshot of n%u includes a later change", n->id);
     }

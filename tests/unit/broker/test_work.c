@@ -7,7 +7,6 @@
 #include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
 #include "filter/view.h"
-#include "queue/snapshot/digest.h"
 #include "queue/tenant/access.h"
 #include "rpc/api_subscription.h"
 
@@ -344,21 +343,6 @@ START_TEST(with_many_active_queues_a_revocation_closes_clients_and_leaves_leases
 }
 END_TEST
 
-START_TEST(a_digest_in_steps_begins_again_if_the_state_changes)
-{
-    struct digest_walk walk = {0};
-    for (unsigned i = 0; i < 5; i++)
-        (void)new_queue(NULL, i);
-    world_drain(&w);
-    ck_assert(!digest_step(&walk, w.state, 2));
-    (void)send_text(&w, "x", 0);
-    world_drain(&w);
-    while (!digest_step(&walk, w.state, 2))
-        ck_assert_uint_eq(walk.attempts, 2);
-    ck_assert_uint_eq(digest_join(walk.frame, walk.sum), state_digest(w.state));
-}
-END_TEST
-
 /* Sends a message to "demo", and lets its only delivery fail into the dead-letter queue `to`. */
 static struct api_receipt_handle
 dead_letter_into(const struct queue *to)
@@ -479,7 +463,6 @@ suite_work(void)
                         0, 2);
     tcase_add_test(tc,
                    a_list_of_subscriptions_skips_hidden_topics_and_ends_each_page_with_its_turn);
-    tcase_add_test(tc, a_digest_in_steps_begins_again_if_the_state_changes);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -13,6 +13,7 @@ main(void)
     srunner_add_suite(runner, consistency_suite());
     srunner_add_suite(runner, cluster_clock_suite());
     srunner_add_suite(runner, archiving_suite());
+    srunner_add_suite(runner, digest_suite());
     srunner_add_suite(runner, paging_suite());
     srunner_add_suite(runner, catch_up_suite());
     srunner_run_all(runner, CK_NORMAL);

@@ -7,6 +7,7 @@
 Suite *consistency_suite(void);
 Suite *archiving_suite(void);
 Suite *catch_up_suite(void);
+Suite *digest_suite(void);
 Suite *paging_suite(void);
 Suite *replica_disk_suite(void);
 Suite *replica_suite(void);
