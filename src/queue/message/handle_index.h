@@ -3,7 +3,10 @@
  *
  * A message is in the index if it had a lease number when it entered its queue or was loaded. Most
  * messages never have an entry, so the entries are separate
- * allocations. The index is not replicated, and can differ between nodes. */
+ * allocations. The index is not replicated, and can differ between nodes.
+ *
+ * Only durable messages are moved, replayed or loaded, so only they have entries. The memory budget
+ * counts an entry as part of the message's MESSAGE_HISTORY_MAX_BYTES (message_history.c). */
 #ifndef HF_QUEUE_HANDLE_INDEX_H
 #define HF_QUEUE_HANDLE_INDEX_H
 

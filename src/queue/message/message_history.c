@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/text/mask.h"
 #include "base/text/text.h"
+#include "queue/message/handle_index.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -22,6 +23,16 @@
 _Static_assert(MESSAGE_HISTORY_MAX_BYTES ==
                    BASE_COST_BYTES + MSG_HISTORY_MAX * EVENT_COST_BYTES + LIMIT_REASON_BYTES,
                "the memory admission relies on the largest size of a history");
+
+/* The most that the allocator adds to one allocation, for its header and for rounding. */
+#define ALLOCATION_BYTES 24u
+
+/* The budget counts MESSAGE_HISTORY_MAX_BYTES for each durable message, whatever its history. */
+_Static_assert(sizeof(struct msg_history) + MSG_HISTORY_MAX * sizeof(struct msg_history_event) +
+                       sizeof(struct blob) + LIMIT_REASON_BYTES + sizeof(struct handle_entry) +
+                       3 * ALLOCATION_BYTES <=
+                   MESSAGE_HISTORY_MAX_BYTES,
+               "the memory for a history must also cover the message's entry in the handle index");
 
 static const struct {
     const char *name;

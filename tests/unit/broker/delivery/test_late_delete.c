@@ -300,6 +300,21 @@ START_TEST(a_repeated_delete_searches_only_where_the_messages_of_its_queue_went)
 }
 END_TEST
 
+/* Only a durable message is admitted with memory for an entry. */
+START_TEST(the_handle_index_needs_no_memory_beyond_the_admission)
+{
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, new_queue("dead")->number);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    uint64_t empty_bytes = memory_used_bytes(w.b);
+    send_text(&w, "job", 0);
+    receive_and_time_out();
+    ck_assert_uint_eq(w.state->handles.count, _i > 0);
+    ck_assert_uint_eq(memory_used_bytes(w.b) - empty_bytes,
+                      _i > 0 ? message_max_cost_bytes(strlen("job"), true) : 0);
+}
+END_TEST
+
 Suite *
 suite_late_delete(void)
 {
@@ -321,6 +336,7 @@ suite_late_delete(void)
     tcase_add_test(tc, a_message_in_a_former_dead_letter_queue_is_not_reported_as_gone);
     tcase_add_test(tc, a_repeated_delete_of_a_newer_message_needs_no_search);
     tcase_add_test(tc, a_repeated_delete_searches_only_where_the_messages_of_its_queue_went);
+    tcase_add_loop_test(tc, the_handle_index_needs_no_memory_beyond_the_admission, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
