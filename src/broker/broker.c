@@ -174,6 +174,7 @@ broker_stop_leading(struct broker *b)
     authz_drop_keys(b);
     scan_windows_drop(b);
     broker_recovery_cancel(b);
+    b->disk.overflows.next = 0; /* A later leadership must not use the results of this search. */
     leader_queues_end(b);
     assert(b->clients.count == 0 && list_is_empty(&b->dirty));
     batches_drop(&b->batches);

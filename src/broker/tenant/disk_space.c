@@ -306,7 +306,8 @@ trim_search_next(const struct broker *b, struct trim_search *search, const struc
     return NULL;
 }
 
-struct queue *
+/* Removes a topic number from the results and returns its topic, or NULL if none is left. */
+static struct queue *
 trim_search_take(const struct broker *b, struct trim_search *search)
 {
     while (search->found.size > 0) {

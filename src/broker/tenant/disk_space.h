@@ -53,11 +53,11 @@ uint64_t broker_trimmed_bytes(const struct broker *b);
 /* --- Private to src/broker. Leader only --- */
 
 /* A search of the topics with segments, which can take several turns. Its results may be outdated,
- * so they are examined again in the turn that trims. */
+ * so a topic is examined again in the turn that trims it. */
 struct trim_search {
     uint64_t next;      /* The number of the next topic if the search is paused, and otherwise 0. */
     uint64_t steps;     /* Its work in this turn. The trims have the whole budget of the turn. */
-    struct bytes found; /* Topic numbers. */
+    struct bytes found; /* The results, whose type depends on the search. */
 };
 
 struct disk_budget {
@@ -123,9 +123,6 @@ void disk_space_archived(struct broker *b, const struct queue *topic, uint64_t s
  * Returns NULL at the end, or if the search pauses. */
 struct queue *
 trim_search_next(const struct broker *b, struct trim_search *search, const struct queue *after);
-
-/* Removes and returns a result that is still a topic, or returns NULL if there is none. */
-struct queue *trim_search_take(const struct broker *b, struct trim_search *search);
 
 /* Drops the topic's oldest segment to free space, and returns its size in bytes. The trim is
  * reported later. The work budget is also charged for having chosen among candidate_count

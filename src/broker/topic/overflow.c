@@ -16,6 +16,8 @@
 #define BACKLOGS_DIVISOR 32
 /* A subscriber counts as reading for this long after an ack or a leader change. */
 #define READING_MS       60000
+/* After a search, a topic is examined again at once if it has more than this part of the total. */
+#define LARGE_DIVISOR    4096
 
 static uint64_t
 total_max_bytes(const struct broker *b)
@@ -109,8 +111,24 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
     return needed == NULL ? 0 : needed->start.position - t->segments[t->first].start.position;
 }
 
+/* Drops the segments that no subscriber needs, which would otherwise remain until the topic's next
+ * expiry step. It stops early only if the turn is over, so nothing unread is trimmed before
+ * them. */
+static void
+drop_unneeded(struct broker *b, struct queue *topic)
+{
+    uint64_t before_bytes = UINT64_MAX;
+    while (overflow_bytes(topic) < before_bytes && work_may_continue(b)) {
+        before_bytes = overflow_bytes(topic);
+        fanout_trim(b, leader_queue_of(topic));
+        if (overflow_bytes(topic) < before_bytes)
+            work_charge(b, WORK_DECISION_STEPS);
+    }
+}
+
+/* A result of the search. It may be outdated, so it is examined again before each trim. */
 struct candidate {
-    struct queue *topic;
+    uint64_t topic; /* Its number. */
     uint64_t abandoned_bytes;
     uint64_t account; /* The account of the topic's owner. */
     struct heap_node in_owner;
@@ -130,7 +148,7 @@ compare_by_owner(const void *left, const void *right)
     const struct candidate *x = left;
     const struct candidate *y = right;
     return x->account != y->account ? compare_u64(x->account, y->account)
-                                    : compare_u64(x->topic->number, y->topic->number);
+                                    : compare_u64(x->topic, y->topic);
 }
 
 /* Inserts or moves a node, so that the node with the most bytes comes first. */
@@ -141,28 +159,43 @@ set_rank(struct heap *h, struct heap_node *node, uint64_t size_bytes)
     heap_insert(h, node, UINT64_MAX - size_bytes);
 }
 
-/* Trims one segment of the owner's largest candidate. */
+/* Returns the current abandoned_bytes() of a candidate, or 0 if its topic has no overflow. */
+static uint64_t
+examine(struct broker *b, const struct candidate *c)
+{
+    struct queue *q = state_queue(b->state, c->topic);
+    if (q == NULL || overflow_bytes(q) == 0)
+        return 0;
+    drop_unneeded(b, q);
+    return abandoned_bytes(b, q);
+}
+
+/* Trims one segment of the owner's largest candidate, or corrects its size if that is outdated. */
 static void
 trim_owner(struct broker *b, struct owner *o)
 {
     for (; o->count > 0; o->count--, o->first++)
         set_rank(&o->topics, &o->first->in_owner, o->first->abandoned_bytes);
     struct candidate *c = CONTAINER_OF(heap_first(&o->topics), struct candidate, in_owner);
-    uint64_t size_bytes = disk_space_trim_segment(b, c->topic, 1);
-    c->abandoned_bytes -= size_bytes;
-    o->abandoned_bytes -= size_bytes;
-    b->disk.overflow_bytes -= size_bytes;
-    set_rank(&o->topics, &c->in_owner, c->abandoned_bytes);
+    uint64_t size_bytes = examine(b, c);
+    if (size_bytes == c->abandoned_bytes)
+        size_bytes -= disk_space_trim_segment(b, state_queue(b->state, c->topic), 1);
+    else
+        work_charge(b, WORK_DECISION_STEPS);
+    o->abandoned_bytes = o->abandoned_bytes - c->abandoned_bytes + size_bytes;
+    b->disk.overflow_bytes = b->disk.overflow_bytes - c->abandoned_bytes + size_bytes;
+    c->abandoned_bytes = size_bytes;
+    set_rank(&o->topics, &c->in_owner, size_bytes);
 }
 
-/* Trims for one turn, always from the owner whose candidates are the largest in sum. */
+/* Trims for one turn, always from the owner whose candidates are the largest in sum. The candidates
+ * must be sorted by owner, and overflow_bytes must be their sum. */
 static void
 trim_candidates(struct broker *b, struct candidate *candidates, size_t count, uint64_t max_bytes)
 {
     struct owner *owners = mem_alloc(count * sizeof *owners);
     struct heap largest;
     heap_init(&largest);
-    qsort(candidates, count, sizeof *candidates, compare_by_owner);
     for (struct candidate *c = candidates; c < candidates + count;) {
         struct owner *o = &owners[largest.count];
         *o = (struct owner){.first = c};
@@ -182,21 +215,6 @@ trim_candidates(struct broker *b, struct candidate *candidates, size_t count, ui
     mem_free(owners);
 }
 
-/* Drops the segments that no subscriber needs, which would otherwise remain until the topic's next
- * expiry step. It stops early only if the turn is over, so nothing unread is trimmed before
- * them. */
-static void
-drop_unneeded(struct broker *b, struct queue *topic)
-{
-    uint64_t before_bytes = UINT64_MAX;
-    while (overflow_bytes(topic) < before_bytes && work_may_continue(b)) {
-        before_bytes = overflow_bytes(topic);
-        fanout_trim(b, leader_queue_of(topic));
-        if (overflow_bytes(topic) < before_bytes)
-            work_charge(b, WORK_DECISION_STEPS);
-    }
-}
-
 /* Searches for abandoned segments for one turn, and adds their size to overflow_bytes. */
 static void
 find_abandoned(struct broker *b, struct trim_search *search)
@@ -205,17 +223,38 @@ find_abandoned(struct broker *b, struct trim_search *search)
         if (overflow_bytes(q) == 0)
             continue;
         drop_unneeded(b, q);
-        uint64_t size_bytes = abandoned_bytes(b, q);
-        b->disk.overflow_bytes += size_bytes;
-        if (size_bytes > 0)
-            bytes_put(&search->found, &q->number, sizeof q->number);
+        if (overflow_bytes(q) > 0 && !work_may_continue(b)) {
+            search->next = q->number; /* It may have more unneeded segments. */
+            return;
+        }
+        const struct candidate c = {.topic = q->number,
+                                    .abandoned_bytes = abandoned_bytes(b, q),
+                                    .account = q->tenant->account};
+        b->disk.overflow_bytes += c.abandoned_bytes;
+        if (c.abandoned_bytes > 0)
+            bytes_put(&search->found, &c, sizeof c);
     }
 }
 
-static int
-compare_numbers_cb(const void *a, const void *b)
+/* Sorts the candidates by owner, sets overflow_bytes to their sum, and returns their new number.
+ * Examining all of them again would take too long for one turn. */
+static size_t
+sum_candidates(struct broker *b, struct candidate *all, size_t found_count)
 {
-    return compare_u64(*(const uint64_t *)a, *(const uint64_t *)b);
+    uint64_t large_bytes = b->disk.overflow_bytes / LARGE_DIVISOR;
+    size_t count = 0;
+    qsort(all, found_count, sizeof *all, compare_by_owner);
+    b->disk.overflow_bytes = 0;
+    for (struct candidate *c = all; c < all + found_count; c++) {
+        /* A topic that has left the subset and entered it again may have been found twice. */
+        if (count > 0 && all[count - 1].topic == c->topic)
+            continue;
+        if (c->abandoned_bytes > large_bytes)
+            c->abandoned_bytes = examine(b, c);
+        b->disk.overflow_bytes += c->abandoned_bytes;
+        all[count++] = *c;
+    }
+    return count;
 }
 
 bool
@@ -230,24 +269,13 @@ overflow_trim(struct broker *b)
         b->disk.overflow_bytes = 0;
     }
     find_abandoned(b, search);
-    size_t found_count = search->found.size / sizeof(uint64_t);
-    if (search->next != 0 || b->disk.overflow_bytes <= max_bytes || found_count == 0)
-        return search->next != 0;
-    /* A topic that has left the subset and entered it again may have been found twice. */
-    qsort(search->found.data, found_count, sizeof(uint64_t), compare_numbers_cb);
-    struct candidate *candidates = mem_alloc(found_count * sizeof *candidates);
-    size_t count = 0;
-    b->disk.overflow_bytes = 0;
-    for (struct queue *q; (q = trim_search_take(b, search)) != NULL;) {
-        if (overflow_bytes(q) == 0 || (count > 0 && candidates[count - 1].topic == q))
-            continue;
-        drop_unneeded(b, q);
-        candidates[count] = (struct candidate){
-            .topic = q, .abandoned_bytes = abandoned_bytes(b, q), .account = q->tenant->account};
-        b->disk.overflow_bytes += candidates[count++].abandoned_bytes;
-    }
-    if (b->disk.overflow_bytes > max_bytes)
-        trim_candidates(b, candidates, count, max_bytes);
-    mem_free(candidates);
-    return b->disk.overflow_bytes > max_bytes;
+    if (search->next != 0)
+        return true;
+    struct candidate *candidates = (void *)search->found.data;
+    size_t count = search->found.size / sizeof *candidates;
+    bool has_excess = count > 0 && b->disk.overflow_bytes > max_bytes;
+    if (has_excess)
+        trim_candidates(b, candidates, sum_candidates(b, candidates, count), max_bytes);
+    bytes_fini(&search->found);
+    return has_excess && b->disk.overflow_bytes > max_bytes;
 }

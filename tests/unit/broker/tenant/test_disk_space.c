@@ -4,6 +4,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/disk_space.h"
+#include "broker/topic/overflow.h"
 #include "queue/tenant/access.h"
 #include "rpc/error.h"
 #include "tests/unit/broker/suites.h"
@@ -360,6 +361,27 @@ START_TEST(a_search_of_many_topics_takes_several_turns)
 }
 END_TEST
 
+/* The topic is too small to be examined again at the end of the search. */
+START_TEST(an_overflow_that_is_deleted_during_the_search_is_skipped)
+{
+    struct broker *b = n.w.b;
+    uint64_t batch;
+    fill_disk_with_topics(true);
+    b->work.limits[WORK_STORAGE].turn_steps = 40000;
+    work_start(b, WORK_STORAGE, "archive-trim");
+    ck_assert(overflow_trim(b) && b->disk.overflows.next != 0);
+    ck_assert_int_eq(broker_delete_queue(b, slice_from_text("topics/t000"), &batch), ST_OK);
+    b->disk.overflow_bytes += UINT64_C(1) << 40; /* This makes all topics count as small. */
+    for (unsigned turns = 0; broker_trimmed_bytes(b) == 0; turns++) {
+        work_start(b, WORK_STORAGE, "archive-trim");
+        ck_assert(overflow_trim(b) && turns < 30);
+        world_commit(&n.w);
+    }
+    ck_assert_uint_eq(archive_bytes(names[1]), 0);
+    ck_assert_uint_gt(archive_bytes(names[4]), 0);
+}
+END_TEST
+
 START_TEST(a_paused_search_ends_in_a_state_that_never_had_a_topic)
 {
     fixture_end(&n.w);
@@ -395,6 +417,7 @@ suite_disk_space(void)
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
+    tcase_add_test(tc, an_overflow_that_is_deleted_during_the_search_is_skipped);
     tcase_add_loop_test(tc, a_paused_search_ends_in_a_state_that_never_had_a_topic, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
