@@ -127,12 +127,8 @@ event_cb(void *ctx, const char *event, const char *fields)
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL) {
         s->counts.installs++;
         s->has_restarted = true;
-    }
-    /* When a snapshot begins or has been restored, even a leader's state contains only
-     * committed changes, so it can be compared with the states of other nodes. */
-    if (n->replica != NULL &&
-        (strcmp(event, "snapshot.begun") == 0 || strcmp(event, "snapshot.restored") == 0))
         checker_digest(s->checker, s, n);
+    }
 }
 
 static void
@@ -420,6 +416,16 @@ watch(struct sim *s, struct sim_node *n)
     oracle_applied(s->oracle, s, n, &log);
 }
 
+/* In one of eleven runs, an operator repeats "cluster digest" on each node for a quarter of the
+ * time. checker_snapshot.c checks the dry runs. */
+static void
+request_digest(struct sim *s, struct sim_node *n)
+{
+    struct replica_digest digest;
+    if (s->options.world % 11 == 5 && (sim_node_now_ms(s) / 100 + n->id) % 4 == 0)
+        (void)replica_poll_digest(n->replica, replica_state(n->replica)->applied, &digest);
+}
+
 static void
 after_iteration(struct sim *s, struct sim_node *n)
 {
@@ -429,6 +435,7 @@ after_iteration(struct sim *s, struct sim_node *n)
     if (n->iterations % 256 == 0)
         checker_node(s->checker, s, n);
     watch(s, n);
+    request_digest(s, n);
     if (s->now_us > n->started_us + 3000000)
         n->fatal_count = 0;
     uint64_t at = sim_archive_work(s, n);

@@ -1,7 +1,8 @@
 /* Checks snapshots against the state at their start. In one of four runs, the steps of a snapshot
  * are small, so that many objects change before a step reaches them.
  *
- *   snapshot-state  A snapshot ends with the digest that the state had at snapshot_begin(). */
+ *   snapshot-state  A snapshot or dry run ends with the digest that the state had at
+ *                   snapshot_begin(). */
 #include "queue/snapshot/snapshot_write.h"
 #include "replica/internal.h"
 #include "tests/sim/checker/checker.h"
@@ -26,9 +27,13 @@ WRAPPED(snapshot_next);
 struct snapshot *
 __wrap_snapshot_begin(struct state *state)
 {
-    struct sim_node *n = node_of(checker_world(), state);
-    if (n != NULL)
+    struct sim *s = checker_world();
+    struct sim_node *n = node_of(s, state);
+    if (n != NULL) {
         n->snapshot_digest = state_digest(state);
+        /* Even a leader's state must now contain only committed changes. */
+        checker_digest(s->checker, s, n);
+    }
     return __real_snapshot_begin(state);
 }
 
@@ -49,7 +54,8 @@ __wrap_snapshot_next(struct snapshot *snapshot)
     uint64_t digest = get_u64(chunk->data + chunk->size - sizeof digest);
     for (uint32_t i = 1; i <= s->node_count; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (n->replica != NULL && n->replica->snapshotter.snapshot == snapshot &&
+        const struct snapshotter *m = n->replica == NULL ? NULL : &n->replica->snapshotter;
+        if (m != NULL && (m->snapshot == snapshot || m->dry_run == snapshot) &&
             digest != n->snapshot_digest)
             sim_violation(s, "snapshot-state: the snapshot of n%u includes a later change", n->id);
     }
