@@ -361,15 +361,24 @@ START_TEST(a_search_of_many_topics_takes_several_turns)
 }
 END_TEST
 
+/* Returns when the search has seen the largest topic, but not all others. */
+static void
+begin_overflow_search(void)
+{
+    fill_disk_with_topics(true);
+    n.w.b->work.limits[WORK_STORAGE].turn_steps = 40000;
+    work_start(n.w.b, WORK_STORAGE, "archive-trim");
+    ck_assert(overflow_trim(n.w.b));
+    ck_assert_uint_gt(n.w.b->disk.overflows.found.size, 0);
+    ck_assert_uint_ne(n.w.b->disk.overflows.next, 0);
+}
+
 /* The topic is too small to be examined again at the end of the search. */
 START_TEST(an_overflow_that_is_deleted_during_the_search_is_skipped)
 {
     struct broker *b = n.w.b;
     uint64_t batch;
-    fill_disk_with_topics(true);
-    b->work.limits[WORK_STORAGE].turn_steps = 40000;
-    work_start(b, WORK_STORAGE, "archive-trim");
-    ck_assert(overflow_trim(b) && b->disk.overflows.next != 0);
+    begin_overflow_search();
     ck_assert_int_eq(broker_delete_queue(b, slice_from_text("topics/t000"), &batch), ST_OK);
     b->disk.overflow_bytes += UINT64_C(1) << 40; /* This makes all topics count as small. */
     for (unsigned turns = 0; broker_trimmed_bytes(b) == 0; turns++) {
@@ -379,6 +388,31 @@ START_TEST(an_overflow_that_is_deleted_during_the_search_is_skipped)
     }
     ck_assert_uint_eq(archive_bytes(names[1]), 0);
     ck_assert_uint_gt(archive_bytes(names[4]), 0);
+}
+END_TEST
+
+START_TEST(an_overflow_search_waits_at_a_topic_when_its_turn_is_over)
+{
+    struct broker *b = n.w.b;
+    begin_overflow_search();
+    const struct trim_search before = b->disk.overflows;
+    work_start(b, WORK_STORAGE, "archive-trim");
+    work_charge(b, b->work.limits[WORK_STORAGE].turn_steps);
+    ck_assert(overflow_trim(b));
+    ck_assert_uint_eq(b->disk.overflows.next, before.next);
+    ck_assert_uint_eq(b->disk.overflows.found.size, before.found.size);
+    work_start(b, WORK_STORAGE, "archive-trim");
+    ck_assert(overflow_trim(b));
+    ck_assert_uint_gt(b->disk.overflows.found.size, before.found.size);
+}
+END_TEST
+
+START_TEST(an_overflow_search_ends_with_the_leadership)
+{
+    begin_overflow_search();
+    world_stop(&n.w);
+    ck_assert_uint_eq(n.w.b->disk.overflows.next, 0);
+    world_lead(&n.w);
 }
 END_TEST
 
@@ -418,6 +452,8 @@ suite_disk_space(void)
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
     tcase_add_test(tc, an_overflow_that_is_deleted_during_the_search_is_skipped);
+    tcase_add_test(tc, an_overflow_search_waits_at_a_topic_when_its_turn_is_over);
+    tcase_add_test(tc, an_overflow_search_ends_with_the_leadership);
     tcase_add_loop_test(tc, a_paused_search_ends_in_a_state_that_never_had_a_topic, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
