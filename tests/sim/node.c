@@ -416,13 +416,13 @@ watch(struct sim *s, struct sim_node *n)
     oracle_applied(s->oracle, s, n, &log);
 }
 
-/* In one of eleven runs, an operator repeats "cluster digest" on each node for a quarter of the
- * time. checker_snapshot.c checks the dry runs. */
+/* In one of eleven runs, an operator repeats "cluster digest" for a quarter of the time. All nodes
+ * are asked at once, so that checker_snapshot.c can compare dry runs at the same index. */
 static void
 request_digest(struct sim *s, struct sim_node *n)
 {
     struct replica_digest digest;
-    if (s->options.world % 11 == 5 && (sim_node_now_ms(s) / 100 + n->id) % 4 == 0)
+    if (s->options.world % 11 == 5 && sim_node_now_ms(s) % 400 < 100)
         (void)replica_poll_digest(n->replica, replica_state(n->replica)->applied, &digest);
 }
 
