@@ -72,10 +72,11 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     record.type = RECORD_PUBLISH;
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
-    delay_store(m, &record.publish.fields);
     /* The body's checksum was computed when the message was published. */
     assert(record_publish_is_intact(&record.publish));
     batch_add(p->b, lq, &record);
+    if (delay_wait_record(m, &record))
+        batch_add(p->b, lq, &record);
     struct record retry[2];
     unsigned retry_count = delay_retry_records(p->b, m, retry);
     /* The lease then counts, so that the next delivery is still marked as a redelivery. */

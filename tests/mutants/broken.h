@@ -190,6 +190,7 @@ enum broken {
     BROKEN_TAKEN,
     BROKEN_MISSED,
     BROKEN_PASSED,
+    BROKEN_STORED_SNOOZE,
 
     /* The mutants of transactions, which tests/sim/mutant/mutant.c describes. */
     BROKEN_OVERTAKING,

@@ -90,7 +90,7 @@ tests_sim_holdfast_sim_CPPFLAGS = $(AM_CPPFLAGS) \
 	-DLIMIT_BODY_REF_BYTES=128 -DLIMIT_CHANNEL_BYTES=4096u -DLIMIT_CHANNEL_FRAME_BYTES=512u
 tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier \
-	-Wl,--wrap=state_set_backup_status \
+	-Wl,--wrap=state_set_backup_status,--wrap=message_reschedule \
 	-Wl,--wrap=clock_tick,--wrap=cluster_clock_tick,--wrap=cluster_clock_lead \
 	-Wl,--wrap=undo_log_add,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=snapshot_loader_finish \

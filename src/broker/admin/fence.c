@@ -444,16 +444,16 @@ make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
     record.publish.fields.durability = 1;
-    delay_store(m, &record.publish.fields);
-    struct record retry[2];
-    unsigned retry_count = delay_retry_records(b, m, retry);
+    struct record delays[3];
+    unsigned delay_count = delay_wait_record(m, &delays[0]);
+    delay_count += delay_retry_records(b, m, &delays[delay_count]);
     delay_message_leaves(lq, m);
     uint64_t timestamp_ms = batch_begin(b, false);
     m = message_make_durable(b->state, m, &record.publish);
     batch_add(b, lq, &record);
-    for (unsigned i = 0; i < retry_count; i++) {
-        state_apply_record(b->state, &retry[i], timestamp_ms);
-        batch_add(b, lq, &retry[i]);
+    for (unsigned i = 0; i < delay_count; i++) {
+        state_apply_record(b->state, &delays[i], timestamp_ms);
+        batch_add(b, lq, &delays[i]);
     }
     delay_message_waits(b, lq, m);
 }

@@ -62,13 +62,14 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     lq->retrying -= message_own_deliveries(m) > 0;
 }
 
-void
-delay_store(const struct message *m, struct message_fields *fields)
+bool
+delay_wait_record(const struct message *m, struct record *ret_record)
 {
-    uint64_t delay_ms = min_u64(excess_u64(message_waiting_since_ms(m), fields->received_ms),
-                                UINT64_C(1000) * LIMIT_SCHEDULE_SECS);
-    fields->delay_secs = (uint32_t)(delay_ms / 1000);
-    fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
+    uint64_t since_ms = max_u64(message_waiting_since_ms(m), m->fields.received_ms);
+    *ret_record = (struct record){.type = RECORD_RESCHEDULE,
+                                  .queue = m->queue->number,
+                                  .message = {.id = m->id, .ready_ms = since_ms}};
+    return since_ms != message_fields_ready_ms(&m->fields);
 }
 
 unsigned

@@ -412,7 +412,7 @@ continues_transfer(const struct state *s, const struct record *record)
     if (record->type == RECORD_PUBLISH)
         return record->publish.fields.durability == 0;
     if (record->type != RECORD_ASSIGN && record->type != RECORD_LEASE &&
-        record->type != RECORD_RETURN)
+        record->type != RECORD_RETURN && record->type != RECORD_RESCHEDULE)
         return false;
     const struct queue *q = state_queue(s, record->queue);
     const struct uuid *id = message_id_of(record);

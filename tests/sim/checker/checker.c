@@ -188,11 +188,6 @@ checker_message(struct sim *s,
     wanted.account = fields->account;
     wanted.received_ms = fields->received_ms;
     wanted.body_crc = fields->body_crc;
-    /* A leadership transfer logs the snooze of a durability-0 message as a longer delay. */
-    if (wanted.durability == 0 && m->was_snoozed && fields->delay_secs > wanted.delay_secs) {
-        wanted.delay_secs = fields->delay_secs;
-        wanted.delay_rest_ms = fields->delay_rest_ms;
-    }
     if (memcmp(fields, &wanted, sizeof wanted) != 0)
         sim_violation(s, "fields-intact: the fields of m%llu have changed",
                       (unsigned long long)m->key);

@@ -66,7 +66,6 @@ struct known {
     uint32_t tries;
     uint32_t dead_tries; /* How many of `tries` would dead-letter the message. */
     bool was_returned;   /* True if a consumer has sent a nack that requeues it. */
-    bool was_snoozed;
     uint32_t retries_sent;
     uint32_t retries_confirmed;
     uint32_t admin_tries; /* How many of `tries` came from administrators. */

@@ -74,7 +74,6 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     op->is_return = !is_ack && subscriber_is_extended(c) && sim_chance(s, 700);
     op->is_retry = op->is_return && sim_chance(s, 600);
     bool is_snooze = op->is_return && !op->is_retry && m->key % 2 == 0;
-    m->was_snoozed |= is_snooze;
     op->was_held = checker_is_held(h, c->conn);
     checker_release(h);
     checker_try(s->checker, op);

@@ -583,6 +583,10 @@ static const struct mutant mutants[] = {
              "transfer -, "
              "4000 transfer -, 5000 transfer -, 6000 transfer -, 7000 transfer -, "
              "8000 transfer -, 9000 transfer -"},
+    {.name = "transfer-stores-snooze",
+     .what = "a leadership transfer stores a snooze in the message's delay",
+     .broken = BROKEN_STORED_SNOOZE,
+     .plan = "500 durable - 9000 0, " PLAN_TRANSFERS},
     /* The mutants of transactions. */
     {.name = "split-transaction",
      .what = "the sends and the acks of a transaction are in different log entries",

@@ -235,6 +235,16 @@ __wrap_queue_publish(struct state *s,
     return m;
 }
 
+WRAPPED(message_reschedule);
+
+void
+__wrap_message_reschedule(struct state *s, struct message *m, uint64_t ready_ms)
+{
+    __real_message_reschedule(s, m, ready_ms);
+    if (mutant_breaks(BROKEN_STORED_SNOOZE) && m->fields.durability == 0)
+        message_fields_raise_delay(&m->fields, (uint32_t)(ready_ms - m->fields.received_ms));
+}
+
 WRAPPED(waiting_ready);
 
 struct message *

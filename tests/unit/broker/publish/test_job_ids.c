@@ -809,12 +809,15 @@ START_TEST(a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_messag
     tick(_i & 2 ? 11000 : 1000);
     uint64_t ready_ms = waiting_first(demo())->ready_ms;
     uint64_t end_ms = message_ttl_end_ms(waiting_first(demo()));
+    struct message_fields fields = waiting_first(demo())->fields;
+    fields.durability = _i & 4 ? 1 : 0;
     if (_i & 4)
         broker_set_fence(w.b, &group, &(struct queue_fence){.phase = FENCE_CLOSED, .move = {{1}}});
     else
         world_transfer_leadership(&w);
     run_for(100, 10);
     ck_assert_uint_eq(demo()->counts.durable, _i & 4 ? 1 : 0);
+    ck_assert_mem_eq(&waiting_first(demo())->fields, &fields, sizeof fields);
     ck_assert_uint_eq(message_ttl_end_ms(waiting_first(demo())), end_ms);
     ck_assert_uint_eq(max_u64(waiting_first(demo())->ready_ms, in_ms(0)),
                       max_u64(ready_ms, in_ms(0)));
@@ -843,6 +846,7 @@ START_TEST(a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased)
     ck_assert_uint_eq(waiting_first(demo())->ready_ms, ready_ms);
     ck_assert_uint_eq(waiting_first(demo())->delivery.lease, lease);
     ck_assert_uint_eq(waiting_first(demo())->deliveries, 1);
+    ck_assert_uint_eq(waiting_first(demo())->fields.delay_secs, 0);
     tick(70000);
     ck_assert_uint_eq(consume(1).count, 1);
 }
