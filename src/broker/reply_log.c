@@ -244,14 +244,17 @@ reply_log_orphan(struct broker *b, struct client *c, uint64_t gateway)
     clear_buffered(c);
 }
 
-/* Keeps the reply to an API request if it confirms a durability-0 message. */
+/* Keeps the reply to an API request without records if it has sent, deleted or extended a
+ * durability-0 message. A receive is retried instead, because no follower has its bodies. */
 static void
 defer_api_reply(struct broker *b, const struct origin *o, struct api_request *request)
 {
-    if (request->operation != API_SEND || request->code != 0)
+    bool settles = request->operation == API_DELETE || request->operation == API_EXTEND;
+    if ((request->operation != API_SEND && !settles) || request->code != 0)
         return;
     for (unsigned i = 0; i < request->entries; i++) {
-        if (request->results[i].code != 0 || request->send[i].publish.fields.durability > 0)
+        if (request->results[i].code != 0 ||
+            (!settles && request->send[i].publish.fields.durability > 0))
             continue;
         struct bytes reply = {0};
         put_logged_reply(&reply, &request->rpc);

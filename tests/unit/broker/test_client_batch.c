@@ -202,6 +202,23 @@ START_TEST(volatile_api_sends_are_confirmed_in_the_log_at_a_transfer_or_when_the
 }
 END_TEST
 
+/* A retry would fail, because the message or its receipt handle is gone. _i selects a delete. */
+START_TEST(a_transfer_logs_the_reply_that_settles_a_volatile_message)
+{
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
+    send_text(&w, "body", 0);
+    struct api_request *request = demo_request(_i ? API_DELETE : API_EXTEND, PUBLISHER, 1);
+    request->handles[0] = receive(&w);
+    request->handle_secs[0] = 30;
+    request->flags = _i ? 0 : API_RENEWS;
+    request->rpc.origin = origin;
+    broker_handle(w.b, &request->rpc);
+    ck_assert_uint_eq(count_logged(RPC_API_REQUEST), 0);
+    ck_assert_uint_eq(broker_begin_transfer(w.b), 0);
+    ck_assert_uint_eq(count_logged(RPC_API_REQUEST), 1);
+}
+END_TEST
+
 Suite *
 suite_client_batch(void)
 {
@@ -215,6 +232,7 @@ suite_client_batch(void)
     tcase_add_loop_test(c, a_transfer_logs_the_confirmation_for_a_removed_publisher, 0, 3);
     tcase_add_loop_test(
         c, volatile_api_sends_are_confirmed_in_the_log_at_a_transfer_or_when_they_are_many, 0, 2);
+    tcase_add_loop_test(c, a_transfer_logs_the_reply_that_settles_a_volatile_message, 0, 2);
     suite_add_tcase(s, c);
     return s;
 }

@@ -852,6 +852,18 @@ START_TEST(a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased)
 }
 END_TEST
 
+/* The gateway retries a receive whose reply it has not got. */
+START_TEST(a_volatile_message_returns_if_a_transfer_has_lost_the_reply_to_its_receive)
+{
+    publish_volatile();
+    (void)receive(&w);
+    world_transfer_leadership(&w);
+    ck_assert_uint_eq(receive(&w).lease, 0);
+    tick(11000);
+    ck_assert_uint_eq(receive(&w).lease, 2);
+}
+END_TEST
+
 static void
 move_all(const char *from, const char *to)
 {
@@ -979,6 +991,7 @@ suite_job_ids(void)
     tcase_add_loop_test(
         tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
     tcase_add_loop_test(tc, a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased, 0, 4);
+    tcase_add_test(tc, a_volatile_message_returns_if_a_transfer_has_lost_the_reply_to_its_receive);
     tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
     tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
     suite_add_tcase(suite, tc);
