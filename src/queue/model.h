@@ -559,11 +559,22 @@ message_is_exhausted(const struct message *m)
            !queue_is_limit_suspended(m->queue);
 }
 
-/* Returns the time at which the message's retention period and time to live started. */
+/* Returns the time at which the message was accepted or last renewed (see renewed_secs). Its time
+ * to live counts from then. */
+static inline uint64_t
+message_renewed_ms(const struct message *m)
+{
+    return m->fields.received_ms + (uint64_t)1000 * m->delivery.renewed_secs;
+}
+
+/* Returns the time at which the message's retention period starts. For a copy from a topic, that is
+ * not before the end of its delay, so a topic need not check the retention of its queues. */
 static inline uint64_t
 message_retained_since_ms(const struct message *m)
 {
-    return m->fields.received_ms + (uint64_t)1000 * m->delivery.renewed_secs;
+    return m->fields.envelope_size == 0
+               ? message_renewed_ms(m)
+               : max_u64(message_renewed_ms(m), message_fields_ready_ms(&m->fields));
 }
 
 /* Returns true if the message has a time to live and is not in a dead-letter queue. */
@@ -578,10 +589,9 @@ message_has_ttl(const struct message *m)
 static inline uint64_t
 message_waiting_since_ms(const struct message *m)
 {
-    uint64_t since_ms =
-        m->delivery.postponed_secs == 0
-            ? max_u64(message_retained_since_ms(m), message_fields_ready_ms(&m->fields))
-            : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
+    uint64_t since_ms = m->delivery.postponed_secs == 0
+                            ? max_u64(message_renewed_ms(m), message_fields_ready_ms(&m->fields))
+                            : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
     return m->delivery.first_ms == 0 || m->delivery.source_queue != 0
                ? m->ready_ms
                : min_u64(since_ms, m->ready_ms);
@@ -594,7 +604,7 @@ message_own_ttl_end_ms(const struct message *m)
     if (!message_has_ttl(m) || m->state == MESSAGE_DEAD)
         return UINT64_MAX;
     if (m->fields.ttl_kind == TTL_TOTAL)
-        return message_retained_since_ms(m) + m->fields.ttl_ms;
+        return message_renewed_ms(m) + m->fields.ttl_ms;
     return m->state == MESSAGE_WAITING
                ? message_waiting_since_ms(m) + message_fields_ttl_ms(&m->fields)
                : UINT64_MAX;

@@ -175,7 +175,8 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_RETENTION_SECS] = {"retention-secs", SETTING_GROUP_RETENTION, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
-        "The time after publishing at which a message is deleted. 0 means never."},
+        "The time after publishing at which a message is deleted. For a message from "
+        "a topic, it counts from the end of the delay. 0 means never."},
     [SETTING_DLQ_RETENTION_SECS] = {"dlq-retention-secs", SETTING_GROUP_RETENTION, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,

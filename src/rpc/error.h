@@ -94,8 +94,8 @@ enum failure_kind {
       "The message was not stored, and a later message of this producer was. "         \
       "Publish it again as a new message.")                                            \
     X(FAILURE_DELAY_RETENTION, 221, REQUEST,                                           \
-      "Cannot publish: the delay must be shorter than the retention-secs of each "     \
-      "queue that receives the message.")                                              \
+      "Cannot publish: the delay must be shorter than the retention-secs of the "      \
+      "queue.")                                                                        \
     X(FAILURE_DELAY_TTL, 222, REQUEST,                                                 \
       "Cannot publish: the delay must be shorter than the message's time to live.")    \
     X(FAILURE_DELIVER_AT, 223, REQUEST,                                                \

@@ -82,12 +82,12 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
  *
  * Ids follow the order of acceptance, so the expired messages come first and one record
  * can remove them all. That range ends at a message whose retention was restarted by a
- * redrive. That message and the later ones expire individually. */
+ * redrive, or at a delayed copy that has not expired. The later messages expire individually. */
 static bool
-is_for_bulk(const struct tree_node *n, uint64_t accepted_before_ms)
+is_for_bulk(const struct tree_node *n, uint64_t old_ms)
 {
     const struct message *m = n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
-    return m != NULL && m->fields.received_ms < accepted_before_ms && m->delivery.renewed_secs == 0;
+    return m != NULL && message_retained_since_ms(m) < old_ms && m->delivery.renewed_secs == 0;
 }
 
 bool
@@ -180,7 +180,7 @@ expire_dead(struct broker *b, struct leader_queue *lq)
     return is_done;
 }
 
-/* --- Individual expiry: per-message TTLs, and retention after a redrive --- */
+/* --- Individual expiry: per-message TTLs, and retention that starts late --- */
 
 /* Dead-letters or discards a waiting message. */
 static void

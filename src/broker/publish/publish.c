@@ -25,7 +25,6 @@
 #include "queue/message/dedup.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
-#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>
@@ -216,43 +215,13 @@ publish_check_time(const struct broker *b, uint64_t at_ms, struct late_delay *re
                : 0;
 }
 
-/* Returns a receiving queue if lq is an ordinary topic that cannot deliver anything: it has no
- * archive, and the delay-secs of each of its queues outlasts the retention. Otherwise returns NULL.
- * Even a queue that does not match counts, so that no queue can disturb another one's publishers. */
-static const struct queue *
-undeliverable_queue(const struct broker *b, const struct leader_queue *lq)
-{
-    const struct topic *t = lq->queue->topic;
-    const struct queue *receiver = NULL;
-    if (t == NULL || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
-        return NULL;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct queue *q = t->subscriptions[i]->queue;
-        if (q == NULL || q->settings[SETTING_RETENTION_SECS] == 0 ||
-            q->settings[SETTING_DELAY_SECS] < q->settings[SETTING_RETENTION_SECS])
-            return NULL;
-        if (subscription_is_selected(t, i, lq->matches) &&
-            !route_is_revoked(b, t->subscriptions[i]))
-            receiver = q;
-    }
-    return receiver;
-}
-
 /* Returns 0 if the message's delay ends before the message expires. Otherwise returns an error code
- * and stores its values in *ret_late. For a topic, fanout_check() must just have run. */
+ * and stores its values in *ret_late. See message_retained_since_ms() for the copies of a topic. */
 static unsigned
-check_delay(const struct broker *b,
-            const struct leader_queue *lq,
-            const struct message_fields *f,
-            struct late_delay *ret_late)
+check_delay(const struct queue *q, const struct message_fields *f, struct late_delay *ret_late)
 {
-    const struct queue *q = undeliverable_queue(b, lq);
-    uint64_t delay_ms = message_fields_ready_ms(f) - f->received_ms;
-    if (q != NULL)
-        delay_ms = max_u64(delay_ms, 1000 * q->settings[SETTING_DELAY_SECS]);
-    else if (delay_ms > 0)
-        q = lq->queue->topic != NULL ? fanout_expiring_queue(b, lq, f) : lq->queue;
-    return publish_check_lifetime(delay_ms, q == NULL ? 0 : q->settings[SETTING_RETENTION_SECS],
+    return publish_check_lifetime(message_fields_ready_ms(f) - f->received_ms,
+                                  q->topic != NULL ? 0 : q->settings[SETTING_RETENTION_SECS],
                                   f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, ret_late);
 }
 
@@ -265,10 +234,8 @@ publish_explain(const struct broker *b,
 {
     if (code == FAILURE_TIME_RANGE)
         (void)publish_check_time(b, publish->deliver_at_ms, ret_late);
-    else if (failure_is_late_delay(code) && topic_is_exchange(lq->queue))
-        *ret_late = route_latest(b)->late;
     else if (failure_is_late_delay(code))
-        (void)check_delay(b, lq, &publish->fields, ret_late);
+        (void)check_delay(lq->queue, &publish->fields, ret_late);
 }
 
 uint64_t
@@ -413,12 +380,7 @@ publish_check_capacity(const struct broker *b,
     struct memory_charge charge = publish_charge(publish);
     code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
                             : memory_admit(b, tenant, charge);
-    const struct message_fields *f = &publish->fields;
-    bool may_be_delayed = f->delay_secs != 0 || f->delay_rest_ms != 0 || q->topic != NULL;
-    if (!may_be_delayed || code != 0 || publish->allows_late_delay)
-        return code;
-    /* The route of an exchange has checked each queue. */
-    return topic_is_exchange(q) ? 0 : check_delay(b, lq, f, &late);
+    return code != 0 || publish->allows_late_delay ? code : check_delay(q, &publish->fields, &late);
 }
 
 unsigned

@@ -113,25 +113,6 @@ match_filter(const struct broker *b, struct subscription *sub, struct filter_vie
     return is_match ? FANOUT_MATCH : FANOUT_NO_MATCH;
 }
 
-/* Returns true if q's copy of a message would expire during the publisher's delay. The queue's
- * delay-secs does not count, because the queue's owner could then block all publishes. */
-static bool
-expires_during_delay(const struct queue *q, const struct message_fields *f)
-{
-    uint64_t secs = q->settings[SETTING_RETENTION_SECS];
-    return secs != 0 && f->delay_secs >= secs;
-}
-
-/* Returns true if a match of the subscription would reject the message (fanout_expiring_queue()). */
-static bool
-must_reject_delay(const struct broker *b,
-                  const struct subscription *sub,
-                  const struct message_fields *f)
-{
-    return sub->queue != NULL && expires_during_delay(sub->queue, f) && !route_is_revoked(b, sub) &&
-           !name_is_subscriber(sub->fields.queue);
-}
-
 static struct message_source
 source_of(const struct broker *b,
           const struct blob *body,
@@ -170,7 +151,7 @@ fanout_match_behind(const struct broker *b,
     return result;
 }
 
-/* Evaluates a message against the filter of each subscription that could receive or reject it
+/* Evaluates a message against the filter of each subscription that could receive it
  * now, and stores the results in lq->matches. Returns the work for which the publisher
  * pays, in the steps of filter/view.h. A value above FILTER_STEPS_MAX means that the
  * evaluation stopped early and lq->matches is incomplete. */
@@ -193,7 +174,7 @@ match_filters(const struct broker *b,
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
             continue;
         prefetch_after(t, i);
-        if (sub->fields.position.is_behind && !must_reject_delay(b, sub, requested))
+        if (sub->fields.position.is_behind)
             continue;
         enum fanout_match match = match_filter(b, sub, &view);
         if (match == FANOUT_NO_MATCH || subscriber_rejects_publisher(b, sub))
@@ -333,38 +314,6 @@ fanout_check(const struct broker *b,
             return subscription_full_code(b, sub);
     }
     return 0;
-}
-
-/* A subscription that is behind counts only if it has no filter, or if match_filters() has
- * evaluated that filter.
- *
- * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
- * other queues. The retention of a subscription that has lost its permission never counts. */
-const struct queue *
-fanout_expiring_queue(const struct broker *b,
-                      const struct leader_queue *lq,
-                      const struct message_fields *f)
-{
-    const struct topic *t = lq->queue->topic;
-    const struct queue *subscriber = NULL;
-    bool is_deliverable = false;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
-        unsigned slot = t->filter_slots[i];
-        bool is_receiver = slot == TOPIC_UNFILTERED || (lq->matches[slot / 8] >> slot % 8 & 1) != 0;
-        if (!is_receiver && !sub->fields.position.is_behind)
-            continue;
-        const struct queue *q = subscription_destination(b->state, sub);
-        if (q == NULL)
-            continue;
-        if (!is_receiver || !expires_during_delay(q, f) || route_is_revoked(b, sub))
-            is_deliverable = true;
-        else if (name_is_subscriber(sub->fields.queue))
-            subscriber = q;
-        else
-            return q;
-    }
-    return is_deliverable ? NULL : subscriber;
 }
 
 /* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */
@@ -553,8 +502,9 @@ retained_from(const struct broker *b, const struct topic *t)
         uint64_t keep_ms = 1000 * sub->queue->settings[SETTING_RETENTION_SECS];
         if (keep_ms == 0 && name_is_subscriber(sub->fields.queue))
             continue;
+        uint64_t delay_ms = 1000 * sub->queue->settings[SETTING_DELAY_SECS];
         struct cursor oldest =
-            topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, keep_ms));
+            topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, delay_ms + keep_ms));
         from = min_u64(from, max_u64(oldest.position, sub->fields.position.cursor.position));
     }
     return from;

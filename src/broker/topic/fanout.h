@@ -58,11 +58,4 @@ uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
  * subscription has yet to read it, unless the retention of that queue has also ended. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 
-/* Returns a receiving queue whose retention-secs would end during the publisher's delay, or NULL.
- * A JMS subscriber counts only if no other queue could deliver the message.
- * fanout_check() must just have evaluated the filters for the message. lq must not be an exchange. */
-const struct queue *fanout_expiring_queue(const struct broker *b,
-                                          const struct leader_queue *lq,
-                                          const struct message_fields *f);
-
 #endif

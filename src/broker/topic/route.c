@@ -82,15 +82,6 @@ route_apply_delay(const struct broker *b, struct publish_fields *publish)
     filter_view_fini(&view);
 }
 
-bool
-route_is_revoked(const struct broker *b, const struct subscription *sub)
-{
-    if (sub->fields.position.is_suspended)
-        return true;
-    return sub->fields.position.is_paused ? grants_deny(b->router->b, sub)
-                                          : grants_await_suspension(b->router->b, sub);
-}
-
 /* --- The walk --- */
 
 static bool
@@ -122,30 +113,15 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
     bytes_put(&w->r->topics, &next, sizeof next);
 }
 
-/* Returns 0, or an error code if the copy would expire during its delay. */
-static unsigned
-check_delay(const struct walk *w, struct route_destination to)
-{
-    const struct message_fields *f = &w->publish->fields;
-    const uint64_t *settings = to.queue->settings;
-    uint64_t delay_ms = max_u64(max_u64(to.delay_ms, 1000 * settings[SETTING_DELAY_SECS]),
-                                message_fields_ready_ms(f) - f->received_ms);
-    if (delay_ms == 0 || w->publish->allows_late_delay)
-        return 0;
-    return publish_check_lifetime(delay_ms, settings[SETTING_RETENTION_SECS],
-                                  f->ttl_kind == TTL_TOTAL ? f->ttl_ms : 0, &w->r->latest.late);
-}
-
 /* Returns 0, or the error code for which only this queue cannot get the message. */
 static unsigned
 check_queue(const struct walk *w, struct route_destination to, const struct subscription *sub)
 {
-    unsigned code = w->is_past_stop ? FAILURE_PAUSED : check_delay(w, to);
-    if (failure_is_late_delay(code) && to.awaiting != 0 && route_is_revoked(w->r->b, sub))
+    if (w->is_past_stop)
+        return FAILURE_PAUSED;
+    if (to.awaiting != 0)
         return 0;
-    if (code != 0 || to.awaiting != 0)
-        return code;
-    code = publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);
+    unsigned code = publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);
     /* Such a queue cannot page out, so its share of the memory is a length limit. */
     if (code == 0 && queue_has_archive_backlog(to.queue) &&
         !subscription_has_capacity(w->r->b, sub))

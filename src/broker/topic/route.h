@@ -68,11 +68,10 @@ struct route_destination {
 struct route {
     uint32_t first; /* The index of the first destination in the router's array. */
     uint32_t count;
-    uint32_t copies;        /* The number of queues that get a copy now. */
-    unsigned full_code;     /* The error code if a queue is left out, or 0. */
-    uint64_t steps;         /* The work of the walk. */
-    bool is_awaited;        /* True if a binding will read the message from the topic's overflow. */
-    struct late_delay late; /* The values for a queue that has rejected the delay. */
+    uint32_t copies;    /* The number of queues that get a copy now. */
+    unsigned full_code; /* The error code if a queue is left out, or 0. */
+    uint64_t steps;     /* The work of the walk. */
+    bool is_awaited;    /* True if a binding will read the message from the topic's overflow. */
 };
 
 /* Allocates the broker's state for this module. */
@@ -82,9 +81,6 @@ void router_free(struct router *r);
 
 /* Applies the header "x-delay" to a publish to a delayed topic. */
 void route_apply_delay(const struct broker *b, struct publish_fields *publish);
-/* Returns true if the subscription has lost its permission, so that the retention-secs of its queue
- * must not reject a message. */
-bool route_is_revoked(const struct broker *b, const struct subscription *sub);
 /* Finds the route of a message, and checks the limits of its queues. Returns 0 or an error code. */
 unsigned route_check(const struct broker *b,
                      const struct leader_queue *lq,

@@ -279,15 +279,14 @@ test("topic set rejects archive settings for an exchange", async () => {
     assert.match(run("topic", "set", "plain", setting).stderr, /no archive/);
 });
 
-test("a message whose delay outlasts the retention is not confirmed", async () => {
+test("a message whose delay outlasts the retention is stored", async () => {
   const ch = await channel("/");
   await ch.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
   await ch.assertQueue("brief");
   await ch.bindQueue("brief", "later", "");
   ok("queue", "set", "brief", "retention-secs=60");
-  const send = (ms) => publish(ch, "later", "", "m", { headers: { "x-delay": ms } });
-  await assert.rejects(send(61000), /nack/);
-  await send(59000);
+  await publish(ch, "later", "", "m", { headers: { "x-delay": 600000 } });
+  assert.equal(JSON.parse(ok("queue", "show", "brief", "--json")).delayed, 1);
   await ch.deleteQueue("brief");
 });
 

@@ -293,32 +293,19 @@ test("a delay that outlasts the message is rejected with both values, except in 
   assert.equal((await show(q)).messages, delaying.length + 2);
 });
 
-test("a topic applies content-dedup, and the retention of the subscriptions that match", async () => {
+test("a topic applies content-dedup, and accepts a delay beyond the retention of a subscription", async () => {
   const topic = await create({ "content-dedup": "yes" }, "topic");
   const all = await create({}, "subscription", { topic });
   const short = await create({ "retention-secs": 600 }, "subscription", { topic, kinds: "short" });
   const sender = await amqp.senderTo(`topic://${topic}`);
   const send = (subject, delay) => sender.send({ subject, ...amqpMessage({ body: subject, delay }) });
-  await assert.rejects(send("short", 700), /retention-secs.* 700 s.* 600 s/);
   for (const [subject, delay] of [
     ["long", 700],
-    ["short", 500],
-    ["short", 500],
+    ["short", 700],
+    ["short", 700],
   ])
     await send(subject, delay);
   assert.deepEqual([(await show(all)).messages, (await show(short)).messages], [2, 1]);
-});
-
-test("the retention of a JMS subscriber does not keep a delayed message from other subscriptions", async () => {
-  const topic = await create({}, "topic");
-  const address = `topic://${topic}`;
-  await amqp.receiver("", { name: "durable", source: { address, durable: 2, expiry_policy: "never" } });
-  const sender = await amqp.senderTo(address);
-  const send = () => sender.send(amqpMessage({ body: "x", delay: 20 * 86400 }));
-  await assert.rejects(send(), /retention-secs.* 1728000 s.* 1209600 s/);
-  const other = await create({ "retention-secs": 30 * 86400 }, "subscription", { topic });
-  await send();
-  assert.equal((await show(other)).delayed, 1);
 });
 
 test("queue:// and topic:// reach a queue and a topic in both directions", async () => {

@@ -347,29 +347,11 @@ test("a pause outlasts the return of a permission, and a restore does not revive
   assert.equal((await run("subscription show kept")).state, "suspended");
 });
 
-test("the retention of a suspended subscription does not limit the delay of a publish", async () => {
-  await run("topic create brief-news");
-  await run("queue create brief retention-secs=1");
-  assert.equal(
-    await codeOf(await withKey("briefer", "brief*:manage"), {
-      cmd: "subscription bind",
-      name: "brief",
-      topic: "brief-news",
-    }),
-    0,
-  );
-  const publisher = await t.client("brief-news", "publisher");
-  assert.equal(await codeOf(publisher, { body: "x", delay: 5 }), 221);
-  await run("key delete briefer");
-  assert.equal(await codeOf(publisher, { body: "x", delay: 5 }), 0);
-});
-
 test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
-  assert.match((await run("queue create tardy retention-secs=600 delay-secs=900")).note, /delay-secs is not below/);
+  await run("queue create tardy retention-secs=600 delay-secs=900");
   await t.refused(7, /code 221.*900 s/, "pub x --queue tardy");
   await t.json("pub x --queue tardy --delay 0");
-  assert.match((await run("queue set tardy retention-secs=900")).note, /delay-secs is not below retention-secs/);
-  assert.equal((await run("queue set tardy delay-secs=500")).note, undefined);
+  await run("queue set tardy delay-secs=500");
   await t.json("pub x --queue tardy");
   const { messages, delayed } = await run("queue show tardy");
   assert.deepEqual([messages, delayed], [2, 1]);

@@ -259,6 +259,22 @@ START_TEST(the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue)
 }
 END_TEST
 
+START_TEST(the_lag_is_kept_during_the_delay_of_its_queue)
+{
+    set_setting(&n.w, SETTING_RETENTION_SECS, 60);
+    set_setting(&n.w, SETTING_DELAY_SECS, 2 * DAY_MS / 1000);
+    news_set(&n, "topics/news", SETTING_ARCHIVE_DAYS, 1);
+    set_paused(true);
+    news_publish_many(&n, 1);
+    world_tick(&n.w, DAY_MS + HOUR_MS);
+    set_paused(false);
+    news_advance(&n, 5);
+    ck_assert_uint_eq(demo()->missed, 0);
+    world_tick(&n.w, DAY_MS - HOUR_MS);
+    ck_assert_str_eq(news_consume(&n), "1");
+}
+END_TEST
+
 START_TEST(an_empty_queue_with_a_lag_is_not_deleted_as_unused)
 {
     const struct subscription_options options = {0};
@@ -531,6 +547,7 @@ suite_topics(void)
     tcase_add_test(tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_catches_up);
     tcase_add_loop_test(tc, the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue, 0,
                         2);
+    tcase_add_test(tc, the_lag_is_kept_during_the_delay_of_its_queue);
     tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);

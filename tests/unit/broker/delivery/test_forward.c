@@ -334,13 +334,12 @@ START_TEST(a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender)
 }
 END_TEST
 
-/* Bit 0 of _i pauses the binding before the revocation, and bit 1 selects an ordinary topic. */
-START_TEST(the_retention_behind_a_revoked_binding_blocks_nothing)
+/* Bit 0 of _i pauses the binding, and bit 1 selects an ordinary topic. */
+START_TEST(a_short_retention_behind_a_binding_blocks_no_dead_letter)
 {
     struct api_request *r = routed_queue("short", "", "demo");
     struct queue_spec spec;
     begin(0, 0, KEY_MODE_NONE);
-    set_key("app", "*:publish,consume,manage");
     world_spec(&spec, "x");
     spec.settings[SETTING_DELAY_SECS] = 60;
     if (_i >= 2)
@@ -350,18 +349,12 @@ START_TEST(the_retention_behind_a_revoked_binding_blocks_nothing)
     declare(r);
     declare(expiring("q", "x", NULL, 0));
     bind_fanout("x", "demo");
-    struct binding_spec binding = routed_binding("x", "short", "#");
-    tenant_act_as(&w, "app");
-    ck_assert_uint_eq(exchange_bind(w.b, &binding), 0);
-    tenant_act_as(&w, NULL);
+    bind_fanout("x", "short");
     pause_binding("topics/x", "short", _i % 2 == 1);
     send_to("", "q", 1);
     run_for(50, 10);
-    ck_assert_uint_eq(demo()->counts.messages, 0);
-    set_key("app", "short:manage");
-    send_to("", "q", 2);
-    run_for(50, 10);
     ck_assert_uint_eq(demo()->counts.messages, 1);
+    ck_assert_uint_eq(named("short")->counts.messages, _i % 2 == 0);
 }
 END_TEST
 
@@ -815,7 +808,7 @@ suite_forward(void)
     tcase_add_test(c, a_retry_loop_that_multiplies_does_not_fill_the_disk);
     tcase_add_test(c, two_keys_cannot_evade_their_quotas_by_forwarding);
     tcase_add_loop_test(c, a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender, 0, 2);
-    tcase_add_loop_test(c, the_retention_behind_a_revoked_binding_blocks_nothing, 0, 4);
+    tcase_add_loop_test(c, a_short_retention_behind_a_binding_blocks_no_dead_letter, 0, 4);
     tcase_add_loop_test(c, a_delay_queue_at_its_quota_forwards_to_any_destination, 0, 2);
     tcase_add_loop_test(c, a_paused_binding_holds_back_only_its_own_messages_and_their_queue_stays,
                         0, 2);

@@ -457,18 +457,6 @@ START_TEST(a_paused_binding_matters_only_if_a_queue_depends_on_it)
 }
 END_TEST
 
-START_TEST(a_delay_on_the_way_must_end_before_the_retention)
-{
-    declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
-    bind_to(X, Z, "#");
-    bind_to(Z, "demo", "");
-    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
-    amqp091_put_integer(&headers, "x-delay", 60000);
-    add(X, "1");
-    ck_assert(strcmp(commit(), "O") == 0 && last_code == FAILURE_DELAY_RETENTION);
-}
-END_TEST
-
 START_TEST(a_transaction_with_too_much_routing_work_fails_for_good)
 {
     static const uint8_t zeros[100000];
@@ -553,43 +541,85 @@ START_TEST(a_catch_up_uses_the_bindings_at_the_time_of_each_publish)
 }
 END_TEST
 
-/* Bit 0 of _i pauses the binding, and bit 1 takes the delay from the queue. */
-START_TEST(only_a_queue_whose_retention_ends_during_the_delay_rejects_the_message)
+/* Lets this time pass in steps that are as long as the interval between expiry steps. */
+static void
+pass_secs(int secs)
 {
-    declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
-    bind_to(Z, "demo", "");
-    bind_to(Z, "out", "");
-    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
-    set_paused(Z, "demo", _i % 2 == 1);
-    if (_i < 2)
-        amqp091_put_integer(&headers, "x-delay", 60000);
+    for (int i = 0; i < secs / 20; i++) {
+        world_tick(w, 19900);
+        news_advance(&n, 1);
+    }
+}
+
+/* Bit 0 of _i pauses the binding, bit 1 takes the delay from the queue, bit 2 selects an exchange,
+ * and bit 3 pages the copy out. */
+START_TEST(the_retention_of_a_copy_starts_when_its_delay_ends)
+{
+    if (_i & 4)
+        declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
     else
-        news_set(&n, "demo", SETTING_DELAY_SECS, 60);
+        ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
+    bind_to(Z, "demo", "1");
+    bind_to(Z, "out", "1");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    news_set(&n, "demo", SETTING_DELAY_SECS, _i & 2 ? 600 : 0);
+    set_paused(Z, "demo", _i & 1);
+    if ((_i & 6) == 4)
+        amqp091_put_integer(&headers, "x-delay", 600000);
     add(Z, "1");
-    ck_assert_str_eq(commit(), "O");
-    ck_assert_uint_eq(last_code, FAILURE_DELAY_RETENTION);
-    t->has_send_results = false;
-    add(Z, "2");
-    ck_assert_str_eq(commit(), "");
-    ck_assert(last_late.delay_ms == 60000 && last_late.lifetime_ms == 60000);
+    t->sends[0].publish.fields.delay_secs = _i & 6 ? 0 : 600;
+    ck_assert_str_eq(commit(), "S");
+    ck_assert_str_eq(bodies("out"), "1");
     set_paused(Z, "demo", false);
     news_advance(&n, 5);
-    ck_assert_str_eq(bodies("demo"), "");
-    ck_assert_str_eq(bodies("out"), "1");
+    if (_i & 8)
+        segments_page_out(w, news_queue(&n, "demo"), 10, NULL);
+    pass_secs(640);
+    ck_assert_uint_eq(news_queue(&n, "demo")->counts.messages, 1);
+    if (_i < 8)
+        ck_assert_uint_gt(receive(w).lease, 0);
+    pass_secs(60);
+    ck_assert_uint_eq(news_queue(&n, "demo")->counts.messages, 0);
 }
 END_TEST
 
-START_TEST(the_retention_behind_a_paused_filter_of_an_ordinary_topic_counts_if_it_matches)
+START_TEST(a_delayed_copy_does_not_keep_later_ones_from_expiring)
 {
-    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
-    bind_to(Z, "demo", "2");
+    declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
+    bind_to(X, Z, "2");
+    bind_to(Z, "demo", "");
+    bind_to(X, "demo", "1");
     news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
-    set_paused(Z, "demo", true);
-    add(Z, "1");
-    add(Z, "2");
-    t->sends[0].publish.fields.delay_secs = t->sends[1].publish.fields.delay_secs = 60;
-    ck_assert_str_eq(commit(), "SF");
-    ck_assert_uint_eq(last_code, FAILURE_DELAY_RETENTION);
+    amqp091_put_integer(&headers, "x-delay", 600000);
+    add(X, "1");
+    add(X, "2");
+    add(X, "1");
+    ck_assert_str_eq(commit(), "SSS");
+    pass_secs(100);
+    ck_assert_str_eq(bodies("demo"), "2");
+}
+END_TEST
+
+/* _i selects an exchange. */
+START_TEST(a_delay_does_not_extend_the_time_to_live_of_a_copy)
+{
+    if (_i)
+        declare(Z, "fanout", NULL, NULL);
+    else
+        ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
+    bind_to(Z, "demo", "1");
+    news_set(&n, "demo", SETTING_DELAY_SECS, 600);
+    for (uint32_t delay_secs = 0; delay_secs <= 60; delay_secs += 60) {
+        t->has_send_results = delay_secs == 0;
+        add(Z, "1");
+        t->sends[0].publish.fields.ttl_ms = 50000;
+        t->sends[0].publish.fields.delay_secs = delay_secs;
+        ck_assert_str_eq(commit(), delay_secs == 0 ? "S" : "");
+    }
+    ck_assert_uint_eq(last_code, FAILURE_DELAY_TTL);
+    ck_assert(last_late.delay_ms == 60000 && last_late.lifetime_ms == 50000);
+    pass_secs(100);
+    ck_assert_uint_eq(news_queue(&n, "demo")->ledger.removed[REMOVED_EXPIRED_UNDELIVERED], 1);
 }
 END_TEST
 
@@ -669,47 +699,6 @@ START_TEST(content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_messa
 }
 END_TEST
 
-START_TEST(a_topic_rejects_a_message_if_no_queue_can_deliver_and_it_has_no_archive)
-{
-    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
-    bind_to(Z, "demo", "1");
-    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
-    news_set(&n, "demo", SETTING_DELAY_SECS, 61);
-    add(Z, "1");
-    ck_assert_str_eq(commit(), "S");
-    news_set(&n, Z, SETTING_ARCHIVE_MAX_BYTES, 0);
-    t->has_send_results = false;
-    add(Z, "1");
-    (void)commit();
-    ck_assert_uint_eq(last_code, FAILURE_DELAY_RETENTION);
-    ck_assert(last_late.delay_ms == 61000 && last_late.lifetime_ms == 60000);
-    add(Z, "2");
-    ck_assert_str_ne(commit(), "F");
-    bind_to(Z, "out", "2");
-    add(Z, "1");
-    ck_assert_str_eq(commit(), "S");
-}
-END_TEST
-
-START_TEST(the_delay_of_one_queue_does_not_block_an_ordinary_topic)
-{
-    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
-    bind_to(Z, "demo", "1");
-    bind_to(Z, "out", "1");
-    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
-    news_set(&n, "demo", SETTING_DELAY_SECS, 600);
-    set_paused(Z, "demo", _i == 1);
-    add(Z, "1");
-    ck_assert_str_eq(commit(), "S");
-    ck_assert_str_eq(bodies("out"), "1");
-    set_paused(Z, "demo", false);
-    news_advance(&n, 5);
-    world_tick(w, 120000);
-    const struct queue *q = state_queue_by_name(w->state, slice_from_text("demo"));
-    ck_assert_uint_eq(q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED], 1);
-}
-END_TEST
-
 /* The slots need two bytes of the bitmap. "demo" gets the slot of "a". */
 START_TEST(each_binding_reads_only_its_own_messages_from_an_overflow)
 {
@@ -758,15 +747,10 @@ suite_route(void)
     tcase_add_test(c, expensive_bindings_reach_the_work_limit_and_then_the_rate_limit);
     tcase_add_test(c, the_copies_of_a_message_and_of_a_transaction_are_limited);
     tcase_add_test(c, a_paused_binding_matters_only_if_a_queue_depends_on_it);
-    tcase_add_test(c, a_delay_on_the_way_must_end_before_the_retention);
     tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
     tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
     tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
     tcase_add_loop_test(c, a_catch_up_uses_the_bindings_at_the_time_of_each_publish, 0, 2);
-    tcase_add_loop_test(c, only_a_queue_whose_retention_ends_during_the_delay_rejects_the_message,
-                        0, 4);
-    tcase_add_test(c,
-                   the_retention_behind_a_paused_filter_of_an_ordinary_topic_counts_if_it_matches);
     tcase_add_test(c, a_delay_queue_catches_up_although_the_overflow_has_used_up_its_quota);
     tcase_add_loop_test(
         c, an_imported_binding_reads_an_overflow_only_with_the_slot_that_it_had_there, 0, 3);
@@ -775,8 +759,9 @@ suite_route(void)
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
     tcase_add_loop_test(c, content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message,
                         0, 2);
-    tcase_add_test(c, a_topic_rejects_a_message_if_no_queue_can_deliver_and_it_has_no_archive);
-    tcase_add_loop_test(c, the_delay_of_one_queue_does_not_block_an_ordinary_topic, 0, 2);
+    tcase_add_loop_test(c, the_retention_of_a_copy_starts_when_its_delay_ends, 0, 16);
+    tcase_add_test(c, a_delayed_copy_does_not_keep_later_ones_from_expiring);
+    tcase_add_loop_test(c, a_delay_does_not_extend_the_time_to_live_of_a_copy, 0, 2);
     tcase_add_test(c, each_binding_reads_only_its_own_messages_from_an_overflow);
     suite_add_tcase(s, c);
     return s;
