@@ -196,8 +196,9 @@ struct undo_record {
             struct cursor end;
             uint64_t last_ms;
             uint64_t since_ms;
-            /* The CRC that the topic's last archive segment had before the change. */
+            /* The values that the topic's last archive segment had before the change. */
             uint32_t crc;
+            uint32_t delay_secs;
             uint32_t dropped; /* The number of trimmed segments. */
         } topic;
         struct {

@@ -488,10 +488,10 @@ fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
 }
 
 /* Returns the archive position of the first message that a subscription has yet to read and that
- * its queue would still retain, or TOPIC_NOT_NEEDED. A JMS subscriber cannot retain messages
- * forever, because any consumer can create one. */
+ * its queue would still retain if it had this publish delay, or TOPIC_NOT_NEEDED. A JMS subscriber
+ * cannot retain messages forever, because any consumer can create one. */
 static uint64_t
-retained_from(const struct broker *b, const struct topic *t)
+retained_from(const struct broker *b, const struct topic *t, uint32_t delay_secs)
 {
     uint64_t from = TOPIC_NOT_NEEDED;
     work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
@@ -502,7 +502,7 @@ retained_from(const struct broker *b, const struct topic *t)
         uint64_t keep_ms = 1000 * sub->queue->settings[SETTING_RETENTION_SECS];
         if (keep_ms == 0 && name_is_subscriber(sub->fields.queue))
             continue;
-        uint64_t delay_ms = 1000 * sub->queue->settings[SETTING_DELAY_SECS];
+        uint64_t delay_ms = 1000 * max_u64(delay_secs, sub->queue->settings[SETTING_DELAY_SECS]);
         struct cursor oldest =
             topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, delay_ms + keep_ms));
         from = min_u64(from, max_u64(oldest.position, sub->fields.position.cursor.position));
@@ -519,7 +519,17 @@ expired_before(const struct broker *b, const struct queue *q)
     if (t->first == t->count || t->segments[t->first].last_ms >= from_ms)
         return 0;
     from_ms = import_earliest_archived_ms(q, from_ms);
-    return min_u64(topic_seek(t, from_ms).position, retained_from(b, t));
+    uint64_t end = min_u64(topic_seek(t, from_ms).position, retained_from(b, t, 0));
+    /* The caller drops each segment that this loop passes, so none is passed twice. */
+    for (uint32_t i = t->first; i < t->count && t->segments[i].start.position < end; i++) {
+        const struct archive_segment *segment = &t->segments[i];
+        uint64_t start = segment->start.position;
+        if (i - t->first == LIMIT_BULK_MESSAGES ||
+            (segment->delay_secs > 0 &&
+             retained_from(b, t, segment->delay_secs) < start + segment->size_bytes))
+            return start;
+    }
+    return end;
 }
 
 void

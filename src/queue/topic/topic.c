@@ -224,6 +224,7 @@ undo_topic(struct state *s, struct topic *t)
     undo->topic.last_ms = t->last_ms;
     undo->topic.since_ms = t->since_ms;
     undo->topic.crc = t->count == 0 ? 0 : t->segments[t->count - 1].crc;
+    undo->topic.delay_secs = t->count == 0 ? 0 : t->segments[t->count - 1].delay_secs;
     return undo;
 }
 
@@ -253,6 +254,8 @@ add_to_manifest(struct state *s, struct topic *t, const struct record_publish *p
     last->count++;
     last->size_bytes += (uint32_t)publish->encoded.size;
     last->crc = crc32c(last->crc, publish->encoded.data, publish->encoded.size);
+    uint64_t delay_ms = message_fields_ready_ms(&publish->fields) - publish->fields.received_ms;
+    last->delay_secs = (uint32_t)max_u64(last->delay_secs, (delay_ms + 999) / 1000);
     charges_add(&last->charges, publish->fields.account, (uint32_t)publish->encoded.size);
     account_add(&s->accounts, publish->fields.account, ACCOUNT_ARCHIVE, publish->encoded.size);
     t->end.position = end_of(last);
@@ -398,6 +401,7 @@ topic_undo(const struct undo_record *undo)
         last->size_bytes = (uint32_t)(undo->topic.end.position - last->start.position);
         last->last_ms = undo->topic.last_ms;
         last->crc = undo->topic.crc;
+        last->delay_secs = undo->topic.delay_secs;
         if (--last->count == 0) {
             t->count--;
             charge_manifest(undo->topic.accounts, t, UINT64_MAX);
@@ -430,6 +434,8 @@ snapshot_segment_put(struct bytes *out, const struct archive_segment *segment)
     bytes_put_u32(out, segment->size_bytes);
     bytes_put_u32(out, segment->crc);
     charges_encode(out, segment->charges);
+    if (segment->delay_secs != 0)
+        bytes_put_u32(out, segment->delay_secs);
 }
 
 /* The loaded archive starts empty, and each segment frame advances its end. */
@@ -466,6 +472,10 @@ snapshot_segment_get(struct queue *q, struct reader *r)
     struct topic *t = q == NULL ? NULL : q->topic;
     struct archive_segment segment = snapshot_segment_get_fields(r);
     segment.charges = charges_decode(r, segment.size_bytes);
+    if (reader_left(r) > 0) {
+        segment.delay_secs = read_u32(r);
+        r->bad |= segment.delay_secs == 0 || segment.delay_secs > LIMIT_SCHEDULE_SECS + 1;
+    }
     if (t == NULL || !reader_done(r) || segment.start.position != t->end.position ||
         segment.count == 0 || segment.count > segment.size_bytes ||
         segment.size_bytes > ARCHIVE_SEGMENT_BYTES + LIMIT_ENTRY_BYTES ||

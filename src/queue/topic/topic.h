@@ -36,7 +36,8 @@ struct archive_segment {
     /* The number of messages, at least 1. Their sequence numbers are consecutive. */
     uint32_t count;
     uint32_t size_bytes;
-    uint32_t crc; /* The CRC-32C of the entire segment. */
+    uint32_t crc;        /* The CRC-32C of the entire segment. */
+    uint32_t delay_secs; /* The longest publish delay of its messages, rounded up. */
     /* The bytes that each account has in the segment (queue/tenant/account.h). The topic owns the
      * table. */
     struct charges *charges;

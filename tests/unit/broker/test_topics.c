@@ -117,9 +117,23 @@ START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot)
 }
 END_TEST
 
+static void
+publish_delayed(uint64_t delay_ms)
+{
+    struct api_request *r = api_request_new(API_SEND, 1, slice_from_text("news"), 1);
+    struct publish_fields *publish = &r->send[0].publish;
+    publish->fields.type = BODY_TEXT;
+    publish->fields.delay_secs = (uint32_t)(delay_ms / 1000);
+    publish->uses_default_delay = publish->allows_late_delay = false;
+    ck_assert(publish_set_parts(publish, &(struct publish_parts){.body = slice_from_text("m")}));
+    broker_handle(n.w.b, &r->rpc);
+    ck_assert_uint_eq(r->results[0].code, 0);
+}
+
 START_TEST(a_leader_rolls_back_uncommitted_topic_changes)
 {
     news_publish_many(&n, 2);
+    publish_delayed(HOUR_MS);
     news_publish(&n, "", "", 10);
     broker_drop_segments(n.w.b, news_queue(&n, "news")->number, 1);
     ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
@@ -133,6 +147,7 @@ START_TEST(a_leader_rolls_back_uncommitted_topic_changes)
     news_publish_many(&n, 1);
     ck_assert_str_eq(news_consume(&n), "1 2 3");
     ck_assert_uint_eq(topic()->segments[0].crc, crc32c(0, n.w.archive.data, n.w.archive.size));
+    ck_assert_uint_eq(topic()->segments[0].delay_secs, 0);
 }
 END_TEST
 
@@ -272,6 +287,29 @@ START_TEST(the_lag_is_kept_during_the_delay_of_its_queue)
     ck_assert_uint_eq(demo()->missed, 0);
     world_tick(&n.w, DAY_MS - HOUR_MS);
     ck_assert_str_eq(news_consume(&n), "1");
+}
+END_TEST
+
+/* The first copy fills the queue, so no consumer can prevent the lag. If _i is 1, the subscription
+ * stays paused until the retention has ended too. */
+START_TEST(the_lag_is_kept_during_the_delay_of_its_publisher)
+{
+    set_setting(&n.w, SETTING_RETENTION_SECS, 3 * HOUR_MS / 1000);
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 1);
+    news_set(&n, "topics/news", SETTING_ARCHIVE_DAYS, 1);
+    publish_delayed(2 * DAY_MS);
+    publish_delayed(2 * DAY_MS);
+    publish_delayed(HOUR_MS);
+    news_advance(&n, 1);
+    news_check_snapshot(&n);
+    set_paused(_i == 1);
+    world_tick(&n.w, DAY_MS + HOUR_MS);
+    news_advance(&n, 5);
+    world_tick(&n.w, DAY_MS + (_i == 1 ? 3 * HOUR_MS : 0));
+    news_advance(&n, 5);
+    set_paused(false);
+    ck_assert_str_eq(news_consume(&n), _i == 1 ? "" : "1 2");
+    ck_assert_uint_eq(demo()->missed, _i == 1 ? 2 : 0);
 }
 END_TEST
 
@@ -548,6 +586,7 @@ suite_topics(void)
     tcase_add_loop_test(tc, the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue, 0,
                         2);
     tcase_add_test(tc, the_lag_is_kept_during_the_delay_of_its_queue);
+    tcase_add_loop_test(tc, the_lag_is_kept_during_the_delay_of_its_publisher, 0, 2);
     tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
