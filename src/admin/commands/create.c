@@ -68,6 +68,11 @@ describe_creation(const struct creation *c)
         json_put_string(&w, "path", path);
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
+    const char *note = command_delay_note(c->spec.queue.settings);
+    if (note != NULL) {
+        json_put_string(&w, "note", note);
+        bytes_printf(&command->text, "\n%s", note);
+    }
     if (!caller_may_get_passwords(command)) {
         bytes_put_text(&command->text, "\nIt has no passwords, because your access is temporary.");
         json_object_end(&w);

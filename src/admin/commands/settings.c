@@ -263,6 +263,31 @@ put_note(
                             "logging is configured in its holdfast.conf");
 }
 
+const char *
+command_delay_note(const uint64_t *values)
+{
+    if (values[SETTING_RETENTION_SECS] == 0 ||
+        values[SETTING_DELAY_SECS] < values[SETTING_RETENTION_SECS])
+        return NULL;
+    return "delay-secs is not below retention-secs: messages that are sent directly to this queue "
+           "with this delay are rejected or expire undelivered until you change one of them";
+}
+
+/* Appends a note if the queue's messages will expire during its delay-secs. */
+static void
+put_delay_note(struct bytes *out, const struct queue *q, const struct record_settings_set *set)
+{
+    uint64_t values[SETTING_COUNT];
+    if (!has_setting(set, SETTING_DELAY_SECS) && !has_setting(set, SETTING_RETENTION_SECS))
+        return;
+    memcpy(values, q->settings, sizeof values);
+    for (uint32_t i = 0; i < set->count; i++)
+        values[set->items[i].id] = set->items[i].value;
+    const char *note = command_delay_note(values);
+    if (note != NULL)
+        bytes_printf(out, "\n%s", note);
+}
+
 /* The subscription that a set command changes, and its new options. `sub` is NULL if
  * the command changes only the settings of a queue or topic. */
 struct subscription_change {
@@ -328,6 +353,7 @@ describe(struct command *command,
     if (has_setting(set, SETTING_MAX_FAILURES) && !has_setting(set, SETTING_MAX_DELIVERIES) &&
         q->settings[SETTING_MAX_DELIVERIES] > 0)
         bytes_put_text(&notes, "\nmax-failures has no effect until you set max-deliveries=0");
+    put_delay_note(&notes, q, set);
     if (notes.size > 0)
         json_put_text(&w, "note", slice_of(notes.data + 1, notes.size - 1));
     json_object_end(&w);

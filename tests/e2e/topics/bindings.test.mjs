@@ -348,10 +348,11 @@ test("a pause outlasts the return of a permission, and a restore does not revive
 });
 
 test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
-  await run("queue create tardy retention-secs=600 delay-secs=900");
+  assert.match((await run("queue create tardy retention-secs=600 delay-secs=900")).note, /delay-secs is not below/);
   await t.refused(7, /code 221.*900 s/, "pub x --queue tardy");
   await t.json("pub x --queue tardy --delay 0");
-  await run("queue set tardy delay-secs=500");
+  assert.match((await run("queue set tardy retention-secs=900")).note, /delay-secs is not below retention-secs/);
+  assert.equal((await run("queue set tardy delay-secs=500")).note, undefined);
   await t.json("pub x --queue tardy");
   const { messages, delayed } = await run("queue show tardy");
   assert.deepEqual([messages, delayed], [2, 1]);
