@@ -35,6 +35,7 @@ struct sim_conn {
     uint64_t reported;
     uint64_t reported_bytes;
     uint64_t learned_us; /* When the broker learned of the disconnect, or 0. */
+    uint64_t probed_us;  /* When a broker last requested a liveness probe, or 0. */
     uint64_t ended_us;   /* When the node closed the connection, or 0. */
     /* checker_liveness.c times one pending request of the connection at a time. */
     uint64_t requests, answers; /* The numbers of requests sent and of replies received. */

@@ -131,29 +131,37 @@ sessions_schedule(struct broker *b, struct leader_queue *lq)
     timer_set(b, queue_timer(lq, TIMER_SAVED), session_deadline_ms(x));
 }
 
+/* Returns the session that this id may resume, or NULL.
+ *
+ * Each resume gives the session a new id. The previous id is accepted only if that
+ * resume happened under an earlier leader, because the reply with the new id may
+ * have been lost in the failover. */
+static struct session *
+find_by_id(const struct leader_queue *lq, const struct uuid *id)
+{
+    struct session *x = queue_session(lq->queue, id);
+    if (x == NULL || (uuid_compare(&x->id, id) != 0 && consumer_of(x)->is_resumed_here))
+        return NULL;
+    return x;
+}
+
 struct consumer *
 session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid *id)
 {
-    struct session *x = queue_session(lq->queue, id);
+    struct session *x = find_by_id(lq, id);
     if (x == NULL || !x->is_saved || session_deadline_ms(x) <= b->clock.time_ms)
         return NULL;
-    struct consumer *consumer = consumer_of(x);
-    /* Each resume gives the session a new id. The previous id is accepted only if that
-     * resume happened under an earlier leader, because the reply with the new id may
-     * have been lost in the failover. */
-    if (uuid_compare(&x->id, id) != 0 && consumer->is_resumed_here)
-        return NULL;
-    return consumer;
+    return consumer_of(x);
 }
 
-/* A client that knows the current session id is the same subscriber. It has probably
+/* A client that knows an accepted session id is the same subscriber. It has probably
  * reconnected because its old connection failed in a way that the server has not
  * detected. */
 void
 session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id)
 {
-    const struct session *x = queue_session(lq->queue, id);
-    if (x != NULL && !x->is_saved && uuid_compare(&x->id, id) == 0)
+    const struct session *x = find_by_id(lq, id);
+    if (x != NULL && !x->is_saved)
         outbox_probe(b, consumer_of(x)->client);
 }
 

@@ -224,6 +224,26 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     return s->now_us + sim_clock_gain_us(s) > saved_us + limit_us;
 }
 
+/* Returns true if the broker of `conn` may have considered `old` open when it received `op`. */
+static bool
+was_open(const struct sim_conn *old, const struct sim_conn *conn, const struct op *op)
+{
+    return old->epoch == conn->epoch && (old->learned_us == 0 || old->learned_us >= op->sent_us);
+}
+
+/* Returns true if the resume without a reply explains the rejection of `op`. Either this leader
+ * executed that resume, or its connection was reattached and still counts as open. The second case
+ * must be temporary, so the broker must have probed that connection. */
+static bool
+is_blocked_by_doubt(const struct sim *s, const struct sim_conn *conn, const struct op *op)
+{
+    const struct known_session *session = s->clients[conn->client].session;
+    const struct sim_conn *lost = sim_conn_find(s, session->doubt_conn);
+    return session->doubt_epoch == conn->epoch ||
+           (lost->attached_epoch == conn->epoch && was_open(lost, conn, op) &&
+            lost->probed_us >= op->sent_us);
+}
+
 /* Checks that the cluster was allowed to reject a client's attempt to resume its
  * consumer session with error 109 ("Invalid session id"). */
 void
@@ -234,12 +254,10 @@ checker_not_resumed(struct checker *k,
 {
     const struct known_session *session = s->clients[conn->client].session;
     const struct sim_conn *old = sim_conn_find(s, session->conn);
-    bool is_open =
-        old->epoch == conn->epoch && (old->learned_us == 0 || old->learned_us >= op->sent_us);
     (void)k;
     s->counts.resumes_refused++;
     if (s->options.mode != MODE_KILLS || !session->has_received || session->doubts >= 2 ||
-        (session->doubts == 1 && session->doubt_epoch == conn->epoch) || is_open ||
+        (session->doubts == 1 && is_blocked_by_doubt(s, conn, op)) || was_open(old, conn, op) ||
         old->is_timed_out || has_expired(s, old) ||
         s->revoked_us[ROLE_SUBSCRIBER] >= old->opened_us)
         return;

@@ -4,6 +4,7 @@
 #include "broker/api/receive_attempts.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
+#include "broker/outbox.h"
 #include "gateway/internal.h"
 #include "queue/admin.h"
 #include "rpc/api_request.h"
@@ -21,6 +22,7 @@ WRAPPED(reply_log_write);
 WRAPPED(reply_log_write_buffered);
 WRAPPED(reply_log_close_origin);
 WRAPPED(session_reattach);
+WRAPPED(outbox_probe);
 WRAPPED(gateway_failover);
 WRAPPED(gateway_receive);
 WRAPPED(channel_receive);
@@ -193,6 +195,13 @@ __wrap_session_reattach(struct broker *b, struct client *c, struct consumer *con
     LIST_FOREACH (node, &consumer->session->unacked)
         if (mutant_breaks(BROKEN_UNSENT) && !c->is_link)
             CONTAINER_OF(node, struct message, in_unacked)->was_sent = true;
+}
+
+void
+__wrap_outbox_probe(struct broker *b, struct client *c)
+{
+    sim_conn_find(checker_world(), c->id)->probed_us = checker_world()->now_us;
+    __real_outbox_probe(b, c);
 }
 
 /* Delivers the outputs of the previous leader epoch immediately instead of at the end

@@ -237,6 +237,36 @@ START_TEST(the_previous_session_id_is_valid_if_the_resume_reply_was_lost)
 }
 END_TEST
 
+/* Connection 2 fails unnoticed before its client receives the new session id, so its node
+ * reattaches it to the next leader. */
+START_TEST(the_previous_session_id_probes_the_connection_of_a_lost_resume)
+{
+    rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
+    struct uuid before = rig->replied;
+    rig_publish(OTHER, 9, "a");
+    rig_close(HOME, 1);
+    (void)rig_reported(HOME);
+    rig_send(HOME, resume(2, before));
+    (void)rig_reported(HOME);
+    /* The leader that executed the resume does not accept the previous id. */
+    rig_send(OTHER, resume(3, before));
+    expect_reported(OTHER, "3:refused");
+    expect_reported(HOME, "");
+    rig_fail_over(NEXT);
+    (void)rig_reported(HOME);
+    (void)rig_reported(OTHER);
+    rig_send(OTHER, resume(4, before));
+    expect_reported(OTHER, "4:refused");
+    expect_reported(HOME, "2:probe");
+    rig_close(HOME, 2);
+    (void)rig_reported(HOME);
+    struct request *again = resume(5, before);
+    again->login->replay = true;
+    rig_send(OTHER, again);
+    expect_reported(OTHER, "5:ok 5:got(a)");
+}
+END_TEST
+
 START_TEST(a_link_continues_with_its_remaining_credit)
 {
     rig_send(HOME, rig_link(1, false));
@@ -579,6 +609,7 @@ failover_suite(void)
         a_login_whose_reply_was_lost_keeps_its_session,
         an_idle_consumer_is_reattached_but_a_closed_one_is_not,
         the_previous_session_id_is_valid_if_the_resume_reply_was_lost,
+        the_previous_session_id_probes_the_connection_of_a_lost_resume,
         a_link_continues_with_its_remaining_credit,
         a_drain_whose_completion_was_lost_completes_on_the_next_leader,
         a_presettled_link_gets_a_lost_delivery_from_the_log,
