@@ -81,6 +81,13 @@ struct rlog_outgoing {
     uint64_t offered_ms;
 };
 
+/* The part of the log that a peer needs after a snapshot (rule RETAIN in docs/internals/raft.md). */
+struct rlog_retention {
+    /* The index of the peer's snapshot, and later its last acknowledged entry. 0 for none. */
+    uint64_t index;
+    uint64_t until_ms; /* The retention ends then, unless the peer makes progress. */
+};
+
 struct rlog_peer {
     uint64_t id; /* The node id, or 0 for a free slot. */
     bool is_connected;
@@ -126,6 +133,10 @@ struct rlog_peer {
     bool must_reset_match;
     struct rlog_position position;
     struct rlog_outgoing out;
+    struct rlog_retention retention;
+    /* The index of the snapshot that the Raft library last requested for this peer, or 0 if the
+     * peer has since been able to continue from the log. */
+    uint64_t requested_index;
 };
 
 struct rlog_incoming {
@@ -309,6 +320,8 @@ struct rlog {
     bool is_snapshot_finished;
     bool is_snapshot_waiting; /* True if it is finished, but its last entry is not stored yet. */
     struct rlog_snapshot_meta pending_snapshot;
+    uint64_t retention_max_bytes; /* See rlog_limit_retention(). */
+    uint64_t retention_max_entries;
     bool is_installing;
     /* True if a snapshot from the leader is installed on disk, but restore_cb has not
      * finished loading it into the application's state. */
@@ -627,6 +640,13 @@ void rlog_offer_stop_all(struct rlog *r);
 
 /* Handles a snapshot acknowledgement and sends further chunks. */
 void rlog_offer_replied(struct rlog *r, struct rlog_peer *p, const struct rlog_snapshot_ack *ack);
+
+/* Returns the first entry that the log should retain for a peer that catches up from a snapshot.
+ * Returns 0 if there is none, or if the peer is silent or has stopped making progress. */
+uint64_t rlog_retention_index(const struct rlog *r, const struct rlog_peer *p);
+
+/* Records that p->acked has advanced. */
+void rlog_retention_acked(struct rlog *r, struct rlog_peer *p);
 
 /* Offers the snapshot to a peer again after a reconnect, if a transfer to that peer is
  * in progress. The peer replies with the offset at which to continue. */

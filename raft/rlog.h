@@ -288,6 +288,10 @@ void rlog_snapshot_write(struct rlog *r, struct blob *chunk);
  * the disk reports that the snapshot is durable. */
 void rlog_snapshot_finish(struct rlog *r);
 
+/* Limits the entries that later snapshots leave in the log for a peer that catches up from an old
+ * snapshot (rule RETAIN in docs/internals/raft.md). Both limits are 0 at first. */
+void rlog_limit_retention(struct rlog *r, uint64_t max_bytes, uint64_t max_entries);
+
 /* Discards the local snapshot, if one is in progress. */
 void rlog_snapshot_cancel(struct rlog *r);
 

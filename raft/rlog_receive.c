@@ -207,10 +207,29 @@ record_reply(struct rlog *r,
         return;
     p->acked = m->last_log_index;
     p->progress_ms = r->now_ms;
+    rlog_retention_acked(r, p);
     if (p->sent < p->acked)
         p->sent = p->acked;
     if (p->want < p->sent)
         p->want = p->sent;
+}
+
+/* Ends the snapshot transfer to a peer that has acknowledged an entry from which the log continues
+ * (rule RETAIN in docs/internals/raft.md). If the Raft library has requested a newer snapshot, it
+ * may wait for that one until a timeout. A rejection of that snapshot's index ends the wait. */
+static void
+continue_from_log(struct rlog *r, struct rlog_peer *p, const struct raft_message *acknowledgement)
+{
+    struct raft_message m = *acknowledgement;
+    struct raft_append_entries_result *result = &m.append_entries_result;
+    if (p->requested_index == 0 || result->rejected != 0 || result->last_log_index != p->acked ||
+        rlog_term_of(r, p->acked) == 0)
+        return;
+    result->rejected = p->requested_index;
+    p->requested_index = 0;
+    rlog_offer_stop(r, p);
+    if (result->rejected > p->acked && bound_rejection(r, p->id, result))
+        feed(r, p->id, &m, &(struct rlog_source){.rejecting = p->id});
 }
 
 static enum status
@@ -249,6 +268,8 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
         src.rejecting = result->rejected != 0 ? peer : 0;
     }
     feed(r, peer, &m, &src);
+    if (rlog_is_leader(r) && result->term == raft_current_term(&r->raft))
+        continue_from_log(r, p, &m);
     rlog_send_pending(r, p);
     /* Until an entry of this term is committed, also send the peer this leader's last
      * term and index. The peer needs them to detect a conflict with its snapshot (rule

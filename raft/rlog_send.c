@@ -48,6 +48,7 @@ rlog_reset_cursors(struct rlog *r)
         p->heard_ms = p->margin_ms = 0;
         p->has_reported = p->is_full = p->is_slow = p->is_busy = false;
         p->lag_index = p->lag_ms = 0;
+        p->retention.index = p->requested_index = 0;
         p->progress_ms = r->now_ms;
     }
 }
@@ -276,6 +277,7 @@ rlog_send_message(struct rlog *r, const struct raft_message *m, const struct rlo
         send_vote_result(r, m);
         break;
     case RAFT_INSTALL_SNAPSHOT:
+        rlog_peer(r, m->server_id)->requested_index = m->install_snapshot.last_index;
         rlog_offer_start(r, rlog_peer(r, m->server_id), m->install_snapshot.last_index);
         break;
     case RAFT_TIMEOUT_NOW:

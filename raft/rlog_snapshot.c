@@ -79,6 +79,13 @@ rlog_snapshot_check_stored(struct rlog *r)
 }
 
 void
+rlog_limit_retention(struct rlog *r, uint64_t max_bytes, uint64_t max_entries)
+{
+    r->retention_max_bytes = max_bytes;
+    r->retention_max_entries = max_entries;
+}
+
+void
 rlog_snapshot_cancel(struct rlog *r)
 {
     if (!r->is_snapshotting)
@@ -123,18 +130,21 @@ set_snapshot(struct rlog *r, const struct rlog_snapshot_meta *meta)
         r->disk->ops->snapshot_release(r->disk->ctx, old);
 }
 
-/* Returns how many entries up to `index` are needed by a peer that is catching up from the
- * snapshot at `previous`. Without them it would need the next snapshot too, which under a steady
- * load can repeat forever. Older snapshots do not count, so a stuck peer cannot pin the log. */
+/* Returns how many entries up to `index` are needed by the peers that catch up from a snapshot
+ * (rule RETAIN in docs/internals/raft.md). A peer that needs entries before the previous snapshot
+ * counts only if all its entries fit in the limits, because a part of them would not help it. */
 static uint64_t
-needed_by_peers(const struct rlog *r, uint64_t previous, uint64_t index)
+needed_by_peers(const struct rlog *r, uint64_t index)
 {
     uint64_t first = index + 1;
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
-        const struct rlog_peer *p = &r->peers[i];
-        if (p->is_connected && p->out.term == raft_current_term(&r->raft) &&
-            p->out.meta.index == previous)
-            first = min_u64(first, max_u64(previous, p->acked));
+        uint64_t from = rlog_retention_index(r, &r->peers[i]);
+        if (from == 0 || from >= first)
+            continue;
+        uint64_t bytes = rlog_entries_bytes(&r->log, index) - rlog_entries_bytes(&r->log, from);
+        if (from >= r->snapshot.index ||
+            (bytes <= r->retention_max_bytes && index - from <= r->retention_max_entries))
+            first = from;
     }
     return index + 1 - max_u64(first, r->log.first);
 }
@@ -153,7 +163,7 @@ trailing(const struct rlog *r, uint64_t index)
            end - rlog_entries_bytes(&r->log, index - count - 1) <= LIMIT_TRAILING_BYTES)
         count++;
     if (!r->is_full)
-        count = max_u64(count, needed_by_peers(r, r->snapshot.index, index));
+        count = max_u64(count, needed_by_peers(r, index));
     return (unsigned)count;
 }
 
@@ -297,7 +307,8 @@ rlog_receive_offer(struct rlog *r,
         r->disk->ops->incoming_begin(r->disk->ctx, meta);
         finish_incoming(r); /* An empty snapshot is already complete. */
     }
-    reply(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_CONTINUE);
+    /* Unwritten bytes do not count, or each repeated offer would advance the leader's window. */
+    reply(r, peer, &in->meta, in->written, RLOG_SNAPSHOT_CONTINUE);
 }
 
 void
@@ -315,9 +326,9 @@ rlog_receive_chunk(struct rlog *r,
         return;
     }
     if (chunk->offset != in->received) {
-        /* A chunk was lost, so report the expected offset. */
+        /* A chunk was lost, so report where to continue. */
         if (chunk->offset > in->received)
-            reply(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_CONTINUE);
+            reply(r, peer, &in->meta, in->written, RLOG_SNAPSHOT_CONTINUE);
         return;
     }
     if (chunk->size > in->meta.size_bytes - in->received) {

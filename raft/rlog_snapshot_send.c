@@ -7,7 +7,11 @@
  *
  * The snapshot stays on disk until the transfer ends, even if a newer one is created. A
  * transfer survives a broken link: the leader repeats the offer, and the peer replies
- * with its current offset. */
+ * with its current offset.
+ *
+ * The peer also needs the entries after its snapshot. This file tracks whether the peer makes
+ * progress, so that newer snapshots leave those entries in the log (rule RETAIN in
+ * docs/internals/raft.md). */
 #include "raft/internal.h"
 
 #include "base/crc32c.h"
@@ -15,7 +19,37 @@
 #include <assert.h>
 #include <string.h>
 
-#define ABANDONED_TIMEOUTS 10 /* Election timeouts without progress. */
+#define ABANDONED_TIMEOUTS    10 /* Election timeouts without progress. */
+/* A peer reports no progress while it loads a snapshot, so it is given the time for this rate. */
+#define LOAD_MIN_BYTES_PER_MS 1000
+
+static uint64_t
+abandoned_ms(const struct rlog *r)
+{
+    return ABANDONED_TIMEOUTS * r->options.election_ms;
+}
+
+/* Retains the log from `index` for a peer that has made progress and must load load_bytes next. */
+static void
+retain(const struct rlog *r, struct rlog_peer *p, uint64_t index, uint64_t load_bytes)
+{
+    p->retention.index = index;
+    p->retention.until_ms = r->now_ms + abandoned_ms(r) + load_bytes / LOAD_MIN_BYTES_PER_MS;
+}
+
+uint64_t
+rlog_retention_index(const struct rlog *r, const struct rlog_peer *p)
+{
+    bool is_live = r->now_ms < p->retention.until_ms && r->now_ms < p->heard_ms + abandoned_ms(r);
+    return is_live && rlog_term_of(r, p->retention.index) != 0 ? p->retention.index : 0;
+}
+
+void
+rlog_retention_acked(struct rlog *r, struct rlog_peer *p)
+{
+    if (p->retention.index != 0 && p->acked >= p->retention.index)
+        retain(r, p, p->acked < r->commit ? p->acked : 0, 0);
+}
 
 static void
 send_offer(struct rlog *r, struct rlog_peer *p)
@@ -51,6 +85,9 @@ rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index)
     out->term = raft_current_term(&r->raft);
     out->meta = r->snapshot;
     out->progress_ms = r->now_ms;
+    /* A peer that is still loading an older snapshot ignores this offer. */
+    if (rlog_retention_index(r, p) == 0)
+        retain(r, p, index, 0);
     r->disk->ops->snapshot_hold(r->disk->ctx, index);
     send_offer(r, p);
 }
@@ -139,9 +176,11 @@ rlog_offer_replied(struct rlog *r, struct rlog_peer *p, const struct rlog_snapsh
         return;
     switch (ack->reply) {
     case RLOG_SNAPSHOT_ABORT:
+        p->retention.index = 0;
         rlog_offer_stop(r, p);
         return;
     case RLOG_SNAPSHOT_DONE:
+        retain(r, p, ack->index, out->meta.size_bytes);
         /* The Raft library learns from the peer's next AppendEntries result that the
          * transfer is complete. If the library has requested a newer snapshot during
          * the transfer, offer that snapshot now. Otherwise the library would wait until
@@ -153,6 +192,15 @@ rlog_offer_replied(struct rlog *r, struct rlog_peer *p, const struct rlog_snapsh
     case RLOG_SNAPSHOT_CONTINUE:
         break;
     }
+    /* The peer may have ignored the offer for so long that the log no longer continues from it. */
+    if (ack->next == 0 && rlog_term_of(r, ack->index) == 0) {
+        rlog_offer_stop(r, p);
+        rlog_offer_start(r, p, r->snapshot.index);
+        return;
+    }
+    /* A peer whose disk hangs replies to every offer, but always with the same offset. */
+    if (ack->next > out->acked || p->retention.index != ack->index)
+        retain(r, p, ack->index, ack->next == out->meta.size_bytes ? ack->next : 0);
     if (!out->is_replied) {
         out->is_replied = true;
         out->next = out->acked = ack->next;
@@ -182,7 +230,7 @@ static bool
 is_abandoned(const struct rlog *r, const struct rlog_outgoing *out)
 {
     return out->is_active && out->meta.index != r->snapshot.index &&
-           r->now_ms - out->progress_ms >= ABANDONED_TIMEOUTS * r->options.election_ms;
+           r->now_ms - out->progress_ms >= abandoned_ms(r);
 }
 
 /* Repeats an offer after half an election timeout without progress. The peer then

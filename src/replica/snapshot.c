@@ -38,10 +38,16 @@ snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes)
 void
 snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes)
 {
+    uint64_t entries = budget_bytes != 0 ? budget_bytes / ENTRY_BUDGET_BYTES : LOG_ENTRIES_MAX;
     *m = (struct snapshotter){.min_bytes = snapshotter_min_bytes(min_bytes, 0),
-                              .max_entries = LOG_ENTRIES_MAX};
-    if (budget_bytes != 0)
-        m->max_entries = min_u64(m->max_entries, budget_bytes / ENTRY_BUDGET_BYTES);
+                              .max_entries = min_u64(entries, LOG_ENTRIES_MAX),
+                              .budget_entries = entries};
+}
+
+static uint64_t
+long_log_max_bytes(uint64_t free_bytes)
+{
+    return excess_u64(free_bytes, STORE_MARGIN_BYTES) / FREE_DIVISOR;
 }
 
 uint64_t
@@ -58,8 +64,7 @@ snapshotter_due_bytes(const struct snapshotter *m,
     uint64_t size_bytes = max_u64(min_u64(m->bytes, state_bytes), queue_count * QUEUE_WRITE_BYTES);
     uint64_t wanted_bytes =
         clamp_u64(LONG_LOG_BYTES, LONG_LOG_MULTIPLE * size_bytes, LOG_MULTIPLE * size_bytes);
-    uint64_t allowed_bytes = excess_u64(free_bytes, STORE_MARGIN_BYTES) / FREE_DIVISOR;
-    return max_u64(min_bytes, min_u64(wanted_bytes, allowed_bytes));
+    return max_u64(min_bytes, min_u64(wanted_bytes, long_log_max_bytes(free_bytes)));
 }
 
 bool
@@ -144,6 +149,7 @@ snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
         return false;
     snapshot_end(m->snapshot);
     m->snapshot = NULL;
+    rlog_limit_retention(rlog, long_log_max_bytes(rlog_free_bytes(rlog)), m->budget_entries);
     rlog_snapshot_finish(rlog);
     m->snapshots_total++;
     return true;

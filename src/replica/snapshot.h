@@ -14,6 +14,7 @@ struct snapshotter {
     struct snapshot *snapshot; /* The snapshot being encoded, or NULL. */
     uint64_t min_bytes;        /* The minimum log growth between snapshots. */
     uint64_t max_entries;      /* The number of log entries that ends a postponement. */
+    uint64_t budget_entries;   /* The number of log entries that the memory budget allows. */
     uint64_t index;            /* The log index of the snapshot. */
     uint64_t bytes;            /* The size of the current snapshot so far, or of the last one. */
     uint64_t snapshots_total;  /* Snapshots that were completely encoded. */

@@ -53,6 +53,7 @@ enum broken {
     BROKEN_TRIM,
     BROKEN_TRIM_MAJORITY,
     BROKEN_KEEP_COPY,
+    BROKEN_RETAIN,
     /* One node's applied hash is wrong, and the nodes must detect that themselves. */
     BROKEN_CHAIN,
 

@@ -196,6 +196,7 @@ health(void *ctx, struct rlog_disk_health *ret_health)
 {
     const struct sim_disk *d = ctx;
     ret_health->is_full = d->sim->now_us < d->full_until_us;
+    ret_health->free_bytes = ret_health->is_full ? 0 : UINT64_MAX;
     ret_health->busy_ms = d->is_syncing ? (d->sim->now_us - d->sync_began_us) / 1000 : 0;
 }
 

@@ -69,7 +69,8 @@ static const struct mutant mutants[] = {
      * G5 has no mutant, because the library almost always detects that case itself. The
      * defects behind G8 (a busy loop), G11 (a read of the wrong union member) and G12
      * (excess traffic) have no visible effect on a cluster.
-     * tests/unit/raft/test_guards.c tests all four. */
+     * tests/unit/raft/test_guards.c tests all four. Breaking RETAIN only delays a follower, so
+     * its mutant is in tests/unit/raft/test_snapshots.c. */
     {.name = "g1", .what = "replies to older terms are sent unchanged", .broken = BROKEN_G1},
     {.name = "g2",
      .what = "a leader changes the membership without a barrier of its own term",

@@ -3,7 +3,7 @@
 #include "base/limits.h"
 #include "raft/disk/format.h"
 #include "raft/entries.h"
-#include "tests/unit/raft/rig.h"
+#include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
 #define SNAPSHOT_BYTES 20000000u
@@ -116,7 +116,7 @@ START_TEST(a_node_that_stops_while_it_restores_starts_with_the_new_snapshot)
 }
 END_TEST
 
-/* The leader takes _i snapshots during the restore. */
+/* The leader takes _i snapshots during the restore, and its limits of retention are 0. */
 START_TEST(the_log_is_retained_for_a_restoring_peer_during_one_snapshot)
 {
     struct rig *rig = start_cluster();
@@ -133,6 +133,141 @@ START_TEST(the_log_is_retained_for_a_restoring_peer_during_one_snapshot)
     rlog_restored(n->r, ST_OK, rig->now_ms);
     rig_converge(rig, leader->applied, 8000);
     ck_assert_int_eq((int)n->restores, _i);
+    rig_free(rig);
+}
+END_TEST
+
+/* Starts a follower that needs a snapshot, and returns it when the first chunk is sent. Its restore
+ * lasts until finish_restore(). The leader may retain any amount of log. */
+static struct rig_node *
+begin_transfer(struct rig *rig, struct rig_node *leader)
+{
+    struct rig_node *n = leave_follower_behind(rig, leader);
+    rlog_limit_retention(leader->r, UINT64_MAX, UINT64_MAX);
+    leader->snapshot_bytes = 0;
+    n->is_slow_restore = true;
+    ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
+    for (int i = 0; i < 3000 && rig->frames_sent[RLOG_FRAME_SNAPSHOT_CHUNK] == 0; i++)
+        rig_run(rig, 1);
+    return n;
+}
+
+static void
+await_restore(struct rig *rig, struct rig_node *n)
+{
+    for (int i = 0; i < 3000 && n->restores == 0; i++)
+        rig_run(rig, 1);
+    ck_assert_uint_eq(n->restores, 1);
+}
+
+static void
+finish_restore(struct rig *rig, struct rig_node *n)
+{
+    n->is_slow_restore = false;
+    rlog_restored(n->r, ST_OK, rig->now_ms);
+}
+
+/* The leader takes three snapshots in 18 seconds, and the follower's disk works for only work_ms
+ * after each. */
+static void
+crawl(struct rig *rig, struct rig_node *leader, struct rig_node *n, uint64_t work_ms)
+{
+    for (int i = 0; i < 3; i++) {
+        n->is_disk_stopped = true;
+        rig_run(rig, 6000);
+        outrun_the_log(rig, leader);
+        n->is_disk_stopped = false;
+        rig_run(rig, work_ms);
+    }
+}
+
+static bool
+slow_peer_restores_once(void)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = begin_transfer(rig, leader);
+    crawl(rig, leader, n, 5);
+    ck_assert_uint_eq(n->restores, 0);
+    await_restore(rig, n);
+    crawl(rig, leader, n, 5);
+    finish_restore(rig, n);
+    crawl(rig, leader, n, 1);
+    bool was_behind = n->applied < rig_status(leader).snapshot_index;
+    rig_converge(rig, leader->applied, 8000);
+    bool ok = was_behind && n->restores == 1 && !n->disk.is_receiving;
+    outrun_the_log(rig, leader);
+    ck_assert_uint_le(rlog_retained_bytes(leader->r), LIMIT_TRAILING_BYTES);
+    rig_free(rig);
+    return ok;
+}
+
+START_TEST(a_slow_peer_catches_up_from_the_log_after_many_snapshots)
+{
+    scenario_check(slow_peer_restores_once, BROKEN_RETAIN);
+}
+END_TEST
+
+/* The Raft library requests the second snapshot, and after the third it no longer recognizes the
+ * peer's rejections. */
+START_TEST(a_restored_peer_does_not_wait_for_a_snapshot_that_it_no_longer_needs)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = begin_transfer(rig, leader);
+    n->is_disk_stopped = true;
+    outrun_the_log(rig, leader);
+    rig_run(rig, 2000);
+    ck_assert_int_eq(rig_submit(leader, 100, false, NULL), ST_OK);
+    rig_run(rig, 20);
+    rig_snapshot(rig, leader);
+    n->is_disk_stopped = false;
+    await_restore(rig, n);
+    finish_restore(rig, n);
+    rig_converge(rig, leader->applied, 500);
+    ck_assert_uint_eq(n->restores, 1);
+    rig_free(rig);
+}
+END_TEST
+
+enum release {
+    RELEASE_HUNG_TRANSFER,
+    RELEASE_HUNG_RESTORE,
+    RELEASE_HUNG_REPLAY,
+    RELEASE_SILENT,
+    RELEASE_BYTES,
+    RELEASE_ENTRIES,
+    RELEASE_FULL,
+    RELEASE_COUNT,
+};
+
+START_TEST(the_retained_log_is_released)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = begin_transfer(rig, leader);
+    if (_i != RELEASE_HUNG_TRANSFER)
+        await_restore(rig, n);
+    n->is_disk_stopped = true;
+    for (int i = 0; i < 3; i++)
+        outrun_the_log(rig, leader);
+    uint64_t retained_bytes = rlog_retained_bytes(leader->r);
+    ck_assert_uint_gt(retained_bytes, 3 * LIMIT_TRAILING_BYTES);
+    if (_i == RELEASE_HUNG_REPLAY)
+        finish_restore(rig, n);
+    rig_cut(rig, n->id, _i == RELEASE_SILENT);
+    rlog_limit_retention(leader->r, _i == RELEASE_BYTES ? retained_bytes : UINT64_MAX,
+                         _i == RELEASE_ENTRIES ? 1900 : UINT64_MAX);
+    leader->disk.health.is_full = _i == RELEASE_FULL;
+    rig_run(rig, _i == RELEASE_HUNG_RESTORE ? 31000 : 11000);
+    outrun_the_log(rig, leader);
+    /* A new offer may retain the log after its own snapshot, but nothing older. */
+    ck_assert_uint_lt(rlog_retained_bytes(leader->r), 2 * LIMIT_TRAILING_BYTES);
+    rig_cut(rig, n->id, false);
+    n->is_disk_stopped = n->is_slow_restore = false;
+    if (_i != RELEASE_HUNG_TRANSFER && _i != RELEASE_HUNG_REPLAY)
+        finish_restore(rig, n);
+    rig_converge(rig, leader->applied, 8000);
     rig_free(rig);
 }
 END_TEST
@@ -169,6 +304,21 @@ START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
     ck_assert_uint_eq(n->restores, 1);
     ck_assert_uint_ge(rig->now_ms - begin_ms, min_ms);
     ck_assert_uint_le(rig->now_ms - begin_ms, min_ms + min_ms / 4 + 100);
+    rig_free(rig);
+}
+END_TEST
+
+START_TEST(a_peer_with_a_hung_disk_buffers_only_one_window_of_a_snapshot)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = leave_follower_behind(rig, leader);
+    n->is_disk_stopped = true;
+    ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
+    rig_run(rig, 5000);
+    ck_assert_uint_eq(n->disk.receiving.data.size, 4 * LIMIT_SNAPSHOT_CHUNK);
+    n->is_disk_stopped = false;
+    rig_converge(rig, leader->applied, 2000);
     rig_free(rig);
 }
 END_TEST
@@ -246,8 +396,12 @@ suite_snapshots(void)
     tcase_add_test(t, a_slow_restore_applies_nothing_and_causes_no_election);
     tcase_add_test(t, a_node_that_stops_while_it_restores_starts_with_the_new_snapshot);
     tcase_add_loop_test(t, the_log_is_retained_for_a_restoring_peer_during_one_snapshot, 1, 3);
+    tcase_add_test(t, a_slow_peer_catches_up_from_the_log_after_many_snapshots);
+    tcase_add_test(t, a_restored_peer_does_not_wait_for_a_snapshot_that_it_no_longer_needs);
+    tcase_add_loop_test(t, the_retained_log_is_released, 0, RELEASE_COUNT);
     tcase_add_test(t, a_failed_restore_is_fatal);
     tcase_add_test(t, a_snapshot_is_sent_no_faster_than_its_rate);
+    tcase_add_test(t, a_peer_with_a_hung_disk_buffers_only_one_window_of_a_snapshot);
     tcase_add_test(t, a_peer_that_dies_during_a_transfer_pins_no_old_snapshot);
     tcase_add_test(t, small_entries_count_with_their_disk_overhead);
     tcase_add_test(t, small_entries_are_evicted_according_to_their_memory_overhead);

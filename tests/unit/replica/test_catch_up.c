@@ -3,7 +3,9 @@
 #include "broker/internal.h"
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "raft/internal.h"
 #include "replica/backlog_pins.h"
+#include "replica/internal.h"
 #include "replica/storage.h"
 #include "store/frame.h"
 #include "suites.h"
@@ -429,6 +431,20 @@ START_TEST(a_second_snapshot_in_a_row_is_installed_at_once)
 }
 END_TEST
 
+START_TEST(the_log_for_peers_is_limited_by_free_space_and_memory)
+{
+    const struct rlog *rlog = replica_rlog(leader->node->replica);
+    struct snapshotter m;
+    leader->node->disk.health.free_bytes = STORE_MARGIN_BYTES + 4000;
+    take_snapshot(leader);
+    ck_assert_uint_eq(rlog->retention_max_bytes, 1000);
+    ck_assert_uint_eq(rlog->retention_max_entries,
+                      leader->node->replica->snapshotter.budget_entries);
+    snapshotter_init(&m, 0, UINT64_C(16) << 30);
+    ck_assert_uint_eq(m.budget_entries, 8u << 20);
+}
+END_TEST
+
 /* Deletes a node's file, and keeps the node from storing it again. */
 static void
 lose_file(struct worker *w, uint64_t segment)
@@ -572,6 +588,7 @@ catch_up_suite(void)
     tcase_add_test(tc, a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period);
     tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
     tcase_add_test(tc, a_second_snapshot_in_a_row_is_installed_at_once);
+    tcase_add_test(tc, the_log_for_peers_is_limited_by_free_space_and_memory);
     tcase_add_loop_test(tc, a_slow_leader_prefers_a_successor_that_has_all_segments, 0, 2);
     tcase_add_test(tc, leadership_moves_only_to_a_node_that_has_all_segments);
     tcase_add_loop_test(tc, a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full, 0,
