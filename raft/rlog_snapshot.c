@@ -297,6 +297,10 @@ rlog_receive_offer(struct rlog *r,
         in->peer = peer;
         in->term = term;
         in->meta = *meta;
+    } else if (in->is_active && in->written < in->received) {
+        /* Unwritten chunks stay in memory even if their snapshot is dropped, so a hung disk would
+         * collect a window of each new snapshot. The leader repeats its offer. */
+        return;
     } else {
         rlog_drop_incoming(r);
         memset(in, 0, sizeof *in);

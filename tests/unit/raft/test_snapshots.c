@@ -317,6 +317,12 @@ START_TEST(a_peer_with_a_hung_disk_buffers_only_one_window_of_a_snapshot)
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
     rig_run(rig, 5000);
     ck_assert_uint_eq(n->disk.receiving.data.size, 4 * LIMIT_SNAPSHOT_CHUNK);
+    /* The leader releases the log and offers a newer snapshot, which must not add a window. */
+    uint64_t index = n->disk.receiving.meta.index;
+    rig_run(rig, 6000);
+    outrun_the_log(rig, leader);
+    rig_run(rig, 2000);
+    ck_assert_uint_eq(n->disk.receiving.meta.index, index);
     n->is_disk_stopped = false;
     rig_converge(rig, leader->applied, 2000);
     rig_free(rig);
