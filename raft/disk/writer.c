@@ -513,7 +513,7 @@ run_waiting(struct writer *w, bool is_idle)
         sync_segment(w);
     else if (w->wanted > w->synced)
         request_sync(w);
-    if (w->is_marker_due && (is_idle || w->is_quitting) && w->first == NULL && !has_mail(w)) {
+    if (w->is_marker_due && w->first == NULL && (w->is_quitting || (is_idle && !has_mail(w)))) {
         w->is_marker_due = false;
         write_sync_marker(w);
     }
