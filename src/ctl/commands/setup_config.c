@@ -126,6 +126,12 @@ setup_config_apply(const char *config, const char *settings, struct bytes *out)
     bytes_put(out, BLOCK_END, sizeof BLOCK_END);
 }
 
+bool
+setup_config_is_alone(const struct bundle *b)
+{
+    return !b->is_joining && b->members.count == 1;
+}
+
 void
 setup_config_generate(const struct bundle *b, const char *root, struct bytes *out)
 {
@@ -143,9 +149,9 @@ setup_config_generate(const struct bundle *b, const char *root, struct bytes *ou
         bytes_put_u8(&text, '\n');
     }
     bytes_printf(&text,
-                 "data-dir = %s" SETUP_STATE_DIR "/data\nauto-init = yes\n"
+                 "data-dir = %s" SETUP_STATE_DIR "/data\nauto-init = %s\n"
                  "one-time-admin-key-file = %s" SETUP_STATE_DIR "/admin.key\n",
-                 root, root);
+                 root, setup_config_is_alone(b) ? "no" : "yes", root);
     if (root[0] == '\0')
         bytes_put_text(&text, "control-socket = /run/holdfast/control.sock\n");
     bytes_printf(&text,

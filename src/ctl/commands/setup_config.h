@@ -19,6 +19,9 @@ unsigned setup_config_port(const char *settings, const char *key);
 /* Returns a port that the bundle's node needs and that is in use, or 0. */
 unsigned setup_config_used_port(const struct bundle *b);
 
+/* Returns true if the bundle's node is the only member. Such a node does not get auto-init, with
+ * which it would create a second cluster if it lost its disk after the cluster had grown. */
+bool setup_config_is_alone(const struct bundle *b);
 /* Appends the configuration of a new node below `root`, which is empty for the systemd service. */
 void setup_config_generate(const struct bundle *b, const char *root, struct bytes *out);
 /* Appends a copy of config in which `settings` replace the earlier settings. Another line for the

@@ -7,7 +7,8 @@
  * bundle.
  *
  * Without a backup, the node initializes its own data directory (auto-init). Unlike `data init`, that is
- * safe if the bundle is installed again on a machine that has lost its disk. Each
+ * safe if the bundle is installed again on a machine that has lost its disk. The only member of a
+ * cluster has nobody to ask, so this command creates its data instead, and only once. Each
  * certificate shares one file with its private key, so a renewal cannot leave a
  * certificate with the wrong key. */
 #include "base/file.h"
@@ -450,6 +451,24 @@ has_data(const struct install *in)
     return !file_is_empty_dir(in->data) && !setup_exists(in->data, "initialising");
 }
 
+/* Checks that a node without auto-init gets new data only from its first installation, which is
+ * complete when server.pem exists. The cluster may have gained members since then. */
+static enum ctl_exit
+check_lost_data(const struct install *in)
+{
+    char value[PATH_MAX];
+    get_config(in, "auto-init", value);
+    if (!in->is_configured || strcmp(value, "no") != 0 || has_data(in) || in->must_restore ||
+        in->bundle.is_joining ||
+        (setup_config_is_alone(&in->bundle) && !setup_exists(in->etc, "server.pem")))
+        return CTL_DONE;
+    return ctl_fail(in->o, CTL_EXISTS,
+                    "this node has lost its data: mount its disk, or move %s away and install a "
+                    "new bundle from 'setup invite %s', or from 'setup restore' if the cluster "
+                    "has no other node",
+                    in->etc, in->bundle.self.host);
+}
+
 /* Receives and verifies the backup that follows the bundle, unless the node is restored. */
 static enum ctl_exit
 check_backup(struct install *in)
@@ -502,7 +521,8 @@ write_config(struct install *in)
 }
 
 /* Gives a node without data what it starts from: the backup, the data directory of a joining node,
- * or the first admin key, which the node deletes when the cluster has a key. */
+ * or the first admin key, which the node deletes when the cluster has a key. The only member of a
+ * new cluster also gets its data directory. */
 static enum ctl_exit
 write_state(const struct install *in)
 {
@@ -522,29 +542,42 @@ write_state(const struct install *in)
     (void)snprintf(config, sizeof config, "%s/%s", in->etc, CONFIG_FILE);
     if (in->must_restore)
         return setup_backup_restore(in->o, config, key);
-    if (!in->bundle.is_joining)
-        return key[0] != '\0' ? setup_write(in->o, in->state, "admin.key", key, 0600, owner)
-                              : CTL_DONE;
+    if (!in->bundle.is_joining && key[0] != '\0')
+        code = setup_write(in->o, in->state, "admin.key", key, 0600, owner);
+    if (code != CTL_DONE || (!in->bundle.is_joining && !setup_config_is_alone(&in->bundle)))
+        return code;
+    const char *mode = in->bundle.is_joining ? "--join" : "--init";
     struct bytes out = {0};
-    code =
-        daemon_run(in->o, (const char *[]){"holdfastd", "--join", "--config", config, NULL}, &out);
+    code = daemon_run(in->o, (const char *[]){"holdfastd", mode, "--config", config, NULL}, &out);
     bytes_fini(&out);
     return code;
 }
 
-/* The certificates come last, so that an incomplete node cannot reach its peers. */
+static enum ctl_exit
+put_cluster_files(const struct install *in)
+{
+    const struct bundle *b = &in->bundle;
+    bool is_renewal = in->o->is_renewal;
+    enum ctl_exit code = put_file(in, "cluster-ca.pem", b->text[BUNDLE_CLUSTER_CA], is_renewal);
+    return code == CTL_DONE ? put_file(in, "cluster.pem", b->text[BUNDLE_CLUSTER_PEM], is_renewal)
+                            : code;
+}
+
+/* The certificates come last, so that an incomplete node cannot reach its peers. The only member
+ * does not start without data, and needs its node certificate earlier to listen for later members
+ * (offline/probe.h). */
 static enum ctl_exit
 write_files(struct install *in)
 {
     const struct bundle *b = &in->bundle;
     bool is_renewal = in->o->is_renewal;
     enum ctl_exit code = in->new_config.size > 0 ? write_config(in) : CTL_DONE;
+    if (code == CTL_DONE && !is_renewal && setup_config_is_alone(b))
+        code = put_cluster_files(in);
     if (code == CTL_DONE && !is_renewal)
         code = write_state(in);
     if (code == CTL_DONE)
-        code = put_file(in, "cluster-ca.pem", b->text[BUNDLE_CLUSTER_CA], is_renewal);
-    if (code == CTL_DONE)
-        code = put_file(in, "cluster.pem", b->text[BUNDLE_CLUSTER_PEM], is_renewal);
+        code = put_cluster_files(in);
     if (code == CTL_DONE)
         code = put_file(in, "server.pem", b->text[BUNDLE_SERVER_PEM], is_renewal);
     return code;
@@ -770,6 +803,8 @@ ctl_setup_install(const struct options *o, int argc, char **argv)
     int input_fd = code == CTL_DONE ? fcntl(fileno(in.input), F_DUPFD_CLOEXEC, 0) : -1;
     if (code == CTL_DONE && !o->is_renewal)
         code = check_backup(&in);
+    if (code == CTL_DONE && !o->is_renewal)
+        code = check_lost_data(&in);
     if (code == CTL_DONE && !o->is_dry_run) {
         code = write_files(&in);
         if (code == CTL_DONE)

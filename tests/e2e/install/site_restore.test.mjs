@@ -67,6 +67,44 @@ after(async () => {
   rmSync(home, { recursive: true });
 });
 
+test("the first node of a cluster that has grown does not create another one after it loses its disk", async (t) => {
+  const hosts = [5, 6, 7].map((n) => `127.49.${process.pid % 256}.${n}`);
+  const [first, ...later] = hosts;
+  const ctl = "HOME=$PWD/grown.home holdfastctl";
+  const installOn = (host, bundle = `grown/${host}.bundle`) =>
+    `HOLDFAST_CLUSTER_LISTEN=${host}:9453 holdfastctl setup install ${bundle} --root ${host}`;
+  const succeeds = (line) => until(() => sh(line).status === 0);
+  t.after(() => kill(...hosts.filter((host) => nodes.has(host))));
+  must(`mkdir grown.home ${hosts.join(" ")}; ${ctl} setup create ${first} --dir grown
+    cp grown/${first}.bundle alone.bundle; ${installOn(first)}`);
+  // An installation that was interrupted before it created the data can be repeated.
+  must(`rm -rf ${data(first)} ${first}/etc/holdfast/server.pem; ${installOn(first)}`);
+  start(first);
+  await succeeds(`${ctl} --timeout 1 queue create kept`);
+  for (const [i, host] of later.entries()) {
+    must(`${ctl} setup invite ${host} --dir grown; ${installOn(host)}`);
+    start(host);
+    must(`${ctl} cluster add ${i + 2} ${host}:9453`);
+  }
+  await kill(...hosts);
+  must(`rm -r ${data(first)}`);
+  start(first);
+  await until(() => /no data here|bootstrap.started/.test(read(`${first}.log`)));
+  assert.match(read(`${first}.log`), /no data here/);
+  await nodes.get(first).exit;
+  rejects(installOn(first, "alone.bundle"), /has lost its data.*setup invite/, first);
+
+  for (const host of later) start(host);
+  // On a busy machine, the later members can be too late for one attempt.
+  await until(() => /second cluster/.test(sh(`rm -rf ${first}/*; ${installOn(first, "alone.bundle")}`).stderr));
+  await succeeds(`${ctl} --timeout 1 queue list`);
+  must(`${ctl} setup invite ${first} --dir grown`);
+  rejects(installOn(first), /has lost its data/, first);
+  must(`rm -r ${first}/etc/holdfast; ${installOn(first)}`);
+  start(first);
+  await succeeds(`holdfastctl --socket ${data(first)}/control.sock --timeout 1 queue list | grep kept`);
+});
+
 let created;
 
 test("a node keeps no file with the admin key, even if its installation is repeated", async () => {
@@ -103,6 +141,7 @@ test("the announced admin key works if the backup's one has expired or has no se
     must(`mkdir ${backup}.home; cp -a holdfast-cluster ${backup}.home`);
     assert.match(must(`${inCopy} holdfastctl setup restore ../${backup} ${a} --force`), /adds the key admin-/);
     must(`cat ${backup}.home/holdfast-cluster/${a}.bundle ${backup} | holdfastctl setup install - --root ${a}`);
+    assert.match(read(config(a)), /^auto-init = no$/m);
     start(a);
     await until(() => sh(`${inCopy} holdfastctl --timeout 1 key list`).status === 0);
     await kill(a);
