@@ -18,13 +18,13 @@ majority(const struct cluster_sample *c)
     return c->voters / 2 + 1;
 }
 
-/* Returns true if the observing node leads a log but does not serve, which only a split causes. */
+/* Returns true if the observing node has formed a second cluster. */
 static bool
 is_split(const struct cluster_sample *c)
 {
     for (uint32_t i = 0; i < c->node_count; i++)
         if (c->nodes[i].id == c->node && c->nodes[i].role != NULL)
-            return !c->is_serving && strcmp(c->nodes[i].role, "leader") == 0;
+            return strcmp(c->nodes[i].role, "split") == 0;
     return false;
 }
 
@@ -181,7 +181,8 @@ node_behind(struct problem_text *s, const struct problem_subject *of)
                               : h[HEALTH_DISK_SLOW] != 0
                                   ? "Its disk is slow."
                                   : "It is catching up, or its machine or network is slow.");
-    bytes_put_text(&s->next, "Do not stop another node until this node has caught up.");
+    bytes_put_text(&s->next, "Do not stop another node until this node has caught up. "
+                             "If it does not catch up, run 'holdfastctl problems' on that node.");
 }
 
 static void

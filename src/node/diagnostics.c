@@ -222,7 +222,8 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         memcpy(f->address, members.members[i].address, sizeof f->address);
         if (f->id == c.node) {
             f->is_connected = true;
-            f->role = status->is_serving                  ? "leader"
+            f->role = n->is_split                         ? "split"
+                      : status->is_serving                ? "leader"
                       : status->log.role == RLOG_FOLLOWER ? "follower"
                                                           : "candidate";
             collect_health(n, f->health);

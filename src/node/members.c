@@ -195,6 +195,8 @@ node_membership(const struct node *n)
     const struct rlog_member *self = rlog_members_find(&members, n->config->node_id);
     if (node_is_joining(n) || rlog_is_blank(replica_rlog(n->replica)))
         return "joining";
+    if (n->is_split)
+        return "split";
     if (self == NULL || n->is_removed)
         return "removed";
     return self->is_voter ? "voter" : "standby";

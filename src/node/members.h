@@ -32,7 +32,7 @@ uint32_t node_common_format_version(const struct node *n);
  * connected since this node started. */
 uint32_t node_max_format_version(const struct node *n, uint64_t id);
 /* Returns this node's membership as a static string: "voter", "standby", "joining" (it
- * has no data yet) or "removed". */
+ * has no data yet), "removed" or "split" (it has formed a second cluster). */
 const char *node_membership(const struct node *n);
 
 #endif

@@ -55,7 +55,7 @@ handle_cluster_status(struct command *command)
     struct replica_status s;
     struct json_writer w;
     replica_get_status(n->replica, &s);
-    bool is_ready = !n->bootstrap.is_incomplete && !n->definitions.is_pending &&
+    bool is_ready = !n->is_split && !n->bootstrap.is_incomplete && !n->definitions.is_pending &&
                     (s.is_serving || (s.log.role != RLOG_LEADER && n->accepts_clients));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);

@@ -286,6 +286,10 @@ test("a reinitialized first node stops serving when a later member contacts it",
   await until(() => publisher.closeCode !== undefined);
   await until(() => children[1].text.includes("event=cluster.split peer=9"));
   await until(async () => !(await fetch(new URL("/readyz", first.metrics))).ok);
+  assert.match(await (await fetch(new URL("/readyz", first.metrics))).text(), /different log.*Lost disk/);
+  const { member, ready } = c.ctl(1, "cluster", "status");
+  assert.deepEqual([member, ready], ["split", false]);
+  await until(() => JSON.stringify(run("--socket", first.socket, "status").out).includes('"role":"split"'));
   for (const line of ["queue create lost", "cluster remove 1 --yes", "backup expect 1d", "backup record 1s"])
     assert.throws(() => c.ctl(1, ...line.split(" ")), /different log/);
   assert.match(JSON.stringify(run("--socket", first.socket, "problems").out), /no-leader.*Lost disk/);

@@ -240,6 +240,12 @@ START_TEST(a_problem_text_agrees_with_its_count)
 }
 END_TEST
 
+START_TEST(the_advice_for_a_lagging_node_covers_one_that_never_catches_up)
+{
+    ck_assert(mentions(PROBLEM_NODE_BEHIND, 0, "If it does not catch up"));
+}
+END_TEST
+
 START_TEST(problem_keeps_its_start_time_until_it_ends)
 {
     const struct cluster_sample healthy = {.is_serving = true, .has_disk_space = true};
@@ -375,6 +381,7 @@ suite_problems(void)
     tcase_add_loop_test(tc, queue_sample_yields_the_expected_problem, 0, ROWS(QUEUES));
     tcase_add_loop_test(tc, node_sample_yields_the_expected_problem, 0, ROWS(NODES));
     tcase_add_loop_test(tc, a_problem_text_agrees_with_its_count, 0, ROWS(NUMBERS));
+    tcase_add_test(tc, the_advice_for_a_lagging_node_covers_one_that_never_catches_up);
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
     tcase_add_test(tc, a_backup_is_overdue_only_while_backups_are_expected);
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
