@@ -632,7 +632,7 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
     if (f->failing_ms != 0 && b->clock.mono_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};
 
-    uint64_t ready = q->waiting.count - f->lq->delayed;
+    uint64_t ready = delays_count_ready(b, f->lq);
     struct step step = {
         .sub = sub,
         .task = task,

@@ -6,6 +6,7 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
+#include "broker/topic/backfill.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/tenant/access.h"
@@ -485,6 +486,24 @@ START_TEST(a_replay_does_not_overtake_a_catch_up_that_waits_for_memory)
 }
 END_TEST
 
+START_TEST(a_replay_counts_the_waiting_messages_that_are_paged_out)
+{
+    struct subscription_options options = {.form = FORM_NATIVE};
+    begin_with(16 * BUDGET_BYTES, RESIDENT_BYTES);
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    uint64_t from_ms = broker_cluster_time_ms(w->b);
+    news_publish_many(&n, 2 * REPLAY_WAITING_MESSAGES);
+    ck_assert_uint_eq(
+        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0), 0);
+    ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REPLAY, .from_ms = from_ms}),
+                      0);
+    for (unsigned i = 0; i < 200; i++)
+        tick(100);
+    ck_assert_uint_gt(world_queue(w)->counts.paged, 0);
+    ck_assert_uint_eq(world_queue(w)->totals.replayed, REPLAY_WAITING_MESSAGES);
+}
+END_TEST
+
 /* Creates the topic "news" without an archive, and binds `count` queues to it. */
 static void
 bind_many(unsigned count)
@@ -689,6 +708,7 @@ suite_memory(void)
     tcase_add_test(tc, a_failing_consumer_waits_while_no_disk_space_is_left);
     tcase_add_loop_test(tc, catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer, 0,
                         2);
+    tcase_add_test(tc, a_replay_counts_the_waiting_messages_that_are_paged_out);
     tcase_add_test(tc, a_replay_does_not_overtake_a_catch_up_that_waits_for_memory);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_quota);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_memory);
