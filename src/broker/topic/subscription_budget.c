@@ -14,7 +14,9 @@
  *   behind its topic during a burst.
  * - If all waiting messages are delayed or blocked by their keys, it may grow while it is smaller
  *   than the free reserve, so that it finds later messages to deliver.
- * - Without waiting messages, it may always accept more.
+ * - Delayed and blocked messages can use up the reserve too. Whatever the others hold, such a
+ *   subscription may therefore accept more if it has nothing to deliver and its waiting messages
+ *   are smaller than a fixed part of the budget.
  *
  * These rules decide only when a subscription falls behind. The memory admission (broker/memory.h)
  * bounds their sum. */
@@ -27,12 +29,14 @@
 /* A low resident-bytes setting does not lower the budget below this size. A
  * subscription's counters, message lists and priorities ignore the messages that are
  * still in the archive, so a tiny budget would make them useless. */
-#define BUDGET_MIN_BYTES (32u << 20)
-#define RESERVE_BUDGETS  4 /* The size of the reserve as a multiple of the budget. */
+#define BUDGET_MIN_BYTES   (32u << 20)
+#define RESERVE_BUDGETS    4 /* The size of the reserve as a multiple of the budget. */
 /* A subscription with consumers may grow to 1/BURST_DIVISOR of the free reserve. */
-#define BURST_DIVISOR    32
+#define BURST_DIVISOR      32
+/* A subscription can always look past waiting messages of 1/LOOK_AHEAD_DIVISOR of the budget. */
+#define LOOK_AHEAD_DIVISOR 16
 /* A consumer that uses short polls counts as present for this long after each request. */
-#define POLLED_MS        60000
+#define POLLED_MS          60000
 
 uint64_t
 subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)
@@ -60,6 +64,18 @@ is_starved(const struct broker *b, const struct queue *q)
     return has_demand && waiting_ready(q, b->clock.time_ms) == NULL;
 }
 
+/* Returns a lower bound on the memory of the waiting messages. No counter has the exact amount,
+ * because waiting_bytes omits attributes and memory_bytes includes the messages in flight. */
+static uint64_t
+waiting_memory_bytes(const struct queue *q)
+{
+    const struct queue_counts *counts = &q->counts;
+    uint64_t in_flight_bytes =
+        counts->in_flight * message_max_cost_bytes(LIMIT_MESSAGE_BYTES, true);
+    return max_u64(counts->waiting_bytes + q->waiting.count * MESSAGE_COST_BYTES,
+                   excess_u64(counts->memory_bytes, in_flight_bytes));
+}
+
 uint64_t
 subscription_budget_left(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
@@ -79,10 +95,22 @@ subscription_budget_left(const struct broker *b, const struct subscription *sub,
     uint64_t reserve = excess_u64(min_u64(RESERVE_BUDGETS * budget, b->memory.budget_bytes / 4),
                                   excess_u64(used, budget));
     share = max_u64(share, reserve / BURST_DIVISOR);
-    if (q->waiting.count == 0)
-        return max_u64(excess_u64(share / 4 * quarters, own), budget / BURST_DIVISOR);
     uint64_t left = excess_u64(share / 4 * quarters, own);
-    if (left == 0 && is_starved(b, q))
-        left = min_u64(excess_u64(reserve / 4 * quarters, own), budget / BURST_DIVISOR);
-    return left;
+    if (q->waiting.count == 0)
+        return max_u64(left, budget / BURST_DIVISOR);
+    if (left > 0 || !is_starved(b, q))
+        return left;
+    left = max_u64(excess_u64(reserve / 4 * quarters, own),
+                   excess_u64(budget / LOOK_AHEAD_DIVISOR, waiting_memory_bytes(q)));
+    return min_u64(left, budget / BURST_DIVISOR);
+}
+
+bool
+subscription_budget_is_held_by_others(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    return b->is_leading && queue_has_archive_backlog(q) &&
+           b->state->dedicated_bytes > 2 * q->counts.memory_bytes &&
+           subscription_has_consumers(b, sub) && subscription_budget_left(b, sub, 3) == 0 &&
+           is_starved(b, q);
 }

@@ -25,4 +25,9 @@ bool subscription_has_consumers(const struct broker *b, const struct subscriptio
 uint64_t
 subscription_budget_left(const struct broker *b, const struct subscription *sub, unsigned quarters);
 
+/* Returns true if the subscription cannot catch up although a consumer is idle, because the budget
+ * and its reserve are used up, mostly by other queues. The subscription's queue must exist.
+ * Returns false on a follower. */
+bool subscription_budget_is_held_by_others(const struct broker *b, const struct subscription *sub);
+
 #endif

@@ -10,6 +10,7 @@
 #include "tests/unit/broker/support/news.h"
 
 #include <stdio.h>
+#include <string.h>
 
 static struct news n;
 
@@ -505,6 +506,56 @@ START_TEST(a_subscription_looks_ahead_for_a_deliverable_message_within_the_reser
     news_publish_many(&n, 600);
     ck_assert(demo()->is_behind);
     ck_assert_uint_le(bytes_of_subscriptions(), 5 * BUDGET_BYTES / 2 + ONE_BYTES);
+    ck_assert(!subscription_budget_is_held_by_others(n.w.b, news_subscription(&n, "demo")));
+}
+END_TEST
+
+/* Uses up the budget and the reserve with the delayed messages of other subscriptions. Then
+ * publishes one delayed message to "demo", which has a consumer that polls. */
+static void
+use_up_the_reserve(void)
+{
+    set_setting(&n.w, SETTING_KEY_MODE, KEY_MODE_NONE);
+    ck_assert_uint_eq(news_set_filter(&n, (struct filter){"a", ""}), 0);
+    ck_assert_uint_eq(news_subscribe(&n, "other", (struct filter){"b", ""}, 0), 0);
+    news_set(&n, "news", SETTING_DELAY_SECS, 3600);
+    ck_assert_uint_eq(news_publish(&n, "a", "", 100), 0);
+    ck_assert_uint_eq(news_publish(&n, "b", "", 5 * BUDGET_BYTES), 0);
+    news_set(&n, "news", SETTING_DELAY_SECS, 0);
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    news_advance(&n, 8);
+    ck_assert_uint_eq(receive(&n.w).lease, 0);
+}
+
+START_TEST(a_delayed_message_does_not_stop_a_subscription_when_others_hold_the_reserve)
+{
+    use_up_the_reserve();
+    /* The first message is added at once, and the others come from the archive. */
+    for (int i = 0; i < 6; i++)
+        ck_assert_uint_eq(news_publish(&n, "a", "", BUDGET_BYTES), 0);
+    for (int i = 0; i < 6; i++) {
+        news_advance(&n, 8);
+        ck_assert_uint_ne(receive(&n.w).lease, 0);
+    }
+    news_advance(&n, 8);
+    ck_assert(!demo()->is_behind);
+}
+END_TEST
+
+/* The size is in the bodies, or in a label. */
+START_TEST(a_subscription_looks_ahead_only_a_little_when_others_hold_the_reserve)
+{
+    char path[200] = {0};
+    memset(path, 'p', _i == 0 ? 0 : sizeof path - 1);
+    use_up_the_reserve();
+    news_set(&n, "news", SETTING_DELAY_SECS, 3600);
+    for (int i = 0; i < 100; i++)
+        ck_assert_uint_eq(news_publish(&n, "a", path, _i == 0 ? 100 : 1), 0);
+    news_advance(&n, 60);
+    ck_assert(demo()->is_behind);
+    ck_assert_uint_ge(world_queue(&n.w)->counts.memory_bytes, BUDGET_BYTES / 16);
+    ck_assert_uint_le(world_queue(&n.w)->counts.memory_bytes, BUDGET_BYTES / 16 + 2 * ONE_BYTES);
+    ck_assert(subscription_budget_is_held_by_others(n.w.b, news_subscription(&n, "demo")));
 }
 END_TEST
 
@@ -595,6 +646,9 @@ suite_topics(void)
     tcase_add_test(tc, the_budget_counts_a_shared_body_once_and_no_dead_letters);
     tcase_add_test(tc, a_subscription_with_a_consumer_stays_live_beside_stalled_ones);
     tcase_add_test(tc, messages_in_flight_do_not_stop_a_subscription);
+    tcase_add_test(tc, a_delayed_message_does_not_stop_a_subscription_when_others_hold_the_reserve);
+    tcase_add_loop_test(tc, a_subscription_looks_ahead_only_a_little_when_others_hold_the_reserve,
+                        0, 2);
     tcase_add_test(tc, a_subscription_looks_ahead_past_a_key_at_its_delivery_rate);
     tcase_add_test(tc, only_a_complete_purge_also_removes_the_lag);
     tcase_add_test(tc, without_an_archive_the_budget_rejects_no_publish);
