@@ -1,7 +1,9 @@
 /* Tests publishes through exchanges, and the results of their sends. */
+#include "broker/admin/admin.h"
 #include "broker/admin/import_position.h"
 #include "broker/admin/metadata.h"
 #include "broker/api/declare.h"
+#include "broker/delivery/requeue.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/topic/exchanges.h"
@@ -583,6 +585,107 @@ START_TEST(the_retention_of_a_copy_starts_when_its_delay_ends)
 }
 END_TEST
 
+/* Gives "demo" a copy with a delay of 300 days, and lets more than the retention period pass. */
+static void
+delay_a_copy(void)
+{
+    ck_assert_uint_eq(news_create_named_topic(&n, "z"), 0);
+    bind_to(Z, "demo", "1");
+    news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
+    news_set(&n, "out", SETTING_RETENTION_SECS, 60);
+    add(Z, "1");
+    t->sends[0].publish.fields.delay_secs = 300 * 86400;
+    ck_assert_str_eq(commit(), "S");
+    pass_secs(100);
+}
+
+static struct message *
+first_message(const char *name)
+{
+    return CONTAINER_OF(tree_first(&news_queue(&n, name)->messages), struct message, in_ids);
+}
+
+/* Runs a task on a queue. A move leads to "out". */
+static void
+run_task(const char *name, enum task_kind kind)
+{
+    struct task_spec spec = {.kind = kind,
+                             .target = slice_from_text(kind == TASK_MOVE ? "out" : "")};
+    ck_assert_uint_eq(broker_start_task(w->b, news_queue(&n, name), &spec), 0);
+    news_advance(&n, 3);
+}
+
+/* Dead-letters the first message of "demo" without a commit. */
+static void
+dead_letter_first(void)
+{
+    struct message *m = first_message("demo");
+    (void)admin_revoke(w->b, leader_queue_of(m->queue), m, REMOVED_MOVED);
+}
+
+/* The letters of a path are promote, move to "out", dead-letter, dead-letter to "out" and
+ * redrive. */
+static const char *const early_paths[] = {"p", "pm", "mp", "o", "dr", "or"};
+
+/* Bit 0 of _i pages the copy out, and the other bits select the path. */
+START_TEST(the_retention_of_a_copy_starts_when_it_becomes_ready_early)
+{
+    const char *name = "demo";
+    delay_a_copy();
+    for (const char *step = early_paths[_i / 2]; *step != '\0'; step++) {
+        if (*step == 'o')
+            news_set(&n, "demo", SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "out")->number);
+        if (*step == 'o' || *step == 'd')
+            dead_letter_first();
+        else if (*step == 'r')
+            run_task("demo", TASK_REDRIVE);
+        else
+            run_task(name, *step == 'p' ? TASK_PROMOTE : TASK_MOVE);
+        world_commit(w);
+        name = news_queue(&n, "out")->counts.messages > 0 ? "out" : "demo";
+    }
+    if (_i & 1)
+        segments_page_out(w, news_queue(&n, name), 10, NULL);
+    (void)news_check_snapshot(&n);
+    world_fail_over(w);
+    pass_secs(40);
+    ck_assert_uint_eq(news_queue(&n, name)->counts.messages, 1);
+    pass_secs(60);
+    ck_assert_uint_eq(news_queue(&n, name)->counts.messages, 0);
+    ck_assert_pstr_eq(world_check(w), NULL);
+}
+END_TEST
+
+/* _i selects a snooze instead of a retry. */
+START_TEST(a_retry_or_snooze_does_not_extend_the_retention_of_a_promoted_copy)
+{
+    delay_a_copy();
+    run_task("demo", TASK_PROMOTE);
+    pass_secs(40);
+    struct api_receipt_handle handle = receive(w);
+    if (_i)
+        (void)requeue_snoozed(w->b, first_message("demo"), 600000);
+    else
+        ck_assert_uint_eq(settle_by_handle(w, API_EXTEND, &handle, 0, 0), 0);
+    pass_secs(40);
+    ck_assert_uint_eq(news_queue(&n, "demo")->counts.messages, 0);
+}
+END_TEST
+
+START_TEST(a_rollback_restores_the_delay_of_a_copy)
+{
+    delay_a_copy();
+    news_set(&n, "demo", SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "out")->number);
+    world_commit(w);
+    dead_letter_first();
+    world_stop(w);
+    world_lead(w);
+    pass_secs(100);
+    ck_assert_str_eq(bodies("demo"), "1");
+    ck_assert_pstr_eq(world_check(w), NULL);
+}
+END_TEST
+
 START_TEST(a_delayed_copy_does_not_keep_later_ones_from_expiring)
 {
     declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
@@ -760,6 +863,10 @@ suite_route(void)
     tcase_add_loop_test(c, content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_message,
                         0, 2);
     tcase_add_loop_test(c, the_retention_of_a_copy_starts_when_its_delay_ends, 0, 16);
+    tcase_add_loop_test(c, the_retention_of_a_copy_starts_when_it_becomes_ready_early, 0, 12);
+    tcase_add_loop_test(c, a_retry_or_snooze_does_not_extend_the_retention_of_a_promoted_copy, 0,
+                        2);
+    tcase_add_test(c, a_rollback_restores_the_delay_of_a_copy);
     tcase_add_test(c, a_delayed_copy_does_not_keep_later_ones_from_expiring);
     tcase_add_loop_test(c, a_delay_does_not_extend_the_time_to_live_of_a_copy, 0, 2);
     tcase_add_test(c, each_binding_reads_only_its_own_messages_from_an_overflow);
