@@ -9,6 +9,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/outcomes.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
 #define COUNT 60
 
@@ -190,6 +191,19 @@ START_TEST(a_length_limit_counts_only_ready_messages)
 }
 END_TEST
 
+START_TEST(a_segment_counts_towards_a_length_limit_when_all_its_messages_are_due)
+{
+    start(false, SETTING_MAX_LENGTH, 2);
+    publish_many((struct publication){.delay_secs = 5}, COUNT);
+    publish(&w, (struct publication){.serial = COUNT, .delay_secs = 600});
+    segments_page_out(&w, demo(), COUNT + 1, NULL);
+    run_for(590000, 1000);
+    ck_assert_uint_eq(demo()->counts.messages, COUNT + 1);
+    run_for(20000, 100);
+    ck_assert_uint_eq(demo()->counts.messages, 2);
+}
+END_TEST
+
 static uint8_t
 capped(unsigned rank, unsigned max_priority)
 {
@@ -231,6 +245,7 @@ suite_trim(void)
     tcase_add_test(c, an_expired_message_behind_the_head_is_not_delivered);
     tcase_add_loop_test(c, drop_head_keeps_the_newest_messages, 0, 8);
     tcase_add_loop_test(c, a_length_limit_counts_only_ready_messages, 0, 4);
+    tcase_add_test(c, a_segment_counts_towards_a_length_limit_when_all_its_messages_are_due);
     tcase_add_test(c, max_priority_caps_and_scales_the_priorities);
     tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
     tcase_add_loop_test(c, an_ordered_queue_drops_its_oldest_messages_whatever_their_priority, 0,
