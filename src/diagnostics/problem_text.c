@@ -28,6 +28,22 @@ is_split(const struct cluster_sample *c)
     return false;
 }
 
+static const char *explain_wait(uint64_t wait, uint64_t peer, struct bytes *out);
+
+/* Returns the health values of the observing node if it waits for other members before it takes
+ * part in elections. Otherwise returns NULL. */
+static const uint64_t *
+waiting_health(const struct cluster_sample *c)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const uint64_t *h = c->nodes[i].health;
+        if (c->nodes[i].id == c->node && h[HEALTH_WAIT] != NODE_WAIT_NONE &&
+            h[HEALTH_WAIT] != NODE_WAIT_DATA)
+            return h;
+    }
+    return NULL;
+}
+
 static void
 no_leader(struct problem_text *s, const struct problem_subject *of)
 {
@@ -40,13 +56,20 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->next, "Follow 'Lost disk' in holdfast-cluster(7).");
         return;
     }
+    const uint64_t *h = waiting_health(c);
+    if (h != NULL) {
+        bytes_put_text(&s->next, explain_wait(h[HEALTH_WAIT], h[HEALTH_WAIT_PEER], &s->cause));
+        return;
+    }
     bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
                  c->voters_connected, phrase_counted(c->voters, "voting node").text, majority(c));
-    bytes_put_text(&s->next,
-                   c->voters_connected < majority(c)
-                       ? "Start the nodes that are down, or repair the network between them."
-                       : "An election takes a few seconds. If this persists, check the "
-                         "nodes' logs.");
+    bytes_put_text(
+        &s->next, c->voters_connected < majority(c)
+                      ? "Start the nodes that are down, or repair the network between them. If the "
+                        "log says 'the cluster ids differ' after a restore, stop the nodes of "
+                        "the old cluster instead."
+                      : "An election takes a few seconds. If this persists, check the "
+                        "nodes' logs.");
 }
 
 static void
@@ -108,10 +131,12 @@ node_down(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "The node is unreachable, which leaves %u of %s.", c->voters_connected,
                  phrase_counted(c->voters, "voting node").text);
     bytes_printf(&s->cause, "It is stopped or cannot connect to node %" PRIu64 ".", c->node);
+    bytes_put_text(&s->next, "Start the node or check its network.");
+    if (waiting_health(c) != NULL) /* The advice of no_leader() applies instead. */
+        return;
     if (c->voters_connected == majority(c))
         bytes_put_text(&s->cause, " The cluster will lose its quorum if another voter fails.");
-    bytes_put_text(&s->next,
-                   "Start the node or check its network. If it is permanently lost, replace it.");
+    bytes_put_text(&s->next, " If it is permanently lost, replace it.");
 }
 
 /* Appends why a node without data waits, and returns the advice to the operator. */
@@ -133,7 +158,8 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
                      peer);
         return "Start that member, or look for peer.unreachable in the waiting node's "
                "log. If that member is gone for good, see STARTING WITHOUT DATA in "
-               "holdfast-cluster(7).";
+               "holdfast-cluster(7). After a restore, you can start again on one host with "
+               "'holdfastctl setup restore FILE HOST' (docs/operations/backup.md).";
     case NODE_WAIT_MISMATCH:
         bytes_printf(out, "Node %" PRIu64 " has a different initial-cluster.", peer);
         return "Give all nodes the same value and restart them.";

@@ -382,6 +382,46 @@ START_TEST(cluster_time_that_is_ahead_takes_twice_the_skew_to_recover)
 }
 END_TEST
 
+/* Node 1 has no leader and cannot reach node 3. */
+static const struct {
+    enum problem_kind kind;
+    enum node_wait wait;
+    uint32_t voters_connected;
+    const char *words;
+    bool is_expected;
+} LEADERLESS[] = {
+    {PROBLEM_NO_LEADER, NODE_WAIT_ANSWER, 2, "node 3 has not answered", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_ANSWER, 2, "setup restore FILE HOST", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_ANSWER, 2, "An election", false},
+    {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 2, "An election", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_DATA, 1, "Start the nodes", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 1, "the cluster ids differ", true},
+    {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "replace it", false},
+    {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "will lose its quorum", false},
+    {PROBLEM_NODE_DOWN, NODE_WAIT_NONE, 2, "replace it", true},
+};
+
+START_TEST(the_advice_without_a_leader_depends_on_what_the_node_waits_for)
+{
+    const struct cluster_sample cluster = {
+        .node = 1,
+        .voters = 3,
+        .voters_connected = LEADERLESS[_i].voters_connected,
+        .node_count = 2,
+        .nodes = {
+            {.id = 3},
+            {.id = 1, .health = {[HEALTH_WAIT] = LEADERLESS[_i].wait, [HEALTH_WAIT_PEER] = 3}}}};
+    struct problem_text s;
+    problem_text_init(&s, LEADERLESS[_i].kind,
+                      &(struct problem_subject){.cluster = &cluster, .node = cluster.nodes});
+    bytes_put_slice(&s.cause, slice_of(s.next.data, s.next.size));
+    bytes_put_u8(&s.cause, 0);
+    bool is_found = strstr((const char *)s.cause.data, LEADERLESS[_i].words) != NULL;
+    ck_assert_msg(is_found == LEADERLESS[_i].is_expected, "%s", s.cause.data);
+    problem_text_fini(&s);
+}
+END_TEST
+
 Suite *
 suite_problems(void)
 {
@@ -401,6 +441,8 @@ suite_problems(void)
     tcase_add_loop_test(tc, the_advice_for_a_full_queue_depends_on_its_contents, 0,
                         ROWS(FULL_QUEUES));
     tcase_add_test(tc, cluster_time_that_is_ahead_takes_twice_the_skew_to_recover);
+    tcase_add_loop_test(tc, the_advice_without_a_leader_depends_on_what_the_node_waits_for, 0,
+                        ROWS(LEADERLESS));
     suite_add_tcase(suite, tc);
     return suite;
 }
