@@ -239,8 +239,8 @@ enum failure_kind {
       "This queue is not the dead-letter queue of any queue.")                         \
     /* Task failures */                                                                \
     X(FAILURE_NO_SOURCE_QUEUE, 613, ABSENT,                                            \
-      "Some messages were not moved, because they are not dead letters or their "      \
-      "source queue was deleted.")                                                     \
+      "Some messages were not moved, because they are not dead letters, they were "    \
+      "forwarded by a dead-letter exchange, or their source queue was deleted.")       \
     X(FAILURE_TARGET_FULL, 614, CONFLICT,                                              \
       "The target queue was full for five minutes.")                                   \
     X(FAILURE_REQUEST_SIZE, 615, REQUEST,                                              \

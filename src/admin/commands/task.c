@@ -135,8 +135,14 @@ command_put_task(struct command *command,
                      task->target != 0 ? " to " : "", task->target_name);
     if (task->kind == TASK_REDRIVE || task->kind == TASK_MOVE)
         put_outcome(text, w, task);
-    if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0))
+    if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0)) {
         dead_letters_report_left(replica_state(command->node->replica), q, w, "; ", text);
+        if (task->total == 0 && queue_forwards(q))
+            bytes_printf(text,
+                         "; the queue forwards its dead letters to a dead-letter exchange: return "
+                         "them from their destination with 'msg move --queue DESTINATION --to %s'",
+                         q->name);
+    }
     const char *waits_for = broker_task_waits_for(replica_broker(command->node->replica), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);
@@ -147,7 +153,7 @@ command_put_task(struct command *command,
         bytes_printf(text, ". %s", failure_text(task->failure));
 }
 
-/* Explains how to move the dead letters of a deleted queue if the task may have skipped some. */
+/* Explains how to move the messages without a source queue if the task may have skipped some. */
 static void
 put_orphan_hint(struct command *command, const struct queue *q, const struct queue_task *task)
 {

@@ -326,3 +326,20 @@ test("a revocation that rejects publishes is reported with commands that end it"
   await publish(ch, "events", "k", "m");
   assert.equal((await ch.purgeQueue("kept")).messageCount, 2);
 });
+
+for (const [command, hint] of [
+  ["msg move --queue dead", /failed: 0 of 1 .*forwarded by a dead-letter exchange.*--queue dead --to QUEUE/],
+  ["dlq redrive w --all", /finished: 0 of 0 .*dead-letter exchange.*--to w'/],
+])
+  test(`${command} explains how to return forwarded dead letters`, async () => {
+    const ch = await channel("/");
+    await ch.assertQueue("dead");
+    await ch.assertQueue("w", { deadLetterExchange: "", deadLetterRoutingKey: "dead" });
+    await publish(ch, "", "w", "a");
+    ch.reject(await ch.get("w"), false);
+    await until(async () => (await ch.checkQueue("dead")).messageCount === 1);
+    const { stdout, stderr } = run(...command.split(" "));
+    ok("msg", "move", "--queue", "dead", "--to", "w");
+    assert.equal(String((await ch.get("w", { noAck: true })).content), "a");
+    assert.match(stdout + stderr, hint);
+  });
