@@ -41,6 +41,29 @@ struct creation {
 };
 
 static void
+put_note(const struct creation *c, struct json_writer *w)
+{
+    const char *note = command_delay_note(c->spec.queue.settings);
+    if (note != NULL) {
+        json_put_string(w, "note", note);
+        bytes_printf(&c->command->text, "\n%s", note);
+    }
+}
+
+static void
+describe_declaration(const struct creation *c)
+{
+    struct json_writer w;
+    json_write_begin(&w, &c->command->json);
+    json_object_begin(&w, NULL);
+    json_put_bool(&w, "created", true);
+    json_put_raw(&w, "differences", slice_from_text("{}"));
+    bytes_printf(&c->command->text, "%s %s is created", command_kind_name(c->kind), c->name);
+    put_note(c, &w);
+    json_object_end(&w);
+}
+
+static void
 describe_creation(const struct creation *c)
 {
     struct command *command = c->command;
@@ -68,11 +91,7 @@ describe_creation(const struct creation *c)
         json_put_string(&w, "path", path);
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
-    const char *note = command_delay_note(c->spec.queue.settings);
-    if (note != NULL) {
-        json_put_string(&w, "note", note);
-        bytes_printf(&command->text, "\n%s", note);
-    }
+    put_note(c, &w);
     if (!caller_may_get_passwords(command)) {
         bytes_put_text(&command->text, "\nIt has no passwords, because your access is temporary.");
         json_object_end(&w);
@@ -184,8 +203,7 @@ reply(const struct creation *c, unsigned code)
     const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
     const char *name = c->name;
     if (code == 0 && c->is_declared) {
-        bytes_put_text(&command->json, "{\"created\":true,\"differences\":{}}");
-        bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind), name);
+        describe_declaration(c);
         command_reply(command);
     } else if (code == 0) {
         describe_creation(c);

@@ -349,6 +349,7 @@ test("a pause outlasts the return of a permission, and a restore does not revive
 
 test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
   assert.match((await run("queue create tardy retention-secs=600 delay-secs=900")).note, /delay-secs is not below/);
+  assert.match((await run("queue declare slow retention-secs=5 delay-secs=8")).note, /delay-secs is not below/);
   await t.refused(7, /code 221.*900 s/, "pub x --queue tardy");
   await t.json("pub x --queue tardy --delay 0");
   assert.match((await run("queue set tardy retention-secs=900")).note, /delay-secs is not below retention-secs/);
