@@ -316,6 +316,9 @@ test(
     const others = Promise.all([1, 2].map((id) => cluster.command("start", String(id))));
     await until(() => /restored from another backup/.test(logOf(3)), 30000);
     await until(() => /node 3 has not answered/.test(logOf(1)));
+    const problems = () => ctl("--socket", nodeOf(1).socket, "problems").stdout;
+    await until(() => /^critical +the cluster.*\n.*\n.*node 3 has not answered.*\n.*setup restore/.test(problems()));
+    assert.doesNotMatch(problems(), /An election|replace it/);
     await cluster.command("stop", "3");
     await third;
     rmSync(path("node3/data"), { recursive: true });
