@@ -458,7 +458,7 @@ check_lost_data(const struct install *in)
 {
     char value[PATH_MAX];
     get_config(in, "auto-init", value);
-    if (!in->is_configured || strcmp(value, "no") != 0 || has_data(in) || in->must_restore ||
+    if (!in->is_configured || strcmp(value, "yes") == 0 || has_data(in) || in->must_restore ||
         in->bundle.is_joining ||
         (setup_config_is_alone(&in->bundle) && !setup_exists(in->etc, "server.pem")))
         return CTL_DONE;

@@ -93,6 +93,8 @@ test("the first node of a cluster that has grown does not create another one aft
   assert.match(read(`${first}.log`), /no data here/);
   await nodes.get(first).exit;
   rejects(installOn(first, "alone.bundle"), /has lost its data.*setup invite/, first);
+  must(`sed -i /^auto-init/d ${config(first)}`); // The default is no.
+  rejects(installOn(first, "alone.bundle"), /has lost its data/, first);
 
   for (const host of later) start(host);
   // On a busy machine, the later members can be too late for one attempt.
