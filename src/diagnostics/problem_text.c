@@ -66,8 +66,8 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(
         &s->next, c->voters_connected < majority(c)
                       ? "Start the nodes that are down, or repair the network between them. If the "
-                        "log says 'the cluster ids differ' after a restore, stop the nodes of "
-                        "the old cluster instead."
+                        "log says 'the cluster ids differ' after a restore, start only the "
+                        "restored nodes, and stop those of the old cluster."
                       : "An election takes a few seconds. If this persists, check the "
                         "nodes' logs.");
 }

@@ -396,6 +396,7 @@ static const struct {
     {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 2, "An election", true},
     {PROBLEM_NO_LEADER, NODE_WAIT_DATA, 1, "Start the nodes", true},
     {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 1, "the cluster ids differ", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 1, "start only the restored nodes", true},
     {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "replace it", false},
     {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "will lose its quorum", false},
     {PROBLEM_NODE_DOWN, NODE_WAIT_NONE, 2, "replace it", true},
