@@ -140,7 +140,8 @@ command_put_task(struct command *command,
         if (task->total == 0 && queue_forwards(q))
             bytes_printf(text,
                          "; the queue forwards its dead letters to a dead-letter exchange: return "
-                         "them from their destination with 'msg move --queue DESTINATION --to %s'",
+                         "them from their destination with 'msg move --queue DESTINATION --to %s', "
+                         "which also moves the messages from other sources",
                          q->name);
     }
     const char *waits_for = broker_task_waits_for(replica_broker(command->node->replica), q, task);

@@ -329,7 +329,7 @@ test("a revocation that rejects publishes is reported with commands that end it"
 
 for (const [command, hint] of [
   ["msg move --queue dead", /failed: 0 of 1 .*forwarded by a dead-letter exchange.*--queue dead --to QUEUE/],
-  ["dlq redrive w --all", /finished: 0 of 0 .*dead-letter exchange.*--to w'/],
+  ["dlq redrive w --all", /finished: 0 of 0 .*dead-letter exchange.*--to w'.*other sources/],
 ])
   test(`${command} explains how to return forwarded dead letters`, async () => {
     const ch = await channel("/");
