@@ -14,9 +14,9 @@
  *   behind its topic during a burst.
  * - If all waiting messages are delayed or blocked by their keys, it may grow while it is smaller
  *   than the free reserve, so that it finds later messages to deliver.
- * - Delayed and blocked messages can use up the reserve too. Whatever the others hold, such a
- *   subscription may therefore accept more if it has nothing to deliver and its waiting messages
- *   are smaller than a fixed part of the budget.
+ * - Delayed and blocked messages can use up the reserve too. Such a subscription may therefore
+ *   accept more if it has nothing to deliver, its waiting messages are smaller than a fixed part
+ *   of the budget, and both its tenant and the node have memory to spare.
  *
  * These rules decide only when a subscription falls behind. The memory admission (broker/memory.h)
  * bounds their sum. */
@@ -33,7 +33,7 @@
 #define RESERVE_BUDGETS    4 /* The size of the reserve as a multiple of the budget. */
 /* A subscription with consumers may grow to 1/BURST_DIVISOR of the free reserve. */
 #define BURST_DIVISOR      32
-/* A subscription can always look past waiting messages of 1/LOOK_AHEAD_DIVISOR of the budget. */
+/* A subscription without a reserve looks past 1/LOOK_AHEAD_DIVISOR of the budget. */
 #define LOOK_AHEAD_DIVISOR 16
 /* A consumer that uses short polls counts as present for this long after each request. */
 #define POLLED_MS          60000
@@ -76,6 +76,19 @@ waiting_memory_bytes(const struct queue *q)
                    excess_u64(counts->memory_bytes, in_flight_bytes));
 }
 
+/* Returns how much further q may look ahead without the reserve. The tenant's share alone is no
+ * bound, because a live copy is charged to its publisher, and because each queue without an owner
+ * is a small tenant that may take the memory that publishes need. */
+static uint64_t
+look_ahead_left(const struct broker *b, const struct queue *q)
+{
+    uint64_t spare_bytes =
+        min_u64(memory_available(b, MEMORY_SPARE, q->tenant->account, q),
+                excess_u64(b->memory.budget_bytes / 4 * 3, memory_used_bytes(b)));
+    return min_u64(spare_bytes, excess_u64(b->subscription_budget_bytes / LOOK_AHEAD_DIVISOR,
+                                           waiting_memory_bytes(q)));
+}
+
 uint64_t
 subscription_budget_left(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
@@ -100,8 +113,7 @@ subscription_budget_left(const struct broker *b, const struct subscription *sub,
         return max_u64(left, budget / BURST_DIVISOR);
     if (left > 0 || !is_starved(b, q))
         return left;
-    left = max_u64(excess_u64(reserve / 4 * quarters, own),
-                   excess_u64(budget / LOOK_AHEAD_DIVISOR, waiting_memory_bytes(q)));
+    left = max_u64(excess_u64(reserve / 4 * quarters, own), look_ahead_left(b, q));
     return min_u64(left, budget / BURST_DIVISOR);
 }
 

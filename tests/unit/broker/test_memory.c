@@ -412,6 +412,35 @@ START_TEST(catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer)
 }
 END_TEST
 
+/* In iteration 0, the copies are charged to the publisher. In the others they come from the archive,
+ * and in the last one each subscription is a tenant of its own. */
+START_TEST(look_ahead_of_many_subscriptions_does_not_stop_their_publisher)
+{
+    enum { SUBSCRIPTIONS = 300 };
+    begin_with(6 * BUDGET_BYTES, RESIDENT_BYTES);
+    w->b->subscription_budget_bytes = RESIDENT_BYTES;
+    tenant_set_key(w, "OWNER", QUOTA_UNLIMITED);
+    subscribe_many(_i < 2 ? "OWNER" : NULL, SUBSCRIPTIONS, false);
+    send_delayed("FLOOD", "news", 1, 1, HOUR_SECS);
+    for (unsigned i = 0; i < SUBSCRIPTIONS; i++) {
+        ck_assert_uint_eq(lease(name_of(i).text, HOUR_SECS).lease, 0);
+        if (_i > 0)
+            broker_set_paused(w->b, news_subscription(&n, name_of(i).text), true);
+    }
+    send_to("news", 100, 1);
+    for (unsigned i = 0; i < SUBSCRIPTIONS && _i > 0; i++)
+        broker_set_paused(w->b, news_subscription(&n, name_of(i).text), false);
+    for (unsigned i = 0; i < 100; i++)
+        tick(100);
+    ck_assert_uint_gt(w->state->dedicated_bytes, 5 * RESIDENT_BYTES);
+    ck_assert_uint_eq(tenant_send(w, "FLOOD", "demo", 5 * LARGE_BYTES, NULL), 0);
+    check_quiet_key_works();
+    /* One owner also leaves some look-ahead to the others. */
+    if (_i == 1)
+        ck_assert_uint_lt(memory_used_bytes(w->b), w->b->memory.budget_bytes / 16 * 11);
+}
+END_TEST
+
 START_TEST(dead_letters_do_not_stop_a_catch_up_at_its_quota)
 {
     unsigned count = 0;
@@ -708,6 +737,7 @@ suite_memory(void)
     tcase_add_test(tc, a_failing_consumer_waits_while_no_disk_space_is_left);
     tcase_add_loop_test(tc, catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer, 0,
                         2);
+    tcase_add_loop_test(tc, look_ahead_of_many_subscriptions_does_not_stop_their_publisher, 0, 3);
     tcase_add_test(tc, a_replay_counts_the_waiting_messages_that_are_paged_out);
     tcase_add_test(tc, a_replay_does_not_overtake_a_catch_up_that_waits_for_memory);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_quota);
