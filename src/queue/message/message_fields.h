@@ -1,4 +1,5 @@
-/* Defines the immutable metadata that a message has in addition to its id.
+/* Defines the metadata that a message has in addition to its id. It is immutable, except that
+ * message_move() can shorten the delay of a copy from a topic.
  *
  * Publish requests, records, snapshots, struct message and admin replies all copy
  * struct message_fields as a unit. A new field therefore needs only three changes, all
