@@ -154,7 +154,7 @@ enforce(struct http_job *job, const struct grant *grant)
     if (job->is_revoked || job->conn == 0 || n->net == NULL || grant_is_valid(n, grant))
         return !job->is_revoked;
     struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc = (struct rpc_msg){.conn = job->conn, .kind = RPC_CLOSE, .is_revoked = true};
+    *rpc = (struct rpc_msg){.conn = job->conn, .kind = RPC_CLOSE, .end_reason = END_REVOKED};
     net_send(n->net, rpc);
     net_flush(n->net);
     job->is_revoked = true;

@@ -26,48 +26,31 @@ outbox_post(struct broker *b, struct client *c, struct rpc_msg *rpc, uint64_t re
     mail_list_add(list, &rpc->mail);
 }
 
-static void
-post_bare(struct broker *b, struct client *c, enum rpc_kind kind, uint64_t required_batch)
-{
-    struct rpc_msg *rpc = mem_calloc(1, sizeof *rpc);
-    rpc->conn = c->id;
-    rpc->kind = kind;
-    outbox_post(b, c, rpc, required_batch);
-}
-
 void
 outbox_probe(struct broker *b, struct client *c)
 {
-    post_bare(b, c, RPC_PROBE, BATCH_NONE);
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc = (struct rpc_msg){.conn = c->id, .kind = RPC_PROBE};
+    outbox_post(b, c, rpc, BATCH_NONE);
 }
 
 void
-outbox_close(struct broker *b, struct client *c, uint64_t required_batch)
-{
-    post_bare(b, c, RPC_CLOSE, required_batch);
-}
-
-void
-outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch)
+outbox_close(struct broker *b, struct client *c, enum end_reason reason, uint64_t required_batch)
 {
     struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc = (struct rpc_msg){.conn = c->id, .kind = RPC_CLOSE, .is_revoked = true};
+    *rpc = (struct rpc_msg){.conn = c->id, .kind = RPC_CLOSE, .end_reason = reason & 0xf};
     outbox_post(b, c, rpc, required_batch);
 }
 
 void
-outbox_close_fenced(struct broker *b, uint16_t origin, uint64_t conn, uint64_t required_batch)
+outbox_close_sender(struct broker *b,
+                    const struct rpc_msg *from,
+                    enum end_reason reason,
+                    uint64_t required_batch)
 {
     struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc = (struct rpc_msg){.conn = conn, .kind = RPC_CLOSE, .is_fenced = true, .origin = origin};
-    outbox_post(b, NULL, rpc, required_batch);
-}
-
-void
-outbox_close_unknown(struct broker *b, const struct rpc_msg *from, uint64_t required_batch)
-{
-    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc = (struct rpc_msg){.conn = from->conn, .kind = RPC_CLOSE, .origin = from->origin};
+    *rpc = (struct rpc_msg){
+        .conn = from->conn, .kind = RPC_CLOSE, .end_reason = reason & 0xf, .origin = from->origin};
     outbox_post(b, NULL, rpc, required_batch);
 }
 

@@ -19,13 +19,15 @@ void outbox_post(struct broker *b, struct client *c, struct rpc_msg *rpc, uint64
 /* Requests a keepalive check of the client. Its connection is closed if it does not
  * respond. */
 void outbox_probe(struct broker *b, struct client *c);
-/* Closes the client's connection after its earlier output, without an error reply. */
-void outbox_close(struct broker *b, struct client *c, uint64_t required_batch);
-/* Works like outbox_close() for a client whose credential was revoked. */
-void outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch);
-/* Closes the connection that sent the RPC message `from`. Use it when the broker has no
- * client for that connection. */
-void outbox_close_unknown(struct broker *b, const struct rpc_msg *from, uint64_t required_batch);
+/* Tells the client after its earlier output that it has ended for `reason`. */
+void
+outbox_close(struct broker *b, struct client *c, enum end_reason reason, uint64_t required_batch);
+/* Works like outbox_close() for the sender of the RPC message `from`. Use it when the broker has no
+ * client for that sender. */
+void outbox_close_sender(struct broker *b,
+                         const struct rpc_msg *from,
+                         enum end_reason reason,
+                         uint64_t required_batch);
 /* Queues a success reply to the request r, to be sent once required_batch is committed.
  * `shape` selects the fields of the reply. Takes ownership of r. */
 void reply_ok(struct broker *b,
@@ -44,9 +46,5 @@ void reply_id(struct broker *b,
  * Takes ownership of r. c may be NULL. */
 void reply_refuse(
     struct broker *b, struct client *c, struct request *r, unsigned code, uint64_t required_batch);
-
-/* Closes the connection of a client whose queue is fenced (broker/admin/fence.h). For an AMQP link,
- * this closes the whole connection, so that the client reconnects. */
-void outbox_close_fenced(struct broker *b, uint16_t origin, uint64_t conn, uint64_t required_batch);
 
 #endif

@@ -84,7 +84,8 @@ static void
 close_connection(struct gateway *g, uint64_t conn)
 {
     struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
-    *rpc = (struct rpc_msg){.conn = rpc_connection(conn), .kind = RPC_CLOSE};
+    *rpc =
+        (struct rpc_msg){.conn = rpc_connection(conn), .kind = RPC_CLOSE, .end_reason = END_LOST};
     mail_list_add(&g->out, &rpc->mail);
     g->status.closed_total++;
 }

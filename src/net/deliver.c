@@ -288,7 +288,7 @@ deliver_rpcs(struct worker *w, struct mail *mail)
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
         struct conn *c = deliver_find_conn(w, rpc->conn);
-        if (c != NULL && rpc->kind == RPC_CLOSE && !rpc->is_revoked) {
+        if (c != NULL && rpc->kind == RPC_CLOSE && rpc->end_reason != END_REVOKED) {
             /* Before the close, send as much of the backlog as the socket accepts. */
             deliver_backlog(c);
             c = deliver_find_conn(w, rpc->conn);

@@ -72,7 +72,7 @@ struct protocol {
     /* Handles a reply, delivery or other RPC message from the broker for one of the
      * connection's clients. Takes ownership of rpc. For RPC_PROBE, it writes a ping
      * that a live client must reply to, if the protocol has one. For RPC_CLOSE, it ends
-     * that client or the connection. */
+     * that client or the connection, as rpc/end_reason.h requires. */
     void (*deliver)(struct stream *s, struct rpc_msg *rpc);
     /* Runs when stream.due_ms is reached, for example to send batched output or a
      * heartbeat. May be NULL if the protocol never sets due_ms. */

@@ -423,8 +423,9 @@ code_down(struct codec *c, struct rpc_msg *rpc)
         CODE(c, ((struct drained *)complete)->code);
         CODE(c, ((struct drained *)complete)->ready_count);
     } else if (rpc->kind == RPC_CLOSE) {
-        rpc->is_revoked = code_number(c, rpc->is_revoked, 1);
-        rpc->is_fenced = code_number(c, rpc->is_fenced, 1);
+        /* A later release may have more reasons. */
+        uint64_t reason = code_number(c, rpc->end_reason, UINT8_MAX);
+        rpc->end_reason = (reason < END_REASON_COUNT ? reason : END_LOST) & 0xf;
     } else if (rpc->kind == RPC_REVOCATION) {
         struct revocation *revocation = complete;
         CODE_ID(c, revocation->id);

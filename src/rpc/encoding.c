@@ -90,4 +90,5 @@ code_login_token(struct codec *c, struct login_token *login_token)
     CODE(c, login_token->tenant);
     CODE(c, login_token->producer);
     CODE(c, login_token->producer_generation);
+    CODE(c, login_token->has_lifetime);
 }

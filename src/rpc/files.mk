@@ -13,6 +13,7 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/encode_request.c \
 	src/rpc/encode_response.c \
 	src/rpc/encoding.c src/rpc/encoding.h \
+	src/rpc/end_reason.h \
 	src/rpc/error.c src/rpc/error.h \
 	src/rpc/exchange.c src/rpc/exchange.h \
 	src/rpc/identity.c src/rpc/identity.h \

@@ -24,6 +24,7 @@
 #include "queue/record/record_fields.h"
 #include "queue/topic/envelope.h"
 #include "rpc/access.h"
+#include "rpc/end_reason.h"
 #include "rpc/error.h"
 #include "rpc/identity.h"
 #include "rpc/link_options.h"
@@ -60,7 +61,7 @@ enum rpc_kind {
     RPC_DRAINED,
     /* Checks that the client responds, and closes it otherwise. No fields. */
     RPC_PROBE,
-    /* Closes the connection without a message or close code. See rpc_msg.is_revoked. */
+    /* Ends the client for rpc_msg.end_reason. No other fields. */
     RPC_CLOSE,
     /* From a gateway to the leader: */
     RPC_REATTACH, /* See struct reattach (rpc/reattach.h). */
@@ -81,10 +82,7 @@ struct rpc_msg {
     struct list_node in_queue;
     uint64_t conn; /* The client id. */
     enum rpc_kind kind : 8;
-    /* For RPC_CLOSE, true if the client's credential no longer permits its activity. */
-    bool is_revoked : 1;
-    /* For RPC_CLOSE, true if the client's queue is fenced (broker/admin/fence.h). */
-    bool is_fenced : 1;
+    enum end_reason end_reason : 4; /* For RPC_CLOSE. */
     /* For a pending request, its gateway's score for the leaders that failed while they had the
      * request (gateway/retry_limit.c). */
     unsigned failure_score : 3;
@@ -420,6 +418,8 @@ struct login_token {
      * generation is 0 if the client has no producer. */
     uint64_t producer;
     uint64_t producer_generation;
+    /* True if the loss of its clients can delete the queue (broker/client/temporary.h). */
+    bool has_lifetime;
 };
 
 /* The queue settings that the reply to a login in extended mode reports. The reply to a consuming

@@ -323,7 +323,7 @@ evict(struct broker *b, struct leader_queue *lq)
     backlog_expiry_end(b, lq);
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        outbox_close_fenced(b, c->origin, c->id, batch_barrier(b));
+        outbox_close(b, c, END_MOVING, batch_barrier(b));
         client_gone(b, c, c->delivered);
     }
     sessions_schedule(b, lq);

@@ -249,7 +249,7 @@ delete_queue(struct broker *b, struct queue *q)
     purge_refuse(b, lq, FAILURE_NO_QUEUE);
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        outbox_close(b, c, number);
+        outbox_close(b, c, END_DELETED, number);
         c->consumer = NULL;
         client_free(b, c);
     }
@@ -534,7 +534,7 @@ broker_end_session(struct broker *b, struct slice name, uint64_t number, uint64_
     session_finish(b, consumer_of(x));
     *ret_batch = batch_open_number(b);
     if (c != NULL) {
-        outbox_close(b, c, *ret_batch);
+        outbox_close(b, c, END_OPERATOR, *ret_batch);
         client_free(b, c);
     }
     dispatch(b, leader_queue_of(q));

@@ -124,6 +124,7 @@ client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
     token->generation =
         link->name_size > 0 ? link->generation : login_generation(lq->queue, login->login->role);
     token->tenant = tenant_number(token->key, lq->queue);
+    token->has_lifetime = temporary_has_lifetime(lq->queue);
     const struct reattach_state reattach_state = {
         .login_token = *token,
         .role = login->login->role,
@@ -183,7 +184,7 @@ client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
 void
 client_revoke(struct broker *b, struct client *c)
 {
-    outbox_revoke(b, c, batch_required_for_read(b));
+    outbox_close(b, c, END_REVOKED, batch_required_for_read(b));
     if (c->consumer != NULL)
         session_revoke(b, c->consumer);
     client_free(b, c);

@@ -158,7 +158,7 @@ claim(struct broker *b, struct connection *c)
     if (holder != NULL) {
         if (!c->login->login->node.replaces_connection && !origin_is_paused(b, holder->from.origin))
             return false;
-        outbox_close_unknown(b, &holder->from, batch_required_for_read(b));
+        outbox_close_sender(b, &holder->from, END_TAKEN_OVER, batch_required_for_read(b));
         connection_free(b, holder);
     }
     tree_insert(&b->connections.by_container, &c->in_by_container);
@@ -196,12 +196,14 @@ connection_log_in(struct broker *b, struct request *login)
 }
 
 bool
-connection_reattach(struct broker *b, const struct reattach *attach)
+connection_reattach(struct broker *b, const struct reattach *attach, enum end_reason *ret_reason)
 {
     bool is_sole = attach->state.link_options & LINK_SOLE_CONNECTION;
+    *ret_reason = END_TAKEN_OVER;
     if (is_sole && find_holder(b, &attach->state.session) != NULL)
         return false;
-    /* The connection's exclusive queues have ended with the wait. */
+    /* The queues that the connection owns have ended with the wait. */
+    *ret_reason = END_LOST;
     if ((attach->state.link_options & LINK_CREATES_NODE) && !b->is_awaiting_gateways)
         return false;
     struct connection *c = connection_new(b, &attach->rpc, &attach->state.session);

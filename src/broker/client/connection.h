@@ -51,9 +51,11 @@ void connection_set_chain(struct broker *b, const struct rpc_msg *request, bool 
 void connection_log_in(struct broker *b, struct request *login);
 /* Tries a waiting registration again when its TIMER_CLIENT_ID fires. */
 void connection_retry(struct broker *b, struct connection *c);
-/* Restores a registration after a failover. Returns false if another connection has taken its
- * client id meanwhile, or if it is too late for its exclusive queues. */
-bool connection_reattach(struct broker *b, const struct reattach *attach) MUST_USE;
+/* Restores a registration after a failover. Returns false and sets *ret_reason if another
+ * connection has taken its client id meanwhile, or if it is too late for the queues that it owns. */
+bool connection_reattach(struct broker *b,
+                         const struct reattach *attach,
+                         enum end_reason *ret_reason) MUST_USE;
 /* Ends the registration that an RPC_CLOSED refers to, if there is one. */
 void connection_closed(struct broker *b, const struct rpc_msg *closed);
 /* Ends the registrations of one gateway, or of all gateways if origin is NULL. */

@@ -93,7 +93,7 @@ take_over(struct broker *b, struct leader_queue *lq, const struct rpc_msg *from)
         if (!c->is_link ||
             (c->origin == from->origin && rpc_connection(c->id) == rpc_connection(from->conn)))
             continue;
-        outbox_close(b, c, batch_required_for_read(b));
+        outbox_close(b, c, END_TAKEN_OVER, batch_required_for_read(b));
         client_gone(b, c, c->delivered);
         dispatch_soon(b, lq);
     }

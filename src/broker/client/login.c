@@ -37,7 +37,7 @@ refuse_fenced(struct broker *b, struct request *r)
         reply_refuse(b, NULL, r, FAILURE_MOVING, batch_required_for_read(b));
         return;
     }
-    outbox_close_fenced(b, r->rpc.origin, r->rpc.conn, batch_required_for_read(b));
+    outbox_close_sender(b, &r->rpc, END_MOVING, batch_required_for_read(b));
     rpc_free(&r->rpc);
 }
 
@@ -48,7 +48,7 @@ login_handle(struct broker *b, struct request *r)
     const struct queue *q = state_queue(b->state, r->login->queue);
     if (known != NULL) {
         /* This is a second login, which the network thread should have rejected. */
-        outbox_close(b, known, BATCH_NONE);
+        outbox_close(b, known, END_LOST, BATCH_NONE);
         rpc_free(&r->rpc);
         return;
     }
@@ -66,7 +66,7 @@ login_handle(struct broker *b, struct request *r)
         return;
     }
     if (q == NULL || rpc_connection(r->rpc.conn) != r->rpc.conn) {
-        outbox_close_unknown(b, &r->rpc, BATCH_NONE);
+        outbox_close_sender(b, &r->rpc, END_LOST, BATCH_NONE);
         rpc_free(&r->rpc);
         return;
     }
@@ -235,7 +235,7 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
         return;
     }
     if (c->lq->tasks >= c->lq->queue->settings[SETTING_MAX_TASKS]) {
-        outbox_close(b, c, batch_required_for_read(b));
+        outbox_close(b, c, END_LOST, batch_required_for_read(b));
         rpc_free(&r->rpc);
         client_free(b, c);
         return;

@@ -7,7 +7,9 @@
  * the list with the session's unacked messages:
  * - A message that is only in the list was deleted or dead-lettered, and the client is
  *   notified.
- * - A message that is only in the session never reached the client. */
+ * - A message that is only in the session never reached the client.
+ *
+ * A client that cannot be restored ends with END_LOST, unless the state proves another reason. */
 #include "broker/gateways.h"
 
 #include "base/mem.h"
@@ -146,23 +148,38 @@ attach_session(struct broker *b,
     dispatch_soon(b, c->lq);
 }
 
+/* Returns false and sets *ret_reason if the client cannot be restored. */
 static bool
-restore_client(struct broker *b, struct leader_queue *lq, const struct reattach *a)
+restore_client(struct broker *b, const struct reattach *a, enum end_reason *ret_reason)
 {
     const struct reattach_state *s = &a->state;
-    struct consumer *consumer = has_session(s) ? find_consumer(lq->queue, s) : NULL;
+    const struct queue *q = state_queue(b->state, s->login_token.queue);
+    if (q == NULL) {
+        /* A queue with a lifetime may have ended only because this client was lost. */
+        *ret_reason = s->login_token.has_lifetime ? END_LOST : END_DELETED;
+        return false;
+    }
+    *ret_reason = END_MOVING;
+    if (queue_is_fenced(q))
+        return false;
+    /* The previous leader may have revoked the credential and failed before the client was closed. */
+    const struct credential credential = {s->login_token.key, s->login_token.generation};
+    *ret_reason = END_REVOKED;
+    if (!authz_allow_link(b, credential, q->name, s->role, s->link_options))
+        return false;
+    struct leader_queue *lq = leader_queue_of(q);
+    struct consumer *consumer = has_session(s) ? find_consumer(q, s) : NULL;
     /* A copy-mode subscriber has missed any message that this leader broadcast before
      * the subscriber was reattached. The only way to report that is to close its
      * connection. */
     bool has_missed = s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
-    if (has_missed || (has_session(s) && consumer == NULL))
+    *ret_reason = END_LOST;
+    if (has_missed || (has_session(s) && consumer == NULL) ||
+        client_find(b, a->rpc.origin, a->rpc.conn) != NULL)
         return false;
     struct client *c = client_new(b, lq, &a->rpc, s);
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
-    /* Check the credential again. The previous leader may have revoked it and failed
-     * before the client was closed. */
-    if (!authz_allow_link(b, client_credential(c), lq->queue->name, c->role, c->link_options) ||
-        (is_listening && !events_may_listen(b, c)) ||
+    if ((is_listening && !events_may_listen(b, c)) ||
         (s->login_token.producer_generation != 0 && !producer_reattach(c, &s->login_token))) {
         client_free(b, c);
         return false;
@@ -181,32 +198,19 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
     return true;
 }
 
-static void
-reattach(struct broker *b, struct reattach *attach)
-{
-    struct rpc_msg *rpc = &attach->rpc;
-    const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
-    if (q != NULL && queue_is_fenced(q)) {
-        outbox_close_fenced(b, rpc->origin, rpc->conn, batch_required_for_read(b));
-        rpc_free(rpc);
-        return;
-    }
-    /* Only the registration of an AMQP connection has no queue. */
-    bool is_restored = attach->state.login_token.queue == 0
-                           ? connection_reattach(b, attach)
-                           : q != NULL && client_find(b, rpc->origin, rpc->conn) == NULL &&
-                                 restore_client(b, leader_queue_of(q), attach);
-    if (!is_restored)
-        outbox_close_unknown(b, rpc, batch_required_for_read(b));
-    rpc_free(rpc);
-}
-
 void
 broker_reattach(struct broker *b, struct reattach *attach)
 {
+    enum end_reason reason = END_LOST;
     work_start(b, WORK_REQUESTS, "reattach");
     work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * attach->sent_count);
-    reattach(b, attach);
+    /* Only the registration of an AMQP connection has no queue. */
+    bool is_restored = attach->state.login_token.queue == 0
+                           ? connection_reattach(b, attach, &reason)
+                           : restore_client(b, attach, &reason);
+    if (!is_restored)
+        outbox_close_sender(b, &attach->rpc, reason, batch_required_for_read(b));
+    rpc_free(&attach->rpc);
     work_stop(b);
 }
 

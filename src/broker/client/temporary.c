@@ -275,6 +275,13 @@ left_ms(struct broker *b, const struct leader_queue *lq)
 }
 
 bool
+temporary_has_lifetime(const struct queue *q)
+{
+    return q->is_transient || name_is_durable(slice_from_text(q->name)) ||
+           metadata_has(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
+}
+
+bool
 temporary_has_ended(struct broker *b, const struct leader_queue *lq)
 {
     return lq->lifetime != NULL && left_ms(b, lq) == 0;
@@ -338,8 +345,7 @@ temporary_check(struct broker *b, struct leader_queue *lq)
 void
 temporary_check_soon(struct broker *b, struct leader_queue *lq)
 {
-    if (!lq->queue->is_transient && !name_is_durable(slice_from_text(lq->queue->name)) &&
-        !metadata_has(metadata_slice(lq->queue->metadata), METADATA_EXPIRES_MS))
+    if (!temporary_has_lifetime(lq->queue))
         return;
     if (lq->lifetime == NULL) {
         lq->lifetime = mem_alloc(sizeof *lq->lifetime);

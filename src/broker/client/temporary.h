@@ -54,6 +54,8 @@ void temporary_release(struct broker *b, struct list *queues, bool is_final);
 /* Frees lq->lifetime. */
 void temporary_forget(struct leader_queue *lq);
 
+/* Returns true if the queue has a limited lifetime. */
+bool temporary_has_lifetime(const struct queue *q);
 /* Returns true if the queue has a limited lifetime that has ended. */
 bool temporary_has_ended(struct broker *b, const struct leader_queue *lq);
 /* Returns true if a deletion now would lose messages that are about to be forwarded. */

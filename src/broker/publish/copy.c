@@ -36,7 +36,7 @@ copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *p
         if (c->phase != CLIENT_OPEN)
             continue;
         if (is_far_behind(c)) {
-            outbox_close(b, c, BATCH_NONE);
+            outbox_close(b, c, END_LOST, BATCH_NONE);
             c->phase = CLIENT_ENDING;
             continue;
         }

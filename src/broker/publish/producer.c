@@ -324,7 +324,7 @@ producer_log_in(struct broker *b, struct client *c, struct request *r)
     if (previous != NULL) {
         previous->producer = NULL;
         if (previous->phase == CLIENT_OPEN)
-            outbox_close(b, previous, batch_open_number(b));
+            outbox_close(b, previous, END_TAKEN_OVER, batch_open_number(b));
         previous->phase = CLIENT_ENDING;
     }
     attach(c, p);

@@ -304,7 +304,7 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
         a->stream->is_busy = false;
 }
 
-/* Handles an RPC message from the broker that is neither a reply nor a delivery. */
+/* Handles an RPC message from the broker that is not a reply, a delivery or a close. */
 static void
 on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
 {
@@ -312,13 +312,64 @@ on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rp
         amqp_drained(a, link, CONTAINER_OF(rpc, struct drained, rpc));
     else if (rpc->kind == RPC_REVOCATION)
         amqp_revoke(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
-    else if (rpc->kind == RPC_CLOSE && rpc->is_revoked)
-        amqp_link_fail(a, link, amqp_link_denial(link));
-    else if (rpc->kind == RPC_CLOSE && !link->is_closing)
-        amqp_link_fail(a, link,
-                       AMQP_ERROR_OF("link:detach-forced",
-                                     "The queue was deleted, or an operator has ended this link."));
     amqp_account(a);
+}
+
+/* Closes the connection so that the client reconnects and sends its unsettled messages again. A
+ * client would treat a rejected message or a detached link as a permanent failure. */
+static void
+force_reconnect(struct amqp *a, const char *text)
+{
+    amqp_close_for_node(a, ENDING_SILENT, AMQP_ERROR_OF("connection:forced", text));
+}
+
+/* Maps the reason for which the cluster has ended a link. */
+static void
+end_link(struct amqp *a, struct amqp_link *link, enum end_reason reason)
+{
+    struct amqp_error error = AMQP_NO_ERROR;
+    switch (reason) {
+    case END_LOST:
+    case END_REASON_COUNT:
+        force_reconnect(a, AMQP_LOST_TEXT);
+        return;
+    case END_MOVING:
+        force_reconnect(a, failure_text(FAILURE_MOVING));
+        return;
+    case END_DELETED:
+        error = AMQP_ERROR_OF("link:detach-forced", "The queue was deleted.");
+        break;
+    case END_OPERATOR:
+        error = AMQP_ERROR_OF("link:detach-forced", "An operator has ended this link.");
+        break;
+    case END_REVOKED:
+        error = amqp_link_denial(link);
+        break;
+    case END_TAKEN_OVER:
+        error = AMQP_ERROR_OF("link:stolen", "Another connection has attached to this subscriber.");
+        break;
+    }
+    if (!amqp_link_has_failed(link))
+        amqp_link_fail(a, link, error);
+    amqp_account(a);
+}
+
+/* Handles RPC_CLOSE. link is NULL if rpc is for the connection itself, or for a link that is gone. */
+static void
+on_close(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
+{
+    uint32_t client = rpc_client(rpc->conn);
+    if (link != NULL) {
+        /* A link that deletes its queue when it closes causes its own end. */
+        if (!link->is_closing || (rpc->end_reason != END_DELETED && link->pending_requests > 0))
+            end_link(a, link, rpc->end_reason);
+    } else if (client == AMQP_REGISTRATION_CLIENT && rpc->end_reason == END_TAKEN_OVER) {
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("resource-locked",
+                                 "Another connection has taken over this container id."));
+    } else if (client == AMQP_REGISTRATION_CLIENT || client == 0) {
+        force_reconnect(a, AMQP_LOST_TEXT);
+    }
 }
 
 /* Returns the client id of the link to which rpc belongs. */
@@ -332,16 +383,6 @@ client_of(const struct rpc_msg *rpc)
     return origin.client;
 }
 
-/* Returns true if rpc closes a link or rejects a request because the queue is being
- * moved or imported (broker/admin/fence.h). */
-static bool
-is_for_fenced_queue(const struct rpc_msg *rpc)
-{
-    if (rpc->kind <= RPC_REFUSED)
-        return CONTAINER_OF(rpc, const struct request, rpc)->reply.code == FAILURE_MOVING;
-    return rpc->kind == RPC_CLOSE && rpc->is_fenced;
-}
-
 /* Routes an RPC message to its link. RPC_PROBE is ignored, because AMQP has no ping
  * that all clients reply to. */
 static void
@@ -352,12 +393,11 @@ deliver(struct stream *s, struct rpc_msg *rpc)
     struct amqp_link *link =
         entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp_link, in_connection);
     bool is_attached = link != NULL && !amqp_link_has_failed(link);
-    if (is_for_fenced_queue(rpc)) {
-        /* Close the whole connection, because a client treats a rejected message or a
-         * detached link as a permanent failure. After connection:forced, the client
-         * reconnects and sends its unsettled messages again. */
-        amqp_close_for_node(a, ENDING_SILENT,
-                            AMQP_ERROR_OF("connection:forced", failure_text(FAILURE_MOVING)));
+    if (rpc->kind == RPC_CLOSE) {
+        on_close(a, link, rpc);
+    } else if (rpc->kind <= RPC_REFUSED &&
+               CONTAINER_OF(rpc, const struct request, rpc)->reply.code == FAILURE_MOVING) {
+        force_reconnect(a, failure_text(FAILURE_MOVING));
     } else if (is_attached && rpc->kind == RPC_DELIVERY) {
         amqp_deliver(a, link, CONTAINER_OF(rpc, struct delivery, rpc));
         rpc = NULL;
@@ -367,10 +407,6 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         on_broker_event(a, link, rpc);
     } else if (rpc_client(rpc->conn) == AMQP_REGISTRATION_CLIENT) {
         amqp_on_registration(a, rpc);
-    } else if (rpc->kind == RPC_CLOSE && rpc_client(rpc->conn) == 0) {
-        /* Close silently, because the broker's replies to the pending requests will
-         * never arrive. */
-        s->ending = ENDING_SILENT;
     }
     if (link != NULL && link->session == &a->held) {
         amqp_link_free_if_unused(a, link);
@@ -445,8 +481,7 @@ end(struct stream *s, enum close_reason reason)
     struct amqp *a = s->state;
     switch (reason) {
     case CLOSE_REASON_STOPPING:
-        amqp_close_for_node(a, ENDING_SILENT,
-                            AMQP_ERROR_OF("connection:forced", AMQP_STOPPING_TEXT));
+        force_reconnect(a, AMQP_STOPPING_TEXT);
         break;
     case CLOSE_REASON_TOO_SLOW:
         amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("resource-limit-exceeded", AMQP_TOO_SLOW_TEXT));

@@ -96,10 +96,6 @@ amqp_accept_open(struct amqp *a, struct slice container_id, const struct amqp_va
 void
 amqp_on_registration(struct amqp *a, const struct rpc_msg *rpc)
 {
-    if (rpc->kind == RPC_CLOSE)
-        amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("resource-locked",
-                                 "Another connection has taken over this container id."));
     if (rpc->kind != RPC_LOGIN)
         return;
     unsigned code = CONTAINER_OF(rpc, const struct request, rpc)->reply.code;

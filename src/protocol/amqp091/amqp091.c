@@ -244,8 +244,7 @@ on_link_rpc(struct amqp091_client *c, struct rpc_msg *rpc)
 {
     const struct request *r =
         rpc->kind <= RPC_REFUSED ? CONTAINER_OF(rpc, struct request, rpc) : NULL;
-    if (r != NULL ? r->reply.code == FAILURE_MOVING : rpc->kind == RPC_CLOSE && rpc->is_fenced) {
-        /* Clients recover from a closed connection, but not from a cancelled consumer. */
+    if (r != NULL && r->reply.code == FAILURE_MOVING) {
         amqp091_close_for_node(c->channel->connection, failure_text(FAILURE_MOVING));
         rpc_free(rpc);
         return;
@@ -274,8 +273,7 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         amqp091_call_replied(amqp091_channel_find(a, index), rpc);
     } else if (rpc->kind == RPC_CLOSE &&
                (index <= AMQP091_CHANNEL_MAX || index == AMQP091_REGISTRATION)) {
-        amqp091_close_for_node(
-            a, "This node has lost the connection's state at the leader. Reconnect.");
+        amqp091_close_for_node(a, AMQP_LOST_TEXT);
     }
     rpc_free(rpc);
     report(a);

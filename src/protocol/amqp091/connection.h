@@ -72,9 +72,6 @@ void amqp091_discard_uncommitted(struct amqp091_channel *ch);
 
 /* Sends a method on channel 0. */
 void amqp091_send_connection(struct amqp091 *a, const struct amqp091_method *m);
-/* Closes the connection for a reason that is not the client's fault, with a static text. The client
- * is expected to reconnect. */
-void amqp091_close_for_node(struct amqp091 *a, const char *text);
 /* Updates the connection's entry in "client list". */
 void amqp091_describe(const struct amqp091 *a);
 /* Sends a transaction and takes ownership of it. t is NULL if memory is exhausted. */

@@ -36,6 +36,7 @@ struct amqp091_link {
     bool is_for_gets;
     bool is_presettled;
     bool has_ended;       /* True if the broker no longer has the link. */
+    bool is_deleted;      /* True if it has ended because its queue was deleted. */
     bool has_timed_out;   /* True if the ack timeout has requeued one of its messages. */
     bool no_wait;         /* From the latest basic.consume or basic.cancel. */
     uint64_t received;    /* The number of deliveries from the broker. */
@@ -89,7 +90,7 @@ bool amqp091_unsettled_add(struct amqp091_link *link, const struct delivery *d) 
  * deliveries, so their memory is charged to the connection. */
 void amqp091_link_set_revoked(struct amqp091_link *link, uint32_t count);
 /* Adds a settlement to the link's batch, which counts as a pending request of the channel. Does
- * nothing if the link has ended. */
+ * nothing if the link's queue was deleted. */
 void amqp091_link_settle(struct amqp091_link *link, const struct uuid *id, enum outcome outcome);
 /* Sends the link's batch of settlements, if it has one. */
 void amqp091_link_flush(struct amqp091_link *link);

@@ -7,6 +7,7 @@
 
 #include "base/minmax.h"
 #include "protocol/amqp091/message.h"
+#include "rpc/client_batch.h"
 
 /* --- To the client --- */
 
@@ -191,18 +192,20 @@ on_drained(struct amqp091_link *link, const struct drained *drained)
     }
 }
 
-/* Handles the deletion of the link's queue, or the end of the link by an operator or a revocation.
- * The link's delivery tags stay valid. */
+/* Ends the link on an active channel. Its delivery tags stay valid. */
 static void
-on_close(struct amqp091_link *link, bool is_revoked)
+end_link(struct amqp091_link *link, enum end_reason reason)
 {
     struct amqp091_channel *ch = link->client.channel;
     link->has_ended = true;
+    link->is_deleted = reason == END_DELETED;
     amqp091_link_set_revoked(link, UINT32_MAX);
     set_released_bytes(link, link->waiting_bytes);
-    if (!link->is_presettled && !link->is_for_gets)
-        requeue_waiting(link);
-    if (is_revoked && (link->phase != AMQP091_LINK_IDLE || link->unsettled > 0)) {
+    while (!link->is_presettled && !link->is_for_gets && !list_is_empty(&link->waiting))
+        amqp091_link_drop_first(link);
+    if (list_is_linked(&link->in_ready))
+        queue_turn(link);
+    if (reason == END_REVOKED && (link->phase != AMQP091_LINK_IDLE || link->unsettled > 0)) {
         amqp091_refuse(ch, FAILURE_DENIED, "queue", link->queue);
     } else if (link->phase == AMQP091_LINK_CONSUMING) {
         link->phase = AMQP091_LINK_DROPPED;
@@ -217,7 +220,49 @@ on_close(struct amqp091_link *link, bool is_revoked)
     }
 }
 
-/* A rejected settlement or credit needs no action, because its delivery or link has ended. */
+/* Maps the reason for which the cluster has ended a link. Even a closing channel must not confirm its
+ * close if the cluster has lost the link, because its last acks may have been lost too. */
+static void
+on_close(struct amqp091_link *link, enum end_reason reason)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    switch (reason) {
+    case END_LOST:
+    case END_TAKEN_OVER:
+    case END_REASON_COUNT:
+        amqp091_close_for_node(ch->connection, AMQP_LOST_TEXT);
+        return;
+    case END_MOVING:
+        amqp091_close_for_node(ch->connection, failure_text(FAILURE_MOVING));
+        return;
+    case END_DELETED:
+    case END_OPERATOR:
+    case END_REVOKED:
+        break;
+    }
+    if (ch->phase != AMQP091_CHANNEL_ACTIVE)
+        return;
+    end_link(link, reason);
+    amqp091_link_update(link);
+}
+
+/* The broker rejects a whole batch only if the link has ended. Its messages are then deleted or
+ * requeued, and in the second case the client must learn that its ack or reject had no effect. */
+static void
+on_settled(struct amqp091_link *link, const struct request *r)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    if (r->reply.code == 0 || link->is_deleted ||
+        (r->batch->outcome != OUTCOME_ACK && r->batch->outcome != OUTCOME_REJECT))
+        return;
+    ch->method_id = r->batch->outcome == OUTCOME_ACK ? AMQP091_BASIC_ACK : AMQP091_BASIC_REJECT;
+    amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                 "a settled message of queue '%.*s' in vhost '%s' was already requeued, because "
+                 "an operator has ended its consumer",
+                 AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
+}
+
+/* Rejected credit needs no action, because its link has ended. */
 static void
 on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
 {
@@ -233,8 +278,8 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
         link->has_timed_out |= ((const struct revocation *)complete)->cause == REVOKED_TIMED_OUT;
         amqp091_link_set_revoked(link, link->revoked + 1);
         set_released_bytes(link, link->waiting_bytes);
-    } else if (rpc->kind == RPC_CLOSE) {
-        on_close(link, rpc->is_revoked);
+    } else if (rpc->kind == RPC_BATCH) {
+        on_settled(link, complete);
     }
     amqp091_link_update(link);
 }
@@ -243,7 +288,10 @@ void
 amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc)
 {
     struct amqp091_link *link = CONTAINER_OF(c, struct amqp091_link, client);
-    if (c->channel->phase != AMQP091_CHANNEL_ACTIVE) {
+    if (rpc->kind == RPC_CLOSE) {
+        on_close(link, rpc->end_reason);
+        rpc_free(rpc);
+    } else if (c->channel->phase != AMQP091_CHANNEL_ACTIVE) {
         rpc_free(rpc);
     } else if (rpc->kind == RPC_DELIVERY) {
         rpc->seq = (uint32_t)++link->received;

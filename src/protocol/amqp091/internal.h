@@ -226,6 +226,9 @@ void amqp091_close(struct amqp091 *a,
                    enum amqp091_code code,
                    const char *format,
                    ...) PRINTF_LIKE(4, 5);
+/* Closes the connection for a reason that is not the client's fault, with a static text. The client
+ * is expected to reconnect. */
+void amqp091_close_for_node(struct amqp091 *a, const char *text);
 
 /* Replaces an empty queue name with the channel's last declared queue. If there is none, fails the
  * channel and returns false. */

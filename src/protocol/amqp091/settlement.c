@@ -58,7 +58,7 @@ amqp091_link_settle(struct amqp091_link *link, const struct uuid *id, enum outco
 {
     struct amqp091_channel *ch = link->client.channel;
     struct request *r = link->settlements;
-    if (link->has_ended)
+    if (link->is_deleted)
         return;
     if (r == NULL || r->batch->outcome != outcome || r->batch->count == CLIENT_BATCH_ENTRIES) {
         amqp091_link_flush(link);

@@ -658,8 +658,8 @@ http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
             c->framing.keeps_alive = false;
         reply_now(c, &x, io);
     } else if (rpc->kind == RPC_CLOSE) {
-        c->is_revoked = c->is_revoked || rpc->is_revoked;
-        http_conn_end(c, rpc->is_revoked ? 403 : 503, io);
+        c->is_revoked = c->is_revoked || rpc->end_reason == END_REVOKED;
+        http_conn_end(c, rpc->end_reason == END_REVOKED ? 403 : 503, io);
     }
     rpc_free(rpc);
 }

@@ -354,8 +354,8 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
     case RPC_PROBE:
         websocket_put(s, WS_PING, slice_of(NULL, 0));
         break;
-    case RPC_CLOSE:
-        s->is_revoked = rpc->is_revoked;
+    case RPC_CLOSE: /* The connection has only this client, so every reason closes it. */
+        s->is_revoked = rpc->end_reason == END_REVOKED;
         s->ending = ENDING_SILENT;
         break;
     case RPC_ADMIN_REQUEST:

@@ -205,7 +205,7 @@ test("a durable subscriber with another selector or topic replaces the old one",
     await publish(connection, topic(address), "new");
     assert.deepEqual(await drained(subscriber), ["new"]);
   }
-  assert.match(await old.ended(), /detach-forced/);
+  assert.match(await old.ended(), /amqp:link:stolen/);
   assert.equal(queueNames().filter((name) => name.startsWith("_amqp.durable.changing.")).length, 1);
 });
 

@@ -64,9 +64,12 @@ __wrap_temporary_release(struct broker *b, struct list *queues, bool is_final)
 }
 
 bool
-__wrap_connection_reattach(struct broker *b, const struct reattach *attach)
+__wrap_connection_reattach(struct broker *b,
+                           const struct reattach *attach,
+                           enum end_reason *ret_reason)
 {
-    return mutant_breaks(BROKEN_EXCLUSIVE_LOST) || __real_connection_reattach(b, attach);
+    return mutant_breaks(BROKEN_EXCLUSIVE_LOST) ||
+           __real_connection_reattach(b, attach, ret_reason);
 }
 
 uint64_t

@@ -75,6 +75,8 @@ record_output(struct bytes *reported, const struct rpc_msg *rpc)
         describe_message(text, sizeof text, d->body, d->fields.body_size);
         rig.delivered = d->id;
     } else if (!rpc_is_request(rpc->kind)) {
+        if (rpc->kind == RPC_CLOSE)
+            rig.end_reason = rpc->end_reason;
         (void)snprintf(text, sizeof text, "%s", names[rpc->kind]);
     } else if (r->reply.code != 0) {
         (void)snprintf(text, sizeof text, "refused");

@@ -23,7 +23,8 @@ struct rig {
     struct uuid delivered; /* The id of the last delivered message. */
     /* The lease number of that message, if an API request received it. */
     uint32_t lease;
-    bool has_backlog; /* The hint in the reply to that request. */
+    enum end_reason end_reason; /* From the latest RPC_CLOSE. */
+    bool has_backlog;           /* The hint in the reply to that request. */
 };
 
 /* Starts the replicas, elects OLD and creates the queue. */

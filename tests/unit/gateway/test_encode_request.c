@@ -392,24 +392,26 @@ END_TEST
 
 START_TEST(a_reattach_round_trips)
 {
-    static const struct reattach_state sample = {{1, 2, 3, UINT64_MAX, 5, 6},
-                                                 ROLE_ADMIN,
-                                                 QUEUE_COPY,
-                                                 true,
-                                                 true,
-                                                 true,
-                                                 9,
-                                                 true,
-                                                 true,
-                                                 30,
-                                                 2,
-                                                 ID(5),
-                                                 {3, 4, 5, true},
-                                                 {{9, 8}},
-                                                 50,
-                                                 6,
-                                                 7,
-                                                 8};
+    static const struct reattach_state sample = {
+        .login_token = {1, 2, 3, UINT64_MAX, 5, 6, true},
+        .role = ROLE_ADMIN,
+        .type = QUEUE_COPY,
+        .is_link = true,
+        .is_presettled = true,
+        .is_unresponsive = true,
+        .link_options = 9,
+        .consumer_kind = CONSUMER_WEBSOCKET_EXTENDED,
+        .is_listening = true,
+        .push_secs = 30,
+        .last_event = 2,
+        .session = ID(5),
+        .credit = {3, 4, 5, true},
+        .browsed = {{9, 8}},
+        .delivered = 50,
+        .charged_bytes = 6,
+        .frames_sent = 7,
+        .bytes_sent = 8,
+    };
     size_t size = sizeof(struct reattach) + 2 * sizeof(struct sent_message);
     struct reattach *a = mem_calloc(1, size);
     a->rpc.conn = CONN;

@@ -2,6 +2,8 @@
  * outcomes and memory limits. */
 #include "tests/unit/protocol/amqp/client.h"
 
+#include "broker/internal.h"
+#include "broker/outbox.h"
 #include "protocol/amqp/internal.h"
 #include "queue/message/message_history.h"
 #include "tests/unit/protocol/amqp/notation.h"
@@ -37,6 +39,23 @@ setup(void)
     EXPECT("ATTACH('r' 0 no 0 0 SOURCE('queues/demo' 0 _ 0 no _ #move# _ _ _ _) _ _ _ "
            "0 _ _)");
 }
+
+START_TEST(an_end_that_nobody_has_asked_for_closes_the_connection)
+{
+    static const char *const expected[END_REASON_COUNT] = {
+        [END_LOST] = "CLOSE(amqp:connection:forced)",
+        [END_MOVING] = "CLOSE(amqp:connection:forced)",
+        [END_DELETED] = "DETACH(0 yes amqp:link:detach-forced)",
+        [END_OPERATOR] = "DETACH(0 yes amqp:link:detach-forced)",
+        [END_REVOKED] = "DETACH(0 yes amqp:unauthorized-access)",
+        [END_TAKEN_OVER] = "DETACH(0 yes amqp:link:stolen)",
+    };
+    struct list_node *first = list_first(&leader_queue_of(world_queue(&rig.world))->clients);
+    outbox_close(rig.world.b, CONTAINER_OF(first, struct client, in_leader_queue),
+                 (enum end_reason)_i, BATCH_NONE);
+    EXPECT(expected[_i]);
+}
+END_TEST
 
 START_TEST(all_sections_arrive_as_they_were_sent)
 {
@@ -358,6 +377,8 @@ suite_consumer(void)
     tcase_add_test(tc, short_lived_links_do_not_starve_a_long_lived_link);
     tcase_add_test(tc, toggling_credit_without_reading_does_not_accumulate_state);
     tcase_add_test(tc, large_conversion_waits_for_memory);
+    tcase_add_loop_test(tc, an_end_that_nobody_has_asked_for_closes_the_connection, 0,
+                        END_REASON_COUNT);
     suite_add_tcase(suite, tc);
     return suite;
 }
