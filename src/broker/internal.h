@@ -295,6 +295,7 @@ struct client {
     uint64_t id;
     uint16_t origin;
     bool has_published_volatile; /* True once it has published a durability-0 message. */
+    bool has_lost_delivery;      /* See reattach_state.has_lost_delivery. */
     /* The offset in buffered_replies of the first reply that the client's gateway may
      * not have received yet. The bytes before it are obsolete. */
     uint32_t buffered_from;

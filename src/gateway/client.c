@@ -522,7 +522,9 @@ record_push(struct gateway_client *client, const struct rpc_msg *rpc)
         else if (d->has_id && !d->is_presettled)
             add_sent(client, &d->id);
     } else if (rpc->kind == RPC_REVOCATION && client->sent != NULL) {
-        remove_sent(client, &((const struct revocation *)complete)->id);
+        const struct revocation *revocation = complete;
+        remove_sent(client, &revocation->id);
+        s->has_lost_delivery |= revocation->cause != REVOKED_DELETED;
     } else if (rpc->kind == RPC_DRAINED) {
         s->credit = (struct credit_fields){0};
     } else if (rpc->kind == RPC_PUSH && ((const struct push *)complete)->event.size > 0) {

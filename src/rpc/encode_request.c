@@ -248,7 +248,7 @@ code_transaction(struct codec *c, struct transaction *t)
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         CODE_UP_TO(c, t->settlements[i].client, RPC_CLIENTS - 1);
         code_settle(c, &t->settlements[i].settle);
-        CODE(c, t->settlements[i].settle.may_have_ended);
+        CODE(c, t->settlements[i].settle.may_be_deleted);
     }
 }
 
@@ -430,6 +430,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->frames_sent);
     CODE(c, s->bytes_sent);
     CODE(c, s->is_unresponsive);
+    CODE(c, s->has_lost_delivery);
     CODE_ID(c, s->browsed);
     code_identity(c, &a->identity);
     code_blob(c, &a->selector);

@@ -42,7 +42,9 @@ struct reattach_state {
     enum queue_type type;
     bool is_link;
     bool is_presettled;
-    bool is_unresponsive;  /* See signal.is_unresponsive. */
+    bool is_unresponsive; /* See signal.is_unresponsive. */
+    /* True once the consumer has had a revocation with a cause other than REVOKED_DELETED. */
+    bool has_lost_delivery;
     uint16_t link_options; /* See link_fields.options. */
     enum consumer_kind consumer_kind;
     bool is_listening;  /* True if the client is subscribed to notifications. */

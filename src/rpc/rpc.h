@@ -254,8 +254,9 @@ struct settle_fields {
     bool has_retry;
     /* If set, the message is not delivered to this AMQP link again. */
     bool is_undeliverable_here;
-    /* If set, a transaction skips this settlement if the message no longer exists. */
-    bool may_have_ended;
+    /* If set, a transaction skips this settlement if the message was certainly deleted while this
+     * consumer had it. */
+    bool may_be_deleted;
     enum outcome outcome;
     uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */

@@ -61,8 +61,7 @@ struct transaction_send {
 
 struct transaction_settlement {
     /* The consumer that received the delivery, as its index among the connection's clients
-     * (rpc_client()). That consumer must stay logged in at the broker until the transaction's reply
-     * arrives. */
+     * (rpc_client()). The transaction fails if that consumer has ended. */
     uint32_t client;
     struct settle_fields settle; /* The transaction owns the reference settle.reason. */
 };

@@ -72,6 +72,7 @@ admin_notify(struct broker *b,
     notification->rpc.kind = RPC_REVOCATION;
     notification->id = *id;
     notification->cause = cause;
+    c->has_lost_delivery |= cause != REVOKED_DELETED;
     outbox_post(b, c, &notification->rpc, required_batch);
 }
 

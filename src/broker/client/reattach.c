@@ -65,13 +65,17 @@ may_have_message(const struct queue *q, const struct uuid *id)
  * received, is no longer in flight to it. The reported cause is inferred from where the
  * message is now. If it still exists, it has either timed out or been dead-lettered,
  * and may have been redriven since. This function cannot read the disk, so it assumes
- * that the message exists if it may be paged out. */
+ * that the message exists if it may be paged out.
+ *
+ * Another consumer may have processed a message that no longer exists. A link is therefore never
+ * told that it was deleted, which would let its transaction commit without the message. */
 static void
 send_revocation(struct broker *b, struct client *c, const struct uuid *id)
 {
     const struct queue *q = c->lq->queue;
     const struct queue *target = queue_dead_target(b->state, q);
-    bool is_moved = may_have_message(q, id) || (target != NULL && may_have_message(target, id));
+    bool is_moved =
+        c->is_link || may_have_message(q, id) || (target != NULL && may_have_message(target, id));
     enum revocation_cause cause = is_moved ? REVOKED_MOVED : REVOKED_DELETED;
     const struct message *m = queue_message(q, id);
     if (q->settings[SETTING_ACK_TIMEOUT_SECS] > 0 && may_have_message(q, id) &&

@@ -109,6 +109,15 @@ has_repetition(uintptr_t *addresses, uint32_t count)
     return false;
 }
 
+/* Returns true if a message that is no longer in flight to c was certainly deleted while c had it. c
+ * may be NULL. If c has ended or has lost any delivery in another way, a second consumer may have
+ * processed the message. */
+static bool
+was_deleted(const struct client *c, const struct uuid *id)
+{
+    return c != NULL && !c->has_lost_delivery && queue_message(c->lq->queue, id) == NULL;
+}
+
 /* Checks that each settlement refers to a different delivery that is still in flight. Returns 0 or
  * an error code. */
 static unsigned
@@ -124,9 +133,7 @@ check_settlements(struct commit *x)
         const struct settle_fields *settle = &x->t->settlements[i].settle;
         const struct client *c = consumer_client(x, i);
         const struct message *m = c == NULL ? NULL : settle_find_delivery(c, settle);
-        /* A message that still exists would be processed a second time. */
-        if (m == NULL && settle->may_have_ended &&
-            (c == NULL || queue_message(c->lq->queue, &settle->id) == NULL))
+        if (m == NULL && settle->may_be_deleted && was_deleted(c, &settle->id))
             continue;
         code = m == NULL ? FAILURE_DELIVERY_ENDED : settle_check_outcome(c, m, settle);
         x->is_sync = x->is_sync || (m != NULL && m->fields.durability == 2);

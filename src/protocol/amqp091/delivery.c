@@ -275,7 +275,6 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DRAINED && link->phase == AMQP091_LINK_GETTING) {
         on_drained(link, complete);
     } else if (rpc->kind == RPC_REVOCATION) {
-        link->has_timed_out |= ((const struct revocation *)complete)->cause == REVOKED_TIMED_OUT;
         amqp091_link_set_revoked(link, link->revoked + 1);
         set_released_bytes(link, link->waiting_bytes);
     } else if (rpc->kind == RPC_BATCH) {

@@ -284,10 +284,11 @@ amqp091_consumers_prepare(struct amqp091_channel *ch, struct transaction *t)
     unsigned code = 0;
     for (size_t i = 0; code == 0 && (d = deferred_at(cs, i)) != NULL; i++) {
         const struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
-        /* After a timeout, another consumer may have processed the message. */
+        if (u->link->is_deleted)
+            continue;
         const struct settle_fields settle = {.id = u->id,
                                              .has_id = true,
-                                             .may_have_ended = !u->link->has_timed_out,
+                                             .may_be_deleted = true,
                                              .outcome = (enum outcome)u->outcome,
                                              .delivery_seq = u->delivery_seq};
         code =

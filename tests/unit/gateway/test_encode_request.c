@@ -399,6 +399,7 @@ START_TEST(a_reattach_round_trips)
         .is_link = true,
         .is_presettled = true,
         .is_unresponsive = true,
+        .has_lost_delivery = true,
         .link_options = 9,
         .consumer_kind = CONSUMER_WEBSOCKET_EXTENDED,
         .is_listening = true,

@@ -266,19 +266,18 @@ START_TEST(only_the_oldest_consumer_is_active_under_every_leader)
 }
 END_TEST
 
-START_TEST(a_transaction_skips_the_deliveries_that_may_have_ended)
+START_TEST(a_transaction_never_skips_the_ack_of_a_missing_consumer)
 {
     attach(1, 0, 1);
     ck_assert_str_eq(output(), "1:0");
     struct transaction *t = transaction_new();
     t->credential.key = KEY_ANONYMOUS;
-    struct settle_fields ack = {.has_id = true, .may_have_ended = true, .outcome = OUTCOME_ACK};
-    ck_assert_uint_eq(transaction_add_settlement(t, 1, &ack), 0);
+    struct settle_fields ack = {.has_id = true, .may_be_deleted = true, .outcome = OUTCOME_ACK};
+    ck_assert_uint_eq(transaction_add_settlement(t, _i ? 2 : 1, &ack), 0);
     ack.id = ids[0];
-    ck_assert_uint_eq(transaction_add_settlement(t, 2, &ack), 0);
     ck_assert_uint_eq(transaction_add_settlement(t, 1, &ack), 0);
     world_send(&w, transaction_request_new(t, 9, slice_of(NULL, 0)));
-    ck_assert_str_eq(output(), "1:1");
+    ck_assert_str_eq(output(), _i ? "error617" : "1:1");
 }
 END_TEST
 
@@ -296,7 +295,7 @@ suite_standby(void)
     tcase_add_test(tc, an_exclusive_consumer_conflicts_only_with_consumers);
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
-    tcase_add_test(tc, a_transaction_skips_the_deliveries_that_may_have_ended);
+    tcase_add_loop_test(tc, a_transaction_never_skips_the_ack_of_a_missing_consumer, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,6 +1,8 @@
 /* Tests the consumers, gets and settlements of AMQP 0-9-1 against a real broker. */
+#include "broker/admin/admin.h"
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
+#include "broker/outbox.h"
 #include "protocol/amqp091/internal.h"
 #include "tests/unit/protocol/amqp091/rig.h"
 #include "tests/unit/protocol/amqp091/suites.h"
@@ -56,6 +58,95 @@ delete_demo(void)
     uint64_t batch;
     ck_assert_int_eq(broker_delete_queue(r->world.b, LITERAL("demo"), &batch), ST_OK);
 }
+
+static struct client *
+first_client(void)
+{
+    return CONTAINER_OF(list_first(&leader_queue_of(world_queue(&r->world))->clients),
+                        struct client, in_leader_queue);
+}
+
+static void
+end_consumer(void)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_end_session(r->world.b, LITERAL("demo"),
+                                        first_client()->consumer->session->number, &batch),
+                     ST_OK);
+}
+
+START_TEST(only_a_deletion_or_an_operator_cancels_a_consumer)
+{
+    static const char *const expected[END_REASON_COUNT] = {
+        [END_LOST] = "0:connection.close(320)", [END_MOVING] = "0:connection.close(320)",
+        [END_DELETED] = "1:basic.cancel",       [END_OPERATOR] = "1:basic.cancel",
+        [END_REVOKED] = "1:channel.close(403)", [END_TAKEN_OVER] = "0:connection.close(320)",
+    };
+    consume_both();
+    outbox_close(r->world.b, first_client(), (enum end_reason)_i, BATCH_NONE);
+    EXPECT(expected[_i]);
+}
+END_TEST
+
+START_TEST(a_close_is_not_confirmed_if_its_acks_were_lost)
+{
+    consume_both();
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    SEND(r, 1, CHANNEL_CLOSE);
+    (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
+    outbox_close(r->world.b, first_client(), END_LOST, BATCH_NONE);
+    EXPECT("0:connection.close(320)");
+}
+END_TEST
+
+/* In the second case, the ack is already on its way when the consumer ends. */
+START_TEST(an_ack_fails_after_an_operator_has_ended_its_consumer)
+{
+    consume_both();
+    end_consumer();
+    if (_i == 0) {
+        SEND(r, 1, BASIC_REJECT, .delivery_tag = 2, .requeue = true);
+        EXPECT("1:basic.cancel");
+    }
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
+    (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
+    ck_assert_ptr_nonnull(strstr(rig091_output(r), "1:channel.close(406)"));
+    ck_assert_uint_eq(world_queue(&r->world)->counts.messages, 2);
+}
+END_TEST
+
+/* In the second case, another consumer has already processed the message. */
+START_TEST(a_commit_fails_after_an_operator_has_ended_its_consumer)
+{
+    consume_both();
+    SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    rig091_publish(r, 1, "", "demo", "c");
+    EXPECT("1:tx.select-ok");
+    end_consumer();
+    if (_i)
+        SEND(r, 2, BASIC_CONSUME, DEMO, .no_ack = true);
+    (void)rig091_output(r);
+    SEND(r, 1, TX_COMMIT);
+    EXPECT("1:channel.close(406)");
+    ck_assert_uint_eq(world_queue(&r->world)->counts.messages, _i ? 0 : 2);
+}
+END_TEST
+
+START_TEST(a_commit_skips_a_deleted_message_but_not_a_dead_letter)
+{
+    consume_both();
+    SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_ACK, .multiple = true);
+    EXPECT("1:tx.select-ok");
+    struct client *c = first_client();
+    struct message *m =
+        CONTAINER_OF(list_first(&c->consumer->session->unacked), struct message, in_unacked);
+    (void)admin_revoke(r->world.b, c->lq, m, _i ? REMOVED_MOVED : REMOVED_DELETED);
+    SEND(r, 1, TX_COMMIT);
+    EXPECT(_i ? "1:channel.close(406)" : "1:tx.commit-ok");
+}
+END_TEST
 
 START_TEST(a_hundred_acks_need_two_requests_and_no_credit)
 {
@@ -334,6 +425,11 @@ suite_consumers(void)
     Suite *suite = suite_create("consumers");
     TCase *tc = tcase_create("consumers");
     tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, only_a_deletion_or_an_operator_cancels_a_consumer, 0, END_REASON_COUNT);
+    tcase_add_test(tc, a_close_is_not_confirmed_if_its_acks_were_lost);
+    tcase_add_loop_test(tc, an_ack_fails_after_an_operator_has_ended_its_consumer, 0, 2);
+    tcase_add_loop_test(tc, a_commit_fails_after_an_operator_has_ended_its_consumer, 0, 2);
+    tcase_add_loop_test(tc, a_commit_skips_a_deleted_message_but_not_a_dead_letter, 0, 2);
     tcase_add_loop_test(tc, a_hundred_acks_need_two_requests_and_no_credit, 0, 2);
     tcase_add_test(tc, a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them);
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
