@@ -448,6 +448,15 @@ record_admin(struct reattach_state *s, const struct admin_fields *admin, const s
     }
 }
 
+/* Records that the connection of the client `conn` has created a queue that ends with it. */
+static void
+record_ownership(struct gateway *g, uint64_t conn)
+{
+    struct gateway_client *owner = gateway_client_find_registration(g, conn);
+    if (owner != NULL)
+        owner->reattach_state.link_options |= LINK_CREATES_NODE;
+}
+
 static void
 record_reply(struct gateway *g,
              struct gateway_client *client,
@@ -470,19 +479,15 @@ record_reply(struct gateway *g,
     } else if (kind == RPC_ADMIN) {
         record_admin(&client->reattach_state, pending->admin, reply);
     } else if (kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_LOGGING_IN) {
+        const struct node_fields *node = &pending->login->node;
         record_login(client, pending->login, replied);
+        if (reply->code == 0 && node->request == NODE_TEMPORARY &&
+            node->lifetime != LIFETIME_ON_CLOSE)
+            record_ownership(g, client->conn);
         explicit_bzero(pending->login->password, sizeof pending->login->password);
     }
     if (reply->after != AFTER_NOTHING)
         client->phase = GATEWAY_CLIENT_ENDED;
-}
-
-static void
-record_creation(struct gateway *g, const struct api_request *pending)
-{
-    struct gateway_client *owner = gateway_client_find_registration(g, pending->rpc.conn);
-    if (owner != NULL && declaration_is_exclusive(pending))
-        owner->reattach_state.link_options |= LINK_CREATES_NODE;
 }
 
 /* Completes the request `pending` and passes its reply to the network thread. `replied`
@@ -497,8 +502,9 @@ reply(struct gateway *g,
     if (pending->kind != RPC_API_REQUEST)
         record_reply(g, client, (struct request *)(void *)pending,
                      (struct request *)(void *)replied);
-    else if (CONTAINER_OF(replied, struct api_request, rpc)->is_new)
-        record_creation(g, CONTAINER_OF(pending, struct api_request, rpc));
+    else if (CONTAINER_OF(replied, struct api_request, rpc)->is_new &&
+             declaration_is_exclusive(CONTAINER_OF(pending, struct api_request, rpc)))
+        record_ownership(g, client->conn);
     unlink_pending(g, pending);
     if (pending != replied)
         rpc_free(pending);

@@ -5,7 +5,7 @@
  * applies the entries, but uses them only after a failover. It discards them when the
  * leader reports that it has sent all output up to their entry.
  *
- * A connection must not outlive its exclusive queues. A leader that gives up such a connection
+ * A connection must not outlive the queues that it owns. A leader that gives up such a connection
  * closes it at the next contact. That leader may fail first, so it also logs a record without
  * replies that has the connection's id. */
 #include "gateway/internal.h"
@@ -211,7 +211,7 @@ owns_queues(const struct gateway_client *client)
 }
 
 /* Disconnects the clients whose requests or presettled deliveries have an unknown
- * outcome, or who may have lost an exclusive queue. */
+ * outcome, or who may have lost a queue that they own. */
 static void
 disconnect_unresolved(struct gateway *g)
 {

@@ -215,7 +215,10 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
      * missing that change. */
     bool has_keys = g->is_unavailable ? g->state->applied >= g->awaited : !is_behind;
     if (view.is_leading || (is_responsive && has_keys)) {
-        g->served_ms = now_ms;
+        /* A leader that was suspended keeps its clients until it knows whether it still leads. If it
+         * does not, the suspension counts as time without a leader. */
+        if (!view.is_fenced || g->is_unavailable)
+            g->served_ms = now_ms;
         g->is_unavailable = false;
     } else if (!g->is_unavailable &&
                (is_behind || now_ms >= g->served_ms + LIMIT_FAILOVER_WAIT_MS)) {

@@ -68,6 +68,7 @@ uint64_t gateway_id(const struct gateway *g);
 struct gateway_view {
     uint64_t leader; /* 0 if no leader is known. */
     bool is_leading; /* True if this node's own broker is leading. */
+    bool is_fenced;  /* True if it leads, but may have been replaced. */
 };
 
 /* Processes the received replies, switches to a new leader if this node has applied its

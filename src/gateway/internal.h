@@ -35,7 +35,7 @@ struct gateway_client {
     bool is_timed_out;       /* See signal.is_timed_out. */
     bool is_orderly;         /* See signal.is_orderly. */
     bool is_node_loss;       /* See signal.is_node_loss. */
-    bool has_lost_queue;     /* A leader has given up this owner of an exclusive queue. */
+    bool has_lost_queue;     /* A leader has given up this owner of a queue. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
     /* For a consumer, its identity (rpc/identity.h), which the gateway sends to a new
@@ -130,7 +130,8 @@ pending_of(struct list_node *node)
 struct gateway_client *gateway_client_find(struct gateway *g, uint64_t conn);
 
 /* Returns the client that has registered the connection of `conn` with the leader, or NULL. It has
- * the option LINK_CREATES_NODE once the connection has declared an exclusive queue. */
+ * the option LINK_CREATES_NODE once the connection has created a queue that needs no link and ends
+ * with the connection. */
 struct gateway_client *gateway_client_find_registration(struct gateway *g, uint64_t conn);
 
 /* Returns the client's pending request with this sequence number, or NULL. */

@@ -34,7 +34,8 @@ serving_close(struct replica *r)
 static void
 tick_gateway(struct replica *r)
 {
-    gateway_tick(r->gateway, (struct gateway_view){r->leader, r->phase == PHASE_LEADING},
+    gateway_tick(r->gateway,
+                 (struct gateway_view){r->leader, r->phase == PHASE_LEADING, r->is_fenced},
                  r->now_ms);
 }
 

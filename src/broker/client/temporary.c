@@ -293,11 +293,14 @@ static void
 log_lost_owner(struct broker *b, const struct leader_queue *lq)
 {
     struct record record = {.type = RECORD_LOGGED_REPLIES};
-    if (!has_flag(lq->queue, METADATA_EXCLUSIVE) || lq->lifetime->is_owner_closed ||
-        owner_left_ms(b, lq) > 0)
+    uint64_t owner, policy;
+    /* A queue that ends with a link needs no record, because that link cannot be reattached. */
+    if (!get_number(lq->queue, METADATA_CONNECTION, &owner) ||
+        (get_number(lq->queue, METADATA_LINK_LIFETIME, &policy) && policy == LIFETIME_ON_CLOSE) ||
+        lq->lifetime->is_owner_closed || b->is_awaiting_gateways ||
+        connection_queues(b, owner) != NULL)
         return;
-    record.logged_replies.items = slice_from_text("");
-    (void)get_number(lq->queue, METADATA_CONNECTION, &record.logged_replies.gateway);
+    record.logged_replies = (struct record_logged_replies){owner, slice_from_text("")};
     batch_begin(b, true);
     batch_add(b, NULL, &record);
 }

@@ -127,6 +127,70 @@ START_TEST(a_brief_link_failure_closes_no_client)
 }
 END_TEST
 
+enum { LEADER_REPLACED, LEADER_BRIEFLY_REPLACED, LEADER_KEPT };
+
+/* A suspended node neither runs nor receives. */
+START_TEST(the_suspension_of_a_leader_counts_only_if_it_was_replaced)
+{
+    rig_log_in(OLD, 1, ROLE_PUBLISHER);
+    for (int node = 1; node <= NODES; node++)
+        rig->three.nodes[node - 1].has_failed = node == OLD || _i == LEADER_KEPT;
+    rig->three.only_candidate = _i == LEADER_KEPT ? OLD : OTHER;
+    rig_run(_i == LEADER_BRIEFLY_REPLACED ? LIMIT_FAILOVER_WAIT_MS / 2
+                                          : LIMIT_FAILOVER_WAIT_MS + 1);
+    for (int node = 1; node <= NODES; node++)
+        rig->three.nodes[node - 1].has_failed = false;
+    rig_run(2000);
+    expect_reported(OLD, _i == LEADER_REPLACED ? "1:close" : "");
+}
+END_TEST
+
+enum { LINK_SESSION_LOST, LINK_QUEUE_DELETED, LINK_REPLY_QUEUE_LOST };
+
+/* The first leader fails before it can tell the link's node. */
+START_TEST(a_link_is_told_of_a_deletion_only_if_its_loss_cannot_be_the_cause)
+{
+    struct request *link = rig_link(rpc_client_id(1, 1), false);
+    uint64_t batch;
+    if (_i == LINK_REPLY_QUEUE_LOST) {
+        link->login->node.request = NODE_TEMPORARY;
+        link->login->link.options = LINK_CREATES_NODE;
+    }
+    rig_send(HOME, link);
+    expect_reported(HOME, "1:ok");
+    rig->loses[HOME][OLD] = rig->loses[OLD][HOME] = LOSES_CHANNEL;
+    if (_i == LINK_QUEUE_DELETED)
+        ck_assert_int_eq(
+            broker_delete_queue(replica_broker(rig_replica(OLD)), slice_from_text("demo"), &batch),
+            ST_OK);
+    else
+        replica_peer_down(rig_replica(OLD), HOME, false, rig->three.now_ms);
+    rig_run(2 * LIMIT_PROBE_MS);
+    rig_fail_over(OTHER);
+    expect_reported(HOME, "1:close");
+    ck_assert_int_eq(rig->end_reason, _i == LINK_QUEUE_DELETED ? END_DELETED : END_LOST);
+}
+END_TEST
+
+/* Registers a connection of HOME, and creates a temporary queue that has a message but no link. */
+static void
+create_temporary(uint64_t conn)
+{
+    struct request *login = rig_request(RPC_LOGIN, rpc_client_id(conn, RPC_CLIENTS - 1));
+    struct request *link = rig_link(rpc_client_id(conn, 1), false);
+    login->login->node.request = NODE_CONNECTION;
+    link->login->role = ROLE_PUBLISHER;
+    link->login->link.options = LINK_CREATES_NODE;
+    link->login->node =
+        (struct node_fields){.request = NODE_TEMPORARY, .lifetime = LIFETIME_ON_NO_MESSAGES};
+    rig_send(HOME, login);
+    rig_send(HOME, link);
+    rig_send(HOME, rig_message(rpc_client_id(conn, 1), "a"));
+    rig_run(100);
+    rig_close(HOME, rpc_client_id(conn, 1));
+    rig_run(100);
+}
+
 /* Registers a connection of HOME, and declares a queue on its first channel. */
 static void
 declare(uint64_t conn, const char *name, bool is_exclusive)
@@ -144,9 +208,10 @@ declare(uint64_t conn, const char *name, bool is_exclusive)
 
 enum { OWNER_IN_TIME, OWNER_UNANSWERED, OWNER_DROPPED, OWNER_LATE };
 
-START_TEST(a_connection_keeps_its_exclusive_queue_or_is_closed)
+START_TEST(a_connection_keeps_its_own_queues_or_is_closed)
 {
     declare(1, "shared", false);
+    create_temporary(3);
     if (_i == OWNER_UNANSWERED)
         rig->loses[OLD][HOME] = LOSES_CHANNEL;
     declare(2, "private", true);
@@ -167,6 +232,7 @@ START_TEST(a_connection_keeps_its_exclusive_queue_or_is_closed)
     ck_assert_int_eq(state_queue_by_name(s, slice_from_text("private")) == NULL,
                      _i >= OWNER_DROPPED);
     ck_assert_int_eq(strstr(reported, "2:close") != NULL, _i >= OWNER_DROPPED);
+    ck_assert_int_eq(strstr(reported, "3:close") != NULL, _i >= OWNER_DROPPED);
     ck_assert_ptr_null(strstr(reported, "1:close"));
 }
 END_TEST
@@ -700,7 +766,11 @@ gateway_leader_suite(void)
                         CUT_BOTH + 1);
     tcase_add_test(t, requests_of_a_node_that_cannot_hear_the_leader_get_no_messages);
     tcase_add_test(t, a_forwarded_receive_reports_a_backlog_until_the_last_message);
-    tcase_add_loop_test(t, a_connection_keeps_its_exclusive_queue_or_is_closed, 0, OWNER_LATE + 1);
+    tcase_add_loop_test(t, the_suspension_of_a_leader_counts_only_if_it_was_replaced, 0,
+                        LEADER_KEPT + 1);
+    tcase_add_loop_test(t, a_link_is_told_of_a_deletion_only_if_its_loss_cannot_be_the_cause, 0,
+                        LINK_REPLY_QUEUE_LOST + 1);
+    tcase_add_loop_test(t, a_connection_keeps_its_own_queues_or_is_closed, 0, OWNER_LATE + 1);
     tcase_add_test(t, deliveries_pause_at_once_when_the_link_goes_down);
     tcase_add_loop_test(t, only_replies_that_were_never_sent_are_released, 0, 2);
     tcase_add_test(t, link_deliveries_that_were_never_sent_do_not_count);
