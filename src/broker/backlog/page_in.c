@@ -88,6 +88,7 @@ struct step {
     uint64_t now_ms;
     struct window window;
     bool is_starved;
+    bool was_throttled; /* The result of pager_is_throttled() at the start of the step. */
     bool has_progress;
     /* The messages that planning has visited. They are charged last, because planning must not use
      * up the turn of the fetches. */
@@ -599,6 +600,14 @@ may_linger(const struct step *s, const struct fetch *fetch)
            reads_free_slots(s->b, READ_PAGE_IN) > FETCHES_MAX * 2;
 }
 
+/* Planning can use up the turn. The step then still pages in once, or all later steps would plan the
+ * same fetches in vain. */
+static bool
+is_throttled(const struct step *s)
+{
+    return s->has_progress ? pager_is_throttled(s->b) : s->was_throttled;
+}
+
 /* Runs all fetches. Returns true if one of them is likely to page in messages that are
  * already due. */
 static bool
@@ -614,7 +623,7 @@ run_fetches(struct step *s)
             g == NULL ? (struct page_in_limits){0, 0} : limits_of(s, fetch, g);
         if (limits.wanted_bytes > 0) {
             /* A fetch without data can always start its read. */
-            if (fetch->reader.read.state != READ_DONE || !pager_is_throttled(s->b))
+            if (fetch->reader.read.state != READ_DONE || !is_throttled(s))
                 run_fetch(s, fetch, g, limits);
             else
                 timer_advance(s->b, timer, 0);
@@ -739,6 +748,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     }
     s.in = page_in_of(b, lq);
     s.in->is_stepping = true;
+    s.was_throttled = pager_is_throttled(b);
     polls_after_page_in(b, lq);
     s.in->was_starved = s.is_starved = pager_is_starved(b, lq);
     plan(&s);
