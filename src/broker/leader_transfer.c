@@ -107,11 +107,22 @@ forward_queue(struct forwarding *p, struct queue *q)
         forward_message(p, lq, m);
 }
 
+/* Tells the gateways whether the end of this epoch would be a failure (gateway/retry_limit.c). */
+static void
+log_transfer(struct broker *b, bool is_transferring)
+{
+    batch_begin(b, false);
+    b->state->is_transferring = is_transferring;
+    batch_add(b, NULL,
+              &(struct record){.type = RECORD_TRANSFER, .is_transferring = is_transferring});
+}
+
 uint64_t
 broker_begin_transfer(struct broker *b)
 {
     struct forwarding forwarding = {.b = b, .remaining_bytes = LIMIT_TRANSFER_BYTES};
     assert(b->is_leading);
+    log_transfer(b, true);
     reply_log_write_buffered(b);
     SUBSET_FOREACH (q, b->state, SUBSET_VOLATILE)
         leader_queue_replicate_ledger(b, leader_queue_of(q));
@@ -122,16 +133,11 @@ broker_begin_transfer(struct broker *b)
     return forwarding.dropped;
 }
 
-/* Always adds a NOOP, which makes the followers discard the forwarded messages.
- * batch_barrier() would add none if those messages are still in the open batch. */
+/* The record also makes the followers discard the forwarded messages. */
 void
 broker_abort_transfer(struct broker *b)
 {
     assert(b->is_leading);
-    batch_begin(b, false);
-    struct record record;
-    record.type = RECORD_NOOP;
-    record.queue = 0;
-    batch_add(b, NULL, &record);
+    log_transfer(b, false);
     b->volatile_batch = batch_open_number(b);
 }

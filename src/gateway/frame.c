@@ -17,7 +17,7 @@ code_header(struct codec *c, struct gateway_header *h)
         &h->applied,  &h->term,    &h->commit,       &h->delivered_index, &h->awaited,
         &h->clock_ms, &h->echo_ms, &h->target_us,
     };
-    CODE_UP_TO(c, h->type, GATEWAY_TRANSFER);
+    CODE_UP_TO(c, h->type, GATEWAY_USAGE);
     CODE(c, h->nonce);
     CODE(c, h->wants_bodies);
     CODE_UP_TO(c, h->total_bytes, GATEWAY_PAYLOAD_BYTES);

@@ -9,7 +9,6 @@
  *           ◄── DOWN        replies and pushes, and an acknowledgement of UP messages
  *           ◄── GONE        the channel and its clients are closed
  *    USAGE ──►              network bytes per queue, never resent
- *           ◄── TRANSFER    the leader has begun a planned leadership transfer
  *
  * Any frame may be lost, duplicated or delayed. The module does no I/O. */
 #ifndef HF_GATEWAY_FRAME_H
@@ -33,7 +32,6 @@ enum gateway_frame_type {
     GATEWAY_DOWN,
     GATEWAY_GONE,
     GATEWAY_USAGE,
-    GATEWAY_TRANSFER,
 };
 
 /* The header of a frame. Fields that its type does not use are 0. */

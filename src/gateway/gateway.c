@@ -39,7 +39,7 @@ open_channel(struct gateway *g)
     g->nonce++;
     g->round_trip_ms = (struct recent_min){0};
     g->serial = g->reattaches = g->hello_ms = g->current_ms = g->reported_applied =
-        g->body_wait_since_ms = g->transfer_ms = 0;
+        g->body_wait_since_ms = 0;
 }
 
 static void
@@ -318,8 +318,6 @@ gateway_receive(struct gateway *g,
      * gateway.h). */
     if (peer != g->leader || header->epoch != g->epoch)
         return ST_OK;
-    if (header->type == GATEWAY_TRANSFER)
-        g->transfer_ms = now_ms;
     if (header->type == GATEWAY_WELCOME && g->serial == 0 && header->nonce == g->nonce) {
         g->serial = header->serial;
         g->awaited = header->awaited;
@@ -350,12 +348,6 @@ gateway_peer_up(struct gateway *g, uint64_t peer)
     /* Send a frame now, so that the leader detects any frames lost while the link was
      * down. */
     g->channel.is_due = true;
-}
-
-void
-gateway_expect_transfer(struct gateway *g)
-{
-    g->transfer_ms = g->now_ms;
 }
 
 bool

@@ -106,10 +106,6 @@ struct slice gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uin
 
 /* --- For the leader side on the same node --- */
 
-/* Records that the leader has begun a planned transfer, so that the end of its epoch is no
- * failure. */
-void gateway_expect_transfer(struct gateway *g);
-
 /* Returns the next message for the broker, which the caller owns, or NULL. If
  * is_reattaches_only is true, stops after the messages that reattach clients. */
 struct rpc_msg *gateway_next(struct gateway *g, bool is_reattaches_only);

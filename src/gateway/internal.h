@@ -77,8 +77,7 @@ struct gateway {
     /* The channel's serial number, or 0 until the leader's WELCOME frame arrives. */
     uint64_t serial;
     uint64_t hello_ms;
-    uint64_t transfer_ms; /* When the leader last announced a transfer, or 0. */
-    uint64_t served_ms;   /* When a leader last responded. */
+    uint64_t served_ms; /* When a leader last responded. */
     /* True if the node has had no usable leader for too long, so that all clients are
      * closed (invariant W4 in gateway.h). */
     bool is_unavailable;

@@ -109,15 +109,6 @@ gateway_leader_begin(struct gateway_leader *h,
         expect(h, &log->peers[i], now_ms);
 }
 
-void
-gateway_leader_announce_transfer(struct gateway_leader *h)
-{
-    gateway_expect_transfer(h->options.own);
-    EACH_PEER (s, h)
-        if (s->is_up)
-            send_bare(h, s->peer, (struct gateway_header){.type = GATEWAY_TRANSFER});
-}
-
 static void
 close_channel(struct gateway_peer *s)
 {

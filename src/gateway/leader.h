@@ -55,9 +55,6 @@ void gateway_leader_begin(struct gateway_leader *h,
  * before broker_stop_leading(). */
 void gateway_leader_end(struct gateway_leader *h);
 
-/* Tells all gateways that this leader has begun a planned transfer. */
-void gateway_leader_announce_transfer(struct gateway_leader *h);
-
 /* Records that a peer link is up. May be called at any time. */
 void gateway_leader_peer_up(struct gateway_leader *h, uint64_t peer);
 

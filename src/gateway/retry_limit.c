@@ -1,7 +1,8 @@
 /* Limits the retries of a request, so that a request that crashes or stalls a leader cannot do the
  * same to every later leader.
  *
- * When a leader epoch ends without a planned transfer, each pending request gets a score:
+ * The log says whether a leader epoch has ended in a planned transfer, so even a node that was
+ * suspended at that time knows it. After any other end, each pending request gets a score:
  *
  * - A request that was never sent to that leader gets none.
  * - A request that was sent but not acknowledged gets SCORE_UNACKNOWLEDGED, because the leader may
@@ -24,15 +25,6 @@
 #define SCORE_UNACKNOWLEDGED 2u
 #define SCORE_LIMIT          4u
 #define LOGGED_CLIENTS_MAX   16 /* For each failover. */
-
-/* Returns true if the leader announced a transfer and stopped serving soon afterwards. A transfer
- * that fails is aborted after an election timeout. */
-static bool
-was_transferred(const struct gateway *g)
-{
-    uint64_t last_ms = g->leader == g->options.node ? g->served_ms : g->channel.confirmed_ms;
-    return g->transfer_ms != 0 && last_ms < g->transfer_ms + 2 * g->options.election_ms;
-}
 
 /* Counts the requests of each client that are still in the channel. */
 static void
@@ -83,7 +75,7 @@ score_client(struct gateway_client *client)
 void
 gateway_score_requests(struct gateway *g)
 {
-    if (was_transferred(g))
+    if (g->state->failover_epoch <= g->epoch)
         return;
     count_in_channel(g);
     LIST_FOREACH (node, &g->clients)

@@ -208,6 +208,11 @@ struct state {
     struct uuid max_untracked_id;
     struct tree handles; /* See queue/message/handle_index.h. */
     uint32_t snapshot_generation;
+    /* True if the leader of this epoch has begun a planned transfer and has not aborted it. */
+    bool is_transferring;
+    /* The epoch_floor_ms of the last epoch that has begun without a planned transfer. Snapshots have
+     * neither this field nor is_transferring. */
+    uint64_t failover_epoch;
     /* True if this follower has durability-0 messages from a leadership transfer. */
     bool has_transferred;
     /* True if this node wrote the next EPOCH record and is thus the new leader. It then

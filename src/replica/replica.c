@@ -394,8 +394,6 @@ replica_transfer_for(struct replica *r, enum leader_reason reason, uint64_t targ
     if (r->phase != PHASE_LEADING)
         return rlog_transfer(r->rlog, target, now_ms);
     enum status st = transfer_begin(&r->transfer, r->rlog, r->broker, target, &dropped);
-    if (st == ST_OK)
-        gateway_leader_announce_transfer(r->gateway_leader);
     if (dropped > 0) {
         char fields[64];
         (void)snprintf(fields, sizeof fields, "term=%llu messages=%llu",

@@ -20,10 +20,11 @@ struct sim_conn {
     bool is_client_open;   /* True if the client considers the connection open. */
     bool is_server_open;   /* True if the node considers the connection open. */
     bool is_stuck;         /* If set, no more data passes in either direction. */
-    bool may_be_abandoned; /* True if a request was pending at the last two failovers. */
+    bool may_be_abandoned; /* True if a request was pending while two leaders failed. */
     bool is_timed_out;     /* If set, the RPC_CLOSED reports a consumer timeout. */
     /* True if a login was sent. The broker must then get an RPC_CLOSED at the end. */
     bool has_login;
+    bool is_logged_in; /* True once the node has passed on a successful reply to the login. */
     uint64_t up_free_us;
     uint64_t down_free_us;
     uint64_t signal_free_us;
@@ -68,6 +69,7 @@ struct sim_conn {
     /* True if a leader has dropped the gateway through which the connection's node
      * forwards its clients' requests. */
     bool was_dropped;
+    bool was_ended;   /* True if an operator has ended the connection's consumer. */
     bool is_from_log; /* True if the output being checked was recovered from the log. */
 };
 

@@ -106,7 +106,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \
 	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write,--wrap=reply_log_write_buffered \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach,--wrap=outbox_probe \
-	-Wl,--wrap=gateway_abandon_requests,--wrap=gateway_expect_transfer \
+	-Wl,--wrap=gateway_abandon_requests,--wrap=gateway_score_requests,--wrap=outbox_close_sender \
 	-Wl,--wrap=state_new,--wrap=overflow_archive_max_bytes \
 	-Wl,--wrap=gateway_failover,--wrap=gateway_receive,--wrap=channel_receive \
 	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \

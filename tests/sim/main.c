@@ -316,6 +316,8 @@ find_mutant(const struct command *c, const struct mutant *m)
         t.options.mode = MODE_CHAOS;
     }
     t.options.is_paging_off |= m->needs_no_paging;
+    if (t.options.duration_ms == 0)
+        t.options.duration_ms = m->needs_outage ? PLAN_LONG_MS : PLAN_SHORT_MS;
     if (m->plan != NULL) {
         set_plan(&t, &plan, m->plan);
         t.options.nodes = 3;
@@ -378,7 +380,6 @@ main(int argc, char **argv)
     record_decode_always();
     c.run = (struct run_settings){
         .program = argv[0],
-        .options = {.duration_ms = 10000},
         .from = 1,
         .seeds = 200,
         .jobs = cores > 0 ? (uint64_t)cores : 1,

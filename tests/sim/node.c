@@ -2,6 +2,7 @@
 #include "tests/sim/sim.h"
 
 #include "base/mem.h"
+#include "broker/internal.h"
 #include "raft/bootstrap.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/outputs.h"
@@ -384,8 +385,11 @@ send_outputs(struct sim *s, struct sim_node *n)
     sim_conns_deliver(s, n, &mails);
     n->is_reported_gone = false;
     unresponsive_check_ready(s, n);
-    if (replica_accepts_clients(n->replica))
-        n->accepted_us = s->now_us;
+    if (!replica_accepts_clients(n->replica))
+        return;
+    n->accepted_us = s->now_us;
+    if (!n->is_serving || !replica_broker(n->replica)->is_output_paused)
+        n->unfenced_us = s->now_us;
 }
 
 /* Passes the received requests to the replica while it accepts them. */
@@ -414,6 +418,7 @@ watch(struct sim *s, struct sim_node *n)
         sim_trigger(s, TRIGGER_RECOVERED, n->id, 0);
     }
     oracle_applied(s->oracle, s, n, &log);
+    failover_watch_transfer(s, n, &log);
 }
 
 /* In one of eleven runs, an operator repeats "cluster digest" for a quarter of the time. All nodes

@@ -57,8 +57,14 @@ bool commits_may_be_undone(const struct sim *s);
 /* Inspects an event that a node has logged, and records the events that allow the node
  * to close client connections, such as the loss of its gateway. */
 void failover_on_event(struct sim *s, struct sim_node *n, const char *event, const char *fields);
+/* Records the progress of a planned transfer after an iteration of the node. */
+void
+failover_watch_transfer(struct sim *s, const struct sim_node *n, const struct rlog_status *log);
+/* Returns false if all leader epochs from that of the node's gateway up to the one that begins at
+ * floor_ms have certainly ended in planned transfers. */
+bool failover_may_have_failed(const struct sim *s, const struct sim_node *n, uint64_t floor_ms);
 /* Checks that a broker had a documented reason to close a connection. */
-void failover_closed_by_leader(struct sim *s, const struct sim_conn *c);
+void failover_closed_by_leader(struct sim *s, const struct sim_conn *c, enum end_reason reason);
 
 /* Checks that a node had a documented reason to close a connection. */
 void failover_closed_by_node(struct sim *s, const struct sim_conn *c);

@@ -3,6 +3,8 @@
  * have the weight 0. */
 #include "tests/sim/plan.h"
 
+#include "base/limits.h"
+
 #include <string.h>
 
 struct generator {
@@ -337,6 +339,20 @@ script_elections(struct generator *k)
     k->now_ms += range(k, 300, 1500);
 }
 
+/* Transfers the leadership several times in quick succession, while followers are briefly
+ * suspended. */
+static void
+script_transfers(struct generator *k)
+{
+    for (uint64_t i = range(k, 2, 6); i > 0; i--) {
+        if (chance(k, 600))
+            put(k, 0, FAULT_PAUSE, a_follower(k), range(k, 10, 150));
+        put(k, range(k, 0, 10), FAULT_TRANSFER, nobody, 0);
+        on(put(k, 0, FAULT_TRANSFER, nobody, 0), TRIGGER_SERVING, 1, range(k, 0, 20));
+        k->now_ms += range(k, 20, 200);
+    }
+}
+
 /* Crashes two machines, which lose their unsynced entries. The third node has applied
  * those entries, and its isolation can outlast the recovery grace period. */
 static void
@@ -386,6 +402,43 @@ step_clocks(struct generator *k)
     k->now_ms += down;
 }
 
+/* The longest timeout is the wait for the owner of an exclusive queue. */
+#define OUTAGE_MAX_MS (LIMIT_FAILOVER_WAIT_MS + LIMIT_CLIENT_ID_WAIT_MS + 2000)
+#define OUTAGE_AT_MS  3000
+
+_Static_assert(OUTAGE_AT_MS + OUTAGE_MAX_MS + 5000 <= PLAN_LONG_MS, "an outage needs an aftermath");
+
+static void
+put_outage(struct generator *k, struct who who, uint64_t length_ms)
+{
+    static const enum fault_kind kinds[] = {FAULT_PAUSE, FAULT_PAUSE, FAULT_PAUSE, FAULT_ISOLATE,
+                                            FAULT_MUTE,  FAULT_DEAF,  FAULT_CUT,   FAULT_KILL,
+                                            FAULT_STALL, FAULT_FREEZE};
+    struct fault *f =
+        put(k, 0, kinds[range(k, 0, sizeof kinds / sizeof kinds[0] - 1)], who, length_ms);
+    if (f->kind == FAULT_CUT)
+        f->peer = marked(who.number == 0 ? 1 : 0);
+}
+
+/* Takes one or more nodes away for about as long as the cluster waits for them, or for longer. The
+ * leader may fail around their return, before it has told them what they have lost. */
+static void
+script_outage(struct generator *k)
+{
+    uint64_t away = chance(k, 400)
+                        ? range(k, LIMIT_FAILOVER_WAIT_MS - 1000, LIMIT_FAILOVER_WAIT_MS + 1000)
+                        : range(k, LIMIT_FAILOVER_WAIT_MS + 1000, OUTAGE_MAX_MS);
+    uint32_t first = chance(k, 600) ? 0 : 1;
+    put(k, 0, FAULT_MARK, leader, 0);
+    for (uint32_t i = first; i < k->options->nodes && (i == first || chance(k, 200)); i++)
+        put_outage(k, marked(i), away + range(k, 0, 300));
+    if (chance(k, 500))
+        put_stop(k, away + range(k, 0, 1000) - 500, leader);
+    /* Otherwise the outage meets further faults, which may also shorten it. */
+    if (chance(k, 600))
+        k->now_ms += away;
+}
+
 enum script {
     SCRIPT_LAST_COPY,
     SCRIPT_LAG,
@@ -394,6 +447,7 @@ enum script {
     SCRIPT_LOST_WRITES,
     SCRIPT_CHANGE,
     SCRIPT_CLOCKS,
+    SCRIPT_TRANSFERS,
     SCRIPT_MANY,
 };
 
@@ -423,6 +477,9 @@ put_kind(struct generator *k, uint32_t kind)
         break;
     case SCRIPT_CLOCKS:
         step_clocks(k);
+        break;
+    case SCRIPT_TRANSFERS:
+        script_transfers(k);
         break;
     case SCRIPT_MANY:
         kill_some(k);
@@ -455,7 +512,8 @@ weight(const struct plan_options *o, uint32_t kind)
      * timeouts less strict. */
     if (kind == FAULT_KIND_COUNT + SCRIPT_CLOCKS)
         return x < 6 ? 0 : x;
-    if (kind == FAULT_TRANSFER || kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS)
+    if (kind == FAULT_TRANSFER || kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS ||
+        kind == FAULT_KIND_COUNT + SCRIPT_TRANSFERS)
         return x;
     if (kind == FAULT_CORRUPT)
         return 2 * x;
@@ -523,7 +581,13 @@ plan_make(const struct plan_options *options, struct plan *ret_plan)
     ret_plan->count = 0;
     for (uint32_t kind = 0; kind < KINDS; kind++)
         sum += weight(options, kind);
+    bool needs_outage = options->duration_ms >= PLAN_LONG_MS;
     while (k.now_ms < options->duration_ms) {
+        if (needs_outage && k.now_ms >= OUTAGE_AT_MS) {
+            needs_outage = false;
+            k.now_ms = OUTAGE_AT_MS;
+            script_outage(&k);
+        }
         uint64_t x = range(&k, 0, sum - 1);
         uint32_t kind = 0;
         while (x >= weight(options, kind))

@@ -29,6 +29,11 @@
 #define PLAN_FAULTS_MAX 400
 /* The time for which a minority of the nodes can stay faulty after the fault phase. */
 #define PLAN_LASTING_MS 5000
+/* The usual length of the fault phase. */
+#define PLAN_SHORT_MS   10000
+/* A fault phase of at least this length contains an outage, which is a fault that can outlast every
+ * timeout of the gateways and the leader. */
+#define PLAN_LONG_MS    22000
 
 enum fault_kind {
     FAULT_KILL,  /* Kills the target's process and restarts it after length_ms. */

@@ -65,6 +65,9 @@ run_options(const struct run_settings *t, uint64_t number, struct sim_options *r
         o.world = number;
     if (o.nodes == 0)
         o.nodes = x == 7 ? 1 : x == 3 || x == 13 ? 5 : 3;
+    /* The divisor is independent of those with which the world seed selects features. */
+    if (o.duration_ms == 0)
+        o.duration_ms = o.plan == NULL && number % 13 < 4 ? PLAN_LONG_MS : PLAN_SHORT_MS;
     if (t->is_mixed)
         o.has_members = o.nodes > 1 && x % 5 < 2;
     if (t->is_both)

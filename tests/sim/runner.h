@@ -11,7 +11,7 @@
  * seed. */
 struct run_settings {
     const char *program;
-    /* If options.nodes is 0, the seed determines the number of nodes. */
+    /* If options.nodes or options.duration_ms is 0, the seed determines its value. */
     struct sim_options options;
     uint64_t from;
     uint64_t seeds;

@@ -167,6 +167,13 @@ struct sim_clock_step {
     uint64_t to_ms;
 };
 
+/* The progress of a planned leadership transfer. */
+enum sim_transfer {
+    SIM_TRANSFER_NONE,
+    SIM_TRANSFER_BEGUN,
+    SIM_TRANSFER_READY, /* All of the leader's entries are committed. */
+};
+
 /* A leader epoch, which starts when the leader begins to serve. */
 struct sim_epoch {
     uint64_t began_us;
@@ -183,7 +190,9 @@ struct sim_epoch {
     uint32_t step_count;
     /* True if the leader received a publish to the copy queue in this epoch. */
     bool has_copied;
-    bool has_transfer; /* True if the leader began a planned transfer. */
+    bool has_transfer;          /* True if the leader began a planned transfer. */
+    uint64_t floor_ms;          /* The time in the epoch's EPOCH record. */
+    enum sim_transfer transfer; /* After the leader's last iteration. */
 };
 
 /* The request that FAULT_POISON has chosen. */
@@ -271,6 +280,7 @@ struct sim_node {
     uint64_t epoch_floor_ms;
     uint64_t epoch_leader;
     uint64_t accepted_us; /* When the gateway last accepted clients. */
+    uint64_t unfenced_us; /* When it last did so while the node was not a fenced leader. */
     /* True while the gateway handles a failover. In that time, it may take replies from
      * the Raft log instead of receiving them from a leader. */
     bool is_recovering;
@@ -283,7 +293,7 @@ struct sim_node {
     bool is_reported_gone;
     bool
         is_poisoned; /* True if the node has received the poison request, and sends nothing more. */
-    uint32_t retried_seq; /* The gateway's last request number at its previous failover. */
+    uint32_t retried_seq; /* The gateway's last request number when a leader last failed. */
 };
 
 /* A clock counts as correct if its offset is between 0 and this value. */

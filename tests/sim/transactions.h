@@ -7,6 +7,9 @@
  * - A creation sends each of several new items to both LEDGER_SOURCE and LEDGER_JOURNAL.
  * - A move acks items that the link has received, and sends them to LEDGER_TARGET.
  *
+ * One connection settles like AMQP 0-9-1, whose commits skip deleted messages. In some runs, an
+ * operator ends consumers and LEDGER_SOURCE has an ack timeout.
+ *
  * Nothing else removes a message, so each item in the journal is in exactly one of the other two
  * queues. */
 #ifndef HF_SIM_TRANSACTIONS_H
@@ -53,6 +56,7 @@ struct ledger_client {
     uint64_t heard_us;
     uint64_t limit;      /* The total number of deliveries that the link has allowed. */
     uint32_t next_reply; /* The lowest transaction index that the next reply may have. */
+    bool skips_deleted;  /* See settle_fields.may_be_deleted. */
     bool has_failed;     /* True if the latest reply was an error. */
     uint32_t held_count;
     struct ledger_delivery {
@@ -75,6 +79,9 @@ void ledger_replied(struct sim *s, struct ledger_client *k, const struct request
 
 /* Checks that the state has no partial transaction. Call it after each applied log entry. */
 void ledger_check_balance(struct sim *s, const struct state *state);
+
+/* Applies the mutants that skip a settlement to a transaction that the broker is about to handle. */
+void ledger_mutate(struct broker *b, struct request *r);
 
 /* Checks the final state against the replies that the clients have received. */
 void ledger_finish(struct sim *s, const struct state *state);

@@ -362,6 +362,7 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         break;
     case RECORD_NOOP:
     case RECORD_EPOCH:
+    case RECORD_TRANSFER:
     case RECORD_TIME_LAG:
     case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
@@ -440,9 +441,15 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     }
     if (record->type == RECORD_NOOP)
         return;
+    if (record->type == RECORD_TRANSFER) {
+        s->is_transferring = record->is_transferring;
+        return;
+    }
     if (record->type == RECORD_EPOCH) {
-        s->has_transferred = s->is_transfer_target = false;
         state_epoch(s, record->leader, timestamp_ms);
+        if (!s->is_transferring)
+            s->failover_epoch = s->epoch_floor_ms;
+        s->is_transferring = s->has_transferred = s->is_transfer_target = false;
         return;
     }
     if (record->type == RECORD_TIME_LAG) {

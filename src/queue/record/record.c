@@ -319,6 +319,9 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_EPOCH:
         CODE_U64(c, record->leader);
         return ST_OK;
+    case RECORD_TRANSFER:
+        CODE_U8(c, record->is_transferring);
+        return ST_OK;
     case RECORD_BACKUP_STATUS:
         code_backup_status(c, &record->backup);
         return ST_OK;

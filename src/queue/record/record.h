@@ -42,7 +42,8 @@ struct record {
         struct time_lag time_lag; /* For TIME_LAG. */
         /* For DEDUPS_FORGET and TOPIC_TRIM, the number of ids or segments to remove. */
         uint32_t count;
-        uint8_t is_paused; /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */
+        uint8_t is_paused;       /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */
+        uint8_t is_transferring; /* For TRANSFER, 1 to begin or 0 to abort. */
         struct queue_fence fence;
         struct backup_status backup;
         struct record_access access;

@@ -298,6 +298,8 @@ fields_are_valid(const struct record *record)
         return record->message.removal < OUTCOME_REMOVALS;
     case RECORD_LEDGER_ADD:
         return record->ledger.is_imported <= 1;
+    case RECORD_TRANSFER:
+        return record->is_transferring <= 1;
     case RECORD_BACKUP_STATUS:
         return is_time(record->backup.last_ms) && is_time(record->backup.max_age_ms) &&
                is_time(record->backup.expected_ms);

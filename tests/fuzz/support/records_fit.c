@@ -465,6 +465,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_row(fit, &record->usage.at_secs);
     case RECORD_NOOP:
     case RECORD_EPOCH:
+    case RECORD_TRANSFER:
     case RECORD_TIME_LAG:
     case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
@@ -497,7 +498,7 @@ fit_record(struct fit *fit, struct record *record)
 {
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
         record->type == RECORD_TIME_LAG || record->type == RECORD_BACKUP_STATUS ||
-        record->type == RECORD_ACCESS_USED)
+        record->type == RECORD_ACCESS_USED || record->type == RECORD_TRANSFER)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {
         record->format_version = FORMAT_VERSION_CURRENT;

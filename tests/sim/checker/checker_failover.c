@@ -2,10 +2,14 @@
  *
  *   stays-connected  A client of a running node is disconnected only for a reason that
  *                    src/gateway documents.
+ *   end-reason       A client ends with END_LOST unless somebody has asked for its end. No client's
+ *                    queue is ever deleted on request.
+ *   ended-aloud      A link learns of its end before any of its requests fails for that reason.
  *   delivered-once   A message is not delivered again on a connection that still has it
  *                    in flight.
  *   resent           The next leader sends a delivery that was lost with its predecessor.
- *   retry-limit      A request kills at most two leaders (mutant_failover.c).
+ *   retry-limit      A request kills at most two leaders (mutant_failover.c). Planned transfers
+ *                    close no connection, which stays-connected checks.
  *   fenced           A leader that was paused or isolated sends nothing until it has
  *                    confirmed its quorum. */
 #include "tests/sim/client/client.h"
@@ -83,6 +87,37 @@ checker_on_retry(struct sim *s, const struct sim_conn *conn, const struct op *op
         checker_end_session(s->checker, c);
 }
 
+void
+failover_watch_transfer(struct sim *s, const struct sim_node *n, const struct rlog_status *log)
+{
+    if (!n->is_serving)
+        return;
+    struct sim_epoch *epoch = &s->epochs[n->epoch];
+    epoch->floor_ms = replica_state(n->replica)->epoch_floor_ms;
+    epoch->has_transfer |= replica_is_transferring(n->replica);
+    if (!replica_is_transferring(n->replica))
+        epoch->transfer = SIM_TRANSFER_NONE;
+    else if (log->is_transferring && log->commit_index == log->last_index)
+        epoch->transfer = SIM_TRANSFER_READY;
+    else if (epoch->transfer == SIM_TRANSFER_NONE)
+        epoch->transfer = SIM_TRANSFER_BEGUN;
+}
+
+bool
+failover_may_have_failed(const struct sim *s, const struct sim_node *n, uint64_t floor_ms)
+{
+    uint64_t transfers = 0;
+    for (uint64_t i = 1; i <= s->epoch_count; i++) {
+        const struct sim_epoch *epoch = &s->epochs[i];
+        if (epoch->floor_ms < n->epoch_floor_ms || epoch->floor_ms >= floor_ms)
+            continue;
+        if (epoch->transfer != SIM_TRANSFER_READY)
+            return true;
+        transfers++;
+    }
+    return transfers == 0 || n->has_skipped_entries || commits_may_be_undone(s);
+}
+
 /* --- Closed connections --- */
 
 static void
@@ -119,16 +154,33 @@ is_late(const struct sim *s, const struct sim_conn *c, uint64_t limit_us)
                                                   sim_epoch_over_us(s, c->heard_epoch) + limit_us;
 }
 
+static bool
+is_requested(const struct sim *s, const struct sim_conn *c, enum end_reason reason)
+{
+    const struct sim_client *client = &s->clients[c->client];
+    bool is_link = client->kind == CLIENT_LEDGER_LINK || client->kind == CLIENT_LINK;
+    if (reason == END_OPERATOR)
+        return c->was_ended;
+    if (reason == END_REVOKED)
+        return !is_link && s->revoked_us[c->role] >= c->opened_us;
+    return reason == END_TAKEN_OVER && client->producer.is_used &&
+           client->producer.has_abandoned_login;
+}
+
 void
-failover_closed_by_leader(struct sim *s, const struct sim_conn *c)
+failover_closed_by_leader(struct sim *s, const struct sim_conn *c, enum end_reason reason)
 {
     const struct sim_client *client = &s->clients[c->client];
     bool is_link = client->kind == CLIENT_LEDGER_LINK || client->kind == CLIENT_LINK;
     bool has_session = client->kind == CLIENT_SUBSCRIBER || (is_link && !client->link.is_producer);
     bool is_attached = c->attached_epoch == c->epoch;
-    if (!is_link && s->revoked_us[c->role] >= c->opened_us)
+    if (is_requested(s, c, reason))
         return;
-    if (client->producer.is_used && client->producer.has_abandoned_login)
+    if (reason != END_LOST)
+        sim_violation(s, "end-reason: client %u (kind %u) of node %u ends with the reason %u",
+                      c->client, client->kind, c->node, reason);
+    /* The previous leader may have failed before it could report the real reason. */
+    if (is_attached && (is_requested(s, c, END_OPERATOR) || is_requested(s, c, END_TAKEN_OVER)))
         return;
     if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER && s->epochs[c->epoch].has_copied)
         return;
@@ -161,7 +213,7 @@ failover_closed_by_node(struct sim *s, const struct sim_conn *c)
 {
     struct sim_node *n = &s->nodes[c->node];
     s->counts.closed++;
-    if (n->is_reported_gone || s->now_us + 1000 >= n->accepted_us + FAILOVER_WAIT_US)
+    if (n->is_reported_gone || s->now_us + 1000 >= n->unfenced_us + FAILOVER_WAIT_US)
         return;
     if (n->is_recovering && s->clients[c->client].link.is_declarer &&
         (c->was_dropped || is_late(s, c, FAILOVER_WAIT_US)))
@@ -191,6 +243,11 @@ failover_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
     enum client_kind kind = s->clients[c->client].kind;
     if (kind == CLIENT_LINK && rpc->kind == RPC_DELIVERY)
         links_passed(s, c, complete);
+    if (rpc->kind == RPC_LOGIN && r->reply.code == 0)
+        c->is_logged_in = true;
+    if (kind == CLIENT_LEDGER_LINK && c->is_logged_in && rpc->kind <= RPC_REFUSED &&
+        r->reply.code == FAILURE_NO_QUEUE)
+        sim_violation(s, "ended-aloud: the link of client %u has ended in silence", c->client);
     if (kind != CLIENT_SUBSCRIBER)
         return;
     union sim_single single;

@@ -219,7 +219,7 @@ check_output(struct sim *s, struct tracked_output *w, const struct rpc_msg *rpc)
     if (!sim_conn_is_open(c) || c->closed_epoch == c->epoch)
         return;
     if (rpc->kind == RPC_CLOSE) {
-        failover_closed_by_leader(s, c);
+        failover_closed_by_leader(s, c, rpc->end_reason);
         c->closed_epoch = c->epoch;
     }
     checker_emitted(s->checker, s, c, rpc);

@@ -8,6 +8,7 @@
  *   transaction-chain    A chained transaction fails if its predecessor has failed, on any leader.
  *   transaction-settled  After a failover, no consumer is told about a delivery that it has settled. */
 #include "base/mem.h"
+#include "broker/client/client.h"
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "rpc/transaction.h"
@@ -123,6 +124,20 @@ ledger_finish(struct sim *s, const struct state *state)
         check_outcome(s, state, index, sent[index]);
     mem_free(journal);
     mem_free(others);
+}
+
+void
+ledger_mutate(struct broker *b, struct request *r)
+{
+    struct transaction *t = r->transaction;
+    if (t->settlement_count == 0 || !t->settlements[0].settle.may_be_deleted)
+        return;
+    struct client *c =
+        client_find(b, r->rpc.origin, rpc_client_id(r->rpc.conn, t->settlements[0].client));
+    if (c == NULL && mutant_breaks(BROKEN_SKIPPED_ACK))
+        t->settlement_count = 0;
+    if (c != NULL && mutant_breaks(BROKEN_LOST_DELIVERY))
+        c->has_lost_delivery = false;
 }
 
 WRAPPED(connection_set_chain);

@@ -225,6 +225,17 @@ must_avoid_sync(const struct sim *s, const struct sim_client *c)
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
+/* Returns true if the client does nothing until its silent node answers or closes the connection,
+ * like a library without timeouts. */
+static bool
+is_waiting(const struct sim *s, const struct sim_client *c)
+{
+    const struct sim_conn *conn = c->conn;
+    return c->timeout_us == CLIENT_PATIENCE_US && conn != NULL && s->now_us < c->leave_us &&
+           conn->answers < conn->timed_request &&
+           s->now_us > conn->timed_us + conn->poll_us + SIM_ELECTION_MS * 1000;
+}
+
 static void
 wake(struct sim *s, struct sim_client *c)
 {
@@ -233,7 +244,7 @@ wake(struct sim *s, struct sim_client *c)
     if (client_has_timed_out(s, c)) {
         sim_log_client(s, "c%u timed out", c->id);
         away(s, c);
-    } else if (must_avoid_sync(s, c)) {
+    } else if (must_avoid_sync(s, c) || is_waiting(s, c)) {
         client_wake_in(s, c, 100000);
     } else if (c->kind == CLIENT_PUBLISHER) {
         publisher_wake(s, c);
@@ -298,7 +309,8 @@ open_one(struct sim *s, enum client_kind kind)
     c->first_op = c->next_op = 1;
     c->producer.is_used = kind == CLIENT_PUBLISHER && (s->options.world + c->id) % 3 == 0;
     c->window = (uint32_t)sim_range(s, 1, kind == CLIENT_PUBLISHER ? 8 : 3);
-    c->timeout_us = sim_range(s, 1500000, 7000000);
+    bool is_patient = sim_chance(s, s->options.duration_ms >= PLAN_LONG_MS ? 700 : 200);
+    c->timeout_us = is_patient ? CLIENT_PATIENCE_US : sim_range(s, 1500000, 7000000);
     uint64_t heal_us = s->options.duration_ms * 1000;
     c->leave_us = heal_us + (kind == CLIENT_SUBSCRIBER ? SIM_LEAVE_US : SIM_STOP_US);
     client_wake_in(s, c, sim_range(s, 400000, 1200000));

@@ -15,7 +15,8 @@
 #include "tests/sim/topics.h"
 #include "tests/sim/transactions.h"
 
-#define CLIENT_OPS 16 /* The maximum number of pending requests. */
+#define CLIENT_OPS         16 /* The maximum number of pending requests. */
+#define CLIENT_PATIENCE_US 60000000
 
 enum client_kind {
     CLIENT_PUBLISHER,
@@ -95,7 +96,7 @@ struct sim_client {
     uint64_t first_op; /* The operations first_op to next_op - 1 are pending. */
     uint64_t next_op;
     uint64_t wake_number;
-    uint64_t timeout_us;
+    uint64_t timeout_us;           /* CLIENT_PATIENCE_US for a client that outlasts any outage. */
     struct known_session *session; /* The subscriber's session, or NULL. */
     uint64_t resume_us;            /* The earliest time at which the client resumes its session. */
     uint64_t give_up_us;

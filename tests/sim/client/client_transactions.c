@@ -2,6 +2,7 @@
  * before it sends its next transaction, and never repeats one. */
 #include "tests/sim/client/client.h"
 
+#include "broker/internal.h"
 #include "rpc/transaction.h"
 #include "tests/sim/outputs.h"
 
@@ -43,7 +44,7 @@ create_items(struct sim *s, struct transaction *t, struct ledger_transaction *kn
 }
 
 /* Moves some of the link's deliveries and releases others. The client sometimes keeps a delivery,
- * so that a later transaction settles it again. */
+ * so that a later transaction settles it again. An AMQP 0-9-1 channel would not allow that. */
 static void
 move_items(struct sim *s,
            struct ledger_client *k,
@@ -56,6 +57,7 @@ move_items(struct sim *s,
         bool is_ack = known->items == 0 || sim_chance(s, 800);
         struct settle_fields settle = {.id = held->id,
                                        .has_id = true,
+                                       .may_be_deleted = k->skips_deleted,
                                        .outcome = is_ack ? OUTCOME_ACK : OUTCOME_RELEASE,
                                        .delivery_seq = held->seq};
         unsigned code = transaction_add_settlement(t, LINK_INDEX, &settle);
@@ -63,7 +65,7 @@ move_items(struct sim *s,
         if (is_ack)
             add_send(s, t, LEDGER_TARGET, held->item, (uint8_t)sim_range(s, 0, 2));
         known->items += is_ack;
-        if (sim_chance(s, 30))
+        if (!k->skips_deleted && sim_chance(s, 30))
             return;
         k->held_count--;
     }
@@ -95,7 +97,7 @@ connect_both(struct sim *s, struct sim_client *c, struct sim_client *link)
     if (c->conn == NULL)
         return;
     link->conn = sim_conn_open_link(s, c->conn, link->id);
-    c->ledger = (struct ledger_client){.heard_us = s->now_us};
+    c->ledger = (struct ledger_client){.heard_us = s->now_us, .skips_deleted = c->id / 2 % 2 == 0};
     struct request *r = request_new(RPC_LOGIN, link->conn->number, slice_of(NULL, 0));
     r->login->role = ROLE_SUBSCRIBER;
     r->login->link =
@@ -118,6 +120,33 @@ grant_credit(struct sim *s, struct ledger_client *k, struct sim_client *link)
     client_send(s, link, r);
 }
 
+/* Takes deliveries away from the consumers, as an operator can. */
+static void
+operate(struct sim *s, struct sim_conn *link)
+{
+    struct sim_node *n = sim_leader(s);
+    if (n == NULL || !replica_accepts_commands(n->replica) || !dispatch_has_ack_timeout(s))
+        return;
+    struct broker *b = replica_broker(n->replica);
+    struct slice name = slice_from_text(LEDGER_SOURCE);
+    const struct queue *q = state_queue_by_name(b->state, name);
+    const struct record_settings_set set = {1, {{SETTING_ACK_TIMEOUT_SECS, 1}}};
+    uint64_t batch;
+    if (q == NULL)
+        return;
+    if (q->settings[SETTING_ACK_TIMEOUT_SECS] == 0)
+        (void)!broker_set_settings(b, name, &set, &batch);
+    LIST_FOREACH (node, &leader_queue_of(q)->clients) {
+        const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        if (c->id == link->number && sim_chance(s, 30)) {
+            link->was_ended = true;
+            (void)!broker_end_session(b, name, c->consumer->session->number, &batch);
+            break;
+        }
+    }
+    sim_node_wake(s, n);
+}
+
 void
 ledger_wake(struct sim *s, struct sim_client *c)
 {
@@ -138,6 +167,7 @@ ledger_wake(struct sim *s, struct sim_client *c)
     if (c->is_open) {
         commit(s, c);
         grant_credit(s, &c->ledger, link);
+        operate(s, link->conn);
     }
     client_wake_in(s, c,
                    sim_chance(s, 300) ? sim_range(s, 100, 3000) : sim_range(s, 50000, 300000));
@@ -157,7 +187,7 @@ ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         c->is_open = true;
     if (rpc->kind == RPC_LOGIN && CONTAINER_OF(rpc, struct request, rpc)->reply.code != 0)
         client_drop(s, c);
-    if (rpc->kind == RPC_REVOCATION && !commits_may_be_undone(s))
+    if (rpc->kind == RPC_REVOCATION && !commits_may_be_undone(s) && !dispatch_has_ack_timeout(s))
         sim_violation(s,
                       "transaction-settled: the gateway of client %u reattaches a "
                       "settled delivery",

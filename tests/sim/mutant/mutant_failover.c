@@ -11,6 +11,7 @@
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/links.h"
 #include "tests/sim/outputs.h"
+#include "tests/sim/transactions.h"
 
 WRAPPED(broker_handle);
 WRAPPED(broker_reattach);
@@ -27,7 +28,8 @@ WRAPPED(gateway_failover);
 WRAPPED(gateway_receive);
 WRAPPED(channel_receive);
 WRAPPED(gateway_abandon_requests);
-WRAPPED(gateway_expect_transfer);
+WRAPPED(gateway_score_requests);
+WRAPPED(outbox_close_sender);
 
 /* Implements FAULT_POISON for a publish that the broker b receives. */
 static void
@@ -41,7 +43,7 @@ apply_poison(struct sim *s, const struct broker *b, const struct rpc_msg *rpc)
         *p = (struct sim_poison){.conn = rpc->conn, .seq = rpc->seq};
     if (p->conn != rpc->conn || p->seq != rpc->seq)
         return;
-    /* A gateway takes a failure just after an aborted transfer for that transfer. */
+    /* The leader can fail before the log has its abort of a transfer. */
     if (!s->epochs[n->epoch].has_transfer && ++p->victims > 2)
         sim_violation(s, "retry-limit: one request kills a third leader");
     sim_log(s, "n%u receives the poison request", n->id);
@@ -52,28 +54,43 @@ apply_poison(struct sim *s, const struct broker *b, const struct rpc_msg *rpc)
 }
 
 void
-__wrap_gateway_expect_transfer(struct gateway *g)
+__wrap_gateway_score_requests(struct gateway *g)
 {
-    struct sim *s = checker_world();
-    s->epochs[s->nodes[g->options.node].epoch].has_transfer = true;
-    __real_gateway_expect_transfer(g);
+    if (mutant_breaks(BROKEN_TRANSFER_SCORED))
+        g->state->failover_epoch = g->state->epoch_floor_ms;
+    __real_gateway_score_requests(g);
 }
 
-/* Lets the gateway close only the connections with a request that it has retried before. */
+void
+__wrap_outbox_close_sender(struct broker *b,
+                           const struct rpc_msg *from,
+                           enum end_reason reason,
+                           uint64_t required_batch)
+{
+    bool is_lost_link = reason == END_LOST && rpc_client(from->conn) > 0;
+    if (is_lost_link && mutant_breaks(BROKEN_LOST_AS_DELETED))
+        reason = END_DELETED;
+    if (!is_lost_link || !mutant_breaks(BROKEN_LOST_IN_SILENCE))
+        __real_outbox_close_sender(b, from, reason, required_batch);
+}
+
+/* Lets the gateway close only the connections with a request that has seen a leader fail before. */
 void
 __wrap_gateway_abandon_requests(struct gateway *g)
 {
     struct sim *s = checker_world();
     struct sim_node *n = &s->nodes[g->options.node];
+    bool has_failed = failover_may_have_failed(s, n, g->epoch);
     LIST_FOREACH (node, &g->clients)
         sim_conn_find(s, rpc_connection(gateway_client_of(node)->conn))->may_be_abandoned = false;
     LIST_FOREACH (node, &g->clients) {
         const struct gateway_client *client = gateway_client_of(node);
         struct list_node *first = list_first(&client->pending);
-        if (first != NULL && pending_of(first)->seq <= n->retried_seq)
+        if (has_failed && first != NULL && pending_of(first)->seq <= n->retried_seq)
             sim_conn_find(s, rpc_connection(client->conn))->may_be_abandoned = true;
     }
-    n->retried_seq = g->last_number;
+    if (has_failed)
+        n->retried_seq = g->last_number;
     if (!mutant_breaks(BROKEN_RETRY_LIMIT))
         __real_gateway_abandon_requests(g);
 }
@@ -86,6 +103,8 @@ __wrap_broker_handle(struct broker *b, struct rpc_msg *rpc)
         outputs_on_request(checker_world(), b, rpc);
     if (rpc->kind == RPC_PUBLISH || rpc->kind == RPC_BATCH)
         apply_poison(checker_world(), b, rpc);
+    if (rpc->kind == RPC_TRANSACTION)
+        ledger_mutate(b, CONTAINER_OF(rpc, struct request, rpc));
     __real_broker_handle(b, rpc);
 }
 
