@@ -379,7 +379,8 @@ consume(struct sim *s, struct sim_client *c)
         new_request(c, API_RECEIVE, bound_name(k->queue), sim_range(s, 1, 10));
     request->has_lease = request->has_wait = true;
     request->lease_secs = 1;
-    request->wait_secs = sim_chance(s, 150);
+    /* At the end, a wait at an empty queue would take the time that the others need to drain. */
+    request->wait_secs = !s->is_stopping && sim_chance(s, 150);
     return request;
 }
 
