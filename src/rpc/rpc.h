@@ -419,7 +419,7 @@ struct login_token {
      * generation is 0 if the client has no producer. */
     uint64_t producer;
     uint64_t producer_generation;
-    /* True if the loss of its clients can delete the queue (broker/client/temporary.h). */
+    /* True if the loss of its clients can delete the queue. */
     bool has_lifetime;
 };
 

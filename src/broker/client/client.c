@@ -125,7 +125,8 @@ client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
     token->generation =
         link->name_size > 0 ? link->generation : login_generation(lq->queue, login->login->role);
     token->tenant = tenant_number(token->key, lq->queue);
-    token->has_lifetime = temporary_has_lifetime(lq->queue);
+    token->has_lifetime =
+        temporary_has_lifetime(lq->queue) || lq->queue->settings[SETTING_DELETE_UNUSED_SECS] > 0;
     const struct reattach_state reattach_state = {
         .login_token = *token,
         .role = login->login->role,

@@ -159,8 +159,9 @@ restore_client(struct broker *b, const struct reattach *a, enum end_reason *ret_
     const struct reattach_state *s = &a->state;
     const struct queue *q = state_queue(b->state, s->login_token.queue);
     if (q == NULL) {
-        /* A queue with a lifetime may have ended only because this client was lost. */
-        *ret_reason = s->login_token.has_lifetime ? END_LOST : END_DELETED;
+        /* A queue with a lifetime may have ended only because this client was lost. Deliveries may
+         * have gone to another consumer before the deletion. */
+        *ret_reason = s->login_token.has_lifetime || a->sent_count > 0 ? END_LOST : END_DELETED;
         return false;
     }
     *ret_reason = END_MOVING;

@@ -361,7 +361,9 @@ on_close(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
     uint32_t client = rpc_client(rpc->conn);
     if (link != NULL) {
         /* A link that deletes its queue when it closes causes its own end. */
-        if (!link->is_closing || (rpc->end_reason != END_DELETED && link->pending_requests > 0))
+        bool is_expected =
+            link->is_closing && (rpc->end_reason == END_DELETED || link->pending_requests == 0);
+        if (link->login != NULL && !is_expected)
             end_link(a, link, rpc->end_reason);
     } else if (client == AMQP_REGISTRATION_CLIENT && rpc->end_reason == END_TAKEN_OVER) {
         amqp_close(a, ENDING_REFUSED,

@@ -37,6 +37,7 @@ struct amqp091_link {
     bool is_presettled;
     bool has_ended;       /* True if the broker no longer has the link. */
     bool is_deleted;      /* True if it has ended because its queue was deleted. */
+    uint8_t causes;       /* A mask with the bit 1 << cause for each revocation so far. */
     bool no_wait;         /* From the latest basic.consume or basic.cancel. */
     uint64_t received;    /* The number of deliveries from the broker. */
     uint32_t capacity;    /* The broker's limit on unsettled deliveries. */

@@ -284,7 +284,8 @@ amqp091_consumers_prepare(struct amqp091_channel *ch, struct transaction *t)
     unsigned code = 0;
     for (size_t i = 0; code == 0 && (d = deferred_at(cs, i)) != NULL; i++) {
         const struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
-        if (u->link->is_deleted)
+        /* The broker has forgotten such a link, and with it whether it has lost a delivery. */
+        if (u->link->is_deleted && (u->link->causes & ~(1u << REVOKED_DELETED)) == 0)
             continue;
         const struct settle_fields settle = {.id = u->id,
                                              .has_id = true,

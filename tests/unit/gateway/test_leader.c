@@ -145,7 +145,12 @@ START_TEST(the_suspension_of_a_leader_counts_only_if_it_was_replaced)
 }
 END_TEST
 
-enum { LINK_SESSION_LOST, LINK_QUEUE_DELETED, LINK_REPLY_QUEUE_LOST };
+enum {
+    LINK_SESSION_LOST,
+    LINK_QUEUE_DELETED,
+    LINK_QUEUE_DELETED_WITH_DELIVERY,
+    LINK_REPLY_QUEUE_LOST
+};
 
 /* The first leader fails before it can tell the link's node. */
 START_TEST(a_link_is_told_of_a_deletion_only_if_its_loss_cannot_be_the_cause)
@@ -158,8 +163,14 @@ START_TEST(a_link_is_told_of_a_deletion_only_if_its_loss_cannot_be_the_cause)
     }
     rig_send(HOME, link);
     expect_reported(HOME, "1:ok");
+    if (_i == LINK_QUEUE_DELETED_WITH_DELIVERY) {
+        rig_log_in(OLD, 9, ROLE_PUBLISHER);
+        rig_publish(OLD, 9, "a");
+        rig_send(HOME, rig_credit(rpc_client_id(1, 1), 1, 0));
+        expect_reported(HOME, "1:ok 1:got(a)");
+    }
     rig->loses[HOME][OLD] = rig->loses[OLD][HOME] = LOSES_CHANNEL;
-    if (_i == LINK_QUEUE_DELETED)
+    if (_i == LINK_QUEUE_DELETED || _i == LINK_QUEUE_DELETED_WITH_DELIVERY)
         ck_assert_int_eq(
             broker_delete_queue(replica_broker(rig_replica(OLD)), slice_from_text("demo"), &batch),
             ST_OK);
