@@ -150,7 +150,7 @@ sim_links_update(struct sim *s)
         struct sim_node *a = &s->nodes[i];
         for (uint32_t j = 1; j <= s->node_count && a->is_alive; j++) {
             struct sim_node *b = &s->nodes[j];
-            bool want = b->is_alive && i != j;
+            bool want = b->is_alive && i != j && !sim_is_unplugged(s, i) && !sim_is_unplugged(s, j);
             if (want == a->is_linked[j])
                 continue;
             /* A node notices a crashed peer immediately, but a cut link late or

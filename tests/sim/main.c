@@ -317,7 +317,7 @@ find_mutant(const struct command *c, const struct mutant *m)
     }
     t.options.is_paging_off |= m->needs_no_paging;
     if (t.options.duration_ms == 0)
-        t.options.duration_ms = m->needs_outage ? PLAN_LONG_MS : PLAN_SHORT_MS;
+        t.options.duration_ms = PLAN_SHORT_MS;
     if (m->plan != NULL) {
         set_plan(&t, &plan, m->plan);
         t.options.nodes = 3;

@@ -8,6 +8,7 @@
  * destroyed only if the other nodes can replace them. A fault that is not allowed or not
  * possible is skipped. */
 #include "base/mem.h"
+#include "broker/backlog/parked.h"
 #include "raft/rlog.h"
 #include "tests/sim/segments.h"
 
@@ -23,6 +24,7 @@ struct sim_nemesis {
     uint32_t seen[PLAN_FAULTS_MAX];
     bool is_awaited[TRIGGER_COUNT];
     uint64_t cut_until_us[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
+    uint64_t unplugged_until_us[SIM_NODES_MAX + 1];
     uint64_t flap_until_us[SIM_NODES_MAX + 1];
     uint64_t flap_us[SIM_NODES_MAX + 1];
     uint64_t rate_until_us[RATE_FAULTS];
@@ -187,6 +189,8 @@ pause_node(struct sim *s, const struct injection *d)
     if (n == NULL || !n->is_alive || s->now_us < n->backlog_us || s->now_us < n->paused_until_us)
         return false;
     n->paused_until_us = s->now_us + length_us;
+    if (n->is_serving && d->fault->length_ms >= PARKED_MAX_MS)
+        s->long_pause_end_us = n->paused_until_us;
     return true;
 }
 
@@ -234,6 +238,25 @@ isolate(struct sim *s, const struct injection *d, bool is_from, bool is_to)
 }
 
 static bool
+unplug(struct sim *s, const struct injection *d)
+{
+    uint64_t until_us = s->now_us + d->fault->length_ms * 1000;
+    if (d->who == NULL || sim_is_unplugged(s, d->who->id))
+        return false;
+    (void)isolate(s, d, true, true);
+    s->nemesis->unplugged_until_us[d->who->id] = until_us;
+    sim_links_update(s);
+    sim_push(s, until_us, &(struct sim_event){.type = EVENT_PLUG});
+    return true;
+}
+
+bool
+sim_is_unplugged(const struct sim *s, uint32_t id)
+{
+    return s->now_us < s->nemesis->unplugged_until_us[id];
+}
+
+static bool
 cut_one(struct sim *s, const struct injection *d)
 {
     if (d->who == NULL || d->peer == NULL)
@@ -261,6 +284,8 @@ uncut(struct sim *s)
             if ((s->nemesis->kept & (1u << i | 1u << j)) == 0)
                 s->nemesis->cut_until_us[i][j] = 0;
     memset(s->nemesis->flap_until_us, 0, sizeof s->nemesis->flap_until_us);
+    memset(s->nemesis->unplugged_until_us, 0, sizeof s->nemesis->unplugged_until_us);
+    sim_links_update(s);
     return true;
 }
 
@@ -387,6 +412,8 @@ inject(struct sim *s, const struct injection *d)
         return pause_node(s, d);
     case FAULT_ISOLATE:
         return isolate(s, d, true, true);
+    case FAULT_UNPLUG:
+        return unplug(s, d);
     case FAULT_MUTE:
         return isolate(s, d, true, false);
     case FAULT_DEAF:

@@ -190,6 +190,7 @@ static const struct shape shapes[FAULT_KIND_COUNT] = {
     [FAULT_EIO] = {true, LENGTH_DOWN, 0, 0, 0, 0},
     [FAULT_PAUSE] = {true, LENGTH_PAUSE, 0, 0, 0, 0},
     [FAULT_ISOLATE] = {true, LENGTH_CUT, 0, 0, 0, 0},
+    [FAULT_UNPLUG] = {true, LENGTH_CUT, 0, 0, 0, 0},
     [FAULT_MUTE] = {true, LENGTH_CUT, 0, 0, 0, 0},
     [FAULT_DEAF] = {true, LENGTH_CUT, 0, 0, 0, 0},
     [FAULT_CUT] = {true, LENGTH_CUT, 0, 0, 0, 0},
@@ -353,6 +354,17 @@ script_transfers(struct generator *k)
     }
 }
 
+/* Unplugs a follower until the leader gives it up, and stops that leader around the follower's
+ * return. */
+static void
+script_given_up(struct generator *k)
+{
+    uint64_t away = range(k, LIMIT_PROBE_MS, 2 * LIMIT_PROBE_MS);
+    put(k, 0, FAULT_UNPLUG, a_follower(k), away);
+    put_stop(k, away - range(k, 0, 300), leader);
+    k->now_ms += away;
+}
+
 /* Crashes two machines, which lose their unsynced entries. The third node has applied
  * those entries, and its isolation can outlast the recovery grace period. */
 static void
@@ -411,9 +423,9 @@ _Static_assert(OUTAGE_AT_MS + OUTAGE_MAX_MS + 5000 <= PLAN_LONG_MS, "an outage n
 static void
 put_outage(struct generator *k, struct who who, uint64_t length_ms)
 {
-    static const enum fault_kind kinds[] = {FAULT_PAUSE, FAULT_PAUSE, FAULT_PAUSE, FAULT_ISOLATE,
-                                            FAULT_MUTE,  FAULT_DEAF,  FAULT_CUT,   FAULT_KILL,
-                                            FAULT_STALL, FAULT_FREEZE};
+    static const enum fault_kind kinds[] = {FAULT_PAUSE, FAULT_PAUSE,  FAULT_PAUSE, FAULT_ISOLATE,
+                                            FAULT_MUTE,  FAULT_DEAF,   FAULT_CUT,   FAULT_KILL,
+                                            FAULT_STALL, FAULT_FREEZE, FAULT_UNPLUG};
     struct fault *f =
         put(k, 0, kinds[range(k, 0, sizeof kinds / sizeof kinds[0] - 1)], who, length_ms);
     if (f->kind == FAULT_CUT)
@@ -448,6 +460,7 @@ enum script {
     SCRIPT_CHANGE,
     SCRIPT_CLOCKS,
     SCRIPT_TRANSFERS,
+    SCRIPT_GIVEN_UP,
     SCRIPT_MANY,
 };
 
@@ -481,6 +494,9 @@ put_kind(struct generator *k, uint32_t kind)
     case SCRIPT_TRANSFERS:
         script_transfers(k);
         break;
+    case SCRIPT_GIVEN_UP:
+        script_given_up(k);
+        break;
     case SCRIPT_MANY:
         kill_some(k);
         break;
@@ -513,7 +529,7 @@ weight(const struct plan_options *o, uint32_t kind)
     if (kind == FAULT_KIND_COUNT + SCRIPT_CLOCKS)
         return x < 6 ? 0 : x;
     if (kind == FAULT_TRANSFER || kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS ||
-        kind == FAULT_KIND_COUNT + SCRIPT_TRANSFERS)
+        kind == FAULT_KIND_COUNT + SCRIPT_TRANSFERS || kind == FAULT_KIND_COUNT + SCRIPT_GIVEN_UP)
         return x;
     if (kind == FAULT_CORRUPT)
         return 2 * x;

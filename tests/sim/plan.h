@@ -78,6 +78,8 @@ enum fault_kind {
      * other members that are down restart at once. If they cannot form a quorum, the fault is skipped
      * and clears the mark, so that the faults for m0 are skipped too. */
     FAULT_KEEP,
+    /* Works like FAULT_ISOLATE, but the nodes notice that their links go down and come up again. */
+    FAULT_UNPLUG,
     FAULT_KIND_COUNT,
 };
 

@@ -89,6 +89,7 @@ enum sim_event_type {
     EVENT_SCHEDULER,
     EVENT_SEND, /* A frame leaves a node whose event loop was blocked. */
     EVENT_LIVENESS,
+    EVENT_PLUG, /* A FAULT_UNPLUG ends. */
 };
 
 struct sim_event {
@@ -349,10 +350,11 @@ struct sim {
     /* The last time at which a leader was serving, or at which faults made it
      * acceptable to have no leader. */
     uint64_t served_us;
-    uint64_t fault_us;  /* When the last fault was injected or the last node died. */
-    bool has_restarted; /* True if any node has restarted or installed a snapshot. */
-    bool is_busy;       /* If set, clients publish at a high rate. */
-    bool is_lazy;       /* If set, publishers rarely use durability 2. */
+    uint64_t fault_us;          /* When the last fault was injected or the last node died. */
+    uint64_t long_pause_end_us; /* When a leader continues after PARKED_MAX_MS or more, or 0. */
+    bool has_restarted;         /* True if any node has restarted or installed a snapshot. */
+    bool is_busy;               /* If set, clients publish at a high rate. */
+    bool is_lazy;               /* If set, publishers rarely use durability 2. */
     /* If set, connections have small write queues, so deliveries often wait in the
      * broker. */
     bool is_paced;
@@ -536,7 +538,7 @@ void sim_link_send(struct sim *s, uint32_t from, uint64_t to, const struct rlog_
 /* Sends the frame of an EVENT_SEND. */
 void sim_link_event(struct sim *s, const struct sim_event *event);
 /* Updates each node's is_linked array, which records the peer links that are up, after
- * a node has started or stopped. */
+ * a node has started or stopped, or was unplugged or plugged in. */
 void sim_links_update(struct sim *s);
 
 /* node.c */
@@ -596,6 +598,8 @@ void sim_trigger(struct sim *s, enum trigger trigger, uint32_t it, uint32_t peer
 
 /* Returns true if frames in this direction are currently dropped. */
 bool sim_is_cut(const struct sim *s, uint32_t from, uint32_t to);
+/* Returns true during a FAULT_UNPLUG of the node. */
+bool sim_is_unplugged(const struct sim *s, uint32_t id);
 /* Returns true if the link between two nodes works in both directions and does not flap. */
 bool sim_is_connected(const struct sim *s, uint32_t a, uint32_t b);
 /* Returns the current rate of FAULT_LOSS, FAULT_SLOW, FAULT_TWICE or FAULT_SHUFFLE, in

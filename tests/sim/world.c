@@ -231,6 +231,9 @@ dispatch(struct sim *s, struct sim_event *e)
     case EVENT_LIVENESS:
         sim_check_liveness(s);
         break;
+    case EVENT_PLUG:
+        sim_links_update(s);
+        break;
     case EVENT_HEAL:
         sim_heal(s);
         break;

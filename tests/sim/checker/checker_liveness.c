@@ -10,8 +10,8 @@
  *                  link to the serving leader. At least one node of the majority accepts them.
  *   live-replies   A request to such a node gets its reply within BOUND_US, plus the wait of a long
  *                  poll. The node may instead close the connection, but only for the reasons that
- *                  checker_failover.c allows. If the majority cannot rebuild a segment, a new leader
- *                  has REPAIR_US to fail the requests that search it.
+ *                  checker_failover.c allows. A new leader has SEARCH_US to repeat or fail the
+ *                  requests that search the backlog.
  *   live-repair    A request waits for a repair until its deadline, and at least GRACE_MS. If the
  *                  majority can rebuild the segment, the request may then fail only if a fault had
  *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
@@ -31,7 +31,7 @@
 
 #define SERVICE_US  5000000
 #define BOUND_US    3000000
-#define REPAIR_US   2500000
+#define SEARCH_US   2500000
 #define INTERVAL_US 100000
 /* The time that a repair may need to bypass a silent peer and to fetch the file from another. */
 #define BYPASS_MS   1500
@@ -142,16 +142,14 @@ sim_liveness_sent(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
             UINT64_C(2000000) * CONTAINER_OF(rpc, const struct api_request, rpc)->wait_secs;
 }
 
-/* Returns true if the client's request may be waiting on a new leader for a segment that the healthy nodes
- * cannot rebuild. */
+/* Returns true if the client's request may be waiting for a search of the backlog, which a new leader starts again. */
 static bool
-may_await_repair(struct sim *s, const struct sim_client *client)
+may_await_search(struct sim *s, const struct sim_client *client)
 {
     const struct sim_node *n = sim_leader(s);
     bool may_search = client->kind == CLIENT_ADMIN || client->kind == CLIENT_PULL ||
                       client->kind == CLIENT_BACKLOG;
-    return may_search && n != NULL && s->now_us < s->epochs[n->epoch].began_us + REPAIR_US &&
-           s->segments->unavailable_us >= s->epochs[n->epoch].began_us &&
+    return may_search && n != NULL && s->now_us < s->epochs[n->epoch].began_us + SEARCH_US &&
            !list_is_empty(&replica_broker(n->replica)->parking.requests);
 }
 
@@ -160,7 +158,7 @@ check_replies(struct sim *s, const struct sim_client *client)
 {
     const struct sim_conn *c = client->conn;
     if (c != NULL && sim_conn_is_open(c) && c->answers < c->timed_request &&
-        is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us) && !may_await_repair(s, client))
+        is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us) && !may_await_search(s, client))
         sim_violation(s,
                       "live-replies: node %u is in a healthy majority, but its client %u (kind %u) "
                       "has waited since %llu us",

@@ -415,6 +415,10 @@ bool
 segments_were_unavailable(const struct sim *s, unsigned code)
 {
     const uint64_t reply_late_us = 3000000;
+    /* The time limit of a search also passes while its leader is suspended. */
+    if (code == FAILURE_BACKLOG_SEARCH)
+        return s->long_pause_end_us != 0 && s->now_us >= s->long_pause_end_us &&
+               s->now_us < s->long_pause_end_us + reply_late_us;
     return code == FAILURE_BACKLOG_READ && s->segments->unavailable_us != 0 &&
            s->now_us < s->segments->unavailable_us + reply_late_us;
 }

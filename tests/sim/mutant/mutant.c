@@ -36,6 +36,12 @@
     "6000 cut leader>f1 250, 6250 kill leader 100, 7500 cut leader>f1 250, "                       \
     "7750 kill leader 100"
 
+/* The leader gives up a follower, and fails before that follower can learn of it. This repeats three
+ * times. */
+#define PLAN_GIVEN_UP                                                                              \
+    "1500 unplug f1 1200, 2650 kill leader 100, 4000 unplug f1 1200, "                             \
+    "5150 kill leader 100, 6500 unplug f1 1200, 7650 kill leader 100"
+
 static const struct mutant mutants[] = {
     /* The mutants of the Raft log's ordering rules (R1 to R10 in
      * docs/internals/raft.md).
@@ -558,11 +564,11 @@ static const struct mutant mutants[] = {
     {.name = "lost-as-deleted",
      .what = "a link whose session was lost is told that its queue was deleted",
      .broken = BROKEN_LOST_AS_DELETED,
-     .needs_outage = true},
+     .plan = PLAN_GIVEN_UP},
     {.name = "lost-in-silence",
      .what = "a link whose session was lost stays attached",
      .broken = BROKEN_LOST_IN_SILENCE,
-     .needs_outage = true},
+     .plan = PLAN_GIVEN_UP},
     {.name = "no-overflow",
      .what = "a topic does not keep the messages for a JMS subscriber that is behind",
      .broken = BROKEN_OVERFLOW},
@@ -608,7 +614,8 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_SKIPPED_ACK},
     {.name = "commit-after-timeout",
      .what = "a transaction skips the ack of a message that another consumer has processed",
-     .broken = BROKEN_LOST_DELIVERY},
+     .broken = BROKEN_LOST_DELIVERY,
+     .plan = "1500 mute f1 2500, 4500 mute f2 2500, 7500 mute f1 2400"},
     {.name = "overtaking-publish",
      .what = "a chained request is accepted after its predecessor has failed",
      .broken = BROKEN_OVERTAKING},

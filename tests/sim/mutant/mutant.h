@@ -22,7 +22,6 @@ struct mutant {
     bool needs_chaos; /* True if only MODE_CHAOS can detect the mutant. */
     /* True if paging hides the mutant, usually because it causes frequent fsyncs. */
     bool needs_no_paging;
-    bool needs_outage; /* True if the fault phase must last PLAN_LONG_MS. */
 };
 
 size_t mutant_count(void);
