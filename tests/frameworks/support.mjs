@@ -16,11 +16,11 @@ print(json.dumps(getattr(client, sys.argv[2])(**json.loads(sys.argv[3]))))`;
 
 export class Fixture {
   /** Registers hooks that start a cluster before the file's tests and stop it afterwards. The programs run in the
-   * directory that `install` prepared for the framework `name`. */
-  constructor(name) {
+   * directory that `install` prepared for the framework `name`. `options` are those of Cluster.up(). */
+  constructor(name, options = {}) {
     this.directory = `${root}/build/frameworks/${name}`;
     before(async () => {
-      this.cluster = await Cluster.up();
+      this.cluster = await Cluster.up(options);
       const leader = await this.cluster.waitLeader();
       const { nodes, access_key: key } = this.cluster.info;
       this.node = nodes.find(({ id }) => id !== leader);
@@ -67,7 +67,7 @@ export class Fixture {
 
   /** Starts a command in the background, and kills it when the test `t` ends. The result's waitFor(text) waits until
    * the command has printed that text, and its count(line) returns how often the command has printed that line. Its
-   * stop() sends SIGTERM and waits for the command to exit. */
+   * lines() returns all lines so far, and its stop() sends SIGTERM and waits for the command to exit. */
   start(t, [file, ...args], env = {}) {
     const child = spawn(file, args, {
       cwd: this.directory,
@@ -82,6 +82,7 @@ export class Fixture {
       waitFor: (text) =>
         until(() => (assert.ok(output.includes(text), `"${text}" is missing from:\n${output}`), true), 120000),
       count: (line) => output.split("\n").filter((printed) => printed === line).length,
+      lines: () => output.split("\n"),
       stop: () => (child.kill(), exited),
     };
   }
