@@ -27,7 +27,7 @@ flatten(const struct rlog_frame *frame)
     return body;
 }
 
-static void
+static struct sim_frame *
 push_frame(struct sim *s,
            const struct sim_node *a,
            const struct sim_node *b,
@@ -48,6 +48,7 @@ push_frame(struct sim *s,
                                  .incarnation = b->incarnation,
                                  .number = kind,
                                  .object = f});
+    return f;
 }
 
 /* Returns a frame's arrival time, which preserves order unless FAULT_SHUFFLE
@@ -90,7 +91,7 @@ transmit(struct sim *s,
     if (sim_chance(s, sim_fault_rate(s, FAULT_TWICE))) {
         uint64_t late_us =
             sim_chance(s, 100) ? sim_range(s, 100000, 4000000) : sim_range(s, 1, 50000);
-        push_frame(s, a, b, kind, blob_get(body), at + late_us);
+        push_frame(s, a, b, kind, blob_get(body), at + late_us)->is_duplicate = true;
     }
     push_frame(s, a, b, kind, blob_get(body), at);
     fire_triggers(s, a->id, b->id, kind);

@@ -110,6 +110,7 @@ struct sim_frame {
     uint32_t from;
     uint32_t from_incarnation;
     uint8_t kind;
+    bool is_duplicate;
     struct blob *body;
 };
 
