@@ -433,7 +433,7 @@ put_outage(struct generator *k, struct who who, uint64_t length_ms)
 }
 
 /* Takes one or more nodes away for about as long as the cluster waits for them, or for longer. The
- * leader may fail around their return, before it has told them what they have lost. */
+ * leader may fail around their return, before it has reported what they have lost. */
 static void
 script_outage(struct generator *k)
 {

@@ -19,6 +19,8 @@
 #define EMPTY_FRAME "\0\0\0\10\2\0\0\0"
 
 #define PAUSES_IN_A_ROW 8
+/* A tick that is later than this shows that the node itself was not running. */
+#define LATE_TICK_MS    500
 
 static void
 send_header(struct stream *s, const char *header)
@@ -66,10 +68,10 @@ keep_alive(struct amqp *a)
 {
     struct stream *s = a->stream;
     uint64_t now_ms = s->tick->now_ms;
-    if (!stream_may_request(s) || s->partial.max_bytes > 0)
-        /* Do not count the client as idle while the server may have paused reading,
-         * because the client may be waiting for the server. src/net has its own
-         * timeouts for this case. */
+    bool was_suspended = now_ms > idle_deadline_ms(a) + LATE_TICK_MS;
+    if (was_suspended || !stream_may_request(s) || s->partial.max_bytes > 0)
+        /* The server may not have read the client's frames. src/net has its own timeouts for a
+         * pause in reading. */
         a->received_ms = now_ms;
     if (now_ms >= idle_deadline_ms(a)) {
         amqp_close(a, ENDING_REFUSED,
@@ -315,14 +317,6 @@ on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rp
     amqp_account(a);
 }
 
-/* Closes the connection so that the client reconnects and sends its unsettled messages again. A
- * client would treat a rejected message or a detached link as a permanent failure. */
-static void
-force_reconnect(struct amqp *a, const char *text)
-{
-    amqp_close_for_node(a, ENDING_SILENT, AMQP_ERROR_OF("connection:forced", text));
-}
-
 /* Maps the reason for which the cluster has ended a link. */
 static void
 end_link(struct amqp *a, struct amqp_link *link, enum end_reason reason)
@@ -331,10 +325,10 @@ end_link(struct amqp *a, struct amqp_link *link, enum end_reason reason)
     switch (reason) {
     case END_LOST:
     case END_REASON_COUNT:
-        force_reconnect(a, AMQP_LOST_TEXT);
+        amqp_drop(a, AMQP_LOST_TEXT);
         return;
     case END_MOVING:
-        force_reconnect(a, failure_text(FAILURE_MOVING));
+        amqp_close_for_node(a, failure_text(FAILURE_MOVING));
         return;
     case END_DELETED:
         error = AMQP_ERROR_OF("link:detach-forced", "The queue was deleted.");
@@ -370,7 +364,7 @@ on_close(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
                    AMQP_ERROR_OF("resource-locked",
                                  "Another connection has taken over this container id."));
     } else if (client == AMQP_REGISTRATION_CLIENT || client == 0) {
-        force_reconnect(a, AMQP_LOST_TEXT);
+        amqp_drop(a, AMQP_LOST_TEXT);
     }
 }
 
@@ -399,7 +393,7 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         on_close(a, link, rpc);
     } else if (rpc->kind <= RPC_REFUSED &&
                CONTAINER_OF(rpc, const struct request, rpc)->reply.code == FAILURE_MOVING) {
-        force_reconnect(a, failure_text(FAILURE_MOVING));
+        amqp_close_for_node(a, failure_text(FAILURE_MOVING));
     } else if (is_attached && rpc->kind == RPC_DELIVERY) {
         amqp_deliver(a, link, CONTAINER_OF(rpc, struct delivery, rpc));
         rpc = NULL;
@@ -483,7 +477,7 @@ end(struct stream *s, enum close_reason reason)
     struct amqp *a = s->state;
     switch (reason) {
     case CLOSE_REASON_STOPPING:
-        force_reconnect(a, AMQP_STOPPING_TEXT);
+        amqp_close_for_node(a, AMQP_STOPPING_TEXT);
         break;
     case CLOSE_REASON_TOO_SLOW:
         amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("resource-limit-exceeded", AMQP_TOO_SLOW_TEXT));

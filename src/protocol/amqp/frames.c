@@ -238,6 +238,13 @@ put_container_error(struct bytes *out, struct amqp_error error)
     amqp_end(out, list, 3);
 }
 
+static void
+send_all_settled(struct amqp *a)
+{
+    LIST_FOREACH (node, &a->due)
+        amqp_send_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
+}
+
 void
 amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
 {
@@ -250,8 +257,7 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
         return;
     if (a->phase == AMQP_PHASE_OPENING)
         amqp_send_open(a); /* The first frame must be an open. */
-    LIST_FOREACH (node, &a->due)
-        amqp_send_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
+    send_all_settled(a);
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_CLOSE);
     if (a->is_duplicate)
         put_container_error(f.out, error);
@@ -260,17 +266,34 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
     amqp_frame_end(&f, 1);
 }
 
-void
-amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error)
+static void
+blame_node(struct amqp *a)
 {
-    if (a->stream->ending != ENDING_NONE)
-        return;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
         struct login *login = CONTAINER_OF(n, struct amqp_link, in_connection.node)->login;
         if (login != NULL)
             login->account.is_node_loss = true;
     }
-    amqp_close(a, ending, error);
+}
+
+void
+amqp_close_for_node(struct amqp *a, const char *text)
+{
+    if (a->stream->ending != ENDING_NONE)
+        return;
+    blame_node(a);
+    amqp_close(a, ENDING_SILENT, AMQP_ERROR_OF("connection:forced", text));
+}
+
+void
+amqp_drop(struct amqp *a, const char *reason)
+{
+    if (a->stream->ending != ENDING_NONE)
+        return;
+    blame_node(a);
+    send_all_settled(a);
+    a->stream->ending = ENDING_SILENT;
+    a->stream->close_detail = reason;
 }
 
 bool

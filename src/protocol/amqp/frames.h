@@ -63,10 +63,13 @@ void amqp_mark_due(struct amqp *a, struct amqp_session *session);
 /* Ends the connection, and sends a close frame if the AMQP headers have been exchanged.
  * Does nothing if the connection is already ending. */
 void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
-/* Closes the connection like amqp_close(). Use it if the cause is that this node can no
- * longer serve its clients. The connection's unsettled deliveries then do not count
- * towards max-deliveries. */
-void amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error);
+/* Closes the connection with amqp:connection:forced and a static text, so that the client reconnects
+ * and sends its unsettled messages again. The connection's unsettled deliveries do not count towards
+ * max-deliveries. */
+void amqp_close_for_node(struct amqp *a, const char *text);
+/* Like amqp_close_for_node(), but sends no close frame and logs the static reason. Use it after a
+ * fault (decision 237). */
+void amqp_drop(struct amqp *a, const char *reason);
 /* Sends the session's pending disposition, and then an end frame with the error, if any. */
 void amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error error);
 /* Returns true if all fields that were read with the cursor `f` were valid. Otherwise

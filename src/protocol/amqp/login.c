@@ -5,14 +5,12 @@
 #define SASL_AUTH     1
 #define SASL_SYS_TEMP 4
 
-#define SUSPENDED_ERROR AMQP_ERROR_OF("connection:forced", AMQP_SUSPENDED_TEXT)
-
 void
 amqp_check_access(struct amqp *a)
 {
     enum amqp_access access = amqp_user_recheck(&a->user);
     if (access == AMQP_ACCESS_SUSPENDED)
-        amqp_close_for_node(a, ENDING_REFUSED, SUSPENDED_ERROR);
+        amqp_drop(a, AMQP_SUSPENDED_TEXT);
     else if (access == AMQP_ACCESS_REFUSED)
         amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("unauthorized-access", AMQP_REVOKED_TEXT));
 }
@@ -46,7 +44,7 @@ amqp_on_sasl(struct amqp *a, const struct amqp_value *performative)
     a->phase = AMQP_PHASE_HEADER;
     a->is_logged_in = access == AMQP_ACCESS_GRANTED;
     if (access == AMQP_ACCESS_SUSPENDED)
-        amqp_close(a, ENDING_REFUSED, SUSPENDED_ERROR);
+        amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("connection:forced", AMQP_SUSPENDED_TEXT));
     else if (access == AMQP_ACCESS_REFUSED)
         amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("unauthorized-access", AMQP_REFUSED_TEXT));
 }

@@ -273,7 +273,7 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         amqp091_call_replied(amqp091_channel_find(a, index), rpc);
     } else if (rpc->kind == RPC_CLOSE &&
                (index <= AMQP091_CHANNEL_MAX || index == AMQP091_REGISTRATION)) {
-        amqp091_close_for_node(a, AMQP_LOST_TEXT);
+        amqp091_drop(a, AMQP_LOST_TEXT);
     }
     rpc_free(rpc);
     report(a);
@@ -316,7 +316,7 @@ check_access(struct stream *s)
     enum amqp_access access = amqp_user_recheck(&a->user);
     amqp091_publisher_forget_access(&a->publisher);
     if (access == AMQP_ACCESS_SUSPENDED)
-        amqp091_close_for_node(a, AMQP_SUSPENDED_TEXT);
+        amqp091_drop(a, AMQP_SUSPENDED_TEXT);
     else if (access == AMQP_ACCESS_REFUSED)
         amqp091_close(a, AMQP091_NO_METHOD, AMQP091_CONNECTION_FORCED, AMQP_REVOKED_TEXT);
 }

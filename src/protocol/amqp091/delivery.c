@@ -230,7 +230,7 @@ on_close(struct amqp091_link *link, enum end_reason reason)
     case END_LOST:
     case END_TAKEN_OVER:
     case END_REASON_COUNT:
-        amqp091_close_for_node(ch->connection, AMQP_LOST_TEXT);
+        amqp091_drop(ch->connection, AMQP_LOST_TEXT);
         return;
     case END_MOVING:
         amqp091_close_for_node(ch->connection, failure_text(FAILURE_MOVING));

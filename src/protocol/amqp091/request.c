@@ -124,14 +124,20 @@ amqp091_close(struct amqp091 *a,
 }
 
 void
-amqp091_close_for_node(struct amqp091 *a, const char *text)
+amqp091_drop(struct amqp091 *a, const char *reason)
 {
     for (struct tree_node *n = tree_first(&a->clients); n != NULL; n = tree_next(n))
         CONTAINER_OF(n, struct amqp091_client, in_connection.node)->login->account.is_node_loss =
             true;
-    amqp091_close(a, AMQP091_NO_METHOD, AMQP091_CONNECTION_FORCED, "%s", text);
     a->stream->ending = ENDING_SILENT;
-    a->stream->close_detail = NULL;
+    a->stream->close_detail = reason;
+}
+
+void
+amqp091_close_for_node(struct amqp091 *a, const char *text)
+{
+    amqp091_close(a, AMQP091_NO_METHOD, AMQP091_CONNECTION_FORCED, "%s", text);
+    amqp091_drop(a, NULL);
 }
 
 void

@@ -25,7 +25,7 @@ test("an isolated node suspends all credentials, keeps its control socket, and r
   await until(
     () => stream.response.destroyed && amqp.error && sqs.socket.destroyed && publisher.closeCode && control.closeCode,
   );
-  assert.match(amqp.error.message, /^amqp:connection:forced: This node is out of contact with the leader/);
+  assert.match(amqp.error.message, /^ended: /);
   for (const command of ["cluster/status", "key/self", "overview/show"]) {
     const { status, json } = await api.ask(command);
     assert.equal(status, 503, command);

@@ -1,7 +1,7 @@
-"""A pika consumer with a reconnect loop, as in pika's example of connection recovery with multiple hosts.
+"""A pika consumer that reconnects as pika's README advises: after a network failure, but not if the broker closes.
 
-The loop also reconnects after ConnectionClosedByBroker, which the shorter loop in pika's README does not. The argument
-is the kind of consumer. The program prints the kind and the body of each message, and exits if it is cancelled.
+The argument is the kind of consumer. The program prints the kind and the body of each message, and exits if it is
+cancelled.
 """
 import os
 import sys
@@ -55,6 +55,8 @@ while True:
         CONSUMERS[KIND](channel)
         channel.start_consuming()
         sys.exit("The server has cancelled the consumer, although nobody has deleted its queue.")
+    except pika.exceptions.ConnectionClosedByBroker as error:
+        sys.exit(f"The server has closed the connection: {error!r}")
     except pika.exceptions.AMQPConnectionError as error:
         print(f"reconnecting after {error!r}", flush=True)
         time.sleep(1)

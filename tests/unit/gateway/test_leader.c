@@ -152,7 +152,7 @@ enum {
     LINK_REPLY_QUEUE_LOST
 };
 
-/* The first leader fails before it can tell the link's node. */
+/* The first leader fails before it can notify the link's node. */
 START_TEST(a_link_is_told_of_a_deletion_only_if_its_loss_cannot_be_the_cause)
 {
     struct request *link = rig_link(rpc_client_id(1, 1), false);

@@ -206,6 +206,15 @@ START_TEST(heartbeats_are_sent_and_idle_connection_times_out)
 }
 END_TEST
 
+START_TEST(client_is_not_blamed_for_a_suspension_of_the_node)
+{
+    rig_wait(&rig, 3 * RIG_IDLE_MS);
+    EXPECT("");
+    rig_wait(&rig, 2 * RIG_IDLE_MS);
+    EXPECT("CLOSE(amqp:resource-limit-exceeded)");
+}
+END_TEST
+
 START_TEST(frames_respect_the_client_max_frame_size)
 {
     reconnect(false, 0);
@@ -259,6 +268,7 @@ suite_connection(void)
     tcase_add_test(tc, frames_from_attach_to_close_can_be_pipelined);
     tcase_add_test(tc, descriptors_may_be_symbols);
     tcase_add_test(tc, heartbeats_are_sent_and_idle_connection_times_out);
+    tcase_add_test(tc, client_is_not_blamed_for_a_suspension_of_the_node);
     tcase_add_test(tc, frames_respect_the_client_max_frame_size);
     tcase_add_test(tc, allocation_failure_leaves_nothing_in_flight);
     suite_add_tcase(suite, tc);

@@ -43,7 +43,7 @@ setup(void)
 START_TEST(an_end_that_nobody_has_asked_for_closes_the_connection)
 {
     static const char *const expected[END_REASON_COUNT] = {
-        [END_LOST] = "CLOSE(amqp:connection:forced)",
+        [END_LOST] = "",
         [END_MOVING] = "CLOSE(amqp:connection:forced)",
         [END_DELETED] = "DETACH(0 yes amqp:link:detach-forced)",
         [END_OPERATOR] = "DETACH(0 yes amqp:link:detach-forced)",
@@ -54,6 +54,7 @@ START_TEST(an_end_that_nobody_has_asked_for_closes_the_connection)
     outbox_close(rig.world.b, CONTAINER_OF(first, struct client, in_leader_queue),
                  (enum end_reason)_i, BATCH_NONE);
     EXPECT(expected[_i]);
+    ck_assert_int_eq(rig.sockets.stream.ending != ENDING_NONE, _i == END_LOST || _i == END_MOVING);
 }
 END_TEST
 

@@ -78,13 +78,17 @@ end_consumer(void)
 START_TEST(only_a_deletion_or_an_operator_cancels_a_consumer)
 {
     static const char *const expected[END_REASON_COUNT] = {
-        [END_LOST] = "0:connection.close(320)", [END_MOVING] = "0:connection.close(320)",
-        [END_DELETED] = "1:basic.cancel",       [END_OPERATOR] = "1:basic.cancel",
-        [END_REVOKED] = "1:channel.close(403)", [END_TAKEN_OVER] = "0:connection.close(320)",
+        [END_LOST] = "",
+        [END_MOVING] = "0:connection.close(320)",
+        [END_DELETED] = "1:basic.cancel",
+        [END_OPERATOR] = "1:basic.cancel",
+        [END_REVOKED] = "1:channel.close(403)",
+        [END_TAKEN_OVER] = "",
     };
     consume_both();
     outbox_close(r->world.b, first_client(), (enum end_reason)_i, BATCH_NONE);
     EXPECT(expected[_i]);
+    ck_assert_int_eq(r->sockets.stream.ending != ENDING_NONE, expected[_i][0] != '1');
 }
 END_TEST
 
@@ -95,7 +99,8 @@ START_TEST(a_close_is_not_confirmed_if_its_acks_were_lost)
     SEND(r, 1, CHANNEL_CLOSE);
     (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
     outbox_close(r->world.b, first_client(), END_LOST, BATCH_NONE);
-    EXPECT("0:connection.close(320)");
+    EXPECT("");
+    ck_assert_int_eq(r->sockets.stream.ending, ENDING_SILENT);
 }
 END_TEST
 
