@@ -162,6 +162,8 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
                      "the log are rejected until space is freed");
     else if (st == ST_CLOSED)
         command_refuse(command, FAILURE_MOVING, "%s", failure_text(FAILURE_MOVING));
+    else if (st == ST_VERSION)
+        command_refuse(command, FAILURE_FORMAT_VERSION, "%s", failure_text(FAILURE_FORMAT_VERSION));
     else if (st == ST_EXISTS)
         command_fail(command, EXIT_REFUSED,
                      "key-mode can be changed only while the queue is empty");

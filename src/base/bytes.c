@@ -239,7 +239,7 @@ reader_of(struct slice s)
     /* Avoid pointer arithmetic on NULL for an empty slice. */
     static const uint8_t nothing;
     const uint8_t *data = s.data == NULL ? &nothing : s.data;
-    return (struct reader){data, data + s.size, false};
+    return (struct reader){.at = data, .end = data + s.size};
 }
 
 size_t

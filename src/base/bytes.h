@@ -63,6 +63,10 @@ struct bytes {
     size_t capacity;
     /* If true, memory is wiped before it is freed. Use this for passwords. */
     bool is_secret;
+    /* For stored data, the format version in which to write, and whether a value has needed a
+     * higher one (queue/record/format_version.h). bytes_clear() retains both. */
+    uint8_t version;
+    bool exceeds_version;
 };
 
 void bytes_fini(struct bytes *b);  /* Frees the memory and zeroes the struct. */
@@ -159,7 +163,8 @@ get_u64(const uint8_t *at)
 struct reader {
     const uint8_t *at;
     const uint8_t *end;
-    bool bad; /* True after a read past the end or a read of an invalid value. */
+    bool bad;        /* True after a read past the end or a read of an invalid value. */
+    uint8_t version; /* For stored data, its format version (queue/record/format_version.h). */
 };
 
 /* Returns a reader at the start of s. The reader borrows s. */

@@ -118,7 +118,7 @@ begin(struct broker *b, bool is_sync, bool must_close)
         bool expects_more = b->clock.mono_ms - s->last_urgent_ms <= BATCH_HOLD_MS;
         s->hold_until_ms = expects_more ? b->clock.mono_ms + BATCH_HOLD_MS : 0;
         slot->timestamp_ms = b->state->outcomes.entry_ms = b->clock.time_ms;
-        entry_begin(&s->bytes, slot->timestamp_ms);
+        entry_begin(&s->bytes, b->state->format_version, slot->timestamp_ms);
     }
     if (is_sync && !slot->is_sync) {
         slot->is_sync = true;
@@ -148,6 +148,13 @@ batch_begin_now(struct broker *b, bool is_sync)
     const struct batches *s = &b->batches;
     uint64_t timestamp_ms = batch_slot(s, s->open)->timestamp_ms;
     return begin(b, is_sync, is_large(s) || b->clock.time_ms > timestamp_ms);
+}
+
+void
+batch_close(struct broker *b)
+{
+    assert(b->batches.pins == 0 && !b->batches.current_request.is_tied);
+    close_open(b);
 }
 
 void

@@ -132,6 +132,8 @@ uint64_t batch_begin(struct broker *b, bool is_sync);
  * is older than the current cluster time. Use it for a record that has no time field,
  * and whose effect depends on the timestamp of its log entry. */
 uint64_t batch_begin_now(struct broker *b, bool is_sync);
+/* Closes the open batch, which must have a record and must not be within an atomic group. */
+void batch_close(struct broker *b);
 /* Starts an atomic group. The records up to batch_unpin() go into one synced entry with
  * the current timestamp, so they must be few and small. Groups may nest. */
 void batch_pin(struct broker *b);

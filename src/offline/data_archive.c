@@ -75,6 +75,8 @@ data_check_archives(const char *dir,
     if (snapshot_index == 0 || !store_dir_exists(dir, STORE_ARCHIVE))
         return 0;
     enum status st = load_manifest(dir, snapshot_index, &listing);
+    if (st == ST_VERSION) /* The check of the log records reports this, and it is no damage. */
+        return 0;
     if (st != ST_OK) {
         rest.is_damaged = true;
         (void)snprintf(rest.detail, sizeof rest.detail,

@@ -70,68 +70,79 @@ enum events_list {
     EVENTS_NOTIFICATIONS = 2,
 };
 
-/* The event actions, as X(constant, name, lists). Records store an action's position in
- * this table, so add new actions only at the end. */
+/* The event actions, as X(constant, since, name, lists). `since` is the format version that
+ * introduced the action. Records store an action's position in this table, so add new actions only
+ * at the end. */
 /* clang-format off */
 #define EVENT_ACTIONS(X) \
-    X(EVENT_FORMAT_VERSION, "cluster.format_version", EVENTS_AUDIT) \
-    X(EVENT_KEY_CREATE, "key.create", EVENTS_AUDIT) \
-    X(EVENT_KEY_SET, "key.set", EVENTS_AUDIT) \
-    X(EVENT_KEY_ROTATE, "key.rotate", EVENTS_AUDIT) \
-    X(EVENT_KEY_DELETE, "key.delete", EVENTS_AUDIT) \
-    X(EVENT_QUEUE_CREATE, "queue.create", EVENTS_AUDIT) \
-    X(EVENT_QUEUE_DELETE, "queue.delete", EVENTS_AUDIT) \
-    X(EVENT_TOPIC_CREATE, "topic.create", EVENTS_AUDIT) \
-    X(EVENT_TOPIC_DELETE, "topic.delete", EVENTS_AUDIT) \
-    X(EVENT_SUBSCRIPTION_CREATE, "subscription.create", EVENTS_AUDIT) \
-    X(EVENT_SUBSCRIPTION_DELETE, "subscription.delete", EVENTS_AUDIT) \
-    X(EVENT_FILTER, "subscription.filter", EVENTS_AUDIT) \
-    X(EVENT_PAUSE, "subscription.pause", EVENTS_AUDIT) \
-    X(EVENT_RESUME, "subscription.resume", EVENTS_AUDIT) \
-    X(EVENT_LOGIN, "login.rotate", EVENTS_AUDIT) \
-    X(EVENT_SETTINGS, "settings.set", EVENTS_AUDIT) \
-    X(EVENT_PURGE, "msg.purge", EVENTS_AUDIT) \
-    X(EVENT_DLQ_PURGE, "dlq.purge", EVENTS_AUDIT) \
-    X(EVENT_REDRIVE, "dlq.redrive", EVENTS_AUDIT) \
-    X(EVENT_TASK_START, "task.start", EVENTS_AUDIT) \
-    X(EVENT_TASK_END, "task.end", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
-    X(EVENT_TRIMMED, "archive.trimmed", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
-    X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTIFICATIONS) \
-    X(EVENT_MISSED, "subscription.missed", EVENTS_NOTIFICATIONS) \
-    X(EVENT_DROP, "archive.drop", EVENTS_AUDIT) \
-    X(EVENT_BACKLOG_DROP, "backlog.drop", EVENTS_AUDIT) \
-    X(EVENT_QUEUE_PAUSE, "queue.pause", EVENTS_AUDIT) \
-    X(EVENT_QUEUE_RESUME, "queue.resume", EVENTS_AUDIT) \
-    X(EVENT_BACKUP, "backup.download", EVENTS_AUDIT) \
-    X(EVENT_ARCHIVE_DOWNLOAD, "archive.download", EVENTS_AUDIT) \
-    X(EVENT_INVITE, "cluster.invite", EVENTS_AUDIT) \
-    X(EVENT_MEMBER_ADD, "cluster.add", EVENTS_AUDIT) \
-    X(EVENT_MEMBER_REMOVE, "cluster.remove", EVENTS_AUDIT) \
-    X(EVENT_METADATA, "metadata.set", EVENTS_AUDIT) \
-    X(EVENT_QUEUE_FENCE, "queue.fence", EVENTS_AUDIT) \
-    X(EVENT_KEY_EXPORT, "key.export", EVENTS_AUDIT) \
-    X(EVENT_DELETE, "msg.delete", EVENTS_AUDIT) \
-    X(EVENT_SKIP, "subscription.skip", EVENTS_AUDIT) \
-    X(EVENT_EXPIRED, "msg.expired", EVENTS_NOTIFICATIONS) \
-    X(EVENT_STEP_TIME, "cluster.step_time", EVENTS_AUDIT) \
-    X(EVENT_LEADER, "cluster.leader", EVENTS_NOTIFICATIONS) \
-    X(EVENT_SCHEDULE_CREATE, "schedule.create", EVENTS_AUDIT) \
-    X(EVENT_SCHEDULE_SET, "schedule.set", EVENTS_AUDIT) \
-    X(EVENT_SCHEDULE_PAUSE, "schedule.pause", EVENTS_AUDIT) \
-    X(EVENT_SCHEDULE_RESUME, "schedule.resume", EVENTS_AUDIT) \
-    X(EVENT_SCHEDULE_RUN, "schedule.run", EVENTS_AUDIT) \
-    X(EVENT_SCHEDULE_DELETE, "schedule.delete", EVENTS_AUDIT) \
-    X(EVENT_PROMOTE, "msg.promote", EVENTS_AUDIT) \
-    X(EVENT_BACKUP_EXPECT, "backup.expect", EVENTS_AUDIT) \
-    X(EVENT_READ, "msg.read", EVENTS_AUDIT)
+    X(EVENT_FORMAT_VERSION, 1, "cluster.format_version", EVENTS_AUDIT) \
+    X(EVENT_KEY_CREATE, 1, "key.create", EVENTS_AUDIT) \
+    X(EVENT_KEY_SET, 1, "key.set", EVENTS_AUDIT) \
+    X(EVENT_KEY_ROTATE, 1, "key.rotate", EVENTS_AUDIT) \
+    X(EVENT_KEY_DELETE, 1, "key.delete", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_CREATE, 1, "queue.create", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_DELETE, 1, "queue.delete", EVENTS_AUDIT) \
+    X(EVENT_TOPIC_CREATE, 1, "topic.create", EVENTS_AUDIT) \
+    X(EVENT_TOPIC_DELETE, 1, "topic.delete", EVENTS_AUDIT) \
+    X(EVENT_SUBSCRIPTION_CREATE, 1, "subscription.create", EVENTS_AUDIT) \
+    X(EVENT_SUBSCRIPTION_DELETE, 1, "subscription.delete", EVENTS_AUDIT) \
+    X(EVENT_FILTER, 1, "subscription.filter", EVENTS_AUDIT) \
+    X(EVENT_PAUSE, 1, "subscription.pause", EVENTS_AUDIT) \
+    X(EVENT_RESUME, 1, "subscription.resume", EVENTS_AUDIT) \
+    X(EVENT_LOGIN, 1, "login.rotate", EVENTS_AUDIT) \
+    X(EVENT_SETTINGS, 1, "settings.set", EVENTS_AUDIT) \
+    X(EVENT_PURGE, 1, "msg.purge", EVENTS_AUDIT) \
+    X(EVENT_DLQ_PURGE, 1, "dlq.purge", EVENTS_AUDIT) \
+    X(EVENT_REDRIVE, 1, "dlq.redrive", EVENTS_AUDIT) \
+    X(EVENT_TASK_START, 1, "task.start", EVENTS_AUDIT) \
+    X(EVENT_TASK_END, 1, "task.end", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
+    X(EVENT_TRIMMED, 1, "archive.trimmed", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
+    X(EVENT_DEAD_LETTERS, 1, "dlq.grown", EVENTS_NOTIFICATIONS) \
+    X(EVENT_MISSED, 1, "subscription.missed", EVENTS_NOTIFICATIONS) \
+    X(EVENT_DROP, 1, "archive.drop", EVENTS_AUDIT) \
+    X(EVENT_BACKLOG_DROP, 1, "backlog.drop", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_PAUSE, 1, "queue.pause", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_RESUME, 1, "queue.resume", EVENTS_AUDIT) \
+    X(EVENT_BACKUP, 1, "backup.download", EVENTS_AUDIT) \
+    X(EVENT_ARCHIVE_DOWNLOAD, 1, "archive.download", EVENTS_AUDIT) \
+    X(EVENT_INVITE, 1, "cluster.invite", EVENTS_AUDIT) \
+    X(EVENT_MEMBER_ADD, 1, "cluster.add", EVENTS_AUDIT) \
+    X(EVENT_MEMBER_REMOVE, 1, "cluster.remove", EVENTS_AUDIT) \
+    X(EVENT_METADATA, 1, "metadata.set", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_FENCE, 1, "queue.fence", EVENTS_AUDIT) \
+    X(EVENT_KEY_EXPORT, 1, "key.export", EVENTS_AUDIT) \
+    X(EVENT_DELETE, 1, "msg.delete", EVENTS_AUDIT) \
+    X(EVENT_SKIP, 1, "subscription.skip", EVENTS_AUDIT) \
+    X(EVENT_EXPIRED, 1, "msg.expired", EVENTS_NOTIFICATIONS) \
+    X(EVENT_STEP_TIME, 1, "cluster.step_time", EVENTS_AUDIT) \
+    X(EVENT_LEADER, 1, "cluster.leader", EVENTS_NOTIFICATIONS) \
+    X(EVENT_SCHEDULE_CREATE, 1, "schedule.create", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_SET, 1, "schedule.set", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_PAUSE, 1, "schedule.pause", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_RESUME, 1, "schedule.resume", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_RUN, 1, "schedule.run", EVENTS_AUDIT) \
+    X(EVENT_SCHEDULE_DELETE, 1, "schedule.delete", EVENTS_AUDIT) \
+    X(EVENT_PROMOTE, 1, "msg.promote", EVENTS_AUDIT) \
+    X(EVENT_BACKUP_EXPECT, 1, "backup.expect", EVENTS_AUDIT) \
+    X(EVENT_READ, 1, "msg.read", EVENTS_AUDIT)
 
 enum event_action {
-#define X(constant, name, lists) constant,
+#define X(constant, since, name, lists) constant,
     EVENT_ACTIONS(X)
 #undef X
     EVENT_ACTION_COUNT
 };
 /* clang-format on */
+
+/* Returns the format version that introduced an action. */
+static inline unsigned
+event_action_since(enum event_action action)
+{
+#define X(constant, since, name, lists) since,
+    static const uint8_t versions[EVENT_ACTION_COUNT] = {EVENT_ACTIONS(X)};
+#undef X
+    return versions[action];
+}
 
 #define EVENT_DETAILS_BYTES 4096
 

@@ -40,7 +40,7 @@ static const struct {
     const char *name;
     unsigned lists;
 } ACTIONS[] = {
-#define X(constant, name, lists) {name, lists},
+#define X(constant, since, name, lists) {name, lists},
     EVENT_ACTIONS(X)
 #undef X
 };
@@ -413,6 +413,8 @@ events_undo(struct state *s, const struct undo_record *undo)
 
 /* --- Encoding --- */
 
+/* An event is kept in this encoding, whose size decides when it is evicted. A later format version
+ * therefore adds to the details instead of adding a field. */
 static void
 code_event(struct record_codec c, struct record_event *fields)
 {

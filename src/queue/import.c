@@ -24,6 +24,12 @@
  * RECORD_NUMBER_LIMIT. */
 #define COUNTER_LIMIT    (RECORD_NUMBER_LIMIT / 4)
 
+/* The leader does not keep the header while it imports the other frames. Each of those therefore
+ * has its format version minus FORMAT_VERSION_FIRST at this offset, after a size of three bytes. */
+#define FRAME_VERSION_AT 4
+#define FRAME_SIZE_MASK  0xffffffu
+_Static_assert(IMPORT_FRAME_MAX_BYTES <= FRAME_SIZE_MASK, "the size of a frame has three bytes");
+
 /* --- Fields that frames and records share --- */
 
 static void
@@ -72,6 +78,7 @@ begin_frame(struct bytes *out, enum import_frame_type type)
 static void
 end_frame(struct bytes *out, size_t start)
 {
+    assert(!out->exceeds_version);
     put_u32(out->data + start + 1, (uint32_t)(out->size - start - IMPORT_FRAME_HEADER_BYTES));
 }
 
@@ -85,7 +92,7 @@ put_queue(struct bytes *out, const struct import_queue *q)
     bytes_put_u64(out, q->messages);
     bytes_put_u8(out, q->is_paused);
     bytes_put_u8(out, (uint8_t)q->create.tier);
-    settings_put(out, q->create.settings);
+    settings_put(out, q->create.tier, q->create.settings);
     for (int i = 0; i < ROLE_COUNT; i++) {
         login_secret_encode(out, &q->create.logins[i]);
         login_secret_encode(out, &q->previous_logins[i].login);
@@ -98,6 +105,7 @@ void
 import_header_put(struct bytes *out, const struct import_header *header)
 {
     size_t start = begin_frame(out, IMPORT_HEADER);
+    out->version = (uint8_t)header->format_version;
     bytes_put_u32(out, header->format_version);
     bytes_put_block(out, header->source);
     bytes_put_u64(out, header->origin_ms);
@@ -182,6 +190,9 @@ import_header_get(struct slice frame, struct import_header *ret_header)
     ret_header->format_version = read_u32(&r);
     if (ret_header->format_version > FORMAT_VERSION_CURRENT)
         return ST_VERSION;
+    if (ret_header->format_version < FORMAT_VERSION_FIRST)
+        return ST_CORRUPT;
+    r.version = (uint8_t)ret_header->format_version;
     ret_header->source = read_block(&r, SOURCE_MAX_BYTES);
     ret_header->origin_ms = read_u64(&r);
     ret_header->time_ms = read_u64(&r);
@@ -260,6 +271,8 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
         subscription_encode(out, RECORD_SUBSCRIPTION_SET, &frame->binding);
     }
     end_frame(out, start);
+    unsigned version = out->version != 0 ? out->version : FORMAT_VERSION_CURRENT;
+    out->data[start + FRAME_VERSION_AT] = (uint8_t)(version - FORMAT_VERSION_FIRST);
 }
 
 /* Walks by message id start after the zero id. The random bits do not count, because a copy can
@@ -284,6 +297,7 @@ get_message(struct reader *r, struct import_frame *frame)
     return !r->bad && frame->message.queue < 2 &&
            stored_message_decode(read_slice(r, reader_left(r)), frame->message.segment, stored) ==
                ST_OK &&
+           format_has(r->version, message_fields_version(&stored->message.fields)) &&
            is_message_id(&stored->message.id) && stored->message.deliveries <= INT32_MAX &&
            (stored->message.dead_reason == DEAD_DAMAGED || stored_message_is_intact(stored));
 }
@@ -294,6 +308,7 @@ get_archived(struct reader *r, struct record_publish *publish)
     struct slice rest = read_slice(r, reader_left(r));
     return topic_read_message(&rest, publish) == ST_OK && rest.size == 0 &&
            (is_message_id(&publish->id) || topic_is_placeholder(publish)) &&
+           format_has(r->version, message_fields_version(&publish->fields)) &&
            publish->envelope.size > 0 && record_publish_is_intact(publish);
 }
 
@@ -344,18 +359,22 @@ get_fields(struct reader *r, struct import_frame *frame)
 }
 
 enum status
-import_frame_next(struct slice *bytes, struct import_frame *ret_frame)
+import_frame_next(struct slice *bytes, uint32_t max_version, struct import_frame *ret_frame)
 {
     struct reader r = reader_of(*bytes);
     uint8_t type = read_u8(&r);
-    uint32_t size = read_u32(&r);
+    uint32_t size = read_u32(&r) & FRAME_SIZE_MASK;
     if (r.bad)
         return ST_AGAIN;
+    unsigned version = bytes->data[FRAME_VERSION_AT] + (unsigned)FORMAT_VERSION_FIRST;
+    if (version > max_version)
+        return ST_VERSION;
     if (type <= IMPORT_HEADER || type > IMPORT_OUTCOMES || size > IMPORT_FRAME_MAX_BYTES)
         return ST_CORRUPT;
     struct reader contents = reader_of(read_slice(&r, size));
     if (r.bad)
         return ST_AGAIN;
+    contents.version = (uint8_t)version;
     ret_frame->type = (enum import_frame_type)type;
     ret_frame->name = read_block(&contents, STORED_NAME_BYTES);
     if (contents.bad || !get_fields(&contents, ret_frame) || !reader_done(&contents))

@@ -128,7 +128,7 @@ struct import_frame {
     };
 };
 
-/* Appends the header frame. */
+/* Appends the header frame, and sets out->version for the frames that follow. */
 void import_header_put(struct bytes *out, const struct import_header *header);
 
 /* Decodes exactly one header frame into ret_header, which borrows from `frame`. Returns ST_VERSION
@@ -140,8 +140,11 @@ void import_frame_put(struct bytes *out, const struct import_frame *frame);
 
 /* Decodes the frame at the start of *bytes and advances *bytes past it. ret_frame borrows from the
  * input. Returns ST_AGAIN if the frame is incomplete, and ST_CORRUPT if it is invalid or a checksum
- * is wrong. On failure, *bytes is unchanged. */
-enum status import_frame_next(struct slice *bytes, struct import_frame *ret_frame) MUST_USE;
+ * is wrong. Returns ST_VERSION if its format version is above max_version. On failure, *bytes is
+ * unchanged. */
+enum status import_frame_next(struct slice *bytes,
+                              uint32_t max_version,
+                              struct import_frame *ret_frame) MUST_USE;
 
 /* Returns the task of the import that created q, or NULL. */
 const struct queue_task *import_task_of(const struct queue *q);

@@ -11,6 +11,7 @@
 #include "base/text/quantity.h"
 #include "base/text/rate.h"
 #include "queue/number.h"
+#include "queue/record/format_version.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -47,217 +48,217 @@
 
 /* clang-format off */
 static const struct setting_info table[SETTING_COUNT] = {
-    [SETTING_MAX_WS_MSG_LEN] = {"max-ws-msg-len", SETTING_GROUP_BASE_PROTOCOL, true,
+    [SETTING_MAX_WS_MSG_LEN] = {"max-ws-msg-len", 1, SETTING_GROUP_BASE_PROTOCOL, true,
         OF_ALL, IN(WEBSOCKET),
         GUARD_MANAGE, 1024, MIB, 65536, 65536,
         "The maximum size of a WebSocket message in the base protocol. The client "
         "libraries use max-message-bytes instead."},
-    [SETTING_MAX_SUBSCRIBER_CAPACITY] = {"max-subscriber-capacity", SETTING_GROUP_CONNECTIONS, true,
+    [SETTING_MAX_SUBSCRIBER_CAPACITY] = {"max-subscriber-capacity", 1, SETTING_GROUP_CONNECTIONS, true,
         OF_QUEUES, IN_WEBSOCKETS,
         GUARD_MANAGE, 1, LIMIT_CAPACITY, LIMIT_CAPACITY, LIMIT_CAPACITY,
         "The maximum number of messages that one WebSocket consumer may ask to have "
         "in flight."},
-    [SETTING_SAVED_SESSION_TIMEOUT_SECS] = {"saved-session-timeout-secs", SETTING_GROUP_CONNECTIONS, true,
+    [SETTING_SAVED_SESSION_TIMEOUT_SECS] = {"saved-session-timeout-secs", 1, SETTING_GROUP_CONNECTIONS, true,
         OF_QUEUES, IN_WEBSOCKETS,
         GUARD_MANAGE, 10, 86400, 10, 3600,
         "How long a disconnected WebSocket consumer keeps its in-flight messages and "
         "can resume its session."},
-    [SETTING_NO_REPLY_TIMEOUT_SECS] = {"no-reply-timeout-secs", SETTING_GROUP_CONNECTIONS, true,
+    [SETTING_NO_REPLY_TIMEOUT_SECS] = {"no-reply-timeout-secs", 1, SETTING_GROUP_CONNECTIONS, true,
         OF_ALL, IN_WEBSOCKETS,
         GUARD_MANAGE, 1, 300, 10, 10,
         "The time that a new WebSocket connection has to log in."},
-    [SETTING_STATS_FREQUENCY_SECS] = {"stats-frequency-secs", SETTING_GROUP_BASE_PROTOCOL, true,
+    [SETTING_STATS_FREQUENCY_SECS] = {"stats-frequency-secs", 1, SETTING_GROUP_BASE_PROTOCOL, true,
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 300, 3600, 300, 3600,
         "The interval at which the counters are recorded for the getstats request."},
-    [SETTING_STATS_RETENTION_YRS] = {"stats-retention-period-yrs", SETTING_GROUP_BASE_PROTOCOL, true,
+    [SETTING_STATS_RETENTION_YRS] = {"stats-retention-period-yrs", 1, SETTING_GROUP_BASE_PROTOCOL, true,
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 1, 10, 5, 1,
         "How many years of recorded counters are retained."},
-    [SETTING_USAGE_FREQUENCY_SECS] = {"usage-frequency-secs", SETTING_GROUP_BASE_PROTOCOL, true,
+    [SETTING_USAGE_FREQUENCY_SECS] = {"usage-frequency-secs", 1, SETTING_GROUP_BASE_PROTOCOL, true,
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 1800, 86400, 1800, 1800,
         "The interval at which usage is recorded for the getusage request."},
-    [SETTING_USAGE_RETENTION_YRS] = {"usage-retention-period-yrs", SETTING_GROUP_BASE_PROTOCOL, true,
+    [SETTING_USAGE_RETENTION_YRS] = {"usage-retention-period-yrs", 1, SETTING_GROUP_BASE_PROTOCOL, true,
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 1, 20, 5, 5,
         "How many years of recorded usage are retained."},
-    [SETTING_MAX_TASKS] = {"max-tasks", SETTING_GROUP_CONNECTIONS, false,
+    [SETTING_MAX_TASKS] = {"max-tasks", 1, SETTING_GROUP_CONNECTIONS, false,
         OF_ALL, IN_SESSIONS,
         GUARD_LIMIT, 1, TASKS_MAX, 0, TASKS_DEV,
         "The maximum number of logged-in connections."},
-    [SETTING_MAX_MESSAGES] = {"max-messages", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_MESSAGES] = {"max-messages", 1, SETTING_GROUP_LIMITS, false,
         OF_ALL, IN_ALL,
         GUARD_LIMIT, 1, MESSAGES_MAX, MESSAGES_MAX, MESSAGES_MAX,
         "The maximum number of messages, including dead letters. A full queue rejects "
         "publishes."},
-    [SETTING_MAX_MESSAGES_MEMORY] = {"max-messages-memory", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_MESSAGES_MEMORY] = {"max-messages-memory", 1, SETTING_GROUP_LIMITS, false,
         OF_ALL, IN_ALL, GUARD_LIMIT,
         MIB, MEMORY_MAX_BYTES, MEMORY_MAX_BYTES, MEMORY_MAX_BYTES,
         "The maximum total size of the messages in bytes, in memory and on disk. A "
         "full queue rejects publishes."},
-    [SETTING_MAX_WRITE_QUEUE_BYTES] = {"max-write-queue-bytes", SETTING_GROUP_CONNECTIONS, false,
+    [SETTING_MAX_WRITE_QUEUE_BYTES] = {"max-write-queue-bytes", 1, SETTING_GROUP_CONNECTIONS, false,
         OF_ALL, IN_SESSIONS,
         GUARD_LIMIT, 64 * KIB, GIB, 4 * MIB, MIB,
         "The maximum unread output of one client. A client that reads too slowly is "
         "disconnected at this limit."},
-    [SETTING_MESSAGE_TIMEOUT_SECS] = {"message-timeout-secs", SETTING_GROUP_CONNECTIONS, false,
+    [SETTING_MESSAGE_TIMEOUT_SECS] = {"message-timeout-secs", 1, SETTING_GROUP_CONNECTIONS, false,
         OF_ALL, IN_WEBSOCKETS,
         GUARD_LIMIT, 1, 3600, 30, 30,
         "The time within which a WebSocket message must arrive completely."},
-    [SETTING_LOG_LEVEL] = {"log-level", SETTING_GROUP_BASE_PROTOCOL, false,
+    [SETTING_LOG_LEVEL] = {"log-level", 1, SETTING_GROUP_BASE_PROTOCOL, false,
         OF_QUEUES, IN_WEBSOCKETS,
         GUARD_LIMIT, LOG_ERROR, LOG_DEBUG, LOG_INFO, LOG_INFO,
         "The log level that the getcfg request reports. Each node takes its actual "
         "log level from holdfast.conf."},
-    [SETTING_MAX_DELIVERIES] = {"max-deliveries", SETTING_GROUP_RETRIES, false,
+    [SETTING_MAX_DELIVERIES] = {"max-deliveries", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 1000000, 0, 0,
         "The maximum number of deliveries of a message, in any protocol. 0 means no "
         "limit."},
-    [SETTING_ON_EXHAUSTED] = {"on-exhausted", SETTING_GROUP_DEAD_LETTERS, false,
+    [SETTING_ON_EXHAUSTED] = {"on-exhausted", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_QUEUES, IN_ALL, GUARD_MANAGE,
         POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
         "Whether a message that has used up its deliveries or retries is "
         "dead-lettered or discarded."},
-    [SETTING_ON_REJECT] = {"on-reject", SETTING_GROUP_DEAD_LETTERS, false,
+    [SETTING_ON_REJECT] = {"on-reject", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_QUEUES, IN_WEBSOCKETS | IN(AMQP_RESTRICTED) | IN(AMQP091), GUARD_MANAGE,
         POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
         "Whether a message that a consumer rejects is dead-lettered or discarded. "
         "AMQP 1.0 consumers on a plain address always dead-letter it."},
-    [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", SETTING_GROUP_DEAD_LETTERS, false,
+    [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_TARGET, 0, QUEUE_NUMBER_LIMIT, 0, 0,
         "The queue that receives the dead letters as ordinary messages. Without one, "
         "dead letters stay in their own queue."},
-    [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", SETTING_GROUP_RETRIES, false,
+    [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, LIMIT_RETRY_DELAY_SECS, 0, 0,
         "The delay before a failed message is delivered again. It doubles with each "
         "further failure."},
-    [SETTING_RETRY_DELAY_MAX_SECS] = {"retry-delay-max-secs", SETTING_GROUP_RETRIES, false,
+    [SETTING_RETRY_DELAY_MAX_SECS] = {"retry-delay-max-secs", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, LIMIT_RETRY_DELAY_SECS, 3600, 3600,
         "The longest delay that the doubling of retry-delay-secs can reach."},
-    [SETTING_LEASE_SECS] = {"lease-secs", SETTING_GROUP_DELIVERY, false,
+    [SETTING_LEASE_SECS] = {"lease-secs", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_LEASES,
         GUARD_MANAGE, 0, LIMIT_LEASE_SECS, 30, 30,
         "The visibility timeout for SQS and SMQ requests that do not specify one."},
-    [SETTING_DELAY_SECS] = {"delay-secs", SETTING_GROUP_PUBLISHING, false,
+    [SETTING_DELAY_SECS] = {"delay-secs", 1, SETTING_GROUP_PUBLISHING, false,
         OF_ALL, IN_ALL & ~IN(WEBSOCKET),
         GUARD_MANAGE, 0, LIMIT_RETRY_DELAY_SECS, 0, 0,
         "The delivery delay for publishes that do not specify one."},
-    [SETTING_WAIT_SECS] = {"wait-secs", SETTING_GROUP_DELIVERY, false,
+    [SETTING_WAIT_SECS] = {"wait-secs", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_LEASES,
         GUARD_MANAGE, 0, LIMIT_WAIT_SECS, 0, 0,
         "The long polling time for SQS and SMQ requests that do not specify one."},
-    [SETTING_MAX_MESSAGE_BYTES] = {"max-message-bytes", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_MESSAGE_BYTES] = {"max-message-bytes", 1, SETTING_GROUP_LIMITS, false,
         OF_ALL, IN_ALL & ~IN(WEBSOCKET),
         GUARD_MANAGE, 1, MIB, MIB, MIB,
         "The maximum size of a message, including its attributes. In AMQP 0-9-1, only the "
         "body counts."},
-    [SETTING_DEFAULT_DURABILITY] = {"default-durability", SETTING_GROUP_PUBLISHING, false,
+    [SETTING_DEFAULT_DURABILITY] = {"default-durability", 1, SETTING_GROUP_PUBLISHING, false,
         OF_ALL, IN(EXTENDED) | IN_LEASES,
         GUARD_MANAGE, 0, 2, 2, 2,
         "The durability of a publish that specifies none. 0 is the leader's memory, 1 "
         "is written by a quorum, and 2 is synced to disk by a quorum."},
-    [SETTING_CONTENT_DEDUP] = {"content-dedup", SETTING_GROUP_PUBLISHING, false,
+    [SETTING_CONTENT_DEDUP] = {"content-dedup", 1, SETTING_GROUP_PUBLISHING, false,
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 0, 1, 0, 0,
         "Whether a message with the same body as one within dedup-window-secs is "
         "dropped as a duplicate. Messages with a deduplication id, job id or durability 0, and "
         "copies from a topic, are not compared."},
-    [SETTING_DEDUP_WINDOW_SECS] = {"dedup-window-secs", SETTING_GROUP_PUBLISHING, false,
+    [SETTING_DEDUP_WINDOW_SECS] = {"dedup-window-secs", 1, SETTING_GROUP_PUBLISHING, false,
         OF_ALL, IN_ALL,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
         "How long deduplication ids and disconnected producers are remembered to "
         "detect duplicates."},
-    [SETTING_RETENTION_SECS] = {"retention-secs", SETTING_GROUP_RETENTION, false,
+    [SETTING_RETENTION_SECS] = {"retention-secs", 1, SETTING_GROUP_RETENTION, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
         "The time after publishing at which a message is deleted. For a message from "
         "a topic, it counts from the end of the delay. 0 means never."},
-    [SETTING_DLQ_RETENTION_SECS] = {"dlq-retention-secs", SETTING_GROUP_RETENTION, false,
+    [SETTING_DLQ_RETENTION_SECS] = {"dlq-retention-secs", 1, SETTING_GROUP_RETENTION, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
         "The time after dead-lettering at which a dead letter is deleted. 0 means "
         "never."},
-    [SETTING_KEY_MODE] = {"key-mode", SETTING_GROUP_DELIVERY, false,
+    [SETTING_KEY_MODE] = {"key-mode", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL, GUARD_MANAGE,
         KEY_MODE_NONE, KEY_MODE_AUTO, KEY_MODE_NONE, KEY_MODE_NONE,
         "The effect of message keys. ordered delivers each key's messages one at a "
         "time, limit applies key-limit, and fair serves the least busy key first. "
         "auto is like fair, but keeps the message groups of AMQP receivers. The "
         "queue must be empty to change it, except from none to auto."},
-    [SETTING_KEY_LIMIT] = {"key-limit", SETTING_GROUP_DELIVERY, false,
+    [SETTING_KEY_LIMIT] = {"key-limit", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, LIMIT_MESSAGES, 1, 1,
         "The maximum number of in-flight messages for each message key, if key-mode "
         "is limit."},
-    [SETTING_DELIVERY_RATE] = {"delivery-rate", SETTING_GROUP_DELIVERY, false,
+    [SETTING_DELIVERY_RATE] = {"delivery-rate", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_MAX, 0, 0,
         "The maximum rate of deliveries to all consumers together, such as 10/s, 90/m or "
         "500/h. Retries count too."},
-    [SETTING_DELIVERY_BURST] = {"delivery-burst", SETTING_GROUP_DELIVERY, false,
+    [SETTING_DELIVERY_BURST] = {"delivery-burst", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_COUNT_MAX, 0, 0,
         "How many messages delivery-rate allows at once after a quiet period. 0 spaces the "
         "deliveries evenly."},
-    [SETTING_KEY_DELIVERY_RATE] = {"key-delivery-rate", SETTING_GROUP_DELIVERY, false,
+    [SETTING_KEY_DELIVERY_RATE] = {"key-delivery-rate", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_MAX, 0, 0,
         "The maximum rate of deliveries for each message key, such as 10/s, 90/m or 500/h. "
         "Setting it changes a key-mode of none to auto."},
-    [SETTING_KEY_DELIVERY_BURST] = {"key-delivery-burst", SETTING_GROUP_DELIVERY, false,
+    [SETTING_KEY_DELIVERY_BURST] = {"key-delivery-burst", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_COUNT_MAX, 0, 0,
         "How many messages of one key key-delivery-rate allows at once after a quiet period. "
         "0 spaces the deliveries evenly."},
-    [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", SETTING_GROUP_RETENTION, false,
+    [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", 1, SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_DELETE, 0, YEAR_SECS, 0, 0,
         "The queue is deleted after this time without messages or clients. 0 means "
         "never."},
-    [SETTING_ARCHIVE_DAYS] = {"archive-days", SETTING_GROUP_RETENTION, false,
+    [SETTING_ARCHIVE_DAYS] = {"archive-days", 1, SETTING_GROUP_RETENTION, false,
         OF_TOPICS, IN_ALL,
         GUARD_DELETE, 1, 365, 7, 7,
         "How many days of messages the topic's archive retains for replay."},
-    [SETTING_ARCHIVE_MAX_BYTES] = {"archive-max-bytes", SETTING_GROUP_RETENTION, false,
+    [SETTING_ARCHIVE_MAX_BYTES] = {"archive-max-bytes", 1, SETTING_GROUP_RETENTION, false,
         OF_TOPICS, IN_ALL,
         GUARD_LIMIT, 0, 4096 * GIB, 1024 * GIB, 1024 * GIB,
         "The maximum size of the topic's archive. 0 disables the archive."},
-    [SETTING_MAX_REPLAYS_PER_DAY] = {"max-replays-per-day", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_REPLAYS_PER_DAY] = {"max-replays-per-day", 1, SETTING_GROUP_LIMITS, false,
         OF_SUBSCRIPTIONS, IN_ALL,
         GUARD_TOPIC, 0, 1000000, 0, 0,
         "The maximum number of replays of the subscription per day. 0 means no limit."},
-    [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", 1, SETTING_GROUP_LIMITS, false,
         OF_SUBSCRIPTIONS, IN_ALL,
         GUARD_TOPIC, 0, 1000000, 0, 0,
         "The maximum number of redrives of the subscription per day. 0 means no "
         "limit."},
-    [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", SETTING_GROUP_DEAD_LETTERS, false,
+    [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
         "The minimum time between two notifications about new dead letters or expired messages."},
-    [SETTING_MAX_FAILURES] = {"max-failures", SETTING_GROUP_RETRIES, false,
+    [SETTING_MAX_FAILURES] = {"max-failures", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_WEBSOCKETS | IN(AMQP),
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
         "A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain "
         "address, have failed it this many times, so 3 allows two retries. 0 means no limit. "
         "If max-deliveries is set, that limit applies instead. With exhaust-on=auto, changing "
         "this setting also changes that limit."},
-    [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", SETTING_GROUP_CONNECTIONS, false,
+    [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", 1, SETTING_GROUP_CONNECTIONS, false,
         OF_QUEUES, IN(EXTENDED),
         GUARD_MANAGE, 0, DAY_SECS, 300, 300,
         "A consumer that uses a client library loses its messages after this time "
         "without a heartbeat. 0 means never."},
-    [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", SETTING_GROUP_DELIVERY, false,
+    [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_SESSIONS,
         GUARD_MANAGE, 0, YEAR_SECS, 0, 0,
         "The maximum time that a message may be in flight to a WebSocket or AMQP "
         "consumer before it is requeued. 0 means no limit."},
-    [SETTING_DISPATCH] = {"dispatch", SETTING_GROUP_DELIVERY, false,
+    [SETTING_DISPATCH] = {"dispatch", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_SESSIONS, GUARD_MANAGE,
         DISPATCH_FIRST_AVAILABLE, DISPATCH_SINGLE_ACTIVE, DISPATCH_AUTO, DISPATCH_AUTO,
         "How consumers are selected. first-available fills the longest-connected "
@@ -265,12 +266,12 @@ static const struct setting_info table[SETTING_COUNT] = {
         "first-available in the base protocol, and round-robin for the client libraries. "
         "single-active serves only the oldest consumer. With any other value, AMQP "
         "consumers take turns."},
-    [SETTING_DEDUP_SCOPE] = {"dedup-scope", SETTING_GROUP_PUBLISHING, false,
+    [SETTING_DEDUP_SCOPE] = {"dedup-scope", 1, SETTING_GROUP_PUBLISHING, false,
         OF_QUEUES, IN_ALL, GUARD_MANAGE,
         DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
         "Whether a message is a duplicate of any message with the same deduplication "
         "id (queue), or only of one that also has the same message key (key)."},
-    [SETTING_EXHAUST_ON] = {"exhaust-on", SETTING_GROUP_RETRIES, false,
+    [SETTING_EXHAUST_ON] = {"exhaust-on", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL, GUARD_MANAGE,
         EXHAUST_ON_FAILURE, EXHAUST_ON_AUTO, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
         "Whether a message at max-deliveries leaves the queue when its last lease "
@@ -278,26 +279,26 @@ static const struct setting_info table[SETTING_COUNT] = {
         "failure, but marks max-deliveries as a default, which follows max-failures and "
         "is suspended during a short outage of the consumers. A default does not limit "
         "AMQP 0-9-1 consumers."},
-    [SETTING_MESSAGE_TTL_MS] = {"message-ttl-ms", SETTING_GROUP_RETENTION, false,
+    [SETTING_MESSAGE_TTL_MS] = {"message-ttl-ms", 1, SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
         "How long after it first became ready a message expires. A message in flight expires "
         "only if it is requeued. With 0, only a waiting consumer can receive a message."},
-    [SETTING_MAX_LENGTH] = {"max-length", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_LENGTH] = {"max-length", 1, SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
         "The maximum number of waiting messages. on-overflow selects what happens at the limit."},
-    [SETTING_MAX_LENGTH_BYTES] = {"max-length-bytes", SETTING_GROUP_LIMITS, false,
+    [SETTING_MAX_LENGTH_BYTES] = {"max-length-bytes", 1, SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
         "The maximum total size of the bodies of the waiting messages. on-overflow selects what "
         "happens at the limit."},
-    [SETTING_ON_OVERFLOW] = {"on-overflow", SETTING_GROUP_LIMITS, false,
+    [SETTING_ON_OVERFLOW] = {"on-overflow", 1, SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL, GUARD_MANAGE,
         ON_OVERFLOW_REJECT, ON_OVERFLOW_DROP_HEAD, ON_OVERFLOW_REJECT, ON_OVERFLOW_REJECT,
         "Whether a queue at max-length or max-length-bytes rejects new messages "
         "(reject-publish), or drops those that it would deliver next (drop-head)."},
-    [SETTING_MAX_PRIORITY] = {"max-priority", SETTING_GROUP_DELIVERY, false,
+    [SETTING_MAX_PRIORITY] = {"max-priority", 1, SETTING_GROUP_DELIVERY, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE,
         "Caps the priority of new messages on the AMQP scale, on which higher is more urgent. "
@@ -461,11 +462,17 @@ clamp(uint64_t value, uint64_t min, uint64_t max)
     return value > max ? max : value;
 }
 
+uint64_t
+setting_default(enum queue_tier tier, enum setting_id id)
+{
+    return tier == TIER_DEV ? table[id].dev : table[id].standard;
+}
+
 void
 settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values)
 {
     for (unsigned id = 0; id < SETTING_COUNT; id++)
-        ret_values[id] = tier == TIER_DEV ? table[id].dev : table[id].standard;
+        ret_values[id] = setting_default(tier, id);
     if (tier != TIER_DEV)
         ret_values[SETTING_MAX_TASKS] =
             clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
@@ -474,10 +481,15 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
 _Static_assert(SETTING_COUNT < 64, "a set of settings must fit in 64 bits");
 
 void
-settings_put(struct bytes *out, const uint64_t *values)
+settings_put(struct bytes *out, enum queue_tier tier, const uint64_t *values)
 {
-    bytes_put_u8(out, SETTING_COUNT);
-    for (unsigned id = 0; id < SETTING_COUNT; id++) {
+    size_t count_at = out->size;
+    bytes_put_u8(out, 0);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        if (table[id].since > FORMAT_VERSION_FIRST && values[id] == setting_default(tier, id))
+            continue;
+        (void)format_puts(out, table[id].since, true);
+        out->data[count_at]++;
         bytes_put_u8(out, (uint8_t)id);
         bytes_put_varint(out, values[id]);
     }
@@ -494,7 +506,7 @@ settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values)
         uint64_t value = read_varint(r);
         if (r->bad || id < min_id)
             return ST_CORRUPT;
-        if (id >= SETTING_COUNT)
+        if (id >= SETTING_COUNT || !format_has(r->version, table[id].since))
             return ST_VERSION;
         ret_values[id] = value;
         min_id = id + 1u;

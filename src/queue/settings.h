@@ -225,6 +225,7 @@ enum setting_group {
 /* The name, permission, range, defaults and explanation of a setting. */
 struct setting_info {
     const char *name; /* The name in getcfg and setcfg. */
+    uint8_t since;    /* The format version that introduced the setting. */
     enum setting_group group;
     bool is_writable;  /* True if setcfg may change the setting. */
     uint8_t kinds;     /* A bit for each enum queue_kind that has the setting. */
@@ -276,18 +277,21 @@ void setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES]);
 uint64_t setting_hard_max(enum setting_id id);
 /* Returns the id of the setting with this name, or SETTING_COUNT if there is none. */
 enum setting_id setting_find(struct slice name);
+/* Returns setting_info.standard or setting_info.dev. */
+uint64_t setting_default(enum queue_tier tier, enum setting_id id);
 /* Stores in ret_values the SETTING_COUNT defaults for a new queue on a machine with
  * memory_bytes of memory. Only max-tasks depends on the memory. It is the memory divided by
  * 64 KiB, from 1,000 to 100,000. On the dev tier it is 100. */
 void settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
 
-/* Appends all settings of a queue as records and snapshots store them: a count, then
- * pairs of id and value in ascending order of id. */
-void settings_put(struct bytes *out, const uint64_t *values);
+/* Appends the settings of a queue as records and snapshots store them: a count, then pairs of id
+ * and value in ascending order of id. Omits a setting that was added after the first format
+ * version while it has its default. */
+void settings_put(struct bytes *out, enum queue_tier tier, const uint64_t *values);
 /* Decodes the output of settings_put() into SETTING_COUNT values. A missing setting gets
  * the default of a node with minimal memory, so data stays readable when a later release
- * adds a setting. Returns ST_VERSION for an unknown id, and ST_CORRUPT if the input is
- * truncated or out of order. */
+ * adds a setting. Returns ST_VERSION for an id that r->version lacks, and ST_CORRUPT if the
+ * input is truncated or out of order. */
 enum status settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values) MUST_USE;
 
 #endif

@@ -96,8 +96,12 @@ try_epoch(struct replica *r)
     if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
     cluster_clock_restore_lag(&r->time, r->state->time_lag.ms);
-    entry_begin(&entry,
+    entry_begin(&entry, r->state->format_version,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
+    /* Every release replays a log from the same empty state, so a new cluster raises its version. */
+    if (r->state->epoch_leader == 0 && r->state->format_version < FORMAT_VERSION_CURRENT)
+        entry_add(&entry, &(struct record){.type = RECORD_FORMAT_VERSION,
+                                           .format_version = FORMAT_VERSION_CURRENT});
     entry_add(&entry, &record);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);

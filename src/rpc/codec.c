@@ -108,7 +108,7 @@ code_message_fields(struct codec *c, struct message_fields *f)
     CODE(c, f->durability);
     CODE(c, f->job_size);
     CODE(c, f->envelope_size);
-#define X(number, name, min, max)                                                                  \
+#define X(number, since, name, min, max)                                                                  \
     f->name = code_number(c, f->name, LATE_MASK(max)) & LATE_MASK(max);
     LATE_FIELDS(X)
 #undef X

@@ -378,6 +378,9 @@ enum failure_kind {
     X(FAILURE_RESTORING, 682, CONFLICT, \
       "The queue or topic is being restored. Attach again when 'holdfastctl task " \
       "list' shows that its import has finished.") \
+    X(FAILURE_FORMAT_VERSION, 683, CONFLICT,                                           \
+      "The request needs a higher format version. Upgrade all nodes, and then raise "  \
+      "the version with 'holdfastctl cluster format-version'.")                        \
     /* Temporary queues, topic subscribers and client ids of AMQP */                   \
     X(FAILURE_CLIENT_ID, 690, REQUEST,                                                 \
       "Another connection with this access key has the same container id (the JMS "    \

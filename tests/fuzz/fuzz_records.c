@@ -90,7 +90,7 @@ check_decoding(struct slice entry)
     bool can_encode = !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
     if (status == ST_OK)
-        entry_begin(&again, reader.timestamp_ms);
+        entry_begin(&again, FORMAT_VERSION_CURRENT, reader.timestamp_ms);
     if (status == ST_OK && reader.is_sync)
         entry_set_sync(&again);
     while (status == ST_OK && (status = entry_next(&reader, &record)) == ST_OK) {
@@ -148,7 +148,7 @@ begin_entry(struct replicas *pair)
     pair->timestamp_ms += STEP_MS;
     pair->index += 2;
     bytes_clear(&pair->entry);
-    entry_begin(&pair->entry, pair->timestamp_ms);
+    entry_begin(&pair->entry, FORMAT_VERSION_CURRENT, pair->timestamp_ms);
 }
 
 static void

@@ -123,6 +123,7 @@ command_create_queue(struct broker *b, const struct queue_spec *spec)
            : st == ST_RANGE   ? FAILURE_QUEUES
            : st == ST_DENIED  ? FAILURE_QUOTA_QUEUES
            : st == ST_NOMEM   ? FAILURE_NO_MEMORY
+           : st == ST_VERSION ? FAILURE_FORMAT_VERSION
            : st == ST_FULL    ? FAILURE_NO_DISK_SPACE
                               : FAILURE_INTERNAL;
 }

@@ -397,8 +397,10 @@ handle_key_export(struct command *command)
     if (key == NULL)
         return;
     broker_audit_key_export(replica_broker(command->node->replica), key->id);
-    struct bytes encoded = {.is_secret = true};
+    uint32_t version = broker_format_version(replica_broker(command->node->replica));
+    struct bytes encoded = {.is_secret = true, .version = (uint8_t)version};
     struct bytes text = {.is_secret = true};
+    bytes_put_u8(&encoded, encoded.version);
     access_encode(&encoded, key);
     base64_encode(slice_of(encoded.data, encoded.size),
                   bytes_extend(&text, base64_encoded_size(encoded.size)));
@@ -422,12 +424,15 @@ import_key(struct command *command, struct slice encoded)
     struct record_access key = {.number = 0};
     uint64_t batch = 0;
     enum status st;
+    r.version = read_u8(&r);
     access_decode(&r, &key);
     /* If the access key was exported during a rotation, it still has its previous secret.
      * Drop that secret, because the import creates a new key, which can have only one. */
     key.secrets[1] = slice_of(NULL, 0);
     key.until_ms = 0;
-    if (!reader_done(&r))
+    if (r.version > FORMAT_VERSION_CURRENT)
+        st = ST_VERSION;
+    else if (!reader_done(&r))
         st = ST_INVALID;
     else if (access_find(replica_state(replica), key.id) != NULL)
         st = ST_EXISTS;

@@ -11,6 +11,7 @@
 #include "broker/admin/events.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/stats.h"
+#include "broker/api/api.h"
 #include "broker/broker.h"
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/dead_letters.h"
@@ -243,8 +244,9 @@ set_config(struct broker *b, struct client *c, struct request *r)
     record.type = RECORD_SETTINGS_SET;
     record.queue = c->lq->queue->number;
     record.settings = r->admin->settings;
-    if (!record_decodes(&record)) {
-        refuse(b, c, r, FAILURE_INTERNAL);
+    code = api_code_of(record_check(&record, b->state->format_version));
+    if (code != 0) {
+        refuse(b, c, r, code);
         return;
     }
     stats_end_intervals(b, c->lq->queue, &record.settings);
@@ -460,6 +462,7 @@ code_of(enum status st)
     case ST_NOMEM:
         return FAILURE_NO_MEMORY;
     case ST_VERSION:
+        return FAILURE_FORMAT_VERSION;
     case ST_INVALID:
     case ST_RANGE:
     case ST_EXISTS:

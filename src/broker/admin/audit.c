@@ -102,7 +102,9 @@ static void
 finish(struct broker *b, struct draft *d)
 {
     struct record record;
-    if (is_routine(b, &d->fields)) {
+    /* A cluster records a new action from the moment at which all its nodes know that action. */
+    if (is_routine(b, &d->fields) ||
+        !format_has(b->state->format_version, event_action_since(d->fields.action))) {
         bytes_fini(&d->details);
         return;
     }

@@ -234,14 +234,13 @@ init_bulk_record(const struct queue *q, const struct record_bulk *fields, struct
         record->bulk.order = q->next_order;
 }
 
-/* Returns false if the redrive or purge would produce a log record that followers could
- * not decode. An operation that affects no durable message produces no record. */
-static bool
-bulk_decodes(const struct queue *q, const struct record_bulk *fields)
+/* Returns the result of record_check() for the record of a redrive or purge. An operation that affects no durable message produces no record. */
+static enum status
+check_bulk_record(const struct queue *q, const struct record_bulk *fields)
 {
     struct record record;
     init_bulk_record(q, fields, &record);
-    return fields->count == 0 || record_decodes(&record);
+    return fields->count == 0 ? ST_OK : record_check(&record, q->state->format_version);
 }
 
 static void
@@ -356,9 +355,11 @@ run_step(struct broker *b,
     enum status status = find_matches(b, *range, bulk, is_dry, found, result);
     if (is_dry || (status != ST_OK && dropped[IN_QUEUE] + dropped[IN_DLQ] == 0))
         return status;
-    for (unsigned i = 0; i < places; i++)
-        if (!bulk_decodes(found[i].lq->queue, &found[i].fields))
-            return ST_CORRUPT;
+    for (unsigned i = 0; i < places; i++) {
+        enum status checked = check_bulk_record(found[i].lq->queue, &found[i].fields);
+        if (checked != ST_OK)
+            return checked;
+    }
     for (unsigned i = 0; i < places; i++) {
         apply_found(b, bulk, &found[i], dropped[i]);
         result->count += dropped[i];

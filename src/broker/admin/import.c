@@ -835,7 +835,9 @@ add_frames(struct import *x, struct slice bytes)
     struct import_frame frame;
     for (uint32_t work = 0; work < WRITE_FRAMES_MAX;) {
         size_t before = bytes.size;
-        enum status status = import_frame_next(&bytes, &frame);
+        enum status status = import_frame_next(&bytes, x->b->state->format_version, &frame);
+        if (status == ST_VERSION)
+            return FAILURE_IMPORT_VERSION;
         if (status != ST_OK)
             return status == ST_AGAIN ? 0 : FAILURE_IMPORT_DATA;
         size_t size = before - bytes.size;
@@ -894,7 +896,7 @@ write_data(struct import *x, struct slice data)
     bytes_put_slice(pending, data);
     struct slice all = slice_of(pending->data, pending->size);
     struct slice rest = all;
-    if (import_frame_next(&rest, &frame) == ST_AGAIN) {
+    if (import_frame_next(&rest, x->b->state->format_version, &frame) == ST_AGAIN) {
         limit_pending(x->b, x->queues[0]);
         return 0;
     }

@@ -3,7 +3,7 @@
  * the returned batch.
  *
  * An operation that puts the operator's values into a record first checks it with
- * record_decodes(). If that fails, it returns ST_CORRUPT and changes nothing. */
+ * record_check(). If that fails, it returns ST_CORRUPT or ST_VERSION and changes nothing. */
 #include "broker/admin/operate.h"
 
 #include "base/mem.h"
@@ -116,6 +116,8 @@ broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_ba
     record.format_version = version;
     *ret_batch = operate_apply(b, &record);
     audit_format_version(b);
+    /* The entry has the old version, so that a node of the old release can read why it must stop. */
+    batch_close(b);
     return ST_OK;
 }
 
@@ -178,8 +180,9 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
         return ST_RANGE;
     struct record record;
     init_create_record(b, spec, &record);
-    if (!record_decodes(&record))
-        return ST_CORRUPT;
+    status = record_check(&record, s->format_version);
+    if (status != ST_OK)
+        return status;
     return b->is_full ? ST_FULL : ST_OK;
 }
 
@@ -228,9 +231,7 @@ operate_create(struct broker *b, const struct queue_spec *spec)
         return FAILURE_QUEUES;
     if (status == ST_DENIED)
         return FAILURE_QUOTA_QUEUES;
-    if (status == ST_NOMEM)
-        return FAILURE_NO_MEMORY;
-    return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
+    return status == ST_INVALID || status == ST_EXISTS ? FAILURE_NAME : api_code_of(status);
 }
 
 #define DELETION_STEPS (128 * WORK_DECISION_STEPS)
@@ -330,8 +331,9 @@ set_login(struct broker *b,
     record.type = RECORD_LOGIN_SET;
     record.queue = q->number;
     record.login = *set;
-    if (!record_decodes(&record))
-        return ST_CORRUPT;
+    st = record_check(&record, b->state->format_version);
+    if (st != ST_OK)
+        return st;
     /* The administrator's password of a dedicated queue also applies to NAME.dlq. */
     const struct queue *queues[] = {
         q, set->role == ROLE_ADMIN ? dead_letters_queue(b->state, q) : NULL, NULL};
@@ -434,8 +436,9 @@ operate_set_settings(struct broker *b,
     if (st != ST_OK)
         return st;
     struct record record = {.type = RECORD_SETTINGS_SET, .queue = q->number, .settings = *set};
-    if (!record_decodes(&record))
-        return ST_CORRUPT;
+    st = record_check(&record, b->state->format_version);
+    if (st != ST_OK)
+        return st;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct setting_info *info = setting_info(set->items[i].id);
         if (set->items[i].value < info->min || set->items[i].value > info->max)

@@ -11,6 +11,7 @@
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
+#include "broker/api/api.h"
 #include "broker/backlog/page_records.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
@@ -814,9 +815,10 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
             return code;
     }
 
-    if (!record_decodes(
-            &(struct record){.type = RECORD_TASK_SET, .queue = q->number, .task = task}))
-        return FAILURE_INTERNAL;
+    const struct record record = {.type = RECORD_TASK_SET, .queue = q->number, .task = task};
+    enum status checked = record_check(&record, b->state->format_version);
+    if (checked != ST_OK)
+        return api_code_of(checked);
     task.id = clock_session_id(&b->clock);
     batch_pin(b);
     if (limited != NULL)

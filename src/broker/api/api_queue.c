@@ -42,6 +42,7 @@ api_code_of(enum status status)
     case ST_INVALID:
         return FAILURE_SETTING;
     case ST_VERSION:
+        return FAILURE_FORMAT_VERSION;
     case ST_AGAIN:
     case ST_NOTLEADER:
     case ST_CLOSED:

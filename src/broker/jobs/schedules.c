@@ -3,12 +3,14 @@
 
 #include "base/text/calendar.h"
 #include "broker/admin/audit.h"
+#include "broker/api/api.h"
 #include "broker/backlog/scan.h"
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
+#include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 
 #include <string.h>
@@ -411,6 +413,10 @@ unsigned
 schedules_admit(struct broker *b, const struct queue *q, const struct schedule_fields *f)
 {
     const struct schedule *old = schedule_find(q, f->name);
+    const struct record record = {.type = RECORD_SCHEDULE_SET, .queue = q->number, .schedule = *f};
+    enum status checked = record_check(&record, b->state->format_version);
+    if (checked != ST_OK)
+        return api_code_of(checked);
     uint64_t bytes = schedule_cost_bytes(f);
     if (old != NULL && slice_equal(old->fields.owner, f->owner))
         bytes = excess_u64(bytes, schedule_cost_bytes(&old->fields));

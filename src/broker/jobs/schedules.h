@@ -32,7 +32,8 @@ uint64_t schedules_now_ms(const struct broker *b, const struct schedule_fields *
 bool schedules_allow_owner(struct broker *b, const struct queue *q, struct slice owner);
 
 /* Returns 0 if q may get a schedule with these fields, in place of any with the same name.
- * Otherwise returns FAILURE_NO_DISK_SPACE or an error of memory_admit_objects(). */
+ * Otherwise returns FAILURE_NO_DISK_SPACE, FAILURE_FORMAT_VERSION or an error of
+ * memory_admit_objects(). */
 unsigned schedules_admit(struct broker *b, const struct queue *q, const struct schedule_fields *f);
 
 /* Logs the change of a command with its audit event. `action` is one of EVENT_SCHEDULE_CREATE, _SET,

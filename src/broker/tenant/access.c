@@ -130,8 +130,9 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     }
     record.access.quotas.is_exempt =
         (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
-    if (!record_decodes(&record))
-        return ST_CORRUPT;
+    enum status checked = record_check(&record, b->state->format_version);
+    if (checked != ST_OK)
+        return checked;
     if (old != NULL && old->fields.quotas.is_exempt && !record.access.quotas.is_exempt)
         b->queues.may_have_demotions = true;
     *ret_batch = operate_apply(b, &record);

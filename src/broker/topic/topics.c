@@ -9,6 +9,7 @@
 #include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
+#include "broker/api/api.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/temporary.h"
 #include "broker/delivery/retry.h"
@@ -35,8 +36,8 @@ topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32
     enum status status = operate_check_queue(b, spec);
     if (status == ST_OK || status == ST_FULL)
         return status == ST_OK ? operate_admit_queues(b, count) : FAILURE_NO_DISK_SPACE;
-    if (status == ST_CORRUPT)
-        return FAILURE_INTERNAL;
+    if (status == ST_CORRUPT || status == ST_VERSION)
+        return api_code_of(status);
     return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;
 }
 
@@ -157,7 +158,7 @@ set_options(const struct broker *b,
     code = charge_options(b, options, predicate_bytes, operate_creator(b), fields);
     if (code != 0)
         return code;
-    return record_decodes(record) ? 0 : FAILURE_INTERNAL;
+    return api_code_of(record_check(record, b->state->format_version));
 }
 
 /* Returns the lowest unused slot, which is the number that identifies a subscription

@@ -74,6 +74,7 @@ smq_fault_of(uint16_t failure)
     case FAILURE_FILTER_WORK:
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:
+    case FAILURE_FORMAT_VERSION:
         fault.code = SMQ_ARGUMENT;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;

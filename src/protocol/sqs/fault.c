@@ -181,6 +181,7 @@ fault_of_code(uint16_t code)
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:
     case FAILURE_PAUSED:
+    case FAILURE_FORMAT_VERSION:
         return sqs_refuse(FAULT_UNSUPPORTED, failure_text(code));
     case FAILURE_DAY_LIMIT:
     case FAILURE_QUOTA_QUEUES:

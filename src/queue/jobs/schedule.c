@@ -411,7 +411,7 @@ snapshot_schedule_get(struct queue *q, struct reader *r, uint64_t *digest)
 uint64_t
 digest_schedule(const struct schedule *x)
 {
-    struct bytes encoded = {0};
+    struct bytes encoded = DIGEST_BUFFER;
     snapshot_schedule_put(&encoded, x);
     return digest_mix_and_free(DIGEST_SEED, &encoded);
 }

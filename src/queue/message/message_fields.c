@@ -62,7 +62,7 @@ static uint8_t
 count_late(const struct message_fields *f)
 {
     uint8_t count = 0;
-#define COUNT(number, name, min, max) count = (uint8_t)(count + IS_WRITTEN(f, name));
+#define COUNT(number, since, name, min, max) count = (uint8_t)(count + IS_WRITTEN(f, name));
     LATE_FIELDS(COUNT)
     return count;
 }
@@ -70,7 +70,7 @@ count_late(const struct message_fields *f)
 static void
 put_late(struct bytes *out, const struct message_fields *f)
 {
-#define PUT(number, name, min, max)                                                                \
+#define PUT(number, since, name, min, max)                                                         \
     if (IS_WRITTEN(f, name)) {                                                                     \
         bytes_put_u8(out, number);                                                                 \
         bytes_put_varint(out, f->name);                                                            \
@@ -145,7 +145,7 @@ get_late(struct reader *r, uint8_t *last, struct message_fields *f, struct late_
     *last = number;
     if (number >= LATE_BLOCKS)
         return get_block(r, number, value, blocks);
-#define GET(its_number, name, min, max)                                                            \
+#define GET(its_number, since, name, min, max)                                                     \
     if (number == its_number) {                                                                    \
         f->name = value & LATE_MASK(max);                                                          \
         return value <= max && IS_WRITTEN(f, name) ? ST_OK : ST_CORRUPT;                           \
@@ -181,7 +181,7 @@ get_all_late(struct reader *r, uint8_t count, struct message_fields *f, struct l
 bool
 message_fields_are_valid(const struct message_fields *f)
 {
-#define CHECK(number, name, min, max)                                                              \
+#define CHECK(number, since, name, min, max)                                                       \
     if (!is_within(f->name, min, max))                                                             \
         return false;
     LATE_FIELDS(CHECK)
@@ -308,6 +308,7 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
     size_t crc_at = out->size;
     uint32_t crc = crc32c(0, out->data + fields_at, crc_at - fields_at);
     bytes_put_u32(out, 0);
+    (void)format_puts(out, message_fields_version(f), true);
     put_late(out, f);
     put_blocks(out, &blocks);
     if (has_producer)
@@ -591,7 +592,7 @@ digest_message(const struct message *m)
                                   (uint64_t)m->delivery.shared_losses << 8 |
                                   m->delivery.solo_losses);
     }
-#define MIX(number, name, min, max)                                                                \
+#define MIX(number, since, name, min, max)                                                         \
     if (IS_WRITTEN(f, name))                                                                       \
         h = digest_mix(h, (uint64_t)number << 56 | f->name);
     LATE_FIELDS(MIX)

@@ -12,6 +12,7 @@
 #include "base/text/job_id.h"
 #include "base/uuid.h"
 #include "encoding/kinds.h"
+#include "queue/record/format_version.h"
 #include "queue/tenant/account.h"
 
 #include <stdbool.h>
@@ -80,19 +81,19 @@ message_fields_default(void)
     return (struct message_fields){.type = BODY_TEXT, .durability = 1, .priority = 8};
 }
 
-/* The optional fields of records and snapshots, as X(field number, name, min, max) in
- * ascending order of number. A field is encoded and included in the digest only if it
+/* The optional fields of records and snapshots, as X(field number, since, name, min, max) in
+ * ascending order of number. `since` is the format version that introduced the field. A field is encoded and included in the digest only if it
  * differs from its default, so an unused field takes no space. */
 #define LATE_FIELDS(X)                                                                             \
-    X(1, priority, 1, MESSAGE_PRIORITIES)                                                          \
-    X(2, attributes_kind, 0, ATTRIBUTES_AMQP091)                                                   \
-    X(3, delay_rest_ms, 0, 999)                                                                    \
-    X(4, ttl_ms, 0, UINT32_MAX)                                                                    \
-    X(5, is_replayed, 0, 1)                                                                        \
-    X(6, account, 0, ACCOUNT_ID_MAX)                                                               \
-    X(7, form, 0, FORM_COUNT - 1)                                                                  \
-    X(8, ttl_kind, 0, TTL_WAIT_SECS)                                                               \
-    X(9, rank, 0, UINT8_MAX)
+    X(1, 1, priority, 1, MESSAGE_PRIORITIES)                                                       \
+    X(2, 1, attributes_kind, 0, ATTRIBUTES_AMQP091)                                                \
+    X(3, 1, delay_rest_ms, 0, 999)                                                                 \
+    X(4, 1, ttl_ms, 0, UINT32_MAX)                                                                 \
+    X(5, 1, is_replayed, 0, 1)                                                                     \
+    X(6, 1, account, 0, ACCOUNT_ID_MAX)                                                            \
+    X(7, 1, form, 0, FORM_COUNT - 1)                                                               \
+    X(8, 1, ttl_kind, 0, TTL_WAIT_SECS)                                                            \
+    X(9, 1, rank, 0, UINT8_MAX)
 
 /* The bits that an optional field with this maximum can use. */
 #define LATE_MASK(max) (UINT64_MAX >> __builtin_clzll(max))
@@ -142,6 +143,19 @@ message_fields_blob_bytes(const struct message_fields *f)
 
 /* Returns true if every field is within its range. */
 bool message_fields_are_valid(const struct message_fields *f);
+
+/* Returns the lowest format version that has all optional fields that f uses. */
+static inline unsigned
+message_fields_version(const struct message_fields *f)
+{
+    unsigned version = FORMAT_VERSION_FIRST;
+#define X(number, since, name, min, max)                                                           \
+    if ((since) > version && f->name != message_fields_default().name)                             \
+        version = (since);
+    LATE_FIELDS(X)
+#undef X
+    return version;
+}
 
 #define DEDUP_BYTES 128 /* The maximum size of a deduplication id. */
 

@@ -3,11 +3,7 @@
 
 #include <stdio.h>
 
-/* Every release must replay a log from the same empty state, so state_new() always uses
- * the first version. A new cluster starts at the current version only because the two
- * are equal. */
-_Static_assert(FORMAT_VERSION_CURRENT == FORMAT_VERSION_FIRST,
-               "make the first leader of a new cluster log FORMAT_VERSION_CURRENT");
+_Static_assert(FORMAT_VERSION_CURRENT <= UINT8_MAX, "headers store the version in one byte");
 
 void
 format_version_describe_unsupported(unsigned version, char ret_text[FORMAT_VERSION_TEXT_BYTES])

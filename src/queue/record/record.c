@@ -1,5 +1,5 @@
 /* Encodes and decodes log records. man/holdfast-files.5 defines the encodings, and
- * changing them requires a new RECORD_VERSION.
+ * changing them requires a new format version (queue/record/format_version.h).
  *
  * code_fields() describes each record type once for both directions (queue/record/record_codec.h).
  * entry_add() asserts record_is_valid(), so encoding cannot fail. A record's size is filled in
@@ -28,11 +28,23 @@ const char *
 record_type_name(enum record_type type)
 {
     static const char *const names[RECORD_TYPE_COUNT] = {
-#define RECORD(TYPE, number, name, SUBJECT) [number] = (name),
+#define RECORD(TYPE, number, since, name, SUBJECT) [number] = (name),
 #include "queue/record/records.def"
 #undef RECORD
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
+}
+
+/* Returns the format version that introduced a type, or 0 for an unknown type. */
+static inline unsigned
+type_since(enum record_type type)
+{
+    static const uint8_t versions[RECORD_TYPE_COUNT] = {
+#define RECORD(TYPE, number, since, name, SUBJECT) [number] = (since),
+#include "queue/record/records.def"
+#undef RECORD
+    };
+    return versions[type];
 }
 
 static void
@@ -58,12 +70,13 @@ record_producer_get(struct reader *r, struct record_producer *ret_producer)
 }
 
 void
-entry_begin(struct bytes *out, uint64_t timestamp_ms)
+entry_begin(struct bytes *out, uint32_t format_version, uint64_t timestamp_ms)
 {
     assert(out->size == 0);
     assert(timestamp_ms < RECORD_TIME_LIMIT);
+    out->version = (uint8_t)format_version;
     bytes_put_u8(out, 0);
-    bytes_put_u8(out, RECORD_VERSION);
+    bytes_put_u8(out, out->version);
     bytes_put_u16(out, 0);
     bytes_put_u32(out, 0);
     bytes_put_u64(out, timestamp_ms);
@@ -84,6 +97,8 @@ entry_count(const struct bytes *entry)
     return get_u32(entry->data + 4);
 }
 
+/* queue.logins keeps this encoding in memory, and snapshots and the digest use those bytes. A later
+ * format version therefore cannot add a field here with CODE_SINCE(). */
 static void
 code_login_secret(struct record_codec c, struct login_secret *login)
 {
@@ -131,7 +146,7 @@ code_create(struct record_codec c, struct record_queue_create *create)
         if (status != ST_OK)
             return status;
     } else {
-        settings_put(c.out, create->settings);
+        settings_put(c.out, create->tier, create->settings);
     }
     for (int i = 0; i < ROLE_COUNT; i++)
         CODE_WITH(c, login_secret_encode, login_secret_decode, &create->logins[i]);
@@ -148,7 +163,8 @@ code_settings(struct record_codec c, struct record_settings_set *set)
         return ST_CORRUPT;
     for (uint32_t i = 0; i < set->count; i++) {
         CODE_U8(c, set->items[i].id);
-        if (!code_require(c, set->items[i].id < SETTING_COUNT))
+        if (!code_require(c, set->items[i].id < SETTING_COUNT) ||
+            !code_require_version(c, setting_info(set->items[i].id)->since))
             return ST_VERSION;
         CODE_U64(c, set->items[i].value);
     }
@@ -526,6 +542,8 @@ put_record(struct bytes *out, const struct record *record)
     size_t fields_at = record_at + RECORD_HEADER_BYTES;
     uint8_t *header = bytes_extend(out, RECORD_HEADER_BYTES + sizeof(uint32_t));
     header[0] = (uint8_t)record->type;
+    if (FORMAT_VERSION_CURRENT > FORMAT_VERSION_FIRST)
+        code_require_version(ENCODER(out), type_since(record->type));
     queue_number_put_at(out, header + RECORD_HEADER_BYTES, record->queue);
     (void)code_fields(ENCODER(out), out->size - fields_at, (struct record *)record);
     put_u32(out->data + record_at + 1, (uint32_t)(out->size - fields_at));
@@ -540,19 +558,22 @@ decodes_from(const struct bytes *out, size_t record_at)
         .reader = reader_of(slice_of(out->data + record_at, out->size - record_at)),
         .left = 1,
     };
+    reader.reader.version = out->version;
     return entry_next(&reader, &decoded) == ST_OK && reader_done(&reader.reader);
 }
 
-bool
-record_decodes(const struct record *record)
+enum status
+record_check(const struct record *record, uint32_t format_version)
 {
-    struct bytes encoded = {.is_secret = true};
+    struct bytes encoded = {.is_secret = true, .version = (uint8_t)format_version};
     if (!record_is_valid(record))
-        return false;
+        return ST_CORRUPT;
     put_record(&encoded, record);
-    bool decodes = decodes_from(&encoded, 0);
+    enum status status = encoded.exceeds_version     ? ST_VERSION
+                         : decodes_from(&encoded, 0) ? ST_OK
+                                                     : ST_CORRUPT;
     bytes_fini(&encoded);
-    return decodes;
+    return status;
 }
 
 void
@@ -564,6 +585,7 @@ entry_add(struct bytes *out, const struct record *record)
     assert(!decodes_always || record->type != RECORD_PUBLISH ||
            record_publish_is_intact(&record->publish));
     put_record(out, record);
+    assert(!out->exceeds_version && "the cluster's format version does not allow this record");
     assert(!decodes_always || decodes_from(out, record_at));
     put_u32(out->data + 4, entry_count(out) + 1);
 }
@@ -579,13 +601,13 @@ entry_open(struct entry_reader *r, struct slice entry)
 {
     struct reader in = reader_of(entry);
     uint8_t sync = read_u8(&in);
-    uint8_t version = read_u8(&in);
+    in.version = read_u8(&in);
     uint16_t reserved = read_u16(&in);
     uint32_t count = read_u32(&in);
     uint64_t timestamp_ms = read_u64(&in);
     if (in.bad)
         return ST_CORRUPT;
-    if (version != RECORD_VERSION)
+    if (in.version < FORMAT_VERSION_FIRST || in.version > FORMAT_VERSION_CURRENT)
         return ST_VERSION;
     if (sync > 1 || reserved != 0 || timestamp_ms >= RECORD_TIME_LIMIT)
         return ST_CORRUPT;
@@ -641,8 +663,11 @@ entry_next(struct entry_reader *r, struct record *ret_record)
     if (type == 0 || type >= RECORD_TYPE_COUNT)
         return pass_skipped(r, type, ret_record);
     struct reader in = reader_of(fields);
+    in.version = r->reader.version;
     ret_record->type = (enum record_type)type;
     ret_record->queue = queue_number_read(&in);
+    if (FORMAT_VERSION_CURRENT > FORMAT_VERSION_FIRST)
+        code_require_version(DECODER(&in), type_since(ret_record->type));
     if (in.bad)
         return ST_CORRUPT;
     enum status status = code_fields(DECODER(&in), (size_t)(in.at - fields.data), ret_record);
@@ -681,6 +706,7 @@ entry_next_logged_replies(struct entry_reader *r, struct record_logged_replies *
     if (!entry_next_of(r, RECORD_LOGGED_REPLIES, &fields))
         return false;
     struct reader in = reader_of(fields);
+    in.version = r->reader.version;
     (void)read_u32(&in); /* Skips the queue number, which is 0. */
     code_logged_replies(DECODER(&in), ret_logged_replies);
     return true;

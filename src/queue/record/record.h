@@ -5,7 +5,7 @@
  *
  *   offset size
  *   0      1    sync: 1 if the entry needs an fsync before it commits, else 0
- *   1      1    version, RECORD_VERSION
+ *   1      1    format version (queue/record/format_version.h)
  *   2      2    reserved, zero
  *   4      4    number of records
  *   8      8    timestamp: cluster time in ms at the start of the entry, never
@@ -24,9 +24,9 @@
 
 #include "queue/jobs/schedule_fields.h"
 #include "queue/number.h"
+#include "queue/record/format_version.h"
 #include "queue/record/record_fields.h"
 
-#define RECORD_VERSION      1
 #define ENTRY_HEADER_BYTES  16
 /* The size of a record's header, which is a u8 type and a u32 size. */
 #define RECORD_HEADER_BYTES 5
@@ -113,7 +113,7 @@ static inline enum record_subject
 record_subject(enum record_type type)
 {
     static const uint8_t subjects[RECORD_TYPE_COUNT] = {
-#define RECORD(TYPE, number, name, SUBJECT) [number] = SUBJECT_##SUBJECT,
+#define RECORD(TYPE, number, since, name, SUBJECT) [number] = SUBJECT_##SUBJECT,
 #include "queue/record/records.def"
 #undef RECORD
     };
@@ -158,8 +158,9 @@ void record_producer_put(struct bytes *out, const struct record_producer *produc
 void record_producer_get(struct reader *r, struct record_producer *ret_producer);
 
 /* Writes the header of an entry without records into out, which must be empty. */
-void entry_begin(struct bytes *out, uint64_t timestamp_ms);
-/* Appends a record and increments the entry's record count. */
+void entry_begin(struct bytes *out, uint32_t format_version, uint64_t timestamp_ms);
+/* Appends a record and increments the entry's record count. The entry's format version must allow
+ * the record. */
 void entry_add(struct bytes *out, const struct record *record);
 
 /* Marks the entry as requiring an fsync before it commits. */

@@ -35,11 +35,12 @@ bool record_subscription_is_valid(enum record_type type, const struct subscripti
 /* Returns true if a message with these fields may have this envelope, which may be empty. */
 bool record_envelope_is_valid(struct slice envelope, const struct message_fields *fields);
 
-/* Returns true if the record is valid and its encoding passes the followers' decoder.
+/* Returns ST_OK if the record is valid and its encoding passes the followers' decoder. Returns
+ * ST_VERSION if it needs a format version above format_version, and otherwise ST_CORRUPT.
  *
  * This is too slow for publishes and acks. The leader calls it for an admin record before it
  * changes the state, so that it can reject the command instead of failing an assertion. */
-bool record_decodes(const struct record *record);
+enum status record_check(const struct record *record, uint32_t format_version) MUST_USE;
 /* Makes entry_add() decode every record that it writes, in the whole process. Test programs
  * call this before they start threads. Sanitizer builds always decode every record. */
 void record_decode_always(void);

@@ -1,7 +1,8 @@
 /* Lets one function both encode and decode a stored struct, so the two directions cannot diverge.
  * Such a function names each field once, with its stored width:
  *
- *   CODE_U32(c, lease->lease);       appends the field, or reads and assigns it
+ *   CODE_U32(c, lease->lease);                  appends the field, or reads and assigns it
+ *   CODE_SINCE(c, 2, CODE_U32, lease->extra);   does so in format version 2 and later
  *
  * Encoding never writes to the struct, so an encoder may cast away const. Decoding reports
  * malformed input in reader.bad, which the caller checks once at the end.
@@ -12,6 +13,7 @@
 #ifndef HF_QUEUE_RECORD_CODEC_H
 #define HF_QUEUE_RECORD_CODEC_H
 
+#include "queue/record/format_version.h"
 #include "queue/record/record.h"
 
 #include <assert.h>
@@ -42,6 +44,17 @@ struct record_codec {
 #define CODE_QUEUE_NUMBER(c, field)                                                                \
     CODE_VALUE(c, field, uint64_t, queue_number_put, queue_number_read)
 
+/* Returns true if an addition of the format version `since` must be coded
+ * (queue/record/format_version.h). Only an encoder evaluates is_used. */
+#define CODE_HAS(c, since, is_used)                                                                \
+    ((c).is_decoding ? format_has((c).in->version, since) : format_puts((c).out, since, is_used))
+
+/* Codes a number with CODE_NUMBER, such as CODE_U32. An older version decodes as 0. */
+#define CODE_SINCE(c, since, CODE_NUMBER, field)                                                   \
+    (CODE_HAS(c, since, (field) != 0) ? CODE_NUMBER(c, field)                                      \
+     : (c).is_decoding                ? (void)((field) = 0)                                        \
+                                      : (void)0)
+
 /* Codes a struct of another module with encode(out, ...) or decode(in, ...). */
 #define CODE_WITH(c, encode, decode, ...)                                                          \
     ((c).is_decoding ? decode((c).in, __VA_ARGS__) : encode((c).out, __VA_ARGS__))
@@ -55,6 +68,14 @@ code_require(struct record_codec c, bool is_valid)
     if (!is_valid)
         c.in->bad = true;
     return is_valid;
+}
+
+/* Declares that the value that was just coded, such as an id from a table, exists only from the
+ * format version `since` on. Returns false if a decoder's input is older. */
+static CODEC_INLINE bool
+code_require_version(struct record_codec c, unsigned since)
+{
+    return code_require(c, CODE_HAS(c, since, true));
 }
 
 /* Codes one byte that must be 0 or 1. */

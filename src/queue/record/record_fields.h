@@ -16,7 +16,7 @@
 #include "queue/topic/topic_fields.h"
 
 enum record_type {
-#define RECORD(TYPE, number, name, SUBJECT) RECORD_##TYPE = (number),
+#define RECORD(TYPE, number, since, name, SUBJECT) RECORD_##TYPE = (number),
 #include "queue/record/records.def"
 #undef RECORD
     RECORD_TYPE_COUNT

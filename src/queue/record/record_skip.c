@@ -108,7 +108,7 @@ entry_skip_all(struct blob *entry, uint64_t timestamp_ms)
     if (entry->size < headers_bytes)
         return false;
     uint32_t count = mark_all(entry);
-    entry_begin(&headers, timestamp_ms);
+    entry_begin(&headers, FORMAT_VERSION_FIRST, timestamp_ms);
     put_u32(headers.data + 4, count == 0 ? 1 : count);
     if (count == 0) {
         bytes_put_u8(&headers, RECORD_SKIPPED | RECORD_NOOP);
@@ -173,7 +173,7 @@ encode_placeholder(struct bytes *out,
     publish->envelope = slice_of(envelope, sizeof envelope);
     publish->location = location;
     bytes_clear(out);
-    entry_begin(out, 0);
+    entry_begin(out, FORMAT_VERSION_FIRST, 0);
     entry_add(out, &record);
 }
 

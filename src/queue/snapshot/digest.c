@@ -80,8 +80,11 @@ digest_queue(const struct queue *q)
         h = digest_mix_bytes(h, slice_of(q->fence.target.b, UUID_SIZE));
     }
     h = digest_mix(h, q->changed_ms);
-    for (unsigned i = 0; i < SETTING_COUNT; i++)
-        h = digest_mix(h, q->settings[i]);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (setting_info(id)->since == FORMAT_VERSION_FIRST)
+            h = digest_mix(h, q->settings[id]);
+        else
+            h = digest_mix_added(h, id, q->settings[id] ^ setting_default(q->tier, id));
     h = digest_mix_bytes(h, blob_slice(q->logins));
     for (enum login_role role = 0; role < ROLE_COUNT; role++) {
         const struct previous_login *previous = queue_previous_login(q, role);
@@ -116,7 +119,10 @@ mix_access(uint64_t h, const struct record_access *access)
     h = digest_mix(h, access->expires_ms);
     h = digest_mix(h, (uint64_t)access->quotas.is_exempt << 32 | access->number);
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
-        h = digest_mix(h, quota_get(&access->quotas, id));
+        if (quota_info(id)->since == FORMAT_VERSION_FIRST)
+            h = digest_mix(h, quota_get(&access->quotas, id));
+        else
+            h = digest_mix_added(h, id, quota_get(&access->quotas, id) ^ QUOTA_AUTO);
     return digest_mix_bytes(h, access->rules);
 }
 

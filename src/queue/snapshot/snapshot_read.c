@@ -579,6 +579,7 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     uint8_t type = unit.data[0];
     struct reader r = reader_of(
         slice_of(unit.data + SNAPSHOT_FRAME_HEADER_BYTES, unit.size - SNAPSHOT_FRAME_HEADER_BYTES));
+    r.version = (uint8_t)l->state->format_version;
     if (l->has_trailer)
         return ST_CORRUPT;
     switch ((enum snapshot_frame)type) {

@@ -70,6 +70,8 @@ snapshot_scanner_feed(struct snapshot_scanner *scanner,
     uint64_t start = scanner->offset;
     uint64_t at;
     scanner->offset += chunk.size;
+    if (start <= SNAPSHOT_MAGIC_BYTES && SNAPSHOT_MAGIC_BYTES < scanner->offset)
+        scanner->format_version = chunk.data[SNAPSHOT_MAGIC_BYTES - start];
     /* Each iteration consumes at least one byte of the chunk. */
     while ((at = SNAPSHOT_HEADER_BYTES + scanner->frame_at + frame->size) < scanner->offset) {
         size_t size = wanted_bytes(frame) - frame->size;
@@ -80,6 +82,7 @@ snapshot_scanner_feed(struct snapshot_scanner *scanner,
             continue;
         struct backlog_segment g;
         struct reader r = reader_of(slice_of(frame->data, frame->size));
+        r.version = scanner->format_version;
         uint8_t type = read_u8(&r);
         scanner->frame_at += SNAPSHOT_FRAME_HEADER_BYTES + (uint64_t)read_u32(&r);
         if (type == SNAPSHOT_BACKLOG && snapshot_backlog_get_fields(&r, &g))

@@ -25,6 +25,7 @@ struct snapshot_scanner {
     struct bytes pending; /* The start of the current frame. */
     const struct snapshot_archive_callbacks *archive; /* NULL to skip the archives. */
     uint64_t queue; /* The number in the last queue frame, if `archive` is set. */
+    uint8_t format_version;
 };
 
 /* Scans the next bytes of a snapshot, and calls found_cb for each backlog entry that they

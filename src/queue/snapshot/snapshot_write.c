@@ -139,6 +139,7 @@ static void
 write_frame(struct snapshot *snapshot, enum snapshot_frame type, struct slice tail)
 {
     uint8_t header[SNAPSHOT_FRAME_HEADER_BYTES];
+    assert(!snapshot->scratch.exceeds_version);
     header[0] = (uint8_t)type;
     put_u32(header + 1, (uint32_t)(snapshot->scratch.size + tail.size));
     write_bytes(snapshot, header, sizeof header);
@@ -261,7 +262,7 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     bytes_put_u64(b, q->next_order);
     bytes_put_u64(b, q->next_session);
     bytes_put_u64(b, q->changed_ms);
-    settings_put(b, q->settings);
+    settings_put(b, q->tier, q->settings);
     bytes_put_slice(b, blob_slice(q->logins));
     bytes_put_varint(b, q->ledger.entered);
     ledger_removed_put(b, q->ledger.removed);
@@ -299,8 +300,9 @@ static void
 write_header(struct snapshot *snapshot, const struct state *s)
 {
     struct bytes *b = &snapshot->scratch;
+    b->version = (uint8_t)s->format_version;
     bytes_put(b, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES);
-    bytes_put_u16(b, (uint16_t)s->format_version);
+    bytes_put_u16(b, b->version);
     bytes_put_u16(b, (uint16_t)(s->next_queue >> 32));
     bytes_put_u32(b, (uint32_t)s->next_queue);
     bytes_put_u64(b, s->applied);

@@ -198,7 +198,8 @@ code_access(struct record_codec c, struct record_access *fields)
     code_bool(c, &fields->quotas.is_exempt);
     CODE_U16(c, fields->quotas.explicit_mask);
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
-        if (quota_get(&fields->quotas, id) != QUOTA_AUTO)
+        if (quota_get(&fields->quotas, id) != QUOTA_AUTO &&
+            code_require_version(c, quota_info(id)->since))
             CODE_U64(c, fields->quotas.values[id]);
     CODE_U64(c, fields->created_ms);
     CODE_U64(c, fields->used_ms);

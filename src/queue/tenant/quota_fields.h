@@ -25,21 +25,21 @@
  * key. */
 #define TENANT_OF_QUEUE (UINT64_C(1) << 48)
 
-/* The quotas, as X(constant, name, is_bytes, is_rate, help). Records and error codes use a
+/* The quotas, as X(constant, since, name, is_bytes, is_rate, help). Records and error codes use a
  * quota's position in this table, so add new quotas only at the end. */
 /* clang-format off */
 #define QUOTAS(X) \
-    X(QUOTA_CONNECTIONS, "max-connections", false, false, "open connections on each node") \
-    X(QUOTA_LINKS, "max-links", false, false, "attached AMQP links") \
-    X(QUOTA_LONG_POLLS, "max-long-polls", false, false, "waiting SQS and SMQ receive requests") \
-    X(QUOTA_QUEUES, "max-queues", false, false, "queues, topics and subscriptions that the key has created") \
-    X(QUOTA_STORED_BYTES, "max-stored-bytes", true, false, "bytes that the key has published and that are still stored") \
-    X(QUOTA_PUBLISH_RATE, "max-publish-rate", false, true, "published messages per second") \
-    X(QUOTA_PUBLISH_BYTES_RATE, "max-publish-bytes-rate", true, true, "published bytes per second") \
-    X(QUOTA_ADMIN_JOBS, "max-admin-jobs", false, false, "running tasks, purges, searches and archive scans")
+    X(QUOTA_CONNECTIONS, 1, "max-connections", false, false, "open connections on each node") \
+    X(QUOTA_LINKS, 1, "max-links", false, false, "attached AMQP links") \
+    X(QUOTA_LONG_POLLS, 1, "max-long-polls", false, false, "waiting SQS and SMQ receive requests") \
+    X(QUOTA_QUEUES, 1, "max-queues", false, false, "queues, topics and subscriptions that the key has created") \
+    X(QUOTA_STORED_BYTES, 1, "max-stored-bytes", true, false, "bytes that the key has published and that are still stored") \
+    X(QUOTA_PUBLISH_RATE, 1, "max-publish-rate", false, true, "published messages per second") \
+    X(QUOTA_PUBLISH_BYTES_RATE, 1, "max-publish-bytes-rate", true, true, "published bytes per second") \
+    X(QUOTA_ADMIN_JOBS, 1, "max-admin-jobs", false, false, "running tasks, purges, searches and archive scans")
 
 enum quota_id {
-#define X(constant, name, is_bytes, is_rate, help) constant,
+#define X(constant, since, name, is_bytes, is_rate, help) constant,
     QUOTAS(X)
 #undef X
     QUOTA_COUNT
@@ -53,6 +53,7 @@ enum quota_id {
 
 struct quota_info {
     const char *name;
+    uint8_t since; /* The format version that introduced the quota. */
     bool is_bytes;
     /* True if the quota limits a rate. Rates have no fixed total to divide among the
      * tenants, so an automatic rate quota is unlimited. */
@@ -73,7 +74,7 @@ struct quotas {
 static inline const struct quota_info *
 quota_info(enum quota_id id)
 {
-#define X(constant, name, is_bytes, is_rate, help) {name, is_bytes, is_rate, help},
+#define X(constant, since, name, is_bytes, is_rate, help) {name, since, is_bytes, is_rate, help},
     static const struct quota_info table[QUOTA_COUNT] = {QUOTAS(X)};
 #undef X
     return &table[id];

@@ -126,7 +126,7 @@ fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
     p->fields.envelope_size = sizeof fit->envelope;
     p->location = topic_next_location(q, p->fields.received_ms);
     bytes_clear(&fit->published);
-    entry_begin(&fit->published, 0);
+    entry_begin(&fit->published, FORMAT_VERSION_CURRENT, 0);
     entry_add(&fit->published, record);
     p->encoded = last_published(fit);
     return true;

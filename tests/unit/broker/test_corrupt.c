@@ -39,7 +39,7 @@ apply_publish(int i, uint32_t delay_secs, bool is_damaged)
     r.publish.fields.delay_secs = delay_secs;
     r.publish.fields.durability = 2;
     record_publish_set_body(&r.publish, slice_of(NULL, 0), slice_from_text("body"));
-    entry_begin(&entry, w.state->timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
     entry_add(&entry, &r);
     entry.data[entry.size - 1] ^= is_damaged ? 1 : 0;
     apply(&entry);
@@ -55,7 +55,7 @@ apply_assign(int i)
     open.session = (struct record_session){.session = q->next_session, .capacity = 5};
     open.session.id.b[0] = (uint8_t)(i + 1);
     assign.message = (struct record_message){.id = ids[i], .session = open.session.session};
-    entry_begin(&entry, w.state->timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
     entry_add(&entry, &open);
     entry_add(&entry, &assign);
     apply(&entry);
@@ -155,7 +155,7 @@ apply_move_to_dlq(int i)
     struct bytes entry = {0};
     struct record r = {.type = RECORD_MOVE_TO_DLQ, .queue = world_queue(&w)->number};
     r.message.id = ids[i];
-    entry_begin(&entry, w.state->timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
     entry_add(&entry, &r);
     apply(&entry);
 }
@@ -174,7 +174,7 @@ START_TEST(a_logged_redrive_applies_to_a_body_that_became_corrupt)
                                   .states = BULK_STATE_DEAD,
                                   .is_redrive = true,
                                   .order = q->next_order};
-    entry_begin(&entry, w.state->timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
     entry_add(&entry, &r);
     apply(&entry);
     ck_assert_int_eq(queue_message(world_queue(&w), &ids[0])->state, MESSAGE_WAITING);
@@ -259,7 +259,7 @@ START_TEST(a_corrupt_body_does_not_change_the_outcome_of_a_record)
 
     struct record r = {.type = RECORD_NACK, .queue = world_queue(&w)->number};
     r.message = (struct record_message){.id = ids[4], .dead_order = _i == TO_DLQ_QUEUE};
-    entry_begin(&entry, w.state->timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
     entry_add(&entry, &r);
     apply(&entry);
     ck_assert_uint_eq(state_digest(w.state), state_digest(w.other));
@@ -298,7 +298,7 @@ START_TEST(a_logged_page_out_applies_to_a_dead_letter_that_became_corrupt)
         .ids = slice_of(ids[3].b, UUID_SIZE),
     };
     backlog_page_out(w.other, intact, &r.page_out);
-    entry_begin(&entry, w.state->timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
     entry_add(&entry, &r);
     state_apply(w.state, ++w.index, slice_of(entry.data, entry.size));
     bytes_fini(&entry);

@@ -53,7 +53,7 @@ rig_begin(struct rig *rig)
     ck_assert(!rig->is_entry_open);
     rig->now_ms += rig_random(rig, 50);
     bytes_clear(&rig->entry);
-    entry_begin(&rig->entry, rig->now_ms);
+    entry_begin(&rig->entry, FORMAT_VERSION_CURRENT, rig->now_ms);
     rig->is_entry_open = true;
 }
 
@@ -345,7 +345,7 @@ rig_is_type(int type)
     struct bytes out = {0};
     struct entry_reader reader;
     struct record record;
-    entry_begin(&out, 5);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, 5);
     bytes_put_u8(&out, (uint8_t)type);
     bytes_put_u32(&out, 4);
     bytes_put_u32(&out, record_has_queue((enum record_type)type) ? 9 : 0);

@@ -248,7 +248,7 @@ apply_one(enum record_type type)
     struct bytes out = {0};
     struct record record = rig_sample(type);
     record.queue = q->number;
-    entry_begin(&out, rig.now_ms);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, rig.now_ms);
     entry_add(&out, &record);
     state_apply(rig.a, rig.a->applied + 1, slice_of(out.data, out.size));
 }
@@ -289,7 +289,7 @@ START_TEST(a_timestamp_that_goes_back_stops_the_node)
     quiet();
     struct bytes out = {0};
     rig_end(&rig);
-    entry_begin(&out, rig.a->timestamp_ms - 1);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, rig.a->timestamp_ms - 1);
     state_apply(rig.a, rig.a->applied + 1, slice_of(out.data, out.size));
 }
 END_TEST
@@ -328,7 +328,7 @@ START_TEST(an_optional_field_is_encoded_between_the_header_and_the_key)
     record.publish.fields.received_ms = 1000;
     record.publish.fields.priority = 3;
     record_publish_set_body(&record.publish, slice_of(NULL, 0), slice_from_text("Hello"));
-    entry_begin(&out, 1000);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, 1000);
     entry_add(&out, &record);
     ck_assert_uint_eq(out.size, ENTRY_HEADER_BYTES + 5 + sizeof urgent);
     ck_assert_mem_eq(out.data + ENTRY_HEADER_BYTES + 5, urgent, sizeof urgent);

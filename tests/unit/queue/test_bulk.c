@@ -177,7 +177,7 @@ read_bulk_with(enum record_type type, size_t offset, uint8_t value)
     struct bytes out = {0};
     struct entry_reader reader;
     struct record record = rig_sample(type);
-    entry_begin(&out, 5);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, 5);
     entry_add(&out, &record);
     out.data[ENTRY_HEADER_BYTES + 5 + offset] = value;
     ck_assert_int_eq(entry_open(&reader, slice_of(out.data, out.size)), ST_OK);

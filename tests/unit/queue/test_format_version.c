@@ -1,6 +1,9 @@
 /* Tests of the format version: raising it, and refusing unsupported versions. */
 #include "queue/record/format_version.h"
 
+#include "queue/import.h"
+#include "queue/record/record_codec.h"
+#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "rig.h"
@@ -94,7 +97,7 @@ START_TEST(no_record_is_applied_after_an_unsupported_version)
     struct bytes entry = {0};
     struct record record = {.type = RECORD_FORMAT_VERSION,
                             .format_version = FORMAT_VERSION_CURRENT + 1};
-    entry_begin(&entry, 1000);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, 1000);
     entry_add(&entry, &record);
     record = (struct record){.type = RECORD_EPOCH, .leader = 3};
     entry_add(&entry, &record);
@@ -113,6 +116,45 @@ START_TEST(no_record_is_applied_after_an_unsupported_version)
 }
 END_TEST
 
+#define NEXT (FORMAT_VERSION_CURRENT + 1)
+
+START_TEST(a_later_field_is_stored_only_in_its_version_or_if_it_is_used)
+{
+    struct bytes old = DIGEST_BUFFER, next = {.version = NEXT};
+    uint32_t field = 0;
+    CODE_SINCE(ENCODER(&old), NEXT, CODE_U32, field);
+    CODE_SINCE(ENCODER(&next), NEXT, CODE_U32, field);
+    ck_assert(old.size == 0 && !old.exceeds_version && next.size == 4);
+    field = 7;
+    bytes_clear(&next);
+    CODE_SINCE(ENCODER(&old), NEXT, CODE_U32, field);
+    CODE_SINCE(ENCODER(&next), NEXT, CODE_U32, field);
+    ck_assert(old.size == 4 && old.exceeds_version && !next.exceeds_version);
+    struct reader r = reader_of(slice_of(next.data, next.size));
+    r.version = FORMAT_VERSION_CURRENT;
+    CODE_SINCE(DECODER(&r), NEXT, CODE_U32, field);
+    ck_assert_uint_eq(field, 0);
+    r.version = NEXT;
+    CODE_SINCE(DECODER(&r), NEXT, CODE_U32, field);
+    ck_assert(field == 7 && reader_done(&r));
+    bytes_fini(&old);
+    bytes_fini(&next);
+}
+END_TEST
+
+START_TEST(an_import_frame_states_its_version)
+{
+    struct bytes out = {.version = NEXT};
+    struct import_frame frame = {.type = IMPORT_DEAD_SOURCE, .name = slice_from_text("a")};
+    import_frame_put(&out, &frame);
+    struct slice rest = slice_of(out.data, out.size);
+    ck_assert_int_eq(import_frame_next(&rest, FORMAT_VERSION_CURRENT, &frame), ST_VERSION);
+    ck_assert_int_eq(import_frame_next(&rest, NEXT, &frame), ST_OK);
+    ck_assert_uint_eq(rest.size, 0);
+    bytes_fini(&out);
+}
+END_TEST
+
 Suite *
 suite_format_version(void)
 {
@@ -121,6 +163,8 @@ suite_format_version(void)
     tcase_add_test(tc, the_version_never_decreases_and_is_rolled_back_with_its_entry);
     tcase_add_test(tc, a_snapshot_is_loaded_only_if_its_version_is_supported);
     tcase_add_test(tc, no_record_is_applied_after_an_unsupported_version);
+    tcase_add_test(tc, a_later_field_is_stored_only_in_its_version_or_if_it_is_used);
+    tcase_add_test(tc, an_import_frame_states_its_version);
     suite_add_tcase(suite, tc);
     return suite;
 }

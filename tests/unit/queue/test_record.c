@@ -39,7 +39,7 @@ encode_sample(struct bytes *out, enum record_type type)
 {
     struct record record = rig_sample(type);
     bytes_clear(out);
-    entry_begin(out, 1796000000123u);
+    entry_begin(out, FORMAT_VERSION_CURRENT, 1796000000123u);
     entry_add(out, &record);
 }
 
@@ -85,7 +85,7 @@ START_TEST(every_record_type_round_trips)
     /* The decoded record encodes to the same bytes. */
     ck_assert_int_eq(entry_open(&reader, slice_of_bytes(&out)), ST_OK);
     ck_assert_int_eq(entry_next(&reader, &record), ST_OK);
-    entry_begin(&again, 1796000000123u);
+    entry_begin(&again, FORMAT_VERSION_CURRENT, 1796000000123u);
     entry_add(&again, &record);
     ck_assert(slice_equal(slice_of_bytes(&out), slice_of_bytes(&again)));
     bytes_fini(&out);
@@ -209,9 +209,9 @@ START_TEST(unknown_versions_and_types_are_version_errors)
     struct bytes out = {0};
     uint32_t count;
     encode_sample(&out, RECORD_ACK);
-    out.data[1] = RECORD_VERSION + 1;
+    out.data[1] = FORMAT_VERSION_CURRENT + 1;
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_VERSION);
-    out.data[1] = RECORD_VERSION;
+    out.data[1] = FORMAT_VERSION_CURRENT;
     out.data[ENTRY_HEADER_BYTES] = RECORD_TYPE_COUNT;
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_VERSION);
     out.data[ENTRY_HEADER_BYTES] = RECORD_ACK;
@@ -250,7 +250,7 @@ START_TEST(an_unknown_optional_field_is_a_version_error)
         struct record record = rig_sample(RECORD_PUBLISH);
         record.publish.key = slice_of(fields[i], sizes[i]);
         record.publish.fields.key_size = (uint8_t)sizes[i];
-        entry_begin(&out, 5);
+        entry_begin(&out, FORMAT_VERSION_CURRENT, 5);
         entry_add(&out, &record);
         uint8_t *header = out.data + ENTRY_HEADER_BYTES + 5;
         header[42] = 0; /* key size */
@@ -284,9 +284,9 @@ START_TEST(the_highest_queue_id_is_rejected_for_a_new_queue)
 {
     struct record record = rig_sample(RECORD_QUEUE_CREATE);
     record.queue = QUEUE_NUMBER_LIMIT - 1;
-    ck_assert(record_decodes(&record));
+    ck_assert_int_eq(record_check(&record, FORMAT_VERSION_CURRENT), ST_OK);
     record.queue++;
-    ck_assert(!record_decodes(&record));
+    ck_assert_int_eq(record_check(&record, FORMAT_VERSION_CURRENT), ST_CORRUPT);
 }
 END_TEST
 
@@ -296,7 +296,7 @@ START_TEST(the_encoder_refuses_a_record_that_the_decoder_would_reject)
     struct record record = rig_sample(RECORD_ACCESS_SET);
     record.access.until_ms = 1;
     record.access.secrets[1].size = 0;
-    entry_begin(&out, 5);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, 5);
     entry_add(&out, &record);
 }
 END_TEST
@@ -329,7 +329,7 @@ START_TEST(several_records_come_in_order_and_sync_is_kept)
     struct bytes out = {0};
     struct entry_reader reader;
     struct record record;
-    entry_begin(&out, 5);
+    entry_begin(&out, FORMAT_VERSION_CURRENT, 5);
     for (int type = RECORD_NOOP; type < RECORD_TYPE_COUNT; type++) {
         record = rig_sample((enum record_type)type);
         if (rig_is_type(type))

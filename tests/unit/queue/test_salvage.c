@@ -30,7 +30,7 @@ apply_one(struct record record)
 {
     struct bytes bytes = {0};
     record.queue = q->number;
-    entry_begin(&bytes, state->timestamp_ms);
+    entry_begin(&bytes, FORMAT_VERSION_CURRENT, state->timestamp_ms);
     entry_add(&bytes, &record);
     apply(&bytes);
 }
@@ -63,12 +63,12 @@ setup(void)
     struct record open = rig_sample(RECORD_SESSION_OPEN);
     state = state_new();
     create.queue = 1;
-    entry_begin(&bytes, TIMESTAMP);
+    entry_begin(&bytes, FORMAT_VERSION_CURRENT, TIMESTAMP);
     entry_add(&bytes, &create);
     apply(&bytes);
     q = CONTAINER_OF(list_first(&state->queues), struct queue, in_state);
     open.queue = q->number;
-    entry_begin(&entry, TIMESTAMP);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, TIMESTAMP);
     entry_add(&entry, &noop);
     put_publish(&entry, 0, "the first body");
     entry_add(&entry, &open);

@@ -201,7 +201,7 @@ void
 stores_commit(struct stores *t, const struct record *record)
 {
     struct bytes entry = {0};
-    entry_begin(&entry, t->now_ms++);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, t->now_ms++);
     entry_add(&entry, record);
     t->log[t->log_count++] = blob_copy(slice_of(entry.data, entry.size));
     state_apply(t->state, t->log_count, slice_of(entry.data, entry.size));

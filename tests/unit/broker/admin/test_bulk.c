@@ -47,7 +47,7 @@ fill(void)
         publish.publish.fields.received_ms = w.state->timestamp_ms;
         record_publish_set_body(&publish.publish, slice_of(NULL, 0), slice_from_text("x"));
         dead_letter.message.id = publish.publish.id;
-        entry_begin(&entry, w.state->timestamp_ms);
+        entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
         entry_add(&entry, &publish);
         entry_add(&entry, &dead_letter);
         apply(&entry);
@@ -192,7 +192,7 @@ dead_letter_again(uint32_t i, uint64_t timestamp_ms)
                                         .states = BULK_STATE_DEAD,
                                         .is_redrive = true,
                                         .order = q->next_order};
-    entry_begin(&entry, timestamp_ms);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, timestamp_ms);
     entry_add(&entry, &redrive);
     entry_add(&entry, &dead_letter);
     apply(&entry);
@@ -270,7 +270,7 @@ START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
         struct record record = {.type = RECORD_REASON, .queue = world_queue(&w)->number};
         record.reason =
             (struct record_reason){id_of(i), i % 5 < 2 ? text : slice_from_text("timeout 2")};
-        entry_begin(&entry, w.state->timestamp_ms);
+        entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
         entry_add(&entry, &record);
         apply(&entry);
     }

@@ -712,7 +712,7 @@ START_TEST(the_size_bound_of_a_stored_message_covers_every_optional_field)
 {
     struct bytes out = {0};
     struct message m = {.queue = demo(), .state = MESSAGE_WAITING, .fields.durability = 1};
-#define SET_MAX(number, name, min, max) m.fields.name = max;
+#define SET_MAX(number, since, name, min, max) m.fields.name = max;
     LATE_FIELDS(SET_MAX)
     m.fields.attributes_size = 20000;
     m.fields.envelope_size = m.fields.job_size = 130;

@@ -59,7 +59,7 @@ put_archived(struct bytes *frames, uint64_t sequence, uint16_t id_number, uint64
                                         .location.is_archived = true}};
     put_u64(envelope, sequence);
     record.publish.fields.envelope_size = sizeof envelope;
-    entry_begin(&encoded, 0);
+    entry_begin(&encoded, FORMAT_VERSION_CURRENT, 0);
     entry_add(&encoded, &record);
     frame.archived.encoded =
         slice_of(encoded.data + ENTRY_HEADER_BYTES, encoded.size - ENTRY_HEADER_BYTES);

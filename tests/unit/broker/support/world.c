@@ -122,7 +122,8 @@ world_lead(struct world *w)
     uint64_t time_ms = w->wall_ms;
     if (timestamp_ms != 0)
         time_ms = timestamp_ms + (w->timestamp_at_ms == 0 ? 0 : w->now_ms - w->timestamp_at_ms);
-    entry_begin(&entry, time_ms > timestamp_ms ? time_ms : timestamp_ms + 1);
+    entry_begin(&entry, FORMAT_VERSION_CURRENT,
+                time_ms > timestamp_ms ? time_ms : timestamp_ms + 1);
     struct record record = {.type = RECORD_EPOCH, .leader = 1};
     entry_add(&entry, &record);
     w->index++;
