@@ -491,12 +491,14 @@ handle_request(struct broker *b, struct client *c, struct request *r)
 }
 
 /* Handles a message from an unknown client. A request of a detached AMQP link still
- * gets a reply, because its connection remains open and counts the replies. */
+ * gets a reply, because its connection remains open and counts the replies. So does the
+ * substitute for a request that may have needed no login. */
 static void
 handle_unknown(struct broker *b, struct rpc_msg *rpc)
 {
-    if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
-        reply_refuse(b, NULL, (struct request *)(void *)rpc, FAILURE_NO_QUEUE,
+    struct request *r = (struct request *)(void *)rpc;
+    if (rpc->kind <= RPC_REFUSED && (r->is_substitute || rpc_client(rpc->conn) > 0)) {
+        reply_refuse(b, NULL, r, r->is_substitute ? r->code : FAILURE_NO_QUEUE,
                      batch_required_for_read(b));
         return;
     }

@@ -155,9 +155,10 @@ reply_log_end(struct broker *b, struct current_request outer)
 }
 
 static void
-put_logged_reply(struct bytes *out, struct rpc_msg *rpc)
+put_logged_reply(const struct broker *b, struct bytes *out, struct rpc_msg *rpc)
 {
     struct codec c = {.out = out, .uses_body_refs = true, .is_for_log = true};
+    c.version = b->state->format_version;
     encode_response(&c, rpc);
 }
 
@@ -211,14 +212,14 @@ add_logged_replies(struct broker *b, struct origin *o, struct client *c, struct 
         clear_buffered(c);
     }
     if (reply != NULL)
-        put_logged_reply(&o->logged_replies, reply);
+        put_logged_reply(b, &o->logged_replies, reply);
     b->batches.logged_reply_bytes += o->logged_replies.size - before;
 }
 
 static void
 defer_reply(struct broker *b, struct origin *o, struct client *c, struct rpc_msg *reply)
 {
-    put_logged_reply(&c->buffered_replies, reply);
+    put_logged_reply(b, &c->buffered_replies, reply);
     if (c->buffered_replies.size - c->buffered_from < DEFERRED_MAX_BYTES)
         return;
     batch_begin(b, false);
@@ -257,7 +258,7 @@ defer_api_reply(struct broker *b, const struct origin *o, struct api_request *re
             (!settles && request->send[i].publish.fields.durability > 0))
             continue;
         struct bytes reply = {0};
-        put_logged_reply(&reply, &request->rpc);
+        put_logged_reply(b, &reply, &request->rpc);
         add_orphans(b, o->gateway, request->rpc.conn, slice_of(reply.data, reply.size));
         bytes_fini(&reply);
         return;
@@ -332,7 +333,7 @@ reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d)
      * login reply may be among them. */
     write_origin(b, o);
     encode_client(&items, &last_conn, d->rpc.conn);
-    put_logged_reply(&items, &d->rpc);
+    put_logged_reply(b, &items, &d->rpc);
     add_record(b, o->gateway, &items);
     bytes_fini(&items);
 }

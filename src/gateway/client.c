@@ -546,12 +546,18 @@ gateway_deliver(struct gateway *g, struct rpc_msg *rpc)
     struct gateway_client *client = gateway_client_find(g, rpc->conn);
     if (client != NULL && rpc_is_request(rpc->kind)) {
         struct rpc_msg *pending = gateway_client_find_request(client, rpc->seq);
-        if (pending != NULL) {
+        if (pending != NULL && pending->kind == rpc->kind) {
             reply(g, client, pending, rpc);
             return;
         }
+        if (pending != NULL) /* The leader has replied to a substitute (undecodable.c). */
+            gateway_client_fail(g, client, pending,
+                                CONTAINER_OF(rpc, struct request, rpc)->reply.code);
     } else if (client != NULL && rpc->kind == RPC_CLOSED) {
-        gateway_client_free(g, client);
+        if (client->is_closed || client->phase == GATEWAY_CLIENT_ENDED)
+            gateway_client_free(g, client);
+        else
+            gateway_client_disconnect(g, client);
     } else if (client != NULL) {
         record_push(client, rpc);
         mail_list_add(&g->out, &rpc->mail);
@@ -636,6 +642,13 @@ gateway_client_deliver(struct gateway *g,
         client == NULL ? NULL : gateway_client_find_request(client, encoded_seq(item));
     if (pending == NULL)
         return ST_OK;
+    if (item->kind == RPC_REFUSED && pending->kind != RPC_REFUSED) {
+        struct request refusal = {.rpc.kind = RPC_REFUSED};
+        if (decode_reply(&g->reader, item, &refusal.rpc) != ST_OK || refusal.reply.code == 0)
+            return ST_INVALID;
+        gateway_client_fail(g, client, pending, refusal.reply.code);
+        return ST_OK;
+    }
     struct api_request *api_request = (struct api_request *)(void *)pending;
     if (pending->kind == RPC_API_REQUEST)
         g->queue =

@@ -10,4 +10,5 @@ src_gateway_libgateway_a_SOURCES = \
 	src/gateway/internal.h \
 	src/gateway/leader.c src/gateway/leader.h \
 	src/gateway/leader_internal.h \
-	src/gateway/retry_limit.c
+	src/gateway/retry_limit.c \
+	src/gateway/undecodable.c

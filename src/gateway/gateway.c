@@ -161,14 +161,16 @@ receive_messages(struct gateway *g, uint64_t now_ms)
         st = gateway_client_deliver(g, gateway_client_find(g, item.conn), &item, false);
         if (st == ST_AGAIN)
             on_missing_body(g, header, now_ms);
-        if (st != ST_OK)
+        if (st == ST_INVALID)
+            gateway_skip_undecodable(g, &item);
+        else if (st != ST_OK)
             break;
         g->body_wait_since_ms = 0;
         channel_consume(&g->channel);
     }
     gateway_set_delivered_index(g, g->channel.delivered_index);
     if (st == ST_INVALID)
-        disconnect_all(g, "a reply from the leader cannot be decoded");
+        disconnect_all(g, "a frame from the leader cannot be decoded");
 }
 
 static void
@@ -275,6 +277,7 @@ send_up(struct gateway *g, uint64_t now_ms)
         g->reported_applied = header.applied;
         g->channel.is_due = true;
     }
+    g->channel.writer.version = g->state->format_version;
     channel_flush(&g->channel, &header, now_ms);
 }
 

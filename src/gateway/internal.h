@@ -170,6 +170,15 @@ enum status gateway_client_decode_push(struct gateway *g,
  * W4 in gateway.h), and frees the client. */
 void gateway_client_disconnect(struct gateway *g, struct gateway_client *client);
 
+/* Replies to a pending request with an error, or disconnects the client if its protocol cannot
+ * report that error. The client may be freed as a result. */
+void gateway_client_fail(struct gateway *g,
+                         struct gateway_client *client,
+                         const struct rpc_msg *pending,
+                         unsigned code);
+/* Fails the request or disconnects the client of a message that cannot be decoded. */
+void gateway_skip_undecodable(struct gateway *g, const struct encoded_msg *item);
+
 /* Frees the client and its pending requests. */
 void gateway_client_free(struct gateway *g, struct gateway_client *client);
 

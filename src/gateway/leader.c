@@ -416,7 +416,7 @@ gateway_leader_forward_local(struct gateway_leader *h)
 {
     struct rpc_msg *rpc = gateway_next(h->options.own, h->is_gathering);
     if (rpc != NULL)
-        forward_to_broker(h, h->own_origin, rpc);
+        forward_to_broker(h, h->own_origin, gateway_leader_check_version(h, rpc));
     return rpc != NULL;
 }
 
@@ -443,12 +443,11 @@ gateway_leader_forward_remote(struct gateway_leader *h)
     struct gateway_peer *s = &h->peers[h->next_peer];
     const struct gateway_header *header = NULL;
     struct encoded_msg item;
-    struct rpc_msg *rpc =
-        channel_peek(&s->channel, &item, &header) == ST_OK ? decode_request(&item) : NULL;
-    if (rpc == NULL) {
+    if (channel_peek(&s->channel, &item, &header) != ST_OK) {
         drop_peer(h, s);
         return true;
     }
+    struct rpc_msg *rpc = gateway_leader_decode(h, s->peer, &item);
     if (header->count == 1) /* Peers are served round-robin, one frame each. */
         h->next_peer = (h->next_peer + 1) % LIMIT_PEERS;
     channel_consume(&s->channel);
@@ -668,6 +667,7 @@ gateway_leader_flush(struct gateway_leader *h,
                                     .awaited = h->awaited};
     EACH_PEER (s, h) {
         header.serial = s->serial;
+        s->channel.writer.version = broker_format_version(h->options.broker);
         if (s->origin != 0)
             channel_flush(&s->channel, &header, now_ms);
     }

@@ -96,6 +96,16 @@ struct gateway_leader {
  * have been sent. */
 void gateway_leader_revoke_reply(struct gateway_leader *h, struct rpc_msg *rpc);
 
+/* Decodes a message from the gateway of a peer. Returns it, or a substitute if it is malformed or
+ * above the cluster's format version (undecodable.c). The caller owns the result. */
+struct rpc_msg *gateway_leader_decode(const struct gateway_leader *h,
+                                      uint64_t peer,
+                                      const struct encoded_msg *item) MUST_USE;
+/* Returns a message from this node's own gateway. If it is above the cluster's format version, frees
+ * it and returns a substitute instead. */
+struct rpc_msg *gateway_leader_check_version(const struct gateway_leader *h,
+                                             struct rpc_msg *rpc) MUST_USE;
+
 #define EACH_PEER(s, h)                                                                            \
     for (__typeof__(&(h)->peers[0]) s = (h)->peers; s < (h)->peers + LIMIT_PEERS; s++)
 

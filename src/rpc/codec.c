@@ -5,6 +5,10 @@
 
 #include <string.h>
 
+/* The encoding of SETTING_COUNT as an id. That constant itself differs between releases. */
+#define NO_SETTING 127
+_Static_assert(SETTING_COUNT <= NO_SETTING, "NO_SETTING must not be the id of a setting");
+
 uint64_t
 code_number(struct codec *c, uint64_t value, uint64_t max)
 {
@@ -96,6 +100,22 @@ code_array(struct codec *c, void *array, size_t count, size_t element_bytes)
 }
 
 void
+code_setting(struct codec *c, enum setting_id *id)
+{
+    if (CODE_UP_TO(c, *id, SETTING_COUNT - 1) < SETTING_COUNT)
+        code_require_version(c, setting_info(*id)->since);
+}
+
+void
+code_optional_setting(struct codec *c, enum setting_id *id)
+{
+    bool is_known = *id < SETTING_COUNT && code_has(c, setting_info(*id)->since, false);
+    uint64_t number = code_number(c, is_known ? *id : NO_SETTING, NO_SETTING);
+    if (codec_reads(c))
+        *id = number < SETTING_COUNT ? (enum setting_id)number : SETTING_COUNT;
+}
+
+void
 code_message_fields(struct codec *c, struct message_fields *f)
 {
     CODE(c, f->received_ms);
@@ -108,8 +128,11 @@ code_message_fields(struct codec *c, struct message_fields *f)
     CODE(c, f->durability);
     CODE(c, f->job_size);
     CODE(c, f->envelope_size);
-#define X(number, since, name, min, max)                                                                  \
-    f->name = code_number(c, f->name, LATE_MASK(max)) & LATE_MASK(max);
+#define X(number, since, name, min, max)                                                           \
+    if (code_has(c, since, f->name != message_fields_default().name))                              \
+        f->name = code_number(c, f->name, LATE_MASK(max)) & LATE_MASK(max);                        \
+    else if (codec_reads(c))                                                                       \
+        f->name = message_fields_default().name;
     LATE_FIELDS(X)
 #undef X
 }

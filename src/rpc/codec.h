@@ -1,13 +1,15 @@
 /* Provides a bidirectional codec. One function per struct both encodes and decodes it,
  * so the two directions cannot diverge. Such a function names each field once:
  *
- *   CODE(c, credit->limit);       encodes the field, or decodes and assigns it
+ *   CODE(c, credit->limit);            encodes the field, or decodes and assigns it
+ *   CODE_SINCE(c, 2, credit->extra);   does so in format version 2 and later
  *
  * Numbers are LEB128. A value that is out of range or truncated decodes as 0 and sets
  * c->in.bad, which the caller checks once at the end. This module does no I/O. */
 #ifndef HF_RPC_CODEC_H
 #define HF_RPC_CODEC_H
 
+#include "queue/record/format_version.h"
 #include "rpc/rpc.h"
 
 #define CODEC_WORDS      64
@@ -30,6 +32,10 @@ struct codec_message {
 struct codec {
     struct bytes *out; /* The output buffer, or NULL when decoding. */
     struct reader in;
+    /* The format version of the message. To encode, set it to the cluster's version. */
+    uint32_t version;
+    /* The highest version of a used addition that the encoder has omitted, or 0. */
+    uint32_t needed_version;
     /* If set, a durable message is encoded as only its id (a body reference), and the
      * receiver looks it up in its own state. */
     bool uses_body_refs;
@@ -55,6 +61,26 @@ codec_reads(const struct codec *c)
     return c->out == NULL;
 }
 
+/* Returns true if the message has the additions of the format version `since`. If it lacks one that
+ * is used, encode_request() starts again with a higher version. */
+static inline bool
+code_has(struct codec *c, unsigned since, bool is_used)
+{
+    if (since <= FORMAT_VERSION_FIRST || since <= c->version)
+        return true;
+    if (is_used && since > c->needed_version)
+        c->needed_version = since;
+    return false;
+}
+
+/* Declares that the value that was just coded, such as a new enumerator, exists only from the format
+ * version `since` on. Use it only in requests. */
+static inline void
+code_require_version(struct codec *c, unsigned since)
+{
+    c->in.bad |= !code_has(c, since, true);
+}
+
 /* When encoding, appends `value` and returns it. When decoding, returns the next
  * number, which must be at most `max`. */
 uint64_t code_number(struct codec *c, uint64_t value, uint64_t max);
@@ -78,6 +104,12 @@ void code_interned_string(struct codec *c, const char **word);
  * occupy at least one byte. */
 void *code_array(struct codec *c, void *array, size_t count, size_t element_bytes);
 
+/* Encodes or decodes the id of a setting that a request names. */
+void code_setting(struct codec *c, enum setting_id *id);
+/* Encodes or decodes the id of the setting that an error is about, or SETTING_COUNT for none. A
+ * setting that the message's version lacks becomes SETTING_COUNT. */
+void code_optional_setting(struct codec *c, enum setting_id *id);
+
 /* Encodes or decodes all fields of f. */
 void code_message_fields(struct codec *c, struct message_fields *f);
 
@@ -85,6 +117,12 @@ void code_message_fields(struct codec *c, struct message_fields *f);
     ((field) = (__typeof__(field))code_number(c, (uint64_t)(field), max))
 /* Encodes or decodes an unsigned integer or a bool. */
 #define CODE(c, field) CODE_UP_TO(c, field, (__typeof__(field))UINT64_MAX)
+/* Works like CODE() for a field that a later format version has added. An older version decodes
+ * as 0. */
+#define CODE_SINCE(c, since, field)                                                                \
+    (code_has(c, since, (field) != 0) ? (void)CODE(c, field)                                       \
+     : codec_reads(c)                 ? (void)((field) = 0)                                        \
+                                      : (void)0)
 #define CODE_ID(c, id) code_bytes(c, (id).b, UUID_SIZE)
 #define CODE_ARRAY(c, array, count)                                                                \
     (((array) = code_array(c, array, count, sizeof *(array))) != NULL)

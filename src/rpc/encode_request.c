@@ -198,7 +198,7 @@ code_admin(struct codec *c, struct admin_fields *a)
     code_publish(c, &a->publish);
     CODE_UP_TO(c, a->settings.count, SETTING_COUNT);
     for (uint32_t i = 0; i < a->settings.count; i++) {
-        CODE_UP_TO(c, a->settings.items[i].id, SETTING_COUNT - 1);
+        code_setting(c, &a->settings.items[i].id);
         CODE(c, a->settings.items[i].value);
     }
     code_bulk(c, &a->bulk);
@@ -297,7 +297,7 @@ code_request(struct codec *c, struct request *r)
     if (CODE_UP_TO(c, r->code, FAILURE_END - 1) != 0 || kind == RPC_ADMIN) {
         /* The parser stores error details in these two reply fields. */
         CODE(c, r->reply.number);
-        CODE_UP_TO(c, r->reply.setting, SETTING_COUNT);
+        code_optional_setting(c, &r->reply.setting);
     }
     if (codec_reads(c) && r->code != 0 && r->code < FAILURE_FIRST)
         c->in.bad = true;
@@ -355,7 +355,7 @@ code_about_queues(struct codec *c, struct api_request *api_request)
      * dead-letter-queue setting. */
     CODE_UP_TO(c, api_request->setting_count, SETTING_COUNT - 1);
     for (unsigned i = 0; i < api_request->setting_count; i++) {
-        CODE_UP_TO(c, api_request->settings[i].id, SETTING_COUNT - 1);
+        code_setting(c, &api_request->settings[i].id);
         CODE(c, api_request->settings[i].is_default);
         CODE(c, api_request->settings[i].value);
     }
@@ -505,20 +505,48 @@ code_up(struct codec *c, enum rpc_kind kind, struct rpc_msg *rpc)
     return rpc;
 }
 
-void
-encode_request(struct codec *c, struct rpc_msg *rpc)
+static void
+put_up(struct codec *c, struct rpc_msg *rpc)
 {
-    size_t begin = encoded_begin(c->out, (uint8_t)rpc->kind);
+    size_t begin = encoded_begin(c, rpc->kind);
+    c->needed_version = 0;
     if (rpc_is_request(rpc->kind))
         code_rpc_seq(c, rpc);
     (void)code_up(c, rpc->kind, rpc);
     encoded_end(c->out, begin);
 }
 
+void
+encode_request(struct codec *c, struct rpc_msg *rpc)
+{
+    size_t start = c->out->size;
+    uint32_t cluster_version = c->version;
+    put_up(c, rpc);
+    while (c->needed_version != 0 &&
+           rpc_is_request(rpc->kind)) { /* bound: FORMAT_VERSION_CURRENT */
+        c->version = c->needed_version;
+        c->out->size = start;
+        put_up(c, rpc);
+    }
+    c->version = cluster_version;
+}
+
+bool
+request_exceeds_version(struct rpc_msg *rpc, uint32_t version)
+{
+    struct bytes out = {.is_secret = true};
+    struct codec c = {.out = &out, .version = version};
+    if (rpc_is_request(rpc->kind))
+        put_up(&c, rpc);
+    bytes_fini(&out);
+    return c.needed_version != 0;
+}
+
 struct rpc_msg *
 decode_request(const struct encoded_msg *item)
 {
-    struct codec c = {.in = reader_of(item->fields)};
+    struct codec c = {0};
+    encoded_open(&c, item);
     uint32_t number = rpc_is_request(item->kind) ? read_u32(&c.in) : 0;
     struct rpc_msg *rpc = code_up(&c, item->kind, NULL);
     if (rpc == NULL)

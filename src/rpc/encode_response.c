@@ -230,7 +230,7 @@ code_reply(struct codec *c, struct request *request)
     else if (code_number(c, !uuid_is_zero(&r->id), 1) != 0)
         CODE_ID(c, r->id);
     CODE(c, r->number);
-    CODE_UP_TO(c, r->setting, SETTING_COUNT);
+    code_optional_setting(c, &r->setting);
     if (kind == RPC_LOGIN)
         code_login_reply(c, request->login);
     if (kind == RPC_ADMIN)
@@ -278,7 +278,13 @@ code_all_received(struct codec *c, struct api_request *api_request)
 static void
 code_queue(struct codec *c, struct api_queue *q)
 {
-    code_numbers(c, q->settings, SETTING_COUNT);
+    /* If the version lacks a setting, no queue can have changed it. Only the settings of the base
+     * protocol have defaults that depend on the tier. */
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (code_has(c, setting_info(id)->since, false))
+            CODE(c, q->settings[id]);
+        else if (codec_reads(c))
+            q->settings[id] = setting_default(TIER_STANDARD, id);
     code_string(c, q->dead_letter_queue, sizeof q->dead_letter_queue);
     CODE(c, q->created_ms);
     CODE(c, q->changed_ms);
@@ -355,7 +361,7 @@ code_api_reply(struct codec *c, struct api_request *api_request)
     CODE(c, api_request->has_more);
     code_buffer(c, &api_request->names);
     code_blob(c, &api_request->metadata);
-    CODE_UP_TO(c, api_request->differing_setting, SETTING_COUNT);
+    code_optional_setting(c, &api_request->differing_setting);
     code_queues(c, api_request);
     CODE(c, api_request->task_count);
     if (!CODE_ARRAY(c, api_request->tasks, api_request->task_count))
@@ -436,7 +442,7 @@ code_down(struct codec *c, struct rpc_msg *rpc)
 void
 encode_response(struct codec *c, struct rpc_msg *rpc)
 {
-    size_t begin = encoded_begin(c->out, (uint8_t)rpc->kind);
+    size_t begin = encoded_begin(c, rpc->kind);
     /* has_dead_letter is encoded first, because the decoder needs it to choose between
      * allocating a struct delivery and the larger struct dead_delivery. */
     if (rpc->kind == RPC_DELIVERY)
@@ -461,7 +467,7 @@ decode_reply(struct codec *c, const struct encoded_msg *item, struct rpc_msg *as
     if (item->kind != asked->kind)
         return ST_INVALID;
     rpc_clear_reply(asked);
-    c->in = reader_of(item->fields);
+    encoded_open(c, item);
     return read_down(c, asked);
 }
 
@@ -485,7 +491,7 @@ unsolicited_size(enum rpc_kind kind, bool has_dead_letter)
 enum status
 decode_push(struct codec *c, const struct encoded_msg *item, struct rpc_msg **ret_rpc)
 {
-    c->in = reader_of(item->fields);
+    encoded_open(c, item);
     bool has_dead_letter = item->kind == RPC_DELIVERY && code_number(c, 0, 1) != 0;
     size_t size = unsolicited_size(item->kind, has_dead_letter);
     if (size == 0)

@@ -9,11 +9,21 @@
 #define LONG_HEADER_BYTES  5
 #define SHORT_HEADER_BYTES 2
 
-size_t
-encoded_begin(struct bytes *out, uint8_t kind)
+_Static_assert(RPC_REATTACH < ENCODED_VERSION, "the kinds of messages must be distinct");
+
+static size_t
+begin_kind(struct bytes *out, uint8_t kind)
 {
     *bytes_extend(out, LONG_HEADER_BYTES) = kind;
     return out->size - LONG_HEADER_BYTES;
+}
+
+size_t
+encoded_begin(const struct codec *c, enum rpc_kind kind)
+{
+    if (c->version > FORMAT_VERSION_FIRST)
+        bytes_put(c->out, (const uint8_t[]){ENCODED_VERSION, 1, (uint8_t)c->version}, 3);
+    return begin_kind(c->out, (uint8_t)kind);
 }
 
 void
@@ -37,7 +47,7 @@ encode_client(struct bytes *out, uint64_t *last_conn, uint64_t conn)
     if (*last_conn == conn)
         return;
     *last_conn = conn;
-    size_t begin = encoded_begin(out, ENCODED_CLIENT);
+    size_t begin = begin_kind(out, ENCODED_CLIENT);
     bytes_put_varint(out, conn);
     encoded_end(out, begin);
 }
@@ -45,21 +55,25 @@ encode_client(struct bytes *out, uint64_t *last_conn, uint64_t conn)
 bool
 encoded_next(struct encoded_reader *r, struct encoded_msg *ret_item)
 {
+    uint32_t version = FORMAT_VERSION_FIRST;
     while (!r->in.bad && reader_left(&r->in) > 0) {
         uint8_t kind = read_u8(&r->in);
         struct slice fields =
             read_slice(&r->in, (kind & LONG) != 0 ? read_u32(&r->in) : read_u8(&r->in));
         kind &= LONG - 1;
-        if (kind == ENCODED_CLIENT) {
+        if (kind >= ENCODED_VERSION) {
             struct reader number = reader_of(fields);
-            r->conn = read_varint(&number);
+            if (kind == ENCODED_CLIENT)
+                r->conn = read_varint(&number);
+            else
+                version = read_u8(&number);
             r->in.bad |= !reader_done(&number);
             continue;
         }
-        r->in.bad |= kind > RPC_REATTACH || r->conn == ENCODED_NO_CLIENT;
+        r->in.bad |= r->conn == ENCODED_NO_CLIENT;
         if (r->in.bad)
             break;
-        *ret_item = (struct encoded_msg){(enum rpc_kind)kind, r->conn, fields};
+        *ret_item = (struct encoded_msg){(enum rpc_kind)kind, r->conn, fields, version};
         return true;
     }
     return false;

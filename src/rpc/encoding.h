@@ -3,7 +3,7 @@
  * form is used if the fields exceed 255 bytes.
  *
  *   offset size
- *   0      1    enum rpc_kind or ENCODED_CLIENT, plus 128 for the long form
+ *   0      1    enum rpc_kind, ENCODED_VERSION or ENCODED_CLIENT, plus 128 for the long form
  *   1      1    size of the fields (4 bytes in the long form)
  *   ...    ...  fields, see encode_request.c and encode_response.c
  *
@@ -15,20 +15,25 @@
  * fields of its request, because the gateway retains the request and decodes the reply
  * into it.
  *
- * The cluster's format version ensures that both nodes use the same fields. This module
- * does no I/O. */
+ * A message is in the first format version, unless an ENCODED_VERSION message with another version
+ * directly precedes it (queue/record/format_version.h). A node writes in the cluster's version, as
+ * far as it has applied it, and omits later additions. The exception is a request that uses such an
+ * addition. It gets the version that it needs, and the leader decides whether the cluster allows
+ * that. This module does no I/O. */
 #ifndef HF_RPC_ENCODING_H
 #define HF_RPC_ENCODING_H
 
 #include "rpc/codec.h"
 
+#define ENCODED_VERSION   126
 #define ENCODED_CLIENT    127
 #define ENCODED_NO_CLIENT UINT64_MAX
 
 struct encoded_msg {
-    enum rpc_kind kind;
+    enum rpc_kind kind; /* A later release may send a kind that this one does not know. */
     uint64_t conn;
     struct slice fields; /* Borrowed from the input. */
+    uint32_t version;
 };
 
 struct encoded_reader {
@@ -54,6 +59,9 @@ void encode_client(struct bytes *out, uint64_t *last_conn, uint64_t conn);
  * The caller retains ownership of rpc. */
 
 void encode_request(struct codec *c, struct rpc_msg *rpc);
+/* Returns true if rpc is a request that uses an addition above this format version. It costs as much
+ * as encoding the request. */
+bool request_exceeds_version(struct rpc_msg *rpc, uint32_t version);
 /* Decodes the output of encode_request() into a new RPC message, which the caller owns.
  * Returns NULL if the input is malformed or memory is exhausted. */
 struct rpc_msg *decode_request(const struct encoded_msg *item) MUST_USE;
@@ -80,9 +88,18 @@ decode_push(struct codec *c, const struct encoded_msg *item, struct rpc_msg **re
 
 /* --- Internal to src/rpc --- */
 
-/* Starts an encoded message and returns its offset. Append the fields and then call
+/* Starts an encoded message in c->out and returns its offset. Append the fields and then call
  * encoded_end(). */
-size_t encoded_begin(struct bytes *out, uint8_t kind);
+size_t encoded_begin(const struct codec *c, enum rpc_kind kind);
+
+/* Prepares c to decode the fields of a message. */
+static inline void
+encoded_open(struct codec *c, const struct encoded_msg *item)
+{
+    c->in = reader_of(item->fields);
+    c->in.bad = item->version > FORMAT_VERSION_CURRENT;
+    c->version = item->version;
+}
 
 /* Completes the header of an encoded message. `begin` is the offset that
  * encoded_begin() returned. */

@@ -10,8 +10,21 @@ struct failure_line {
     const char *text;
 };
 
-#define FAILURE_LINE(name, number, kind, text) {name, FAILURE_KIND_##kind, text},
+#define FAILURE_LINE(name, number, since, kind, text) {name, FAILURE_KIND_##kind, text},
 static const struct failure_line LINES[] = {FAILURES(FAILURE_LINE)};
+
+#define RANGE_LINE(kind, first, last, text)                                                        \
+    {last, FAILURE_KIND_##kind, text " A node with a newer release knows the details."},
+static const struct failure_line RANGES[] = {FAILURE_RANGES(RANGE_LINE)};
+
+#define RANGE_BOUNDS(kind, first, last, text) FIRST_##kind = (first), LAST_##kind = (last),
+enum { FAILURE_RANGES(RANGE_BOUNDS) };
+
+#define CHECK_RANGE(name, number, since, kind, text)                                               \
+    _Static_assert((since) == 1 ? (number) < FAILURE_LATER_FIRST                                   \
+                                : (number) >= FIRST_##kind && (number) <= LAST_##kind,             \
+                   #name ": a code of a later format version must be in the range of its kind");
+FAILURES(CHECK_RANGE)
 
 static const struct failure_line *
 find(unsigned code)
@@ -23,6 +36,9 @@ find(unsigned code)
         if (LINES[i].code == FAILURE_UNKNOWN)
             unknown = &LINES[i];
     }
+    for (size_t i = 0; code >= FAILURE_LATER_FIRST && i < sizeof RANGES / sizeof RANGES[0]; i++)
+        if (code <= RANGES[i].code)
+            return &RANGES[i];
     return unknown;
 }
 

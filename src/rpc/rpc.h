@@ -575,6 +575,8 @@ struct request {
     uint16_t code;
     /* If set, the connection closes after the reply, for example after invalid JSON. */
     bool ends;
+    /* True for an RPC_REFUSED that replaces another request (gateway/undecodable.c). */
+    bool is_substitute;
     uint16_t context_size;
     /* The bytes that the network thread has charged to its memory budget for this
      * request. */

@@ -9,6 +9,8 @@ tests_unit_test_gateway_SOURCES = \
 	tests/unit/gateway/test_leader.c \
 	tests/unit/gateway/test_failover.c \
 	tests/unit/gateway/test_encode_request.c \
+	tests/unit/gateway/test_undecodable.c \
+	tests/unit/gateway/test_versions.c tests/unit/gateway/version_1.def \
 	tests/unit/gateway/round_trip.h \
 	tests/unit/replica/three.c tests/unit/replica/three.h \
 	tests/unit/raft/memdisk.c tests/unit/raft/memdisk.h

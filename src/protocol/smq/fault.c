@@ -42,6 +42,20 @@ smq_fault_range(const struct smq_range *range)
     return fault;
 }
 
+/* Returns the error for a failure without a specific one. A failure of a later release may be
+ * unknown here, so only its kind can select the error. */
+static enum smq_code
+code_of_other(uint16_t failure)
+{
+    static const enum smq_code by_kind[] = {
+        [FAILURE_KIND_REQUEST] = SMQ_ARGUMENT, [FAILURE_KIND_LOGIN] = SMQ_DENIED,
+        [FAILURE_KIND_ABSENT] = SMQ_ARGUMENT,  [FAILURE_KIND_CONFLICT] = SMQ_ARGUMENT,
+        [FAILURE_KIND_FULL] = SMQ_THROTTLED,   [FAILURE_KIND_SERVER] = SMQ_INTERNAL,
+        [FAILURE_KIND_DONE] = SMQ_INTERNAL,
+    };
+    return failure >= FAILURE_LATER_FIRST ? by_kind[failure_kind(failure)] : SMQ_INTERNAL;
+}
+
 struct smq_fault
 smq_fault_of(uint16_t failure)
 {
@@ -87,7 +101,7 @@ smq_fault_of(uint16_t failure)
         fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE ||
                              failure == FAILURE_CHANGE_RATE || failure == FAILURE_MEMORY_SHARE
                          ? SMQ_THROTTLED
-                         : SMQ_INTERNAL;
+                         : code_of_other(failure);
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;
     }

@@ -111,25 +111,26 @@ sqs_invalid_attribute(const char *attribute, const char *reason)
 }
 
 /* Maps a failure that has no specific SQS error, according to how the client can react
- * to it. */
+ * to it. The code may be from a later release. */
 static struct sqs_error
-fault_of_kind(enum failure_kind kind)
+fault_of_kind(uint16_t code)
 {
-    switch (kind) {
+    const char *text = code >= FAILURE_LATER_FIRST ? failure_text(code) : NULL;
+    switch (failure_kind(code)) {
     case FAILURE_KIND_DONE:
         return sqs_no_error();
     case FAILURE_KIND_FULL:
-        return sqs_refuse(FAULT_THROTTLED, NULL);
+        return sqs_refuse(FAULT_THROTTLED, failure_text(code));
     case FAILURE_KIND_SERVER:
-        return sqs_refuse(FAULT_UNAVAILABLE, NULL);
+        return sqs_refuse(FAULT_UNAVAILABLE, text);
     case FAILURE_KIND_LOGIN:
-        return sqs_refuse(FAULT_DENIED, NULL);
+        return sqs_refuse(FAULT_DENIED, text);
     case FAILURE_KIND_REQUEST:
     case FAILURE_KIND_ABSENT:
     case FAILURE_KIND_CONFLICT:
         break;
     }
-    return sqs_refuse(FAULT_PARAMETER, NULL);
+    return sqs_refuse(FAULT_PARAMETER, text);
 }
 
 struct sqs_error
@@ -197,8 +198,6 @@ fault_of_code(uint16_t code)
     case FAILURE_FILTER_WORK:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:
-        if (failure_kind(code) == FAILURE_KIND_FULL)
-            return sqs_refuse(FAULT_THROTTLED, failure_text(code));
-        return fault_of_kind(failure_kind(code));
+        return fault_of_kind(code);
     }
 }

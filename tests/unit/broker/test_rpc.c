@@ -66,7 +66,7 @@ END_TEST
 
 START_TEST(each_failure_has_a_unique_code_a_kind_and_a_text)
 {
-#define FAILURE_NUMBER(name, number, kind, text) number,
+#define FAILURE_NUMBER(name, number, since, kind, text) number,
     static const unsigned numbers[] = {FAILURES(FAILURE_NUMBER)};
     unsigned before = FAILURE_FIRST - 1;
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; before = numbers[i++])
@@ -75,9 +75,15 @@ START_TEST(each_failure_has_a_unique_code_a_kind_and_a_text)
     ck_assert_uint_lt(before, FAILURE_END);
     ck_assert_str_eq(failure_text(100), "Invalid json.");
     ck_assert_int_eq(failure_kind(210), FAILURE_KIND_FULL);
-    /* A code from a newer server. */
-    ck_assert_int_eq(failure_kind(999), FAILURE_KIND_SERVER);
-    ck_assert_str_eq(failure_text(999), "Unknown failure.");
+    ck_assert_int_eq(failure_kind(699), FAILURE_KIND_SERVER);
+    ck_assert_str_eq(failure_text(FAILURE_END), "Unknown failure.");
+    /* These are codes from a later release. */
+    ck_assert_int_eq(failure_kind(799), FAILURE_KIND_REQUEST);
+    ck_assert_int_eq(failure_kind(800), FAILURE_KIND_LOGIN);
+    ck_assert_int_eq(failure_kind(959), FAILURE_KIND_FULL);
+    ck_assert_int_eq(failure_kind(FAILURE_END - 1), FAILURE_KIND_DONE);
+    ck_assert_str_eq(failure_text(919), "The request conflicts with the current state. A node "
+                                        "with a newer release knows the details.");
 }
 END_TEST
 

@@ -13,6 +13,8 @@ main(void)
     srunner_add_suite(runner, channel_suite());
     srunner_add_suite(runner, failover_suite());
     srunner_add_suite(runner, gateway_leader_suite());
+    srunner_add_suite(runner, undecodable_suite());
+    srunner_add_suite(runner, versions_suite());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

@@ -47,6 +47,8 @@ describe_api_reply(char *text, size_t size, const struct api_request *api_reques
 {
     if (api_request->operation == API_SEND)
         rig.replied = api_request->results[0].id;
+    if (api_request->code != 0)
+        rig.code = api_request->code;
     if (api_request->code != 0 ||
         (api_request->results != NULL && api_request->results[0].code != 0))
         (void)snprintf(text, size, "refused");
@@ -79,6 +81,7 @@ record_output(struct bytes *reported, const struct rpc_msg *rpc)
             rig.end_reason = rpc->end_reason;
         (void)snprintf(text, sizeof text, "%s", names[rpc->kind]);
     } else if (r->reply.code != 0) {
+        rig.code = r->reply.code;
         (void)snprintf(text, sizeof text, "refused");
     } else if (rpc->kind == RPC_TRANSACTION && r->transaction->has_send_results) {
         const struct transaction_send *sends = r->transaction->sends;

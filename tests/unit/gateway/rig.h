@@ -23,8 +23,9 @@ struct rig {
     struct uuid delivered; /* The id of the last delivered message. */
     /* The lease number of that message, if an API request received it. */
     uint32_t lease;
-    enum end_reason end_reason; /* From the latest RPC_CLOSE. */
     bool has_backlog;           /* The hint in the reply to that request. */
+    enum end_reason end_reason; /* From the latest RPC_CLOSE. */
+    unsigned code;              /* The error of the last request that was refused as a whole. */
 };
 
 /* Starts the replicas, elects OLD and creates the queue. */

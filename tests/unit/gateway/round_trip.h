@@ -1,6 +1,6 @@
 /* Checks that an RPC message survives encoding and decoding. The protocol fixtures
  * apply this check to every request that their parsers produce, because a message that
- * the leader rejects disconnects all clients of the sending node. */
+ * the leader cannot decode fails only for the clients of followers. */
 #ifndef HF_TESTS_UNIT_GATEWAY_ROUND_TRIP_H
 #define HF_TESTS_UNIT_GATEWAY_ROUND_TRIP_H
 

@@ -30,7 +30,8 @@ expect_exact(struct encoded_msg encoded)
     bytes_put_slice(&longer, encoded.fields);
     bytes_put_u8(&longer, 0);
     for (size_t size = 0; size <= longer.size; size++) {
-        struct encoded_msg resized = {encoded.kind, encoded.conn, slice_of(longer.data, size)};
+        struct encoded_msg resized = {encoded.kind, encoded.conn, slice_of(longer.data, size),
+                                      encoded.version};
         if (size != encoded.fields.size)
             ck_assert_msg(decode_request(&resized) == NULL, "the decoder accepted %zu bytes", size);
     }
@@ -48,6 +49,7 @@ round_trip(struct rpc_msg *rpc)
     ck_assert(decoded->kind == rpc->kind && decoded->conn == rpc->conn);
     ck_assert_uint_eq(decoded->seq, rpc->seq);
     expect_exact(encoded);
+    expect_version_1(&encoded);
     bytes_fini(&out);
     return decoded;
 }
@@ -242,7 +244,7 @@ START_TEST(an_admin_request_round_trips)
         .has_id = true,
         .id = ID(2),
         .count = 1000,
-        .settings = {2, {{SETTING_COUNT - 1, UINT64_MAX}, {SETTING_MAX_TASKS, 5}}},
+        .settings = {2, {{SETTING_MAX_PRIORITY, UINT64_MAX}, {SETTING_MAX_TASKS, 5}}},
         .bulk = {BULK_DLQ, true, true, true, 0xff, 3, "key", 60, ID(3)},
         .events = {EVENTS_NOTIFICATIONS, 7, UINT64_MAX, 8, 9, 4, "name"},
     };
@@ -288,7 +290,7 @@ fill_queue_fields(struct api_request *api_request)
         .patterns = "abc"};
     api_request->actor = actor;
     api_request->has_dead_letter_queue = true;
-    for (; api_request->setting_count < SETTING_COUNT - 1; api_request->setting_count++) {
+    for (; api_request->setting_count < SETTING_MAX_PRIORITY; api_request->setting_count++) {
         api_request->settings[api_request->setting_count].id = api_request->setting_count + 1u;
         api_request->settings[api_request->setting_count].is_default = true;
         api_request->settings[api_request->setting_count].value =
@@ -472,16 +474,16 @@ END_TEST
 START_TEST(leader_only_kinds_are_rejected)
 {
     for (enum rpc_kind kind = RPC_DELIVERY; kind < RPC_REATTACH; kind++)
-        ck_assert_ptr_null(decode_request(&(struct encoded_msg){kind, 1, slice_of("\0", 2)}));
+        ck_assert_ptr_null(decode_request(&(struct encoded_msg){kind, 1, slice_of("\0", 2), 1}));
     ck_assert_ptr_null(
-        decode_request(&(struct encoded_msg){RPC_ADMIN_REQUEST, 1, slice_of("", 0)}));
+        decode_request(&(struct encoded_msg){RPC_ADMIN_REQUEST, 1, slice_of("", 0), 1}));
 }
 END_TEST
 
-START_TEST(messages_without_a_client_a_kind_or_an_end_are_rejected)
+START_TEST(messages_without_a_client_a_version_or_an_end_are_rejected)
 {
     const struct slice wrong[] = {
-        slice_of("\4\0", 2),           slice_of("\177\1\1\100\0", 5),
+        slice_of("\4\0", 2),           slice_of("\177\1\1\176\0\4\0", 7),
         slice_of("\177\1\1\4\1", 5),   slice_of("\177\1\1\204\377\377\377\377", 8),
         slice_of("\177\2\1\1\4\0", 6),
     };
@@ -511,7 +513,7 @@ encode_request_suite(void)
     tcase_add_loop_test(t, a_signal_round_trips, RPC_CLOSED, RPC_PROGRESS + 1);
     tcase_add_test(t, out_of_range_fields_are_rejected);
     tcase_add_test(t, leader_only_kinds_are_rejected);
-    tcase_add_test(t, messages_without_a_client_a_kind_or_an_end_are_rejected);
+    tcase_add_test(t, messages_without_a_client_a_version_or_an_end_are_rejected);
     suite_add_tcase(s, t);
     return s;
 }

@@ -52,7 +52,9 @@ static struct encoded_msg
 put(struct rpc_msg *rpc)
 {
     bytes_clear(&out);
-    return round_trip_encode(&writer, &out, encode_response, rpc);
+    struct encoded_msg encoded = round_trip_encode(&writer, &out, encode_response, rpc);
+    expect_version_1(&encoded);
+    return encoded;
 }
 
 /* Encodes a reply and decodes it into the pending request. First checks that every
@@ -347,7 +349,7 @@ END_TEST
 START_TEST(queue_and_task_descriptions_round_trip)
 {
     static const struct api_queue info = {
-        {1, [SETTING_COUNT - 1] = UINT64_MAX}, "other", 2, 3, 4, 5, 6, 7, 8, 9};
+        {1, [SETTING_MAX_PRIORITY] = UINT64_MAX}, "other", 2, 3, 4, 5, 6, 7, 8, 9};
     static const struct queue_task tasks[2] = {{{{1}},
                                                 TASK_DRY_REPLAY,
                                                 TASK_FAILED,
