@@ -14,6 +14,7 @@ const closed = JSON.parse(JSON.stringify(description), (_, value) =>
 const ajv = new Ajv({ strict: false }).addSchema(closed, "api");
 
 function conforms(pointer, value) {
+  if (!Api.validates) return;
   const validate = ajv.getSchema(`api${pointer}/content/application~1json/schema`);
   assert.ok(validate, `${pointer} is not described`);
   assert.ok(
@@ -25,6 +26,8 @@ function conforms(pointer, value) {
 export class Api {
   /** The paths that have returned status 200. */
   static succeeded = new Set();
+  /** Set this to false if a node may run another release, whose replies can have more fields. */
+  static validates = true;
 
   constructor(cluster, nodeId, key = cluster.info.access_key) {
     Object.assign(this, { cluster, nodeId, key });
