@@ -8,12 +8,17 @@ import { createRequire } from "node:module";
 import net from "node:net";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { ADMIN_TOUR } from "../../e2e/lib/admin_tour.mjs";
 import { Cluster, root, sleep, until } from "../../e2e/lib/harness.mjs";
+import { Additions } from "./upgrade/additions.mjs";
+import { PROTOCOLS, SQS_PORT } from "./upgrade/protocols.mjs";
 
 const SQS_HOST = "sqs.holdfast.test";
-const SQS_PORT = Number(process.env.DRILL_PORT ?? 24400);
 const SENDERS = 3; // The number of concurrent senders of each library.
 const SEND_PAUSE_MS = 20;
+// These messages exceed both limits on the entries that stay in the log after a snapshot (raft/internal.h).
+const FILLER = { count: 400, bytes: 60000 };
+const IS_SHORT = process.env.DRILL_SHORT === "1";
 
 const build = process.env.HOLDFAST_BIN ?? join(root, "build");
 const { values: options } = parseArgs({
@@ -159,10 +164,20 @@ async function startSdkLoad(cluster) {
 
 const [oldBuild, newBuild] = [findBuild(options.old), findBuild(options.new)];
 process.env.HOLDFAST_BIN = oldBuild.dir;
-const cluster = await Cluster.up({ set: { "election-timeout-ms": 1000, "sqs-listen": `127.0.0.{id}:${SQS_PORT}` } });
+const { Api } = await import("../../e2e/lib/api.mjs"); // This module runs the build in HOLDFAST_BIN.
+Api.validates = false;
+const cluster = await Cluster.up({
+  set: {
+    "election-timeout-ms": 1000,
+    "resident-bytes": 65536,
+    "sqs-listen": `127.0.0.{id}:${SQS_PORT}`,
+    ...(IS_SHORT && { "drain-secs": 1 }),
+  },
+});
 const { nodes } = cluster.info;
 const ctl = (node, ...args) => run(join(node.dir, "bin/holdfastctl"), "--json", "--socket", node.socket, ...args);
 const query = async (node, ...args) => JSON.parse((await ctl(node, ...args)).out);
+const apiOf = (node) => new Api(cluster, node.id);
 const dataOf = (node) => join(node.dir, "data");
 const logOf = (node) => readFileSync(join(node.dir, "log"), "utf8");
 
@@ -177,6 +192,8 @@ HOLDFAST_BIN="$NODE/bin" exec '${root}/deploy/local-cluster' start "\${NODE##*no
 `,
   { mode: 0o755 },
 );
+const localCluster = (verb, node) => [join(root, "deploy/local-cluster"), verb, String(node.id), "--dir", cluster.dir];
+const isReady = async (node) => (await query(node, "cluster", "status")).ready;
 const install = (node, { server, ctl: tool }) => run("env", `NODE=${node.dir}`, installer, server, tool);
 
 /** Installs a build on the given nodes with deploy/rolling, and checks that they run its version. */
@@ -217,6 +234,8 @@ function snapshotVersion(node) {
 
 let [passed, failed] = [0, 0];
 let loads = [];
+// Only the test build has the additions of next.edits.
+const additions = newBuild.dir.endsWith("/tests/drills/next") ? new Additions(cluster, apiOf, ctl) : undefined;
 let first; // The format version of the old build.
 let raised; // The format version of the new build.
 const REFUSAL =
@@ -237,30 +256,100 @@ async function step(title, body) {
   passed++;
 }
 
+/** Transfers leadership without blocking the load. */
+const leadBy = (node) =>
+  until(async () => {
+    if ((await query(node, "cluster", "status")).leader === node.id) return true;
+    await ctl(node, "cluster", "step-down", "--to", String(node.id));
+    return false;
+  });
+
+async function expectSameState() {
+  const digestOf = async (node) => (await query(node, "cluster", "digest")).digest ?? node.id;
+  await until(async () => new Set(await Promise.all(nodes.map(digestOf))).size === 1);
+}
+
+/** Runs the operations of every protocol and the admin commands through one node while another node leads. */
+async function operateThrough(node, leader) {
+  await leadBy(leader);
+  const api = apiOf(node);
+  const bystander = await cluster.admin({ node: node.id - 1 });
+  const parts = [
+    ...Object.entries(PROTOCOLS).map(([name, run]) => [name, () => run({ cluster, node, api })]),
+    ...Object.entries(ADMIN_TOUR).map(([name, run]) => [`admin commands for ${name}`, () => run(api)]),
+    ["another client", async () => assert.equal((await bystander.ask({ cmd: "getcfg" })).status, "Success.")],
+  ];
+  const errors = [];
+  for (const [name, run] of parts) await run().catch((error) => errors.push(`${name}: ${error.stack}`));
+  await bystander.drop();
+  assert.equal(errors.length, 0, errors.join("\n"));
+  assert.equal((await query(node, "cluster", "status")).leader, leader.id, "the leader has changed");
+}
+
+/** Makes node 1 send a snapshot to node 3, which has missed too many entries. The loader checks the digest. */
+async function transferSnapshot() {
+  const [sender, , receiver] = nodes;
+  const logged = logOf(receiver).length;
+  await leadBy(sender);
+  await cluster.command("stop", String(receiver.id));
+  const publisher = await cluster.publisher();
+  for (let i = 0; i < FILLER.count; i++)
+    assert.equal((await publisher.ask({ body: "x".repeat(FILLER.bytes), durability: 1 })).status, "Success.");
+  await publisher.drop();
+  await apiOf(sender).ok("msg/purge", { queue: "demo", all: true });
+  const started = await run("env", `HOLDFAST_BIN=${receiver.dir}/bin`, ...localCluster("start", receiver));
+  assert.equal(started.code, 0, started.text);
+  await until(() => {
+    assert.match(logOf(receiver).slice(logged), /event=snapshot\.restoring .*event=snapshot\.restored /s);
+    return isReady(receiver);
+  });
+}
+
+/** Tests a cluster in which nodes 1 and 2 run one build, and node 3 runs the other. */
+async function runMixed(majority, minority, { operates }) {
+  const [one, , three] = nodes;
+  if (operates) {
+    await step(`the ${majority} build leads, and clients use the ${minority} build`, () => operateThrough(three, one));
+    await step(`the ${minority} build leads, and clients use the ${majority} build`, () => operateThrough(one, three));
+  }
+  await step(`the ${majority} build sends a snapshot to the ${minority} build`, transferSnapshot);
+}
+
+async function backUp(name) {
+  const backup = join(cluster.dir, name);
+  const result = await ctl(nodes[0], "backup", backup);
+  assert.equal(result.code, 0, result.text);
+  return backup;
+}
+
 async function upgradeAndRollBack() {
+  const [one, two, three] = nodes;
   first = (await formatVersions()).current;
-  await step("upgrade", async () => {
-    await roll(newBuild);
+  await additions?.prepare(one);
+  await step("upgrade two nodes", () => roll(newBuild, [one, two]));
+  await runMixed("new", "old", { operates: true });
+  if (additions)
+    await step("the additions are refused while one node runs the old build", async () => {
+      const early = await ctl(one, "cluster", "format-version", String(first + 1));
+      assert.match(early.text, /every member must be running a release that supports it/);
+      await additions.expectRefused([one, two]);
+      await additions.expectErrorCode({ old: three, next: two });
+      await leadBy(three);
+      await additions.expectRequestsRefused(one);
+    });
+  await step("upgrade the last node", async () => {
+    await roll(newBuild, [three]);
     const { current, max } = await formatVersions();
     assert.equal(current, first, "an upgrade must not raise the format version");
     raised = max;
+    await additions?.expectRefused(nodes);
+    const result = await run(oldBuild.ctl, "backup", "verify", await backUp("before.backup"));
+    assert.equal(result.code, 0, `the old build must read a backup of the new build: ${result.text}`);
   });
-  await step("roll back", async () => {
-    const backup = join(cluster.dir, "before.backup");
-    assert.equal((await ctl(nodes[0], "backup", backup)).code, 0);
-    assert.equal(
-      (await run(oldBuild.ctl, "backup", "verify", backup)).code,
-      0,
-      "the old build reads a backup of the new build",
-    );
-    await roll(oldBuild);
-  });
-  await step("upgrade again", async () => {
-    await roll(newBuild, nodes.slice(0, 2));
-    const early = await ctl(nodes[0], "cluster", "format-version", String(raised));
-    if (raised > first) assert.match(early.text, /every member must be running a release that supports it/);
-    await roll(newBuild, nodes.slice(2));
-  });
+  await step("roll back two nodes", () => roll(oldBuild, [one, two]));
+  await runMixed("old", "new", { operates: !IS_SHORT });
+  await step("roll back the last node", () => roll(oldBuild, [three]));
+  await step("upgrade again", () => roll(newBuild));
 }
 
 /** Starts the old build on a node, checks that it exits and says why, and returns to the new build. */
@@ -284,25 +373,44 @@ async function refuseOldBuild(node) {
   );
   const result = await install(node, newBuild);
   assert.equal(result.code, 0, result.text);
-  await until(async () => (await query(node, "cluster", "status")).ready);
+  await until(() => isReady(node));
 }
 
 async function raiseFormatVersion() {
   await step(`raise the format version from ${first} to ${raised}`, async () => {
+    await leadBy(nodes[1]);
     const result = await ctl(nodes[0], "cluster", "format-version", String(raised));
     assert.equal(result.code, 0, result.text);
     await until(() => snapshotVersion(nodes[0]) === raised);
     assert.ok(snapshotVersion(nodes[2]) < raised);
   });
+  if (additions) await step("the additions work", () => additions.use(nodes));
   await step("the old build refuses a snapshot in the new format", () => refuseOldBuild(nodes[0]));
   await step("the old build refuses a log in the new format", () => refuseOldBuild(nodes[2]));
   await step("the old build refuses a backup in the new format", async () => {
-    const backup = join(cluster.dir, "after.backup");
-    assert.equal((await ctl(nodes[0], "backup", backup)).code, 0);
-    const result = await run(oldBuild.ctl, "backup", "verify", backup);
+    const result = await run(oldBuild.ctl, "backup", "verify", await backUp("after.backup"));
     assert.equal(result.code, 1);
     assert.match(result.text, REFUSAL);
   });
+  await step("a snapshot in the new format is transferred", transferSnapshot);
+  if (additions)
+    await step("the additions survive a snapshot and a restore", async () => {
+      await leadBy(nodes[2]);
+      await additions.expectKept(nodes[2], join(cluster.dir, "before.backup"), join(cluster.dir, "after.backup"));
+    });
+  await step("clients use a follower in the new format", () => operateThrough(nodes[0], nodes[2]));
+}
+
+async function expectNewClusterInNewFormat() {
+  process.env.HOLDFAST_BIN = newBuild.dir;
+  const fresh = await Cluster.up({ nodes: 1 });
+  try {
+    assert.equal(fresh.ctl(1, "cluster", "format-version").format_version, raised);
+  } finally {
+    fresh.down();
+  }
+  console.log(`a new cluster starts with format version ${raised}`);
+  passed++;
 }
 
 function checkLoad({ name, confirmed, received, errors, repeats }) {
@@ -320,23 +428,23 @@ function checkLoad({ name, confirmed, received, errors, repeats }) {
 try {
   for (const node of nodes) {
     mkdirSync(join(node.dir, "bin"));
+    symlinkSync(oldBuild.server, join(node.dir, "bin/holdfastd"));
     symlinkSync(oldBuild.ctl, join(node.dir, "bin/holdfastctl"));
   }
-  // After its first restart, node 1 takes frequent snapshots, and the other nodes take none. The old build therefore
-  // meets the new format in a snapshot on node 1, and in the log on node 3.
+  // After its first restart, node 1 takes frequent snapshots, and node 3 takes none. The old build therefore meets the
+  // new format in a snapshot on node 1, and in the log on node 3.
   writeFileSync(join(nodes[0].dir, "holdfast.conf"), "snapshot-min-bytes = 65536\n", { flag: "a" });
+  writeFileSync(join(nodes[2].dir, "holdfast.conf"), `snapshot-min-bytes = ${2 ** 40}\n`, { flag: "a" });
   loads = [await startLibraryLoad(cluster), await startSdkLoad(cluster)];
   await upgradeAndRollBack();
   if (raised > first) await raiseFormatVersion();
   else assert.ok(process.argv.length > 2, "the test build must support a higher format version");
   for (const load of loads) await load.finish().then(() => checkLoad(load));
-  await until(
-    async () =>
-      new Set(await Promise.all(nodes.map(async (node) => (await query(node, "cluster", "digest")).digest ?? node.id)))
-        .size === 1,
-  );
-  console.log("all nodes have the same state");
+  await expectSameState();
+  for (const node of nodes) assert.doesNotMatch(logOf(node), /event=client\.undecodable .*/);
+  console.log("all nodes have the same state, and have decoded every message");
   passed++;
+  await expectNewClusterInNewFormat();
 } catch (error) {
   console.log(`FAILED: ${error.stack}`);
   failed++;
