@@ -497,12 +497,14 @@ static void
 handle_unknown(struct broker *b, struct rpc_msg *rpc)
 {
     struct request *r = (struct request *)(void *)rpc;
-    if (rpc->kind <= RPC_REFUSED && (r->is_substitute || rpc_client(rpc->conn) > 0)) {
-        reply_refuse(b, NULL, r, r->is_substitute ? r->code : FAILURE_NO_QUEUE,
-                     batch_required_for_read(b));
-        return;
+    if (rpc->kind == RPC_REFUSED && r->is_substitute) {
+        connection_set_chain(b, rpc, false); /* The original may have been a publish. */
+        reply_refuse(b, NULL, r, r->code, batch_required_for_read(b));
+    } else if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
+        reply_refuse(b, NULL, r, FAILURE_NO_QUEUE, batch_required_for_read(b));
+    } else {
+        rpc_free(rpc);
     }
-    rpc_free(rpc);
 }
 
 static void

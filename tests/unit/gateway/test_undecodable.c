@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "gateway/internal.h"
 #include "replica/internal.h"
+#include "rpc/transaction.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"
 
@@ -77,6 +78,36 @@ START_TEST(a_malformed_request_without_a_login_fails)
     rig_close(HOME, 2);
     expect_reported(HOME, "");
     ck_assert_uint_eq(rig_status(HOME)->clients, 1);
+}
+END_TEST
+
+static struct request *
+plain_publish(uint64_t conn, bool is_chained)
+{
+    static const struct transaction_target target = {4, "demo", .is_optional = false};
+    struct transaction *t = transaction_new();
+    struct publish_fields publish = {.fields = message_fields_default()};
+    t->credential.key = KEY_ANONYMOUS;
+    t->is_plain_publish = true;
+    t->is_chained = is_chained;
+    ck_assert(publish_set_parts(&publish, &(struct publish_parts){.body = slice_from_text("a")}));
+    ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
+    return transaction_request_new(t, conn, slice_of(NULL, 0));
+}
+
+START_TEST(a_malformed_publish_breaks_the_chain_of_its_connection)
+{
+    struct request *registration = rig_request(RPC_LOGIN, rpc_client_id(1, RPC_CLIENTS - 1));
+    struct request *malformed = plain_publish(1, true);
+    registration->login->node.request = NODE_CONNECTION;
+    malformed->transaction->sends[0].publish.fields.key_size = 4;
+    rig_expect_ok(HOME, registration);
+    rig_send(HOME, plain_publish(1, false));
+    rig_send(HOME, malformed);
+    rig_send(HOME, plain_publish(1, true));
+    expect_reported(HOME, "1:ok 1:refused 1:refused");
+    ck_assert_uint_eq(rig->code, FAILURE_CHAIN_BROKEN);
+    ck_assert_uint_eq(rig_queue(HOME)->counts.messages, 1);
 }
 END_TEST
 
@@ -167,6 +198,7 @@ undecodable_suite(void)
     tcase_add_checked_fixture(t, set_up, tear_down);
     tcase_add_loop_test(t, a_malformed_request_fails_in_its_turn, 0, 2);
     tcase_add_test(t, a_malformed_request_without_a_login_fails);
+    tcase_add_test(t, a_malformed_publish_breaks_the_chain_of_its_connection);
     tcase_add_test(t, a_request_above_the_format_version_fails_with_that_reason);
     tcase_add_test(t, a_link_whose_settlement_is_malformed_is_disconnected);
     tcase_add_test(t, a_client_whose_reattach_is_malformed_is_disconnected);
