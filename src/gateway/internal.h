@@ -176,7 +176,7 @@ void gateway_client_fail(struct gateway *g,
                          struct gateway_client *client,
                          const struct rpc_msg *pending,
                          unsigned code);
-/* Fails the request or disconnects the client of a message that cannot be decoded. */
+/* Disconnects the client of a message from the leader that cannot be decoded. */
 void gateway_skip_undecodable(struct gateway *g, const struct encoded_msg *item);
 
 /* Frees the client and its pending requests. */

@@ -9,8 +9,8 @@
  * - Any other message becomes an RPC_CLOSED. When the broker sends that back, the gateway
  *   disconnects the client.
  *
- * If the gateway cannot decode a reply, the request may have taken effect. API and admin requests
- * have an error with that meaning. In all other cases the gateway disconnects the client. */
+ * If the gateway cannot decode a reply or a push, it disconnects the client. An error would be false
+ * if the request has taken effect. */
 #include "gateway/internal.h"
 
 #include "base/mem.h"
@@ -114,12 +114,6 @@ gateway_skip_undecodable(struct gateway *g, const struct encoded_msg *item)
     /* The next delivery may refer to the body of this one, and must not get an earlier body. */
     blob_put(g->reader.last_body);
     g->reader.last_body = NULL;
-    if (client == NULL)
-        return;
-    const struct rpc_msg *pending =
-        rpc_is_request(item->kind) ? gateway_client_find_request(client, encoded_seq(item)) : NULL;
-    if (pending != NULL && (pending->kind == RPC_API_REQUEST || pending->kind == RPC_ADMIN))
-        gateway_client_fail(g, client, pending, FAILURE_UNKNOWN);
-    else
+    if (client != NULL)
         abandon(g, client);
 }

@@ -143,21 +143,26 @@ START_TEST(a_client_whose_reattach_is_malformed_is_disconnected)
 }
 END_TEST
 
-START_TEST(a_malformed_reply_fails_an_api_request_and_disconnects_a_publisher)
+/* Each request may have taken effect, so an error could be false. */
+START_TEST(a_malformed_reply_disconnects_its_client)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_log_in(HOME, 2, ROLE_ADMIN);
     rig->loses_requests = true;
-    struct request *publish = rig_message(1, "a");
-    struct api_request *receive = rig_receive(2);
-    rig_send(HOME, publish);
+    struct request *requests[] = {rig_message(1, "a"), rig_admin(2, ADMIN_DELMSG)};
+    struct api_request *receive = rig_receive(3);
+    for (size_t i = 0; i < 2; i++) {
+        rig_send(HOME, requests[i]);
+        struct request *reply = (struct request *)(void *)rpc_copy(&requests[i]->rpc);
+        reply->reply.code = FAILURE_END;
+        inject(&reply->rpc);
+    }
     rig_send(HOME, receive);
-    publish = (struct request *)(void *)rpc_copy(&publish->rpc);
     receive = (struct api_request *)(void *)rpc_copy(&receive->rpc);
-    publish->reply.code = receive->code = FAILURE_END;
-    inject(&publish->rpc);
+    receive->code = FAILURE_END;
     inject(&receive->rpc);
-    expect_reported(HOME, "1:close 2:refused");
-    ck_assert_uint_eq(rig->code, FAILURE_UNKNOWN);
+    expect_reported(HOME, "1:close 2:close 3:close");
+    ck_assert_int_eq(rig->end_reason, END_LOST);
     rig->loses_requests = false;
     rig_run(500);
     ck_assert_uint_eq(clients_on_leader(), 1);
@@ -202,7 +207,7 @@ undecodable_suite(void)
     tcase_add_test(t, a_request_above_the_format_version_fails_with_that_reason);
     tcase_add_test(t, a_link_whose_settlement_is_malformed_is_disconnected);
     tcase_add_test(t, a_client_whose_reattach_is_malformed_is_disconnected);
-    tcase_add_test(t, a_malformed_reply_fails_an_api_request_and_disconnects_a_publisher);
+    tcase_add_test(t, a_malformed_reply_disconnects_its_client);
     tcase_add_test(t, a_skipped_delivery_never_gives_the_next_one_an_earlier_body);
     suite_add_tcase(s, t);
     return s;
