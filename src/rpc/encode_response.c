@@ -71,9 +71,13 @@ code_body(struct codec *c,
         return;
     }
     code_message_fields(c, fields);
+    if (form == BODY_AS_BEFORE && c->last_body == NULL) {
+        c->lacks_body = true; /* The gateway has skipped a message (gateway/undecodable.c). */
+        return;
+    }
     if (form == BODY_INLINE)
         code_blob(c, body);
-    else if (codec_reads(c) && c->last_body != NULL)
+    else if (codec_reads(c))
         *body = blob_get(c->last_body);
     c->in.bad |= *body == NULL || (*body)->size < message_fields_blob_bytes(fields);
 }

@@ -81,8 +81,8 @@ uint32_t encoded_seq(const struct encoded_msg *item);
  * not find. That message is then omitted, and the reply may be decoded again later. */
 enum status
 decode_reply(struct codec *c, const struct encoded_msg *item, struct rpc_msg *asked) MUST_USE;
-/* Decodes an unsolicited message, which the caller owns. Returns ST_AGAIN if c->find_cb
- * does not find the message of a delivery, and ST_INVALID if the input is malformed. */
+/* Decodes an unsolicited message, which the caller owns. Returns ST_AGAIN if a delivery refers to a
+ * body that c->find_cb or c->last_body lacks, and ST_INVALID if the input is malformed. */
 enum status
 decode_push(struct codec *c, const struct encoded_msg *item, struct rpc_msg **ret_rpc) MUST_USE;
 

@@ -179,7 +179,7 @@ inject_delivery(uint64_t conn, struct blob *body, uint8_t priority)
 }
 
 /* The second delivery has an invalid priority, and the third refers to its body. */
-START_TEST(a_skipped_delivery_never_gives_the_next_one_an_earlier_body)
+START_TEST(a_delivery_that_refers_to_a_skipped_body_is_sent_again)
 {
     struct blob *bodies[] = {blob_copy(slice_from_text("a")), blob_copy(slice_from_text("b"))};
     for (uint64_t conn = 1; conn <= 3; conn++)
@@ -188,8 +188,8 @@ START_TEST(a_skipped_delivery_never_gives_the_next_one_an_earlier_body)
     expect_reported(HOME, "1:got(a)");
     inject_delivery(2, bodies[1], UINT8_MAX);
     inject_delivery(3, bodies[1], 1);
-    expect_reported(HOME, "2:close 3:close");
-    ck_assert_uint_eq(clients_on_leader(), 2);
+    expect_reported(HOME, "2:close 3:got(b)");
+    ck_assert_uint_eq(clients_on_leader(), 3);
     blob_put(bodies[0]);
     blob_put(bodies[1]);
 }
@@ -208,7 +208,7 @@ undecodable_suite(void)
     tcase_add_test(t, a_link_whose_settlement_is_malformed_is_disconnected);
     tcase_add_test(t, a_client_whose_reattach_is_malformed_is_disconnected);
     tcase_add_test(t, a_malformed_reply_disconnects_its_client);
-    tcase_add_test(t, a_skipped_delivery_never_gives_the_next_one_an_earlier_body);
+    tcase_add_test(t, a_delivery_that_refers_to_a_skipped_body_is_sent_again);
     suite_add_tcase(s, t);
     return s;
 }
