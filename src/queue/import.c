@@ -2,6 +2,7 @@
  * records. */
 #include "queue/import.h"
 
+#include "base/minmax.h"
 #include "base/topic_name.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/jobs/schedule.h"
@@ -271,8 +272,7 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
         subscription_encode(out, RECORD_SUBSCRIPTION_SET, &frame->binding);
     }
     end_frame(out, start);
-    unsigned version = out->version != 0 ? out->version : FORMAT_VERSION_CURRENT;
-    out->data[start + FRAME_VERSION_AT] = (uint8_t)(version - FORMAT_VERSION_FIRST);
+    out->data[start + FRAME_VERSION_AT] = (uint8_t)excess_u64(out->version, FORMAT_VERSION_FIRST);
 }
 
 /* Walks by message id start after the zero id. The random bits do not count, because a copy can

@@ -363,7 +363,7 @@ snapshot_task_get(struct state *s, struct queue *q, struct reader *r)
 uint64_t
 digest_tasks(uint64_t h, const struct queue *q)
 {
-    struct bytes all = DIGEST_BUFFER;
+    struct bytes all = {0};
     if (q->tasks == NULL && q->daily_tasks.day == 0)
         return h;
     task_daily_encode(&all, &q->daily_tasks);

@@ -66,7 +66,7 @@ codec_reads(const struct codec *c)
 static inline bool
 code_has(struct codec *c, unsigned since, bool is_used)
 {
-    if (since <= FORMAT_VERSION_FIRST || since <= c->version)
+    if (format_has(c->version, since))
         return true;
     if (is_used && since > c->needed_version)
         c->needed_version = since;

@@ -328,7 +328,7 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
 uint64_t
 digest_backlog_segment(const struct backlog_segment *g)
 {
-    struct bytes encoded = DIGEST_BUFFER;
+    struct bytes encoded = {0};
     snapshot_backlog_put(&encoded, g);
     return digest_mix_and_free(DIGEST_SEED, &encoded);
 }

@@ -12,7 +12,11 @@
  *
  * The body has its own checksum, so a message with a corrupt body can still be identified.
  * The header's checksum ties a message to its place in one segment, so a reader can trust a
- * single message without verifying the whole file. */
+ * single message without verifying the whole file.
+ *
+ * Every node must write the same bytes, and a file states no format version. A later version can
+ * therefore add only what is absent while unused: a row in LATE_FIELDS, or a field at the end of the
+ * delivery details. */
 #ifndef HF_QUEUE_STORED_MESSAGE_H
 #define HF_QUEUE_STORED_MESSAGE_H
 

@@ -216,7 +216,7 @@ replace(struct queue *q, struct schedule *old, struct schedule *now)
 static struct blob *
 encode_to_blob(const struct schedule_fields *f)
 {
-    struct bytes out = {0};
+    struct bytes out = {.version = FORMAT_VERSION_CURRENT};
     schedule_encode(&out, RECORD_SCHEDULE_SET, f);
     struct blob *encoded = blob_copy(slice_of(out.data, out.size));
     bytes_fini(&out);
@@ -233,6 +233,7 @@ schedule_new(struct queue *q, uint64_t number, struct blob *encoded)
     x->number = number;
     x->snapshot_generation = q->state->snapshot_generation;
     x->encoded = encoded;
+    r.version = FORMAT_VERSION_CURRENT;
     schedule_decode(&r, RECORD_SCHEDULE_SET, &x->fields);
     return x;
 }
@@ -411,7 +412,7 @@ snapshot_schedule_get(struct queue *q, struct reader *r, uint64_t *digest)
 uint64_t
 digest_schedule(const struct schedule *x)
 {
-    struct bytes encoded = DIGEST_BUFFER;
+    struct bytes encoded = {0};
     snapshot_schedule_put(&encoded, x);
     return digest_mix_and_free(DIGEST_SEED, &encoded);
 }

@@ -28,12 +28,12 @@
 #define FORMAT_VERSION_FIRST   1 /* The version of an empty state. */
 #define FORMAT_VERSION_CURRENT 1 /* The highest version that this program supports. */
 
-/* Returns true if `version` has the additions of `since`. The version 0 has all additions. It is
- * for encodings that never leave the process. */
+/* Returns true if `version` has the additions of `since`. A buffer or reader without a version
+ * (0) has none, so an encoding without a header keeps its bytes while the additions are unused. */
 static inline bool
 format_has(unsigned version, unsigned since)
 {
-    return since <= FORMAT_VERSION_FIRST || since <= version || version == 0;
+    return since <= FORMAT_VERSION_FIRST || since <= version;
 }
 
 /* Returns true if an encoder must append an addition to `out`. That is the case if out->version has

@@ -33,13 +33,6 @@ digest_mix_added(uint64_t h, unsigned tag, uint64_t v)
     return v == 0 ? h : digest_mix(digest_mix(h, tag), v);
 }
 
-/* Initializes a buffer for an object whose digest is that of its encoding. An encoder then appends
- * only the additions that are used. */
-#define DIGEST_BUFFER                                                                              \
-    {                                                                                              \
-        .version = FORMAT_VERSION_FIRST                                                            \
-    }
-
 /* Mixes the size and contents of s into the hash h and returns the result. */
 uint64_t digest_mix_bytes(uint64_t h, struct slice s);
 /* Mixes the buffer into the hash like digest_mix_bytes(), and then frees the buffer. */

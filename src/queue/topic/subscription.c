@@ -742,7 +742,7 @@ snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r
 uint64_t
 digest_subscription(const struct subscription *sub)
 {
-    struct bytes all = DIGEST_BUFFER;
+    struct bytes all = {0};
     snapshot_subscription_put(&all, sub);
     return digest_mix_and_free(DIGEST_SEED, &all);
 }

@@ -494,7 +494,7 @@ snapshot_segment_get(struct queue *q, struct reader *r)
 uint64_t
 digest_topic(uint64_t h, const struct topic *t)
 {
-    struct bytes all = DIGEST_BUFFER;
+    struct bytes all = {0};
     snapshot_topic_put(&all, t);
     for (uint32_t i = t->first; i < t->count; i++)
         snapshot_segment_put(&all, &t->segments[i]);

@@ -3,7 +3,6 @@
 
 #include "queue/import.h"
 #include "queue/record/record_codec.h"
-#include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "rig.h"
@@ -118,9 +117,10 @@ END_TEST
 
 #define NEXT (FORMAT_VERSION_CURRENT + 1)
 
+/* A backlog file is written and read without a version, like `old`. */
 START_TEST(a_later_field_is_stored_only_in_its_version_or_if_it_is_used)
 {
-    struct bytes old = DIGEST_BUFFER, next = {.version = NEXT};
+    struct bytes old = {0}, next = {.version = NEXT};
     uint32_t field = 0;
     CODE_SINCE(ENCODER(&old), NEXT, CODE_U32, field);
     CODE_SINCE(ENCODER(&next), NEXT, CODE_U32, field);
@@ -131,7 +131,6 @@ START_TEST(a_later_field_is_stored_only_in_its_version_or_if_it_is_used)
     CODE_SINCE(ENCODER(&next), NEXT, CODE_U32, field);
     ck_assert(old.size == 4 && old.exceeds_version && !next.exceeds_version);
     struct reader r = reader_of(slice_of(next.data, next.size));
-    r.version = FORMAT_VERSION_CURRENT;
     CODE_SINCE(DECODER(&r), NEXT, CODE_U32, field);
     ck_assert_uint_eq(field, 0);
     r.version = NEXT;
