@@ -19,6 +19,8 @@ static const struct failure_line RANGES[] = {FAILURE_RANGES(RANGE_LINE)};
 
 #define RANGE_BOUNDS(kind, first, last, text) FIRST_##kind = (first), LAST_##kind = (last),
 enum { FAILURE_RANGES(RANGE_BOUNDS) };
+/* This range is empty, because older nodes and libraries report every unknown code as a failure. */
+enum { FIRST_DONE = 1, LAST_DONE = 0 };
 
 #define CHECK_RANGE(name, number, since, kind, text)                                               \
     _Static_assert((since) == 1 ? (number) < FAILURE_LATER_FIRST                                   \

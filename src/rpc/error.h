@@ -403,8 +403,7 @@ enum failure_kind {
     X(ABSENT, 820, 849, "The request names an object that does not exist.")            \
     X(CONFLICT, 850, 919, "The request conflicts with the current state.")             \
     X(FULL, 920, 959, "A limit has been reached. Retry later.")                        \
-    X(SERVER, 960, 989, "The server cannot handle the request now. Retry later.")      \
-    X(DONE, 990, 999, "The request took effect with reduced durability.")
+    X(SERVER, 960, 999, "The server cannot handle the request now. Retry later.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, since, kind, text) name = number,
