@@ -16,9 +16,14 @@
 #define DELIVERY_SIZE_AT 18
 #define MIN_BYTES        (STORED_HEADER_BYTES + SNAPSHOT_MESSAGE_HEADER_BYTES)
 
+/* An optional integer field has its number and a varint. The attributes, and either the envelope or
+ * the job id, each have a number and a size. */
+#define FIELD_BYTES(number, since, name, min, max) +(2 + (63 - __builtin_clzll(max)) / 7)
+#define BLOCK_HEADERS_BYTES                        10
+
 /* Upper bounds on the encoded sizes of a message's optional fields (without the attributes
  * and the envelope themselves), of its delivery details, and of the parts of its history. */
-#define OPTIONAL_FIELDS_BYTES 40
+#define OPTIONAL_FIELDS_BYTES (BLOCK_HEADERS_BYTES LATE_FIELDS(FIELD_BYTES))
 #define DELIVERY_BYTES        34
 #define HISTORY_HEADER_BYTES  5
 #define HISTORY_EVENT_BYTES   17
