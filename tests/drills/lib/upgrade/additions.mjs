@@ -1,13 +1,15 @@
-// Uses the four additions of next.edits: the setting min-message-bytes, the weight of a schedule, the field ifempty of a
-// publish, and the error code 850.
+// Uses the additions of next.edits: the setting min-message-bytes, the weight of a schedule, the field ifempty of a
+// publish, the traceid of a message, and the error code 850.
 import assert from "node:assert/strict";
-import { Client } from "../../../e2e/lib/harness.mjs";
+import { Client, until } from "../../../e2e/lib/harness.mjs";
 import { httpApis } from "./protocols.mjs";
 
 const CONDITION = 850;
 const FORMAT_VERSION = 683;
 const REFUSAL = /needs a higher format version/;
 const SCHEDULE = { queue: "guarded", cron: "@yearly", body: "long enough" };
+const TRACES = Array.from({ length: 20 }, (_, i) => i + 1);
+const TRACED_BODY = "x".repeat(20000); // These messages exceed the drill's resident-bytes, so some are paged out.
 
 export class Additions {
   #logins = {};
@@ -17,12 +19,35 @@ export class Additions {
     Object.assign(this, { cluster, apiOf, ctl });
   }
 
-  /** Creates the queues, a topic and a schedule that has never had a weight. */
+  /** Creates the queues, a topic, a schedule that has never had a weight, and messages without a traceid. */
   async prepare(node) {
     const api = this.apiOf(node);
-    for (const name of ["guarded", "sealed"]) this.#logins[name] = (await api.ok("queue/create", { name })).logins;
+    for (const name of ["guarded", "sealed", "traced"])
+      this.#logins[name] = (await api.ok("queue/create", { name })).logins;
     await api.ok("topic/create", { name: "kept" });
     await api.ok("schedule/create", { name: "plain", ...SCHEDULE });
+    await this.#publishTraced(
+      node,
+      TRACES.map(() => undefined),
+    );
+  }
+
+  /** Publishes a message with each traceid, and waits until more of the queue's messages are on disk. */
+  async #publishTraced(node, traces) {
+    const paged = async () => (await this.apiOf(node).ok("queue/show", { name: "traced" })).paged_messages;
+    const before = await paged();
+    await this.#publish(node, "traced", ...traces.map((traceid) => ({ body: TRACED_BODY, traceid })));
+    await until(async () => (await paged()) > before);
+  }
+
+  /** Returns the traceid of each message in the queue. */
+  async #traces(node, queue) {
+    const traces = [];
+    for (let after; ;) {
+      const page = await this.apiOf(node).ok("msg/search", { queue, after });
+      traces.push(...page.messages.map((message) => message.traceid));
+      if (!(after = page.next)) return traces;
+    }
   }
 
   /** Sends the publishes on one connection without waiting, and returns their replies. */
@@ -59,6 +84,7 @@ export class Additions {
   async expectRequestsRefused(node) {
     const codes = await this.#codes(node, { body: "a" }, { body: "b", ifempty: true }, { body: "c", ifempty: false });
     assert.deepEqual(codes, [0, FORMAT_VERSION, 0]);
+    assert.deepEqual(await this.#codes(node, { body: "d", traceid: 1 }), [FORMAT_VERSION]);
     const [{ message }, value] = await this.#setThroughSqs(node, 9, 400);
     assert.match(message, REFUSAL);
     assert.equal(value, 0);
@@ -114,6 +140,7 @@ export class Additions {
       await api.ok("schedule/declare", { name: "weighted", ...SCHEDULE, weight: node.id });
       assert.equal((await api.ok("schedule/show", { name: "weighted" })).weight, node.id);
     }
+    await this.#publishTraced(nodes[0], TRACES);
   }
 
   /** Checks the values that use() has left, on the leader and in queues that are restored from both backups. */
@@ -126,13 +153,18 @@ export class Additions {
     };
     const used = [2 + 3, { plain: 0, weighted: 3 }];
     assert.deepEqual(await describe("guarded"), used);
-    for (const [name, backup, expected] of [
-      ["from-before", backupBefore, [0, { plain: 0 }]],
-      ["from-after", backupAfter, used],
+    const untraced = TRACES.map(() => 0);
+    assert.deepEqual(await this.#traces(leader, "traced"), [...untraced, ...TRACES]);
+    for (const [suffix, backup, expected, traces] of [
+      ["before", backupBefore, [0, { plain: 0 }], untraced],
+      ["after", backupAfter, used, [...untraced, ...TRACES]],
     ]) {
-      const result = await this.ctl(leader, "queue", "restore", "guarded", backup, "--as", name);
-      assert.equal(result.code, 0, result.text);
-      assert.deepEqual(await describe(name), expected);
+      for (const queue of ["guarded", "traced"]) {
+        const result = await this.ctl(leader, "queue", "restore", queue, backup, "--as", `${queue}-${suffix}`);
+        assert.equal(result.code, 0, result.text);
+      }
+      assert.deepEqual(await describe(`guarded-${suffix}`), expected);
+      assert.deepEqual(await this.#traces(leader, `traced-${suffix}`), traces);
     }
   }
 }
