@@ -158,6 +158,8 @@ static void
 apply_cb(void *ctx, const struct rlog_entry *entry)
 {
     struct replica *r = ctx;
+    if (!state_is_readable(r->state))
+        return; /* The node stops at the end of this iteration. */
     r->last_applied = entry->index;
     if (entry->is_sync)
         r->paging.synced_index = entry->index;

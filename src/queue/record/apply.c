@@ -576,6 +576,8 @@ state_apply_with(struct state *s,
 {
     struct entry_reader reader;
     struct record record;
+    if (!state_is_readable(s))
+        return;
     s->applying = (struct apply_position){.index = index};
     enum status status = entry_open(&reader, entry);
     assert(status == ST_OK && "the header of a committed entry cannot be decoded");

@@ -364,6 +364,10 @@ async function refuseOldBuild(node) {
   );
   await until(async () => JSON.parse(await cluster.command("status", "--json")).nodes[node.id - 1].pid === 0);
   console.log(`  ${line}`);
+  const endings = logOf(node)
+    .slice(logged)
+    .match(/^.*(node\.fatal|assertion).*$/gm);
+  assert.deepEqual(endings, [line]);
   const check = await run(oldBuild.ctl, "data", "check", dataOf(node));
   assert.match(check.text, /^unsupported: .*newer version/m);
   assert.doesNotMatch(check.text, /damaged|skip/i);

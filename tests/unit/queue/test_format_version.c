@@ -104,6 +104,7 @@ START_TEST(no_record_is_applied_after_an_unsupported_version)
     ck_assert(!state_is_readable(s));
     ck_assert_uint_eq(s->epoch_leader, 0);
     ck_assert_uint_eq(s->applied, 0);
+    entry.data[1] = FORMAT_VERSION_CURRENT + 1; /* The following entries have the new version. */
     state_apply(s, 2, slice_of(entry.data, entry.size));
     ck_assert_uint_eq(s->epoch_leader, 0);
     char text[FORMAT_VERSION_TEXT_BYTES];
