@@ -184,7 +184,8 @@ connection_is_retryable(int code)
 {
     return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) || code == FAILURE_MOVING ||
            code == FAILURE_BACKLOG_SEARCH || code == FAILURE_BACKLOG_READ ||
-           code == FAILURE_MAX_TASKS || code == FAILURE_QUOTA_CONNECTIONS;
+           code == FAILURE_MAX_TASKS || code == FAILURE_QUOTA_CONNECTIONS ||
+           code >= FAILURE_LATER_SERVER_FIRST;
 }
 
 /* --- Time --- */

@@ -396,14 +396,15 @@ enum failure_kind {
       "or delete the subscription.")
 
 /* The ranges of later codes, as X(kind, first code, last code, text). A node that does not know a
- * code reports it with this text. */
+ * code reports it with this text. The client libraries have their own codes from 900 to 919. */
 #define FAILURE_RANGES(X)                                                              \
     X(REQUEST, 700, 799, "The request is invalid.")                                    \
     X(LOGIN, 800, 819, "These credentials do not permit the request.")                 \
     X(ABSENT, 820, 849, "The request names an object that does not exist.")            \
-    X(CONFLICT, 850, 919, "The request conflicts with the current state.")             \
+    X(CONFLICT, 850, 899, "The request conflicts with the current state.")             \
     X(FULL, 920, 959, "A limit has been reached. Retry later.")                        \
-    X(SERVER, 960, 999, "The server cannot handle the request now. Retry later.")
+    X(SERVER, FAILURE_LATER_SERVER_FIRST, 999,                                         \
+      "The server cannot handle the request now. Retry later.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, since, kind, text) name = number,
@@ -411,9 +412,10 @@ enum failure { FAILURES(FAILURE_LINE) };
 #undef FAILURE_LINE
 
 /* All codes are at least FAILURE_FIRST and below FAILURE_END, in every release. */
-#define FAILURE_FIRST       100
-#define FAILURE_LATER_FIRST 700
-#define FAILURE_END         1000
+#define FAILURE_FIRST              100
+#define FAILURE_LATER_FIRST        700
+#define FAILURE_LATER_SERVER_FIRST 960
+#define FAILURE_END                1000
 
 #define FAILURE_QUOTA_FIRST FAILURE_QUOTA_CONNECTIONS
 #define FAILURE_QUOTA_LAST  FAILURE_QUOTA_ADMIN_JOBS

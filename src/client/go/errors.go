@@ -95,7 +95,7 @@ func errorf(code int, format string, args ...any) *Error {
 
 // isTransient reports whether the code means a temporary failure of the server.
 func isTransient(code int) bool {
-	return (code >= 500 && code <= 505) || code == 508 || code == 643 || code == 644
+	return (code >= 500 && code <= 505) || code == 508 || code == 643 || code == 644 || code >= 960
 }
 
 // A nackError is a handler's result that selects the settlement of its message.

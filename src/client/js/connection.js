@@ -23,7 +23,7 @@ const CLIENT_LIMIT = 620;
 export const CANNOT_RESUME = 109;
 
 /** Returns true for the codes of a temporary server failure. */
-export const isTransient = (code) => (code >= 500 && code <= 505) || [508, 643, 644].includes(code);
+export const isTransient = (code) => (code >= 500 && code <= 505) || [508, 643, 644].includes(code) || code >= 960;
 
 /** Returns true if a new connection may succeed after one that ended with this code. */
 const isRetryable = (code) =>

@@ -82,7 +82,7 @@ START_TEST(each_failure_has_a_unique_code_a_kind_and_a_text)
     ck_assert_int_eq(failure_kind(800), FAILURE_KIND_LOGIN);
     ck_assert_int_eq(failure_kind(959), FAILURE_KIND_FULL);
     ck_assert_int_eq(failure_kind(FAILURE_END - 1), FAILURE_KIND_SERVER);
-    ck_assert_str_eq(failure_text(919), "The request conflicts with the current state. A node "
+    ck_assert_str_eq(failure_text(899), "The request conflicts with the current state. A node "
                                         "with a newer release knows the details.");
 }
 END_TEST
