@@ -35,16 +35,16 @@ struct amqp091_link {
     enum amqp091_link_phase phase;
     bool is_for_gets;
     bool is_presettled;
-    bool has_ended;       /* True if the broker no longer has the link. */
-    bool is_deleted;      /* True if it has ended because its queue was deleted. */
-    uint8_t causes;       /* A mask with the bit 1 << cause for each revocation so far. */
-    bool no_wait;         /* From the latest basic.consume or basic.cancel. */
-    uint64_t received;    /* The number of deliveries from the broker. */
-    uint32_t capacity;    /* The broker's limit on unsettled deliveries. */
-    uint32_t unsettled;   /* The number of the link's delivery tags. */
-    uint32_t revoked;     /* An upper bound on those whose messages are no longer in flight. */
-    uint32_t ready_count; /* For basic.get-ok. */
-    struct slice queue;   /* The original name. It is stored in `text`, like the tag. */
+    bool has_ended;         /* True if the broker no longer has the link. */
+    bool is_deleted;        /* True if it has ended because its queue was deleted. */
+    bool has_lost_delivery; /* True after a revocation for another cause than a deletion. */
+    bool no_wait;           /* From the latest basic.consume or basic.cancel. */
+    uint64_t received;      /* The number of deliveries from the broker. */
+    uint32_t capacity;      /* The broker's limit on unsettled deliveries. */
+    uint32_t unsettled;     /* The number of the link's delivery tags. */
+    uint32_t revoked;       /* An upper bound on those whose messages are no longer in flight. */
+    uint32_t ready_count;   /* For basic.get-ok. */
+    struct slice queue;     /* The original name. It is stored in `text`, like the tag. */
     struct slice tag;
     uint8_t text[];
 };

@@ -246,30 +246,20 @@ on_close(struct amqp091_link *link, enum end_reason reason)
     amqp091_link_update(link);
 }
 
-/* Returns why a settlement of the batch has come too late for a requeued message, or NULL. The broker
- * rejects a whole batch only if the link has ended. */
-static const char *
-lateness_of(const struct amqp091_link *link, const struct request *r)
-{
-    if (r->reply.code != 0)
-        return link->is_deleted ? NULL : "an operator has ended its consumer";
-    for (uint32_t i = 0; (link->causes & 1u << REVOKED_TIMED_OUT) && i < r->batch->count; i++)
-        if (r->batch->entries[i].code != 0)
-            return "the queue's ack-timeout-secs had elapsed";
-    return NULL;
-}
-
+/* The broker rejects a whole batch only if the link has ended. Its messages are then deleted or
+ * requeued, and in the second case the client must learn that its ack or reject had no effect. */
 static void
 on_settled(struct amqp091_link *link, const struct request *r)
 {
     struct amqp091_channel *ch = link->client.channel;
-    const char *cause = lateness_of(link, r);
-    if (cause == NULL || (r->batch->outcome != OUTCOME_ACK && r->batch->outcome != OUTCOME_REJECT))
+    if (r->reply.code == 0 || link->is_deleted ||
+        (r->batch->outcome != OUTCOME_ACK && r->batch->outcome != OUTCOME_REJECT))
         return;
     ch->method_id = r->batch->outcome == OUTCOME_ACK ? AMQP091_BASIC_ACK : AMQP091_BASIC_REJECT;
     amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
-                 "a settled message of queue '%.*s' in vhost '%s' was already requeued, because %s",
-                 AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection), cause);
+                 "a settled message of queue '%.*s' in vhost '%s' was already requeued, because "
+                 "an operator has ended its consumer",
+                 AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
 }
 
 /* Rejected credit needs no action, because its link has ended. */
@@ -285,7 +275,7 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DRAINED && link->phase == AMQP091_LINK_GETTING) {
         on_drained(link, complete);
     } else if (rpc->kind == RPC_REVOCATION) {
-        link->causes |= (uint8_t)(1u << ((const struct revocation *)complete)->cause);
+        link->has_lost_delivery |= ((const struct revocation *)complete)->cause != REVOKED_DELETED;
         amqp091_link_set_revoked(link, link->revoked + 1);
         set_released_bytes(link, link->waiting_bytes);
     } else if (rpc->kind == RPC_BATCH) {

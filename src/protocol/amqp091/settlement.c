@@ -285,7 +285,7 @@ amqp091_consumers_prepare(struct amqp091_channel *ch, struct transaction *t)
     for (size_t i = 0; code == 0 && (d = deferred_at(cs, i)) != NULL; i++) {
         const struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
         /* The broker has forgotten such a link, and with it whether it has lost a delivery. */
-        if (u->link->is_deleted && (u->link->causes & ~(1u << REVOKED_DELETED)) == 0)
+        if (u->link->is_deleted && !u->link->has_lost_delivery)
             continue;
         const struct settle_fields settle = {.id = u->id,
                                              .has_id = true,

@@ -207,14 +207,18 @@ START_TEST(a_commit_succeeds_after_the_queue_is_deleted)
 }
 END_TEST
 
-START_TEST(an_ack_fails_after_an_ack_timeout)
+START_TEST(acks_of_both_deliveries_around_a_timeout_leave_the_channel_open)
 {
     set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
     SEND(r, 1, BASIC_GET, DEMO);
     EXPECT("1:basic.get-ok(1) 'a'");
     world_tick(&r->world, 2000);
+    SEND(r, 1, BASIC_GET, DEMO);
+    EXPECT("1:basic.get-ok(2) 'a'");
     SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
-    EXPECT("1:channel.close(406)");
+    EXPECT("");
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 2);
+    EXPECT("");
 }
 END_TEST
 
@@ -454,7 +458,7 @@ suite_consumers(void)
     tcase_add_test(tc, a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them);
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
     tcase_add_loop_test(tc, a_commit_fails_after_an_ack_timeout, 0, 3);
-    tcase_add_test(tc, an_ack_fails_after_an_ack_timeout);
+    tcase_add_test(tc, acks_of_both_deliveries_around_a_timeout_leave_the_channel_open);
     tcase_add_loop_test(tc, an_ack_takes_effect_only_if_the_publishes_before_it_succeed, 0, 3);
     tcase_add_test(tc, an_ack_makes_space_for_the_publish_after_it);
     tcase_add_test(tc, a_publish_does_not_overtake_a_deferred_requeue);
