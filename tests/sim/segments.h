@@ -122,8 +122,9 @@ bool segments_are_corrupt(struct sim *s);
 void segments_note_degraded(struct sim *s, uint32_t sources);
 
 /* Returns true if the error code reports an unavailable segment, and a corrupt or lost file has
- * recently been unrepairable without a faulty or unreachable member, or in the time that a request had left. */
-bool segments_were_unavailable(const struct sim *s, unsigned code);
+ * recently been unrepairable without a faulty or unreachable member, or in the time that a request had left.
+ * Also returns true for the timeout of a search whose request, sent at sent_us, is old enough. */
+bool segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us);
 
 /* Corrupts some backlog files of the node, but only bytes of which another member has a
  * durable copy. Returns false if no file was changed. */

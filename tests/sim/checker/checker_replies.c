@@ -149,7 +149,7 @@ reported_admin_removal(struct sim *s,
         sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found", key_of(m),
                       m->fields.durability);
     if (code != FAILURE_NO_MESSAGE && !sim_lacked_memory(s, code) &&
-        !segments_were_unavailable(s, code) &&
+        !segments_were_unavailable(s, code, op->sent_us) &&
         !(code == FAILURE_MOVE && is_move && m->fields.durability == 0))
         sim_violation(s, "m%llu (d%u): delmsg or movetodlq refused with %u", key_of(m),
                       m->fields.durability, code);
@@ -177,7 +177,7 @@ reported_dlq_deleted(struct sim *s, const struct op *op, unsigned code)
     }
     if (code == FAILURE_NO_MESSAGE
             ? is_certainly_dead(s, m, op, 1)
-            : !sim_lacked_memory(s, code) && !segments_were_unavailable(s, code))
+            : !sim_lacked_memory(s, code) && !segments_were_unavailable(s, code, op->sent_us))
         sim_violation(s, "fresh-reads: dead m%llu: deldlqmsg refused with %u", key_of(m), code);
     m->dlq_tries--;
 }
@@ -210,7 +210,7 @@ reported_read(struct sim *s,
             sim_violation(s, "fresh-reads: m%llu was read after its removal", key_of(m));
         return;
     }
-    if (segments_were_unavailable(s, reply->code))
+    if (segments_were_unavailable(s, reply->code, op->sent_us))
         return;
     if (reply->code != FAILURE_NO_MESSAGE)
         sim_violation(s, "m%llu: getmsg refused with %u", key_of(m), reply->code);

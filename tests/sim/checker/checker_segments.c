@@ -21,6 +21,7 @@
  *                   statistics, is synced.
  *   synced-cover    A snapshot covers a PAGE_OUT entry only if a majority has synced it.
  *   same-bytes      A PAGE_IN record contains the bytes that were paged out. */
+#include "broker/backlog/parked.h"
 #include "queue/jobs/job_index.h"
 #include "replica/storage.h"
 #include "tests/sim/checker/checker.h"
@@ -412,13 +413,12 @@ segments_note_degraded(struct sim *s, uint32_t sources)
 }
 
 bool
-segments_were_unavailable(const struct sim *s, unsigned code)
+segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us)
 {
     const uint64_t reply_late_us = 3000000;
     /* The time limit of a search also passes while its leader is suspended. */
     if (code == FAILURE_BACKLOG_SEARCH)
-        return s->long_pause_end_us != 0 && s->now_us >= s->long_pause_end_us &&
-               s->now_us < s->long_pause_end_us + reply_late_us;
+        return s->now_us >= sent_us + UINT64_C(1000) * PARKED_MAX_MS;
     return code == FAILURE_BACKLOG_READ && s->segments->unavailable_us != 0 &&
            s->now_us < s->segments->unavailable_us + reply_late_us;
 }
