@@ -477,7 +477,7 @@ end(struct stream *s, enum close_reason reason)
     struct amqp *a = s->state;
     switch (reason) {
     case CLOSE_REASON_STOPPING:
-        amqp_close_for_node(a, AMQP_STOPPING_TEXT);
+        amqp_drop(a, NULL);
         break;
     case CLOSE_REASON_TOO_SLOW:
         amqp_close(a, ENDING_REFUSED, AMQP_ERROR_OF("resource-limit-exceeded", AMQP_TOO_SLOW_TEXT));

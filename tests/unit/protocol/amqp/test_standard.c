@@ -160,6 +160,7 @@ START_TEST(shutdown_of_the_node_uses_up_no_attempt)
     set(SETTING_MAX_DELIVERIES, 1);
     receive_first_of_two(_i == 0 ? "'demo'" : "'queues/demo'");
     amqp_protocol()->end(&rig.sockets.stream, CLOSE_REASON_STOPPING);
+    EXPECT("");
     rig_disconnect(&rig);
     const struct message *m = CONTAINER_OF(tree_first(&demo()->messages), struct message, in_ids);
     ck_assert_uint_eq(demo()->counts.dead, 0);
