@@ -73,7 +73,7 @@ check_files(const struct backlog_check *check,
             continue;
         const char *fault = NULL;
         if (check->reads_files || files.size(files.ctx, s->name) < s->size_bytes ||
-            files.has_gap(files.ctx, s->name))
+            files.is_incomplete(files.ctx, s->name))
             fault = data_segment_fault(&files, s);
         if (fault == NULL) {
             intact++;

@@ -193,8 +193,8 @@ list(struct segment_store *k, const struct store_listing *listing)
         drop_between(k, listing, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
-        /* A topic's newest segment is always verified, because its file may have a gap
-         * if the node exited while it was fetching the segment. */
+        /* A topic's newest segment is always verified, because a power failure may
+         * have interrupted a write to it. */
         bool is_open = i + 1 == listing->segment_count || s[1].name.queue != s->name.queue;
         (void)segment_list(k, s, listing->is_from_startup && !is_open);
     }

@@ -62,19 +62,14 @@ needed_last_cb(const void *a, const void *b)
 }
 
 /* Records the sizes and checksums of all segments. Those that must be verified or fetched
- * are queued in the order in which consumers will need them.
- *
- * At startup no file is read. A file that is long enough is trusted unless it has a gap,
- * which happens if the node appended to a segment that it had not finished fetching. */
+ * are queued in the order in which consumers will need them. */
 static void
 list(struct segment_store *k, const struct store_listing *listing)
 {
     struct stored_segment **queued = mem_alloc(listing->segment_count * sizeof *queued);
     size_t count = 0;
     for (size_t i = 0; i < listing->segment_count; i++) {
-        const struct listed_segment *l = &listing->segments[i];
-        bool is_trusted = listing->is_from_startup && !k->files.has_gap(k->files.ctx, l->name);
-        struct stored_segment *s = segment_list(k, l, is_trusted);
+        struct stored_segment *s = segment_list(k, &listing->segments[i], listing->is_from_startup);
         if (s->state != SEGMENT_INTACT)
             queued[count++] = s;
     }

@@ -63,9 +63,11 @@ conclude(struct segment_store *k,
     }
     if (s->state < SEGMENT_MISSING) {
         s->verified_from = is_short ? s->end : listed->size_bytes;
-        k->status.damaged_total++;
-        segment_event(k, s, k->rules->damaged_event,
-                      "the segment will be fetched from another node");
+        if (!k->files.is_incomplete(k->files.ctx, s->listed.name)) {
+            k->status.damaged_total++;
+            segment_event(k, s, k->rules->damaged_event,
+                          "the segment will be fetched from another node");
+        }
         segment_enter(k, s, SEGMENT_MISSING);
     }
     return false;

@@ -261,7 +261,7 @@ void segment_set_stats(struct segment_store *k, struct stored_segment *s, bool i
 
 /* Records the size and checksum that the manifest lists for one segment, and returns
  * the segment. If is_trusted is set, a file of at least that size counts as intact
- * until a read or the periodic verification finds it corrupt. */
+ * until a read or the periodic verification finds it corrupt, unless it is marked as incomplete. */
 struct stored_segment *
 segment_list(struct segment_store *k, const struct listed_segment *listed, bool is_trusted);
 

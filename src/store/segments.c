@@ -165,7 +165,7 @@ segment_list(struct segment_store *k, const struct listed_segment *listed, bool 
     /* The store has received no log entries for these bytes of the segment. A snapshot
      * has replaced those entries, so they will never arrive. */
     s->end = s->verified_from = listed->size_bytes;
-    if (!is_trusted || s->file_bytes < s->end)
+    if (!is_trusted || s->file_bytes < s->end || k->files.is_incomplete(k->files.ctx, listed->name))
         segment_mark_suspect(k, s, s->end);
     return s;
 }

@@ -30,6 +30,8 @@
  *   since lost in a power failure.
  * - K5: An archive store evicts or abandons bytes that a subscription may still need only if a
  *   majority of the voters has intact archives and enough space to keep them.
+ * - K6: A file is marked as incomplete before a write that can leave a gap in it, and until it
+ *   is intact and synced. A restart does not trust such a file, and does not report it as damaged.
  *
  * The caller supplies the time and the file operations (store/files.h). All functions
  * run on one thread. */

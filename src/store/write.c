@@ -118,6 +118,8 @@ write_bytes(struct segment_store *k,
         /* This write changes bytes that the background verification has already read,
          * so cancel the verification. */
         check_stop(k, s);
+    if (s->state >= SEGMENT_MISSING || offset > s->file_bytes)
+        k->files.set_incomplete(k->files.ctx, s->listed.name, true);
     enum status st = k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
     segment_measure(k, s);
     if (st == ST_OK)
@@ -294,6 +296,13 @@ write_begin_sync(struct segment_store *k, struct store_job *job)
     k->is_syncing_all = k->is_syncing_all || count > k->rules->sync_files_max;
 }
 
+static void
+on_synced(struct segment_store *k, const struct stored_segment *s)
+{
+    if (s->state == SEGMENT_INTACT)
+        k->files.set_incomplete(k->files.ctx, s->listed.name, false);
+}
+
 /* Fsyncs all files at once. If that fails, the files stay in the `syncing` list, and their
  * individual fsyncs show which of them are affected. */
 static void
@@ -302,8 +311,10 @@ sync_all(struct segment_store *k)
     k->is_syncing_all = false;
     if (k->files.sync_all(k->files.ctx) != ST_OK)
         return;
-    LIST_FOREACH_SAFE (node, &k->syncing)
+    LIST_FOREACH_SAFE (node, &k->syncing) {
         list_remove(node);
+        on_synced(k, CONTAINER_OF(node, struct stored_segment, in_sync));
+    }
 }
 
 /* Each step fsyncs only one file, so that reads and writes continue in between. */
@@ -316,11 +327,13 @@ write_sync_step(struct segment_store *k)
     if (node != NULL) {
         struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_sync);
         enum status st = s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
-        if (st == ST_NOTFOUND) {
+        if (st == ST_OK) {
+            on_synced(k, s);
+        } else if (st == ST_NOTFOUND) {
             /* A deleted file is damage, whichever operation notices it first. As a
              * failed write, it would block every snapshot if no peer has a copy. */
             segment_mark_suspect(k, s, s->end);
-        } else if (st != ST_OK) {
+        } else {
             if (record_failure(k, s, st))
                 s->is_beyond_retry = true;
             fetch_later(k, s); /* Do not retry a failing disk immediately. */

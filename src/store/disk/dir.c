@@ -25,6 +25,9 @@
 /* The minimum size of a write that uses direct I/O. For writes this large, the page
  * cache costs more CPU time than direct I/O. */
 #define DIRECT_BYTES     (128u << 10)
+/* The sticky bit marks an incomplete file. Linux gives it no other meaning for a regular file, and
+ * it needs no disk space and disappears with the file. */
+#define INCOMPLETE_MODE  S_ISVTX
 
 /* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(ARCHIVE_SEGMENT_BYTES == BACKLOG_SEGMENT_BYTES,
@@ -102,17 +105,38 @@ size_of(struct store_location ctx, struct segment_name name)
     return is_file ? (uint64_t)s.st_size : 0;
 }
 
+/* Opens a file for writing, and creates it and its directory if necessary. */
+static int
+create_file(struct store_location ctx, const char *path)
+{
+    struct path dir;
+    int fd = open_file(path, O_WRONLY | O_CREAT);
+    if (fd < 0 && errno == ENOENT && mkdir(path_of(&dir, ctx, NULL), 0700) == 0)
+        fd = open_file(path, O_WRONLY | O_CREAT);
+    return fd;
+}
+
 static bool
-has_gap(struct store_location ctx, struct segment_name name)
+is_incomplete(struct store_location ctx, struct segment_name name)
 {
     struct path path;
-    int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    struct stat s;
+    return lstat(path_of(&path, ctx, &name), &s) == 0 && (s.st_mode & INCOMPLETE_MODE) != 0;
+}
+
+static void
+set_incomplete(struct store_location ctx, struct segment_name name, bool is_set)
+{
+    struct path path;
+    struct stat s;
+    if (is_incomplete(ctx, name) == is_set)
+        return;
+    int fd = create_file(ctx, path_of(&path, ctx, &name));
     if (fd < 0)
-        return false;
-    off_t hole = lseek(fd, 0, SEEK_HOLE);
-    bool is_found = hole >= 0 && hole < lseek(fd, 0, SEEK_END);
+        return;
+    if (fstat(fd, &s) == 0)
+        (void)fchmod(fd, (s.st_mode & ACCESSPERMS) | (is_set ? INCOMPLETE_MODE : 0));
     (void)close(fd);
-    return is_found;
 }
 
 static enum status
@@ -185,11 +209,8 @@ static enum status
 write_file(struct store_location ctx, struct segment_name name, uint32_t offset, struct slice bytes)
 {
     struct path path;
-    struct path dir;
     size_t done = 0;
-    int fd = open_file(path_of(&path, ctx, &name), O_WRONLY | O_CREAT);
-    if (fd < 0 && errno == ENOENT && mkdir(path_of(&dir, ctx, NULL), 0700) == 0)
-        fd = open_file(path.text, O_WRONLY | O_CREAT);
+    int fd = create_file(ctx, path_of(&path, ctx, &name));
     bool is_cached = true;
     if (fd >= 0) {
         done = write_pages(fd, bytes, offset);
@@ -277,7 +298,8 @@ store_dir(const char *data_dir, enum store_kind kind)
     return (struct store_files){
         .list = list_files,
         .size = size_of,
-        .has_gap = has_gap,
+        .is_incomplete = is_incomplete,
+        .set_incomplete = set_incomplete,
         .read = read_file,
         .write = write_file,
         .truncate = truncate_file,

@@ -6,8 +6,6 @@
 
 #include <string.h>
 
-#define GAP_BYTES 128
-
 static struct memfile *
 file_of(struct memfiles *m, struct segment_name name)
 {
@@ -68,16 +66,17 @@ size_of(struct store_location ctx, struct segment_name name)
     return memfiles_bytes(ctx.base, name)->size;
 }
 
-/* Treats a block of zeros as a gap, as a file system with compression does. */
 static bool
-has_gap(struct store_location ctx, struct segment_name name)
+is_incomplete(struct store_location ctx, struct segment_name name)
 {
-    static const uint8_t zeros[GAP_BYTES];
-    const struct bytes *b = memfiles_bytes(ctx.base, name);
-    for (size_t at = 0; at + GAP_BYTES <= b->size; at += GAP_BYTES)
-        if (memcmp(b->data + at, zeros, GAP_BYTES) == 0)
-            return true;
-    return false;
+    const struct memfile *f = file_of(ctx.base, name);
+    return f->is_incomplete && f->bytes.size > 0;
+}
+
+static void
+set_incomplete(struct store_location ctx, struct segment_name name, bool is_set)
+{
+    file_of(ctx.base, name)->is_incomplete = is_set;
 }
 
 static struct store_space
@@ -127,6 +126,7 @@ truncate_file(struct store_location ctx, struct segment_name name, uint32_t size
     grow(&f->bytes, size_bytes);
     f->bytes.size = size_bytes;
     f->is_name_synced = f->is_name_synced && size_bytes > 0;
+    f->is_incomplete = f->is_incomplete && size_bytes > 0;
     return ST_OK;
 }
 
@@ -184,7 +184,8 @@ memfiles_table(struct memfiles *m)
     return (struct store_files){
         .list = list_files,
         .size = size_of,
-        .has_gap = has_gap,
+        .is_incomplete = is_incomplete,
+        .set_incomplete = set_incomplete,
         .read = read_file,
         .write = write_file,
         .truncate = truncate_file,

@@ -14,6 +14,7 @@ struct memfile {
     /* The content that survives a power failure if the directory entry does. */
     struct bytes synced;
     bool is_name_synced;
+    bool is_incomplete;
 };
 
 /* A simulated disk. A zeroed struct is an empty archive disk of unlimited size. */

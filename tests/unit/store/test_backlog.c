@@ -156,13 +156,21 @@ START_TEST(a_start_reads_no_file_and_notices_a_short_one)
 }
 END_TEST
 
-START_TEST(a_start_notices_a_file_with_a_gap)
+/* With _i = 0, the gap is smaller than a block of the file system. */
+START_TEST(a_start_notices_a_file_with_a_gap_and_reports_no_damage)
 {
-    memset(file(a, OPEN)->data, 0, offset_of(1));
+    store_node_stop(a);
+    append(40, 1, _i == 0 ? 1 : BODY_BYTES);
     a->is_replaying = true;
+    restart(a);
+    append(40, 1, 1);
     restart(a);
     stores_run(&t, 10);
     ck_assert_uint_eq(a->status.report.missing, 1);
+    a->is_replaying = false;
+    stores_run(&t, 500);
+    assert_complete(a);
+    ck_assert_uint_eq(a->status.damaged_total, 0);
 }
 END_TEST
 
@@ -531,7 +539,7 @@ backlog_store_suite(void)
     tcase_add_test(tc, a_log_replay_rewrites_neither_existing_nor_deleted_files);
     tcase_add_test(tc, a_corrupt_body_from_a_salvaged_log_does_not_overwrite_the_file);
     tcase_add_test(tc, a_start_reads_no_file_and_notices_a_short_one);
-    tcase_add_test(tc, a_start_notices_a_file_with_a_gap);
+    tcase_add_loop_test(tc, a_start_notices_a_file_with_a_gap_and_reports_no_damage, 0, 2);
     tcase_add_test(tc, orphan_files_are_deleted_only_when_the_node_is_current);
     tcase_add_test(tc, a_node_that_has_not_caught_up_recovers_from_a_failed_fsync);
     tcase_add_loop_test(tc, synced_files_and_the_log_survive_a_power_failure, 0, 6);

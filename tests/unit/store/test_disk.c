@@ -68,18 +68,20 @@ START_TEST(a_directory_fifo_or_symlink_as_a_segment_is_an_error)
 }
 END_TEST
 
-START_TEST(the_backlog_has_its_own_directory_and_detects_gaps)
+START_TEST(the_backlog_has_its_own_directory_and_marks_incomplete_files)
 {
-    static const uint8_t bytes[1u << 20] = {1};
     const struct store_files backlog = store_dir(dir, STORE_BACKLOG);
     const struct segment_name name = {1, UINT64_MAX};
-    const struct slice last = slice_from_text("last");
-    ck_assert_int_eq(backlog.write(backlog.ctx, name, sizeof bytes, last), ST_OK);
+    backlog.set_incomplete(backlog.ctx, name, false);
+    ck_assert(!store_dir_exists(dir, STORE_BACKLOG));
+    backlog.set_incomplete(backlog.ctx, name, true);
+    ck_assert_int_eq(backlog.write(backlog.ctx, name, 1, slice_from_text("last")), ST_OK);
     ck_assert_int_eq(access("backlog/0000000001-18446744073709551615.seg", F_OK), 0);
     ck_assert(!store_dir_exists(dir, STORE_ARCHIVE));
-    ck_assert(backlog.has_gap(backlog.ctx, name));
-    ck_assert_int_eq(backlog.write(backlog.ctx, name, 0, slice_of(bytes, sizeof bytes)), ST_OK);
-    ck_assert(!backlog.has_gap(backlog.ctx, name));
+    ck_assert(backlog.is_incomplete(backlog.ctx, name));
+    backlog.set_incomplete(backlog.ctx, name, false);
+    ck_assert(!backlog.is_incomplete(backlog.ctx, name));
+    ck_assert_uint_eq(backlog.size(backlog.ctx, name), 5);
 }
 END_TEST
 
@@ -131,7 +133,7 @@ archive_disk_suite(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, files_with_unexpected_names_are_ignored);
     tcase_add_loop_test(tc, a_directory_fifo_or_symlink_as_a_segment_is_an_error, 0, 3);
-    tcase_add_test(tc, the_backlog_has_its_own_directory_and_detects_gaps);
+    tcase_add_test(tc, the_backlog_has_its_own_directory_and_marks_incomplete_files);
     tcase_add_test(tc, the_thread_returns_jobs_and_writes_pending_jobs_on_close);
     suite_add_tcase(suite, tc);
     return suite;

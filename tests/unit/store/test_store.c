@@ -294,6 +294,39 @@ START_TEST(a_new_node_gets_the_open_segment_while_it_grows)
 }
 END_TEST
 
+/* The node appends to a segment that it has yet to fetch. With _i = 1, that segment is no longer
+ * the newest at the restart. */
+START_TEST(an_interrupted_fetch_is_resumed_and_is_not_reported_as_damage)
+{
+    start_empty(a);
+    a->is_replaying = true;
+    store_node_install(a);
+    publish(1 + 2 * _i);
+    store_node_start(a);
+    store_node_list(a, true);
+    stores_run(&t, 100);
+    ck_assert_uint_eq(a->status.report.missing, OPEN + 2);
+    a->is_replaying = false;
+    stores_run(&t, 1000);
+    assert_complete(a);
+    ck_assert_uint_eq(a->status.damaged_total, 0);
+}
+END_TEST
+
+START_TEST(corruption_of_a_fetched_file_is_reported_after_a_restart)
+{
+    start_empty(a);
+    store_node_install(a);
+    publish(1);
+    stores_run(&t, 1000);
+    memset(file(a, OPEN)->data, 0, BODY_BYTES);
+    store_node_start(a);
+    store_node_list(a, true);
+    stores_run(&t, 1000);
+    ck_assert_uint_eq(a->status.damaged_total, 1);
+}
+END_TEST
+
 START_TEST(a_deleted_open_segment_is_restored)
 {
     file(a, OPEN)->size = 0;
@@ -687,6 +720,8 @@ store_suite(void)
     tcase_add_loop_test(tc, corruption_is_detected_and_repaired, 0, 3);
     tcase_add_test(tc, a_corrupt_copy_is_not_served_and_is_repaired);
     tcase_add_test(tc, a_new_node_gets_the_open_segment_while_it_grows);
+    tcase_add_loop_test(tc, an_interrupted_fetch_is_resumed_and_is_not_reported_as_damage, 0, 2);
+    tcase_add_test(tc, corruption_of_a_fetched_file_is_reported_after_a_restart);
     tcase_add_test(tc, a_deleted_open_segment_is_restored);
     tcase_add_test(tc, the_oldest_deleted_segment_is_fetched_first);
     tcase_add_test(tc, a_segment_that_the_broker_reads_is_fetched_first);
