@@ -173,6 +173,14 @@ struct disk_thread {
     sem_t wakeup;
 };
 
+/* The members according to the snapshot and the entries after it. Only the newest change can be
+ * uncommitted (rule G13 in docs/internals/raft.md), so one earlier list suffices to undo it. */
+struct disk_members {
+    struct rlog_members newest; /* Its count is 0 if there is no configuration. */
+    uint64_t index;             /* The index of `newest` if it can be replaced, otherwise 0. */
+    struct rlog_members previous;
+};
+
 struct disk {
     struct rlog_disk rlog;
     struct disk_sys sys;
@@ -189,6 +197,7 @@ struct disk {
     int meta_fd[2];
     struct disk_meta meta;
     struct disk_boot boot;
+    struct disk_members members;
     /* The location of the corruption that last made a read fail with ST_CORRUPT. */
     struct disk_error damage;
     bool (*salvage_cb)(struct slice payload, uint32_t crc);
@@ -291,8 +300,7 @@ struct disk_scan {
     uint64_t tail_offset;
     bool is_torn; /* True if invalid bytes follow the last record. */
     bool has_record;
-    /* The last configuration after the snapshot. Its count is 0 if there is none. */
-    struct rlog_members members;
+    struct disk_members members;
     /* True if the record at bad_segment and bad_offset caused ST_CORRUPT. */
     bool has_bad;
     uint64_t bad_segment;
@@ -442,8 +450,19 @@ enum status disk_name_quarantine(struct disk *d,
 
 /* ---- scan.c ---- */
 
+/* Updates m for an entry that is appended to the log, where it replaces any entries from `index`
+ * on. Changes that the snapshot from the start covers are ignored. */
+void disk_track_members(const struct disk *d,
+                        struct disk_members *m,
+                        uint64_t index,
+                        enum rlog_type type,
+                        struct slice payload);
+
 /* Finds the newest configuration that can still be read from a damaged log or the snapshot. It
- * shows whether other nodes can restore the data. Its count is 0 if there is none. */
+ * shows whether other nodes can restore the data. Its count is 0 if there is none.
+ *
+ * The damage can hide that a change was replaced, so a configuration with the voters that the
+ * meta files record takes precedence. */
 void disk_find_members(struct disk *d, struct rlog_members *ret_members);
 
 /* Reads all segments into s without changing them. On success, the caller releases s

@@ -5,7 +5,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "raft/members.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -28,9 +27,9 @@ op_write_term(void *ctx, uint64_t term, uint64_t vote)
 /* Records a change of the voters in the meta files, before the log has it. A repair can then
  * tell that it would undo the change, even if the entry is destroyed. */
 static void
-record_voters(struct disk *d, const struct rlog_members *members)
+record_voters(struct disk *d)
 {
-    uint32_t crc = disk_voters_crc(members);
+    uint32_t crc = disk_voters_crc(&d->members.newest);
     if (crc == d->meta.voters_crc)
         return;
     d->meta.voters_crc = crc;
@@ -146,11 +145,9 @@ static uint64_t
 op_append(void *ctx, const struct rlog_entry *entries, uint32_t count)
 {
     struct disk *d = ctx;
-    struct rlog_members members;
-    for (uint32_t i = 0; i < count; i++)
-        if (entries[i].type == RLOG_CHANGE &&
-            rlog_members_decode(rlog_payload(&entries[i]), &members) == ST_OK)
-            record_voters(d, &members);
+    for (const struct rlog_entry *e = entries; e < entries + count; e++)
+        disk_track_members(d, &d->members, e->index, e->type, rlog_payload(e));
+    record_voters(d);
     while (count > 0) {
         uint32_t n = count_fitting(d, entries, count);
         if (n == 0) {
@@ -318,7 +315,8 @@ op_incoming_install(void *ctx)
 {
     struct disk *d = ctx;
     assert(d->is_incoming);
-    record_voters(d, &d->incoming.members);
+    d->members = (struct disk_members){.newest = d->incoming.members};
+    record_voters(d);
     struct disk_job *job = disk_job_new(JOB_INSTALL, 0);
     job->segment = d->next_segment;
     job->meta = copy_meta(&d->incoming);

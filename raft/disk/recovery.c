@@ -300,14 +300,16 @@ disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
     bool is_discarded = false;
     enum status st = disk_check_continuity(d, s, &is_discarded, e);
-    d->damage.members = s->members.count > 0 ? s->members : d->rlog.found.snapshot.members;
+    d->members =
+        is_discarded ? (struct disk_members){.newest = d->rlog.found.snapshot.members} : s->members;
+    d->damage.members = d->members.newest;
     if (st == ST_CORRUPT)
         e->members = d->damage.members;
     if (st == ST_OK)
         st = require_recovery_if_torn(d, s, e);
     if (st != ST_OK)
         return st;
-    d->meta.voters_crc = disk_voters_crc(&d->damage.members);
+    d->meta.voters_crc = disk_voters_crc(&d->members.newest);
     /* All checks have passed, so the directory may now be modified. */
     unlinkat(d->log_fd, "next.tmp", 0);
     unlinkat(d->snap_fd, disk_temporary_name(false), 0);

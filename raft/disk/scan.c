@@ -234,18 +234,35 @@ add_entry(struct disk_scan *s,
     };
 }
 
-/* If an intact record has a configuration that is newer than the snapshot, stores it in
- * s->members, whether or not it is committed. */
-static void
-record_members(const struct disk *d,
-               struct disk_scan *s,
-               const struct record_header *h,
-               const uint8_t *payload)
+/* Returns true if the entry is a configuration that is newer than the snapshot. */
+static bool
+decode_change(const struct disk *d,
+              uint64_t index,
+              enum rlog_type type,
+              struct slice payload,
+              struct rlog_members *ret_members)
+{
+    return type == RLOG_CHANGE && index > d->rlog.found.snapshot.index &&
+           rlog_members_decode(payload, ret_members) == ST_OK;
+}
+
+void
+disk_track_members(const struct disk *d,
+                   struct disk_members *m,
+                   uint64_t index,
+                   enum rlog_type type,
+                   struct slice payload)
 {
     struct rlog_members members;
-    if (h->type == RLOG_CHANGE && h->index > d->rlog.found.snapshot.index &&
-        rlog_members_decode(slice_of(payload, h->size), &members) == ST_OK)
-        s->members = members;
+    if (index <= m->index) {
+        m->newest = m->previous;
+        m->index = 0;
+    }
+    if (!decode_change(d, index, type, payload, &members))
+        return;
+    m->previous = m->newest;
+    m->newest = members;
+    m->index = index;
 }
 
 /* Adds the entry of an intact record to the scan. Returns NULL, or an error message if
@@ -343,7 +360,8 @@ scan_records(struct disk *d,
         const char *wrong = accept_record(s, &h, segment, offset);
         if (wrong != NULL)
             return corrupt(d, e, segment->number, offset, wrong);
-        record_members(d, s, &h, bytes + offset + DISK_RECORD_HEADER_BYTES);
+        disk_track_members(d, &s->members, h.index, h.type,
+                           slice_of(bytes + offset + DISK_RECORD_HEADER_BYTES, h.size));
         offset += record_bytes(h.size);
         s->tail = i;
         s->tail_offset = offset;
@@ -396,7 +414,7 @@ report_progress(const struct disk *d, size_t done, const struct disk_scan *s)
 static enum status
 scan_all(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
-    memset(s, 0, sizeof *s);
+    *s = (struct disk_scan){.members.newest = d->rlog.found.snapshot.members};
     enum status st = disk_list_segments(d, s, e);
     report_progress(d, 0, s);
     for (size_t i = 0; st == ST_OK && i < s->segment_count; i++) {
@@ -413,26 +431,29 @@ scan_all(struct disk *d, struct disk_scan *s, struct disk_error *e)
     return ST_CORRUPT;
 }
 
-/* Returns the newest configuration in the scanned records or the snapshot. */
-static const struct rlog_members *
-known_members(const struct disk *d, const struct disk_scan *s)
+static bool
+has_recorded_voters(const struct disk *d, const struct rlog_members *members)
 {
-    return s->members.count > 0 ? &s->members : &d->rlog.found.snapshot.members;
+    return d->meta.voters_crc != 0 && disk_voters_crc(members) == d->meta.voters_crc;
 }
 
 /* Looks for configurations in all intact records of a segment, even behind damage. */
 static void
 search_members(const struct disk *d,
-               struct disk_scan *s,
                struct disk_segment *segment,
-               const uint8_t *bytes)
+               const uint8_t *bytes,
+               struct rlog_members *best)
 {
     struct record_header h;
+    struct rlog_members members;
     segment->salt = segment_header_salt(bytes);
     for (uint64_t at = SEGMENT_HEADER_BYTES; at + DISK_RECORD_HEADER_BYTES <= segment->bytes;
          at += 8)
-        if (bytes[at + 12] == RLOG_CHANGE && disk_get_record(d, segment, bytes, at, &h))
-            record_members(d, s, &h, bytes + at + DISK_RECORD_HEADER_BYTES);
+        if (bytes[at + 12] == RLOG_CHANGE && disk_get_record(d, segment, bytes, at, &h) &&
+            decode_change(d, h.index, h.type,
+                          slice_of(bytes + at + DISK_RECORD_HEADER_BYTES, h.size), &members) &&
+            (has_recorded_voters(d, &members) || !has_recorded_voters(d, best)))
+            *best = members;
 }
 
 void
@@ -440,15 +461,14 @@ disk_find_members(struct disk *d, struct rlog_members *ret_members)
 {
     struct disk_error e;
     struct disk_scan s = {0};
-    size_t left = disk_list_segments(d, &s, &e) == ST_OK ? s.segment_count : 0;
-    while (s.members.count == 0 && left > 0) {
-        struct disk_segment *segment = &s.segments[--left];
+    size_t count = disk_list_segments(d, &s, &e) == ST_OK ? s.segment_count : 0;
+    *ret_members = d->rlog.found.snapshot.members;
+    for (size_t i = 0; i < count; i++) {
         uint8_t *bytes = NULL;
-        if (disk_load_segment(d, segment, &bytes, &e) == ST_OK)
-            search_members(d, &s, segment, bytes);
+        if (disk_load_segment(d, &s.segments[i], &bytes, &e) == ST_OK)
+            search_members(d, &s.segments[i], bytes, ret_members);
         mem_free(bytes);
     }
-    *ret_members = *known_members(d, &s);
     disk_scan_fini(&s);
 }
 
@@ -458,7 +478,7 @@ static bool
 is_only_copy(const struct disk *d, const struct disk_scan *s, const struct rlog_members *newest)
 {
     return newest->count == 1 ||
-           (known_members(d, s)->count == 1 && !rlog_members_can_spare(newest, d->node_id));
+           (s->members.newest.count == 1 && !rlog_members_can_spare(newest, d->node_id));
 }
 
 /* Accepts the corrupt record if only its message bodies are affected. Returns true if it was

@@ -387,9 +387,9 @@ fill_verdict(struct check *c, const struct disk_scan *s)
     v->is_crashed = d->boot.is_crashed;
     v->is_rejoining = d->meta.rejoin != DISK_REJOIN_NONE;
     v->damaged_bodies = d->salvaged_count;
-    v->members = v->status == ST_OK && s->members.count > 0 ? s->members
-                 : v->error.members.count > 0               ? v->error.members
-                                                            : d->rlog.found.snapshot.members;
+    v->members = v->status == ST_OK           ? s->members.newest
+                 : v->error.members.count > 0 ? v->error.members
+                                              : d->rlog.found.snapshot.members;
     if (v->status != ST_OK || !s->has_record)
         return;
     v->is_torn = s->is_torn;

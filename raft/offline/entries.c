@@ -69,7 +69,7 @@ scan(struct disk_entries *entries, struct disk_error *e)
         .snapshot_index = snapshot->index,
         .first_index = d->first,
         .last_index = d->last,
-        .members = s.members.count > 0 ? s.members : snapshot->members,
+        .members = s.members.newest,
     };
     disk_scan_fini(&s);
     return st;

@@ -93,7 +93,7 @@ try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_erro
     if (st == ST_OK && s.has_record && !*ret_discard)
         *ret_last = s.first + s.count - 1;
     if (e->members.count == 0)
-        e->members = s.members.count > 0 ? s.members : d->rlog.found.snapshot.members;
+        e->members = s.members.newest;
     disk_scan_fini(&s);
     return st;
 }

@@ -157,11 +157,11 @@ fill(void)
     ck_assert_uint_ge(g.applied, 47);
 }
 
-/* Finds the file and the offset of an entry. */
+/* Finds the newest file that has an entry with this index, and the offset of that entry. */
 static void
 locate(uint64_t index, char file[64], size_t *ret_offset)
 {
-    for (unsigned n = 0; diskrig_name(&g, "log", n, file); n++) {
+    for (unsigned n = diskrig_count(&g, "log"); n-- > 0 && diskrig_name(&g, "log", n, file);) {
         struct segment_header header;
         struct record_header h;
         size_t size;
@@ -501,13 +501,11 @@ START_TEST(a_repair_that_fails_to_write_can_be_repeated)
 }
 END_TEST
 
-/* Appends an entry to the stopped node's log, in a new segment. Returns its index. */
-static uint64_t
-append_offline(enum rlog_type type, struct slice payload)
+static void
+append_at(uint64_t index, enum rlog_type type, struct slice payload)
 {
-    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     struct rlog_disk *log = disk_rlog(g.disk);
-    struct rlog_entry entry = {.index = log->found.first_index + log->found.count,
+    struct rlog_entry entry = {.index = index,
                                .term = log->found.term,
                                .type = type,
                                .is_sync = true,
@@ -516,8 +514,18 @@ append_offline(enum rlog_type type, struct slice payload)
                                .size = (uint32_t)payload.size};
     (void)log->ops->append(log->ctx, &entry, 1);
     blob_put(entry.blob);
+}
+
+/* Appends an entry to the stopped node's log, in a new segment. Returns its index. */
+static uint64_t
+append_offline(enum rlog_type type, struct slice payload)
+{
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
+    const struct rlog_found *log = &disk_rlog(g.disk)->found;
+    uint64_t index = log->first_index + log->count;
+    append_at(index, type, payload);
     diskrig_close(&g, true);
-    return entry.index;
+    return index;
 }
 
 static uint64_t
@@ -530,6 +538,15 @@ set_voters(uint32_t count)
     uint64_t index = append_offline(RLOG_CHANGE, slice_of(payload.data, payload.size));
     bytes_fini(&payload);
     return index;
+}
+
+/* Overwrites an uncommitted entry of the stopped node, as a new leader would. */
+static void
+replace_offline(uint64_t index)
+{
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
+    append_at(index, RLOG_COMMAND, slice_from_text("replacement"));
+    diskrig_close(&g, true);
 }
 
 static void
@@ -658,6 +675,52 @@ START_TEST(a_repair_may_undo_the_nodes_own_promotion)
 }
 END_TEST
 
+enum { BEFORE_CHANGE, AFTER_RESTART, IN_REPLACEMENT, REPLACED_DAMAGE_COUNT };
+
+START_TEST(a_replaced_demotion_does_not_hide_that_the_others_have_the_data)
+{
+    char file[64];
+    size_t at;
+    fill();
+    set_voters(3);
+    uint64_t index = set_voters(2);
+    replace_offline(index);
+    if (_i == AFTER_RESTART)
+        index = append_offline(RLOG_COMMAND, slice_from_text("data"));
+    locate(_i == BEFORE_CHANGE ? 20 : index, file, &at);
+    flip(&g, file, at);
+    ck_assert(plan(&g).by_others);
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_CORRUPT);
+    ck_assert_uint_eq(g.error.members.count, 3);
+}
+END_TEST
+
+/* The promotion of a third voter is replaced, and the damage is before it or after it. */
+START_TEST(a_replaced_change_of_the_voters_does_not_prevent_a_repair)
+{
+    fill();
+    set_voters(2);
+    uint64_t index = append_offline(RLOG_COMMAND, slice_from_text("data"));
+    replace_offline(set_voters(3));
+    if (_i == AFTER_RESTART)
+        index = append_offline(RLOG_COMMAND, slice_from_text("data"));
+    flip_payload(index, 0);
+    struct disk_repair m = plan(&g);
+    ck_assert(m.is_possible && !m.by_others);
+}
+END_TEST
+
+/* The replaced entry would have made the node the only voter, which is exempt from the check. */
+START_TEST(a_replaced_change_does_not_let_a_repair_undo_an_earlier_one)
+{
+    fill();
+    set_voters(2);
+    replace_offline(set_voters(1));
+    flip_payload(20, 0);
+    ck_assert(!plan(&g).is_possible);
+}
+END_TEST
+
 Suite *
 suite_disk_check(void)
 {
@@ -685,6 +748,11 @@ suite_disk_check(void)
     tcase_add_test(t, a_repair_does_not_undo_a_change_of_the_voters_in_a_missing_segment);
     tcase_add_test(t, a_node_that_is_the_only_voter_again_can_be_repaired);
     tcase_add_test(t, a_repair_may_undo_the_nodes_own_promotion);
+    tcase_add_loop_test(t, a_replaced_demotion_does_not_hide_that_the_others_have_the_data, 0,
+                        REPLACED_DAMAGE_COUNT);
+    tcase_add_loop_test(t, a_replaced_change_of_the_voters_does_not_prevent_a_repair, 0,
+                        IN_REPLACEMENT);
+    tcase_add_test(t, a_replaced_change_does_not_let_a_repair_undo_an_earlier_one);
     suite_add_tcase(s, t);
     return s;
 }
