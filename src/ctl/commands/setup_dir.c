@@ -570,8 +570,10 @@ setup_dir_issue(const struct options *o,
     struct bytes server = {.is_secret = true};
     struct bytes key = {.is_secret = true};
     struct bytes initial = {0};
-    bool is_founder = founder != NULL && strcmp(founder->host, node->host) == 0;
     bool is_member = index < d->member_count;
+    /* A founder that the running cluster has removed must join like any other node. */
+    bool is_founder = founder != NULL && strcmp(founder->host, node->host) == 0 &&
+                      (is_member || d->member_count == 0);
     struct bundle b = {.node_id = node->id, .is_joining = !is_founder && !is_member};
     struct setup_nodes peers = is_member ? d->nodes : is_founder ? d->founders : *members;
     if (is_member)

@@ -97,9 +97,9 @@ enum ctl_exit setup_dir_configure(const struct options *o, struct setup_dir *d) 
  * The bundle uses the operator's own certificates if they exist, and generated
  * certificates otherwise.
  *
- * If the node is neither an initial member nor a known member of the running cluster,
- * the bundle configures it as a joining node. `members` lists the nodes that it then
- * dials, and must include the node itself. */
+ * The bundle configures a joining node if the node is not a known member of the running
+ * cluster, or not an initial member if the cluster has never answered. `members` lists the
+ * nodes that it then dials, and must include the node itself. */
 enum ctl_exit setup_dir_issue(const struct options *o,
                               struct setup_dir *d,
                               size_t index,
