@@ -150,7 +150,7 @@ node_watch_bootstrap(struct node *n, uint64_t now_ms)
     if (!b->is_incomplete || n->stop_until_ms != 0)
         return;
     if (s != NULL && s->state == RLOG_BOOTSTRAP_FOUND) {
-        b->must_found = true;
+        b->restart = NODE_RESTART_FOUND;
         uv_stop(&n->loop);
         return;
     }

@@ -17,7 +17,7 @@ uint64_t node_awaited_member(const struct node *n);
 void node_begin_bootstrap(struct node *n);
 
 /* Logs the progress. If the node must create a new cluster, sets
- * n->bootstrap.must_found and stops the event loop. Call it in every iteration. */
+ * n->bootstrap.restart and stops the event loop. Call it in every iteration. */
 void node_watch_bootstrap(struct node *n, uint64_t now_ms);
 
 /* Returns what the node is waiting for. ret_peer receives the member that the result

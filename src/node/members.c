@@ -253,5 +253,11 @@ node_on_peer_hello(struct node *n, uint64_t peer)
                   log_quote("cannot write the meta file"));
         n->is_failed = true;
         uv_stop(&n->loop);
+    } else if (n->restored_index == 0 && info.members_index > 1) {
+        /* The members have changed, so initial-cluster may not be the list that the cluster began
+         * with. Raft would never replace this node's entry 1, which has the same term as the
+         * cluster's. */
+        n->bootstrap.restart = NODE_RESTART_DISCARD;
+        uv_stop(&n->loop);
     }
 }

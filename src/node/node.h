@@ -41,6 +41,13 @@ struct startup {
     bool is_replaying;
 };
 
+/* The change of its data directory for which a node has stopped, and after which it starts again. */
+enum node_restart {
+    NODE_RESTART_NONE,
+    NODE_RESTART_FOUND,   /* Writes the first entry of a new cluster. */
+    NODE_RESTART_DISCARD, /* Quarantines the first entry, which `data init` has written. */
+};
+
 /* The progress of a node that started without data (bootstrap.c). */
 struct bootstrap {
     bool is_incomplete; /* True until the node has all of the cluster's data. */
@@ -49,7 +56,7 @@ struct bootstrap {
     bool was_blank;
     bool is_awaiting;        /* True until node_awaited_member() has returned 0. */
     uint64_t await_until_ms; /* The time at which the node stops waiting for all members. */
-    bool must_found;         /* True if the node has stopped in order to create a cluster. */
+    enum node_restart restart;
     /* The applied index when the node first caught up with the leader's log, or 0 before
      * that. */
     uint64_t caught_up_index;

@@ -71,16 +71,18 @@ consistency_put(const struct consistency *a,
                 uint8_t out[CONSISTENCY_FRAME_BYTES])
 {
     struct rlog_members members;
+    struct rlog_status s;
     uint64_t applied_hash = 0;
     uint64_t index = rlog_applied(log);
-    if (!rlog_applied_hash_at(log, index, &applied_hash))
+    if (index == 1 || !rlog_applied_hash_at(log, index, &applied_hash))
         index = 0;
+    rlog_get_status(log, &s);
     (void)rlog_newest_members(log, &members);
-    bool is_member = rlog_members_find(&members, peer) != NULL;
+    bool may_outvote = index != 0 && !s.is_rejoining && rlog_members_find(&members, peer) != NULL;
     put_u64(out, CONSISTENCY_VERSION);
     put_u64(out + 8, index);
     put_u64(out + 16, applied_hash);
-    put_u64(out + 24, index == 0 || !is_member ? 0 : consistency_majority_index(a, log));
+    put_u64(out + 24, may_outvote ? consistency_majority_index(a, log) : 0);
 }
 
 static void

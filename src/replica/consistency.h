@@ -78,7 +78,10 @@ void consistency_down(struct consistency *a, uint64_t peer);
 enum status consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUST_USE;
 
 /* Encodes the body of this node's frame for a peer. A non-member is told of no majority, because
- * this node's voters may be a minority of the peer's cluster. */
+ * this node's voters may be a minority of the peer's cluster.
+ *
+ * Nodes that have lost their data must not outvote the node that still has it. A node therefore
+ * claims no majority while it rejoins, and reports no hash for entry 1, which it wrote itself. */
 void consistency_put(const struct consistency *a,
                      const struct rlog *log,
                      uint64_t peer,

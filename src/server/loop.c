@@ -299,9 +299,9 @@ node_run(struct node *n)
     (void)uv_prepare_start(&n->prepare, tick_cb);
     (void)uv_timer_start(&n->timer, timer_cb, 0, 0);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
-    /* Do not create a new cluster if a stop signal or a fatal error has also occurred. */
-    n->bootstrap.must_found &= !n->is_failed && n->stop_until_ms == 0;
-    if (n->bootstrap.must_found)
+    if (n->is_failed || n->stop_until_ms != 0)
+        n->bootstrap.restart = NODE_RESTART_NONE;
+    if (n->bootstrap.restart != NODE_RESTART_NONE)
         return 0;
     log_event(LOG_INFO, "node.stopped", "clean=%s", n->is_failed ? "no" : "yes");
     return n->is_failed ? 1 : 0;

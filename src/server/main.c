@@ -227,24 +227,29 @@ assertion_failed_cb(void *ctx, const char *assertion)
     _exit(1);
 }
 
-/* Creates a new cluster by writing the initial members to the data directory of a node
- * that has neither a log nor a term (rule FOUND in docs/internals/raft.md). The
- * directory must be closed. Logs the result and returns true on success. */
+/* Makes the change to the closed data directory for which the node has stopped. Logs the result
+ * and returns true on success. */
 static bool
-found_cluster(const struct config *c)
+prepare_restart(const struct config *c, enum node_restart restart)
 {
-    uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
+    struct disk_options disk = {.dir = c->data_dir, .node_id = c->node_id};
+    char quarantine[DISK_QUARANTINE_NAME_BYTES];
     struct disk_error error;
-    config_cluster_id(c, cluster_id);
+    config_cluster_id(c, disk.cluster_id);
     enum status st =
-        disk_init_from_blank(c->data_dir, c->node_id, cluster_id, &c->initial_cluster, &error);
-    if (st == ST_OK)
+        restart == NODE_RESTART_FOUND
+            ? disk_init_from_blank(disk.dir, c->node_id, disk.cluster_id, &c->initial_cluster,
+                                   &error)
+            : disk_quarantine(&disk,
+                              "'data init' wrote this log for a member of an existing cluster",
+                              quarantine, &error);
+    if (st != ST_OK)
+        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s", log_quote(status_name(st)),
+                  log_quote(error.text));
+    else if (restart == NODE_RESTART_FOUND)
         log_event(LOG_INFO, "bootstrap.founded", "members=%u detail=%s",
                   (unsigned)c->initial_cluster.count,
                   log_quote("no member has data, so this node starts a new cluster"));
-    else
-        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s", log_quote(status_name(st)),
-                  log_quote(error.text));
     return st == ST_OK;
 }
 
@@ -269,10 +274,10 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
         if (dev != NULL)
             dev_detach(dev);
         assert_hook_set(NULL, NULL);
-        bool must_found = n->bootstrap.must_found;
+        enum node_restart restart = n->bootstrap.restart;
         node_close(n);
-        if (must_found)
-            return found_cluster(c) ? -1 : 1;
+        if (restart != NODE_RESTART_NONE)
+            return prepare_restart(c, restart) ? -1 : 1;
     }
     if (failure.status != ST_OK && rejoin_try(c, &failure) == ST_OK)
         return -1;

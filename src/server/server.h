@@ -17,7 +17,7 @@ enum status
 node_open(struct config *config, struct log_failure *failure, struct node **ret_node) MUST_USE;
 /* Runs the event loop until a signal or a fatal error stops the node. Returns the exit
  * code, which is 0 after a clean stop and 1 otherwise. Also returns 0 if the node must
- * create a new cluster, and then sets n->bootstrap.must_found. */
+ * start again, and then sets n->bootstrap.restart. */
 int node_run(struct node *n);
 
 /* Closes all components and frees the node. Accepts NULL. */

@@ -223,6 +223,41 @@ START_TEST(a_node_claims_no_majority_over_a_non_member)
 }
 END_TEST
 
+START_TEST(a_node_claims_no_majority_before_it_has_rejoined)
+{
+    struct consistency a = {.count = 1, .peers = {{.same_index = 2}}};
+    uint8_t body[CONSISTENCY_FRAME_BYTES];
+    const struct three_node *leader = start_and_commit();
+    struct three_node *n = &t.nodes[leader->id % NODES];
+    a.peers[0].id = leader->id;
+    n->has_failed = n->is_rejoining = n->is_disk_stopped = true;
+    write_an_entry();
+    three_node_reopen(n);
+    three_run(&t, 300);
+    consistency_put(&a, replica_rlog(n->replica), leader->id, body);
+    ck_assert_uint_gt(get_u64(body + 8), 2);
+    ck_assert_uint_eq(get_u64(body + 24), 0);
+    n->is_disk_stopped = false;
+    three_run(&t, 300);
+    consistency_put(&a, replica_rlog(n->replica), leader->id, body);
+    ck_assert_uint_eq(get_u64(body + 24), 2);
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(a_new_node_reports_no_hash_of_its_own_first_entry)
+{
+    struct consistency a = {.count = 1, .peers = {{.id = 2, .same_index = 1}}};
+    uint8_t body[CONSISTENCY_FRAME_BYTES];
+    three_start(&t);
+    ck_assert_uint_eq(rlog_applied(replica_rlog(t.nodes[0].replica)), 1);
+    consistency_put(&a, replica_rlog(t.nodes[0].replica), NODES, body);
+    ck_assert_uint_eq(get_u64(body + 8), 0);
+    ck_assert_uint_eq(get_u64(body + 24), 0);
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 consistency_suite(void)
 {
@@ -238,6 +273,8 @@ consistency_suite(void)
     tcase_add_test(c, the_frame_has_the_documented_layout);
     tcase_add_test(c, a_malformed_frame_is_rejected);
     tcase_add_test(c, a_node_claims_no_majority_over_a_non_member);
+    tcase_add_test(c, a_node_claims_no_majority_before_it_has_rejoined);
+    tcase_add_test(c, a_new_node_reports_no_hash_of_its_own_first_entry);
     suite_add_tcase(s, c);
     return s;
 }

@@ -84,6 +84,7 @@ three_node_open(struct three_node *n)
                  .heartbeat_ms = 100,
                  .sync_ms = 50,
                  .grace_ms = 30000,
+                 .is_rejoining = n->is_rejoining,
                  .seed = n->id},
         .broker = {.seed = n->id},
         .stores = {n->stores[STORE_ARCHIVE], n->stores[STORE_BACKLOG]},

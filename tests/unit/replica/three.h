@@ -23,6 +23,7 @@ struct three_node {
     int64_t skew_ms; /* The node's wall clock minus the true time. */
     uint64_t cut_to; /* The peer that does not receive this node's frames, or 0. */
     bool is_serving;
+    bool is_rejoining;    /* If set, the node next starts as after a quarantine of its log. */
     bool is_disk_stopped; /* If set, disk operations do not complete. */
     /* If set, a fatal error stops the node instead of failing the test. */
     bool may_fail;
