@@ -1,4 +1,4 @@
-// Creates a network namespace for each of three nodes, connected to a bridge in this program's namespace. A node's
+// Creates a network namespace for each node, connected to a bridge in this program's namespace. A node's
 // interface is named "cable". The namespaces are anonymous, so they disappear with their processes.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -9,16 +9,16 @@ import { Cluster, program } from "../../../e2e/lib/harness.mjs";
 import { run } from "./cluster.mjs";
 
 const IDS = [1, 2, 3];
-const hostOf = (id) => `10.99.0.${id}`;
+export const hostOf = (id) => `10.99.0.${id}`;
 const shell = (line) => execFileSync("sh", ["-ec", line], { encoding: "utf8" });
 
 export class Lan {
   #holders = {}; // node id -> the process that keeps its namespace alive
 
-  /** Restarts this program in a new network namespace, where the call returns a Lan. Returns undefined if namespaces are
-   * unavailable. */
-  static async enter() {
-    if (process.env.DRILL_OWN_LAN) return new Lan().#lay();
+  /** Restarts this program in a new network namespace, where the call returns a Lan with the nodes `ids`, which are
+   * below 100. Returns undefined if namespaces are unavailable. */
+  static async enter(ids = IDS) {
+    if (process.env.DRILL_OWN_LAN) return new Lan().#lay(ids);
     const own = process.geteuid() === 0 ? ["--net"] : ["--user", "--map-root-user", "--net"];
     if (spawnSync("unshare", [...own, "sh", "-c", "ip link add type bridge && ip link add type veth"]).status !== 0)
       return undefined;
@@ -30,11 +30,11 @@ export class Lan {
     process.exit((await once(again, "exit"))[0] ?? 1);
   }
 
-  async #lay() {
+  async #lay(ids) {
     shell(
       `ip link set lo up; ip link add lan type bridge; ip address add ${hostOf(100)}/24 dev lan; ip link set lan up`,
     );
-    for (const id of IDS) {
+    for (const id of ids) {
       const holder = spawn("unshare", ["--net", "sh", "-c", "echo; exec cat"]);
       await once(holder.stdout, "data");
       this.#holders[id] = holder.pid;
@@ -44,13 +44,14 @@ export class Lan {
     return this;
   }
 
-  #inside(id) {
+  /** Returns the words that precede a command which must run in the node's namespace. */
+  inside(id) {
     return `nsenter --net=/proc/${this.#holders[id]}/ns/net`;
   }
 
   /** Runs a shell command in the node's namespace and returns its output. */
   at(id, line) {
-    return shell(`${this.#inside(id)} sh -ec '${line}'`);
+    return shell(`${this.inside(id)} sh -ec '${line}'`);
   }
 
   /** Starts a Cluster from the programs in HOLDFAST_BIN, with the TLS listeners. */
@@ -58,7 +59,7 @@ export class Lan {
     const bin = mkdtempSync(join(tmpdir(), "holdfast-lan-"));
     process.on("exit", () => rmSync(bin, { recursive: true }));
     const starts = IDS.map(
-      (id) => `*/node${id}/*) exec ${this.#inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`,
+      (id) => `*/node${id}/*) exec ${this.inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`,
     );
     const listeners = "# local-cluster searches this file for the supported listeners: amqp-tls-listen sqs-tls-listen";
     writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", listeners, "case $2 in", ...starts, "esac\n"].join("\n"), {
@@ -98,15 +99,23 @@ export class Lan {
 
   /** Silently drops all packets between this node and the others. Clients can still reach the node. Returns a function
    * that ends the partition. */
-  async cutOff(id) {
-    const pairs = IDS.filter((other) => other !== id).flatMap((other) => [
-      [id, other],
-      [other, id],
-    ]);
+  cutOff(id) {
+    return this.separate(
+      [id],
+      IDS.filter((other) => other !== id),
+    );
+  }
+
+  /** Works like cutOff(), but between two groups of nodes. */
+  async separate(left, right) {
+    const pairs = left.flatMap((a) =>
+      right.flatMap((b) => [
+        [a, b],
+        [b, a],
+      ]),
+    );
     const neighbours = (verb, more) =>
-      pairs
-        .map(([from, to]) => `${this.#inside(from)} ip neighbour ${verb} ${hostOf(to)} dev cable ${more}`)
-        .join("; ");
+      pairs.map(([from, to]) => `${this.inside(from)} ip neighbour ${verb} ${hostOf(to)} dev cable ${more}`).join("; ");
     await run("sh", ["-ec", neighbours("replace", "lladdr 02:00:00:00:00:00")]);
     return () => run("sh", ["-ec", neighbours("delete", "")]);
   }
