@@ -232,13 +232,42 @@ async function grownCluster(t) {
   });
   c.ctl(1, "cluster", "add", "9", address);
   c.ctl(1, "queue", "create", "later");
-  return { c, first, children, config: join(first.dir, "holdfast.conf"), data: join(first.dir, "data") };
+  return { c, first, children, address, config: join(first.dir, "holdfast.conf"), data: join(first.dir, "data") };
 }
 
-test("data init does not tell a first node that still has its data that it has lost its disk", async (t) => {
-  const { c, config } = await grownCluster(t);
+test("data init and restore refuse to recreate a first node that a later member contacts", async (t) => {
+  const { c, config, data } = await grownCluster(t);
+  const backup = join(cluster.dir, "foreign.backup");
+  assert.equal(at(1, "backup", backup).code, 0);
   c.run("kill", "1");
+  // A node that still has its data must not be told that it has lost its disk.
   assert.match(spawnSync(ctl, ["data", "init", "--config", config], { encoding: "utf8" }).stderr, /not empty/);
+  for (const command of [
+    ["data", "init"],
+    ["restore", backup],
+  ]) {
+    // On a busy machine, node 9 can be too late for one attempt.
+    const refused = await until(() => {
+      rmSync(data, { recursive: true, force: true });
+      const result = spawnSync(ctl, [...command, "--config", config], { encoding: "utf8" });
+      return result.status !== 0 && result;
+    });
+    assert.match(refused.stderr, /^holdfastd: node 9 .*second cluster.*\n$/);
+    assert.equal(refused.status, 5);
+    assert.equal(run("data", "check", data).code, 4);
+  }
+});
+
+test("a repair refuses to make a node the only voter again if the later members are destroyed", async (t) => {
+  const { c, data, address } = await grownCluster(t);
+  c.run("kill", "1");
+  for (const name of readdirSync(join(data, "log"))) {
+    const file = join(data, "log", name);
+    writeFileSync(file, readFileSync(file, "latin1").replaceAll(address, "x".repeat(address.length)), "latin1");
+  }
+  const repair = spawnSync(ctl, ["data", "repair", data, "--yes"], { encoding: "utf8" });
+  assert.match(repair.stderr, /could split the cluster/);
+  assert.equal(repair.status, 1);
 });
 
 test("a reinitialized first node stops serving when a later member contacts it", async (t) => {

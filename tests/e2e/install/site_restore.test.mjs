@@ -234,13 +234,17 @@ test("a cluster returns on new hosts in any order, despite wrong, interrupted an
   assert.equal(sh(`grep -rlFf holdfast-cluster/admin.key ${a} ${b} ${c}`).stdout, "");
 });
 
-test("an invitation to a restored cluster has the settings and asks for no backup", async () => {
-  for (const host of [a, b, c])
-    await until(() => {
-      const status = JSON.parse(sh(`holdfastctl --socket ${data(host)}/control.sock --json cluster status`).stdout);
-      return status.ready && !status.rejoining;
-    });
-  must(`holdfastctl queue create later; holdfastctl setup invite ${old}`);
+test("a node that is restored a second time does not vote until it has caught up", async () => {
+  await until(() => {
+    const status = JSON.parse(sh(`holdfastctl --socket ${data(b)}/control.sock --json cluster status`).stdout);
+    return status.ready && !status.rejoining;
+  });
+  await kill(c);
+  must(`rm -r ${c}/*; ${install(c, "cat late")}`);
+  start(c);
+  await logged(c, "node.empty_data_dir");
+  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue create later`).status === 0);
+  must(`holdfastctl setup invite ${old}`);
   const invited = JSON.parse(read(`holdfast-cluster/${old}.bundle`));
   assert.deepEqual([invited.backup, /resident-bytes=4KiB/.test(invited.settings)], ["", true]);
   await kill(a, b, c);
