@@ -173,6 +173,11 @@ struct disk_thread {
     sem_t wakeup;
 };
 
+/* The end of the messages about a log that has lost a change of the voters. */
+#define DISK_SPLIT_ADVICE                                                                          \
+    "which could split the cluster: if the other nodes have a leader, replace this node, and "     \
+    "otherwise run 'cluster recover' on one of them"
+
 /* The members according to the snapshot and the entries after it. Only the newest change can be
  * uncommitted (rule G13 in docs/internals/raft.md), so one earlier list suffices to undo it. */
 struct disk_members {
@@ -535,8 +540,8 @@ enum status disk_verify_snapshot(struct disk *d,
 /* Lists the snapshot file names, newest first, and returns their number. */
 unsigned disk_list_snapshots(struct disk *d, char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
 /* Checks that the log continues the newest snapshot without a gap (rule R9 in
- * docs/internals/raft.md), and that no entry has a newer term than the meta files.
- * Returns ST_CORRUPT otherwise.
+ * docs/internals/raft.md), that no entry has a newer term than the meta files, and that the
+ * log does not list only this node if they record several voters. Returns ST_CORRUPT otherwise.
  *
  * Sets *ret_discard to true if the log must be discarded, because a snapshot from the
  * leader replaced it and the node stopped before deleting it. */

@@ -176,6 +176,16 @@ hole(struct disk *d, struct disk_error *e, const char *what)
     return ST_CORRUPT;
 }
 
+/* Returns true if the log lists only this node, although the meta files record several voters. A
+ * crash cannot cause that, because a standby is synced before its promotion is recorded. Only a
+ * rejoining node can get both changes together. */
+static bool
+has_lost_members(const struct disk *d, const struct rlog_members *members)
+{
+    return d->meta.voters_crc != 0 && d->meta.rejoin == DISK_REJOIN_NONE && members->count == 1 &&
+           members->members[0].id == d->node_id;
+}
+
 /* The log must contain the snapshot's last entry or start directly after it (rule R9 in
  * docs/internals/raft.md). A log that ends earlier, or has a different entry at that
  * index, is left over from a snapshot installation and is discarded. A log that starts
@@ -192,6 +202,9 @@ disk_check_continuity(struct disk *d,
         disk_error_set_location(e, "", "meta-1", 0);
         return ST_CORRUPT;
     }
+    if (has_lost_members(d, &s->members.newest))
+        return hole(d, e,
+                    "the entries that added the other voters are missing, " DISK_SPLIT_ADVICE);
     const struct rlog_snapshot_meta *m = &d->rlog.found.snapshot;
     if (m->index == 0) {
         if (!s->has_record && d->meta.rejoin != DISK_REJOIN_NONE)

@@ -257,9 +257,7 @@ plan(struct disk *d, const struct disk_options *o, struct disk_repair *m, struct
     if (m->is_possible && !m->by_others && undoes_change_of_voters(d, m)) {
         m->is_possible = false;
         snprintf(m->reason, sizeof m->reason,
-                 "a repair would undo a change of the voters, which could split the cluster: if "
-                 "the other nodes have a leader, replace this node, and otherwise run 'cluster "
-                 "recover' on one of them");
+                 "a repair would undo a change of the voters, " DISK_SPLIT_ADVICE);
     }
     return ST_OK;
 }

@@ -675,6 +675,47 @@ START_TEST(a_repair_may_undo_the_nodes_own_promotion)
 }
 END_TEST
 
+/* Leaves a change to two voters only in the meta files, without a record of a clean stop. */
+static void
+lose_change_to_two_voters(void)
+{
+    char file[64];
+    char path[PATH_MAX];
+    size_t at;
+    locate(set_voters(2), file, &at);
+    snprintf(path, sizeof path, "%s/%s", g.dir, file);
+    ck_assert_int_eq(unlink(path), 0);
+    snprintf(path, sizeof path, "%s/boot", g.dir);
+    ck_assert_int_eq(unlink(path), 0);
+}
+
+START_TEST(a_node_that_has_lost_its_later_members_does_not_start_alone)
+{
+    fill();
+    lose_change_to_two_voters();
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_CORRUPT);
+    struct disk_repair m = plan(&g);
+    ck_assert(!m.is_possible && !m.by_others);
+    ck_assert_ptr_nonnull(strstr(m.reason, "split the cluster"));
+}
+END_TEST
+
+/* The meta files record a promotion before the log has it. */
+START_TEST(a_node_starts_after_a_crash_during_the_first_promotion)
+{
+    struct rlog_members members;
+    struct bytes payload = {0};
+    fill();
+    rig_members(2, &members);
+    members.members[1].is_voter = false;
+    rlog_members_encode(&members, &payload);
+    append_offline(RLOG_CHANGE, slice_of(payload.data, payload.size));
+    bytes_fini(&payload);
+    lose_change_to_two_voters();
+    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
+}
+END_TEST
+
 enum { BEFORE_CHANGE, AFTER_RESTART, IN_REPLACEMENT, REPLACED_DAMAGE_COUNT };
 
 START_TEST(a_replaced_demotion_does_not_hide_that_the_others_have_the_data)
@@ -748,6 +789,8 @@ suite_disk_check(void)
     tcase_add_test(t, a_repair_does_not_undo_a_change_of_the_voters_in_a_missing_segment);
     tcase_add_test(t, a_node_that_is_the_only_voter_again_can_be_repaired);
     tcase_add_test(t, a_repair_may_undo_the_nodes_own_promotion);
+    tcase_add_test(t, a_node_that_has_lost_its_later_members_does_not_start_alone);
+    tcase_add_test(t, a_node_starts_after_a_crash_during_the_first_promotion);
     tcase_add_loop_test(t, a_replaced_demotion_does_not_hide_that_the_others_have_the_data, 0,
                         REPLACED_DAMAGE_COUNT);
     tcase_add_loop_test(t, a_replaced_change_of_the_voters_does_not_prevent_a_repair, 0,
