@@ -61,7 +61,7 @@ struct store_files {
                  void *found_ctx);
     uint64_t (*size)(struct store_location ctx, struct segment_name name);
     /* These get and set a mark that stays with the file (invariant K6 in store.h). Setting it
-     * creates the file if necessary, and a failure is ignored. */
+     * creates the file if necessary, and a failure is only logged. */
     bool (*is_incomplete)(struct store_location ctx, struct segment_name name);
     void (*set_incomplete)(struct store_location ctx, struct segment_name name, bool is_incomplete);
     /* Reads exactly size_bytes. Returns ST_NOTFOUND if the file is missing or too

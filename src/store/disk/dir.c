@@ -132,11 +132,9 @@ set_incomplete(struct store_location ctx, struct segment_name name, bool is_set)
     if (is_incomplete(ctx, name) == is_set)
         return;
     int fd = create_file(ctx, path_of(&path, ctx, &name));
-    if (fd < 0)
-        return;
-    if (fstat(fd, &s) == 0)
-        (void)fchmod(fd, (s.st_mode & ACCESSPERMS) | (is_set ? INCOMPLETE_MODE : 0));
-    (void)close(fd);
+    bool is_done = fd >= 0 && fstat(fd, &s) == 0 &&
+                   fchmod(fd, (s.st_mode & ACCESSPERMS) | (is_set ? INCOMPLETE_MODE : 0)) == 0;
+    (void)finish(ctx, fd, is_done, "mark", path.text);
 }
 
 static enum status

@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -65,6 +66,19 @@ START_TEST(a_directory_fifo_or_symlink_as_a_segment_is_an_error)
     ck_assert_uint_eq(files.size(files.ctx, first), 0);
     ck_assert_int_eq(files.read(files.ctx, first, 0, 1, &byte), ST_IO);
     ck_assert_int_eq(files.write(files.ctx, first, 0, slice_from_text("y")), ST_IO);
+}
+END_TEST
+
+START_TEST(a_mark_that_cannot_be_set_is_logged)
+{
+    char line[512] = "";
+    int fd = open("log", O_RDWR | O_CREAT, 0600);
+    log_init(fd, 0, LOG_ERROR);
+    dir_put(dir, "archive/other", "x");
+    ck_assert_int_eq(symlink("other", FIRST), 0);
+    files.set_incomplete(files.ctx, first, true);
+    ck_assert_int_gt(pread(fd, line, sizeof line - 1, 0), 0);
+    ck_assert_ptr_nonnull(strstr(line, "doing=mark"));
 }
 END_TEST
 
@@ -133,6 +147,7 @@ archive_disk_suite(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, files_with_unexpected_names_are_ignored);
     tcase_add_loop_test(tc, a_directory_fifo_or_symlink_as_a_segment_is_an_error, 0, 3);
+    tcase_add_test(tc, a_mark_that_cannot_be_set_is_logged);
     tcase_add_test(tc, the_backlog_has_its_own_directory_and_marks_incomplete_files);
     tcase_add_test(tc, the_thread_returns_jobs_and_writes_pending_jobs_on_close);
     suite_add_tcase(suite, tc);
