@@ -1,4 +1,4 @@
-/* Listens for the members of a cluster that has grown from this node.
+/* Listens for the members of a cluster before this node becomes the only member of one.
  *
  * A node whose initial-cluster lists only itself has no peer to ask, and it elects itself as soon
  * as it starts. If it has lost its disk, the later members still dial it, so listening for longer
@@ -79,12 +79,12 @@ listen_for_peer(struct probe *p, const struct config *c)
     cluster_close(cluster, NULL, NULL);
 }
 
-enum status
-probe_cluster(const struct config *c, struct disk_error *ret_error)
+uint64_t
+probe_find_member(const struct config *c)
 {
     struct probe p = {0};
-    if (c->initial_cluster.count != 1 || uv_loop_init(&p.loop) != 0)
-        return ST_OK;
+    if (uv_loop_init(&p.loop) != 0)
+        return 0;
     /* The server reports an unusable port or certificate when it starts. */
     int log_fd = log_descriptor();
     log_init(-1, 0, LOG_INFO);
@@ -92,12 +92,19 @@ probe_cluster(const struct config *c, struct disk_error *ret_error)
     (void)uv_run(&p.loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&p.loop);
     log_init(log_fd, 0, LOG_INFO);
-    if (p.peer == 0)
+    return p.peer;
+}
+
+enum status
+probe_cluster(const struct config *c, struct disk_error *ret_error)
+{
+    uint64_t peer = c->initial_cluster.count == 1 ? probe_find_member(c) : 0;
+    if (peer == 0)
         return ST_OK;
     (void)snprintf(ret_error->text, sizeof ret_error->text,
                    "node %llu is running in a cluster with this cluster-token, so this node would "
                    "form a second cluster. See 'Lost disk' in holdfast-cluster(7), or choose "
                    "another token for a new cluster",
-                   (unsigned long long)p.peer);
+                   (unsigned long long)peer);
     return ST_EXISTS;
 }

@@ -9,6 +9,7 @@
 #include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/data_backlog.h"
+#include "offline/probe.h"
 #include "queue/record/salvage.h"
 #include "raft/disk/disk.h"
 #include "raft/members.h"
@@ -108,6 +109,15 @@ advance(const struct recover_options *o, struct recovery *r)
     print_plan(r, id);
     if (!data_is_confirmed(o->is_confirmed))
         return EXIT_USAGE;
+    uint64_t peer = probe_find_member(o->config);
+    if (peer != 0) {
+        (void)fprintf(stderr,
+                      "holdfastd: node %llu is running, so this node could form a second "
+                      "cluster. If the other nodes have a leader, start this node unchanged. "
+                      "Otherwise stop them, and repeat the command\n",
+                      (unsigned long long)peer);
+        return EXIT_EXISTS;
+    }
     if (write_entry(r, id) != ST_OK) {
         (void)fprintf(stderr, "holdfastd: %s\n", strerror(errno));
         return EXIT_FAILED;

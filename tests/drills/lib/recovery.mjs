@@ -5,7 +5,17 @@
 // publishes through every node, and lists the queue after each confirmation. If that list lacks a message that was
 // confirmed earlier, a second history exists, which must happen exactly in the cases that EXCEPTIONS lists.
 import assert from "node:assert/strict";
-import { copyFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -50,13 +60,14 @@ const repairFrom = (message) => async (m) => {
   return m.run(`data repair ${m.data} --yes`);
 };
 
+const hasReachableSurvivor = (c) => c.isReachable;
 const isContacted = (c) => c.hasLoneFounder && c.isReachable;
 
 // apply()    runs the procedure on one machine and returns the result of its command, if it has one.
 // before()   runs while the cluster is healthy, and first() after the affected nodes have stopped.
 // signal     stops the affected nodes, instead of SIGKILL.
 // isManual   makes the operator use `cluster join` afterwards, instead of the setup commands.
-// refuses()  is true if the command must fail on machine 1.
+// refuses()  is true if the command must fail on machine 1, or on every machine if it is hasReachableSurvivor().
 // rejoins()  is true if a single affected node must return to its cluster without further help.
 const PROCEDURES = {
   "wiped disk": {
@@ -108,7 +119,16 @@ const PROCEDURES = {
   "cluster recover": {
     origins: CREATED,
     isManual: true,
-    apply: (m) => m.run(`cluster recover --config ${m.config} --yes`),
+    async apply(m) {
+      // Each attempt starts from the data of the first one.
+      const saved = `${m.root}.saved`;
+      if (!existsSync(saved)) renameSync(m.data, saved);
+      await m.wipe();
+      cpSync(saved, m.data, { recursive: true, filter: (path) => !path.endsWith(".sock") });
+      return m.run(`cluster recover --config ${m.config} --yes`);
+    },
+    refuses: hasReachableSurvivor,
+    rejoins: () => true,
   },
   restore: {
     origins: CREATED,
@@ -139,7 +159,7 @@ const PROCEDURES = {
 };
 
 // The reasons for which a procedure may fail.
-const REFUSALS = /would form a second cluster|could split the cluster|the other members have all the data|still runs/;
+const REFUSALS = /form a second cluster|could split the cluster|the other members have all the data|still runs/;
 
 // No node may log these events in a case with one history.
 const ALARMS = /.*event=(state.hash_mismatch|raft.conflict|node.fatal|cluster.split|(archive|backlog).damaged).*/;
@@ -155,7 +175,7 @@ const BACKUP_PAGE = "docs/operations/backup.md";
 // isDetected   is true if the node must report the split when it reaches the survivors.
 const EXCEPTIONS = [
   {
-    when: (c) => c.procedure === "cluster recover",
+    when: (c) => c.procedure === "cluster recover" && !c.isReachable,
     page: CLUSTER_PAGE,
     says: "Never start another node with its old data, because that would create two clusters.",
     keeps: "everything",
@@ -379,9 +399,10 @@ class Trial {
   /** On a busy machine, a survivor can be too late for a command that listens for it, so that command gets three attempts. */
   async applyTo(m) {
     const { apply, refuses } = this.procedure;
-    const mustRefuse = m.number === 1 && refuses?.(this.c);
+    const mustRefuse = (m.number === 1 || refuses === hasReachableSurvivor) && refuses?.(this.c);
+    const listens = [isContacted, hasReachableSurvivor].includes(refuses);
     let result = await apply(m, this.c);
-    for (let i = 0; i < 2 && mustRefuse && refuses === isContacted && result.isOk; i++) result = await apply(m, this.c);
+    for (let i = 0; i < 2 && mustRefuse && listens && result.isOk; i++) result = await apply(m, this.c);
     if (mustRefuse) assert.ok(!result.isOk, `${result.line} has succeeded`);
     return result;
   }

@@ -5,6 +5,7 @@ import { spawn, spawnSync } from "node:child_process";
 import {
   chmodSync,
   chownSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -268,6 +269,23 @@ test("a repair refuses to make a node the only voter again if the later members 
   const repair = spawnSync(ctl, ["data", "repair", data, "--yes"], { encoding: "utf8" });
   assert.match(repair.stderr, /could split the cluster/);
   assert.equal(repair.status, 1);
+});
+
+test("cluster recover refuses while another member is running", async (t) => {
+  const { c, config, data } = await grownCluster(t);
+  c.run("kill", "1");
+  cpSync(data, `${data}.saved`, { recursive: true, filter: (path) => !path.endsWith(".sock") });
+  // On a busy machine, node 9 can be too late for one attempt.
+  const refused = await until(() => {
+    rmSync(data, { recursive: true });
+    cpSync(`${data}.saved`, data, { recursive: true });
+    const result = run("cluster", "recover", "--config", config, "--yes");
+    return result.code !== 0 && result;
+  });
+  assert.match(refused.err, /node 9 is running.*second cluster/);
+  assert.equal(refused.code, 5);
+  c.run("start", "1");
+  await until(() => c.ctl(1, "cluster", "members").members.length === 2);
 });
 
 test("a reinitialized first node stops serving when a later member contacts it", async (t) => {
