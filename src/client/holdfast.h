@@ -19,7 +19,7 @@ extern "C" {
 
 /* --- Errors --- */
 
-/* Codes below 900 come from the server. holdfast-protocol(7) lists all of them. */
+/* Codes 900 to 919 come from the library. holdfast-protocol(7) lists those of the server. */
 enum holdfast_code {
     HOLDFAST_WRONG_LOGIN = 107, /* The access key is unknown, wrong or expired. */
     HOLDFAST_QUEUE_FULL = 210,

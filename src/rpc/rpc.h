@@ -630,8 +630,8 @@ struct signal {
     /* For RPC_CLOSED, true if an AMQP client ended the link with a detach, end or close
      * frame. */
     bool is_orderly;
-    /* For RPC_CLOSED, true if the node ended an AMQP link because the node is shutting down
-     * or has lost contact with the leader. */
+    /* For RPC_CLOSED, true if the node ended an AMQP link for a reason that is not the
+     * client's fault, such as a shutdown. */
     bool is_node_loss;
     /* For RPC_PROGRESS, true while the client misses its heartbeats (net/conn/conn_silence.c). */
     bool is_unresponsive;

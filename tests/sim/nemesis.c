@@ -8,6 +8,7 @@
  * destroyed only if the other nodes can replace them. A fault that is not allowed or not
  * possible is skipped. */
 #include "base/mem.h"
+#include "broker/backlog/parked.h"
 #include "raft/rlog.h"
 #include "tests/sim/segments.h"
 
@@ -188,6 +189,8 @@ pause_node(struct sim *s, const struct injection *d)
     if (n == NULL || !n->is_alive || s->now_us < n->backlog_us || s->now_us < n->paused_until_us)
         return false;
     n->paused_until_us = s->now_us + length_us;
+    if (n->is_serving && d->fault->length_ms >= PARKED_MAX_MS)
+        s->long_pause_end_us = n->paused_until_us;
     return true;
 }
 

@@ -351,10 +351,11 @@ struct sim {
     /* The last time at which a leader was serving, or at which faults made it
      * acceptable to have no leader. */
     uint64_t served_us;
-    uint64_t fault_us;  /* When the last fault was injected or the last node died. */
-    bool has_restarted; /* True if any node has restarted or installed a snapshot. */
-    bool is_busy;       /* If set, clients publish at a high rate. */
-    bool is_lazy;       /* If set, publishers rarely use durability 2. */
+    uint64_t fault_us;          /* When the last fault was injected or the last node died. */
+    uint64_t long_pause_end_us; /* When a leader continues after PARKED_MAX_MS or more, or 0. */
+    bool has_restarted;         /* True if any node has restarted or installed a snapshot. */
+    bool is_busy;               /* If set, clients publish at a high rate. */
+    bool is_lazy;               /* If set, publishers rarely use durability 2. */
     /* If set, connections have small write queues, so deliveries often wait in the
      * broker. */
     bool is_paced;

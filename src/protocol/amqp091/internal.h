@@ -229,8 +229,8 @@ void amqp091_close(struct amqp091 *a,
 /* Closes the connection for a reason that is not the client's fault, with a static text. The client
  * is expected to reconnect. */
 void amqp091_close_for_node(struct amqp091 *a, const char *text);
-/* Like amqp091_close_for_node(), but sends no connection.close and logs the static reason, if any. Use
- * it after a fault (decision 237). */
+/* Like amqp091_close_for_node(), but sends no connection.close and logs the static reason, if any
+ * (decision 237). */
 void amqp091_drop(struct amqp091 *a, const char *reason);
 
 /* Replaces an empty queue name with the channel's last declared queue. If there is none, fails the

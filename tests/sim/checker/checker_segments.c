@@ -418,7 +418,8 @@ segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us)
     const uint64_t reply_late_us = 3000000;
     /* The time limit of a search also passes while its leader is suspended. */
     if (code == FAILURE_BACKLOG_SEARCH)
-        return s->now_us >= sent_us + UINT64_C(1000) * PARKED_MAX_MS;
+        return s->long_pause_end_us > sent_us &&
+               s->now_us >= sent_us + UINT64_C(1000) * PARKED_MAX_MS;
     return code == FAILURE_BACKLOG_READ && s->segments->unavailable_us != 0 &&
            s->now_us < s->segments->unavailable_us + reply_late_us;
 }

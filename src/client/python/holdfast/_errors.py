@@ -6,7 +6,7 @@ from ._batch import MessageId
 
 
 class Code(IntEnum):
-    """The error codes that an application is likely to handle. Codes from 900 come from the library itself."""
+    """The error codes that an application is likely to handle. Codes 900 to 919 come from the library itself."""
 
     WRONG_LOGIN = 107
     QUEUE_FULL = 210
