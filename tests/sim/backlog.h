@@ -42,10 +42,11 @@ struct deep_message {
     struct uuid id;
     struct message_fields fields; /* The fields with which the message was sent. */
     uint64_t confirmed_us;
-    uint64_t gone_us;  /* When a delete was confirmed, or 0. */
-    bool is_cancelled; /* True if that delete was the cancellation or replacement of a job. */
-    uint32_t job;      /* The number in the job id, or 0 if there is none. */
-    uint32_t replaces; /* The message that the leader deleted to store this one, or 0. */
+    uint64_t first_ready_ms; /* The ready time at its first delivery, or 0. */
+    uint64_t gone_us;        /* When a delete was confirmed, or 0. */
+    bool is_cancelled;       /* True if that delete was the cancellation or replacement of a job. */
+    uint32_t job;            /* The number in the job id, or 0 if there is none. */
+    uint32_t replaces;       /* The message that the leader deleted to store this one, or 0. */
     /* True if a client has tried to delete or purge the message, or if it can expire. */
     bool may_be_gone;
     /* True if the message was paged out to a shared segment while a consumer was idle. The

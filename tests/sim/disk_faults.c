@@ -109,13 +109,16 @@ sim_disk_snapshot(const struct sim_disk *d)
     return d->snapshot_count > 0 ? d->snapshots[0].meta.index : 0;
 }
 
-uint64_t
+struct log_position
 sim_disk_next_snapshot(const struct sim_disk *d)
 {
-    uint64_t index = sim_disk_snapshot(d);
-    if (d->is_local_finished && d->local.meta.index > index)
-        index = d->local.meta.index;
-    return d->is_installing ? d->incoming.meta.index : index;
+    const struct rlog_snapshot_meta *meta = d->snapshot_count > 0 ? &d->snapshots[0].meta : NULL;
+    if (d->is_local_finished && d->local.meta.index > sim_disk_snapshot(d))
+        meta = &d->local.meta;
+    if (d->is_installing)
+        meta = &d->incoming.meta;
+    return meta == NULL ? (struct log_position){0}
+                        : (struct log_position){.index = meta->index, .term = meta->term};
 }
 
 bool

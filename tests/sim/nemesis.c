@@ -8,6 +8,7 @@
  * destroyed only if the other nodes can replace them. A fault that is not allowed or not
  * possible is skipped. */
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/backlog/parked.h"
 #include "raft/rlog.h"
 #include "tests/sim/segments.h"
@@ -189,8 +190,6 @@ pause_node(struct sim *s, const struct injection *d)
     if (n == NULL || !n->is_alive || s->now_us < n->backlog_us || s->now_us < n->paused_until_us)
         return false;
     n->paused_until_us = s->now_us + length_us;
-    if (n->is_serving && d->fault->length_ms >= PARKED_MAX_MS)
-        s->long_pause_end_us = n->paused_until_us;
     return true;
 }
 
@@ -476,6 +475,8 @@ attempt(struct sim *s, struct injection d)
         return;
     }
     s->fault_us = s->now_us;
+    if (d.fault->length_ms >= PARKED_MAX_MS)
+        s->outage_end_us = max_u64(s->outage_end_us, s->now_us + 1000 * d.fault->length_ms);
     s->counts.faults[d.fault->kind]++;
     s->counts.triggered += d.fault->trigger != TRIGGER_NONE;
 }

@@ -48,6 +48,7 @@ begin_epoch(struct sim *s, struct sim_node *n)
                            .term = log.term,
                            .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
     s->counts.epochs++;
+    s->may_have_late_time |= s->epochs[n->epoch].began_ms + 10 < sim_true_ms(s);
     sim_log(s, "n%u cluster time is %lld ms behind", n->id,
             (long long)sim_true_ms(s) -
                 (long long)broker_cluster_time_ms(replica_broker(n->replica)));
@@ -127,7 +128,7 @@ event_cb(void *ctx, const char *event, const char *fields)
      * startup, n->replica is still NULL. */
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL) {
         s->counts.installs++;
-        s->has_restarted = true;
+        s->may_have_late_time = true;
         checker_digest(s->checker, s, n);
     }
 }
@@ -199,7 +200,7 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->incarnation++;
     n->started_us = n->last_iteration_us = s->now_us;
     n->members_index = n->seen_applied = 0;
-    s->has_restarted = s->has_restarted || s->now_us > 0;
+    s->may_have_late_time |= s->now_us > 0;
     n->is_alive = true;
     n->is_dying = n->is_founding = n->is_poisoned = false;
     n->retried_seq = 0;

@@ -123,7 +123,7 @@ void segments_note_degraded(struct sim *s, uint32_t sources);
 
 /* Returns true if the error code reports an unavailable segment, and a corrupt or lost file has
  * recently been unrepairable without a faulty or unreachable member, or in the time that a request had left.
- * Also returns true for the timeout of a search whose request, sent at sent_us, has waited for a suspended leader. */
+ * Also returns true for the timeout of a search whose request, sent at sent_us, has waited through an outage. */
 bool segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us);
 
 /* Corrupts some backlog files of the node, but only bytes of which another member has a

@@ -351,11 +351,12 @@ struct sim {
     /* The last time at which a leader was serving, or at which faults made it
      * acceptable to have no leader. */
     uint64_t served_us;
-    uint64_t fault_us;          /* When the last fault was injected or the last node died. */
-    uint64_t long_pause_end_us; /* When a leader continues after PARKED_MAX_MS or more, or 0. */
-    bool has_restarted;         /* True if any node has restarted or installed a snapshot. */
-    bool is_busy;               /* If set, clients publish at a high rate. */
-    bool is_lazy;               /* If set, publishers rarely use durability 2. */
+    uint64_t fault_us;      /* When the last fault was injected or the last node died. */
+    uint64_t outage_end_us; /* When the last fault of PARKED_MAX_MS or more ends, or 0. */
+    /* True if a node has restarted or installed a snapshot, or a new leader's time was behind. */
+    bool may_have_late_time;
+    bool is_busy; /* If set, clients publish at a high rate. */
+    bool is_lazy; /* If set, publishers rarely use durability 2. */
     /* If set, connections have small write queues, so deliveries often wait in the
      * broker. */
     bool is_paced;
@@ -471,6 +472,8 @@ bool sim_lacked_memory(const struct sim *s, unsigned code);
 bool sim_lacked_producers(const struct sim *s, unsigned code);
 /* The same for the pool of queues. */
 bool sim_lacked_queues(const struct sim *s, unsigned code);
+/* Extends "recently" in these three functions, because no reply is delivered without a leader. */
+void sim_postpone_shortages(struct sim *s, uint64_t by_us);
 
 /* disk.c, snapshots in disk_snapshot.c */
 struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);
@@ -527,7 +530,7 @@ void sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *r
 uint64_t sim_disk_snapshot(const struct sim_disk *d);
 /* Works like sim_disk_snapshot(), but also considers a complete snapshot that is about to
  * become the newest, because it can survive a crash. */
-uint64_t sim_disk_next_snapshot(const struct sim_disk *d);
+struct log_position sim_disk_next_snapshot(const struct sim_disk *d);
 /* Returns true if the log has this entry and it is fsynced. */
 bool sim_disk_has_synced(const struct sim_disk *d, struct log_position position);
 uint64_t sim_disk_last(const struct sim_disk *d); /* Returns the last entry's index. */

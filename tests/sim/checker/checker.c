@@ -386,8 +386,8 @@ checker_redriven(struct sim *s, struct known *m)
 /* --- Broker output --- */
 
 /* Checks a delay against cluster time and against the time that has really passed. Cluster
- * time follows the majority of the wall clocks, and a node that has just started takes it
- * from frames that may be late. */
+ * time follows the majority of the wall clocks, and a new leader or a node that has just
+ * started takes it from frames that may be late. */
 static void
 check_delay(struct sim *s, const struct broker *b, const struct known *m, const struct delivery *d)
 {
@@ -396,7 +396,7 @@ check_delay(struct sim *s, const struct broker *b, const struct known *m, const 
     if (d->fields.received_ms + delay_us / 1000 > broker_cluster_time_ms(b))
         sim_violation(s, "not-early: m%llu has a delay of %u s", (unsigned long long)m->key,
                       m->fields.delay_secs);
-    if (s->has_restarted)
+    if (s->may_have_late_time)
         slack_us += LATE_FRAME_US;
     if (s->now_us + slack_us < m->sent_us + delay_us)
         sim_violation(s, "not-early: m%llu has a delay of %u s and was published %llu us ago",

@@ -11,7 +11,7 @@
  *   live-replies   A request to such a node gets its reply within BOUND_US, plus the wait of a long
  *                  poll. The node may instead close the connection, but only for the reasons that
  *                  checker_failover.c allows. A new leader has SEARCH_US to repeat or fail the
- *                  requests that search the backlog.
+ *                  requests that search the backlog. A search of a throttled disk does not count.
  *   live-repair    A request waits for a repair until its deadline, and at least GRACE_MS. If the
  *                  majority can rebuild the segment, the request may then fail only if a fault had
  *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
@@ -27,6 +27,7 @@
 #include "raft/internal.h"
 #include "raft/wire.h"
 #include "tests/sim/client/client.h"
+#include "tests/sim/disk.h"
 #include "tests/sim/segments.h"
 
 #define SERVICE_US  5000000
@@ -142,23 +143,30 @@ sim_liveness_sent(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
             UINT64_C(2000000) * CONTAINER_OF(rpc, const struct api_request, rpc)->wait_secs;
 }
 
-/* Returns true if the client's request may be waiting for a search of the backlog, which a new leader starts again. */
-static bool
-may_await_search(struct sim *s, const struct sim_client *client)
+/* Returns the leader if the client's request may be waiting for its search of the backlog, or else NULL. */
+static const struct sim_node *
+searching_leader(struct sim *s, const struct sim_client *client)
 {
     const struct sim_node *n = sim_leader(s);
     bool may_search = client->kind == CLIENT_ADMIN || client->kind == CLIENT_PULL ||
                       client->kind == CLIENT_BACKLOG;
-    return may_search && n != NULL && s->now_us < s->epochs[n->epoch].began_us + SEARCH_US &&
-           !list_is_empty(&replica_broker(n->replica)->parking.requests);
+    return may_search && n != NULL && !list_is_empty(&replica_broker(n->replica)->parking.requests)
+               ? n
+               : NULL;
 }
 
 static void
 check_replies(struct sim *s, const struct sim_client *client)
 {
-    const struct sim_conn *c = client->conn;
-    if (c != NULL && sim_conn_is_open(c) && c->answers < c->timed_request &&
-        is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us) && !may_await_search(s, client))
+    struct sim_conn *c = client->conn;
+    if (c == NULL || !sim_conn_is_open(c) || c->answers >= c->timed_request)
+        return;
+    const struct sim_node *leader = searching_leader(s, client);
+    if (leader != NULL && s->now_us < leader->disk->throttled_until_us)
+        c->timed_us = s->now_us;
+    if (leader != NULL && s->now_us < s->epochs[leader->epoch].began_us + SEARCH_US)
+        return;
+    if (is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us))
         sim_violation(s,
                       "live-replies: node %u is in a healthy majority, but its client %u (kind %u) "
                       "has waited since %llu us",
@@ -240,6 +248,8 @@ sim_check_liveness(struct sim *s)
     bool is_complete;
     uint32_t healthy = find_majorities(s, &is_complete);
     check_availability(s, healthy != 0 || is_complete);
+    if (sim_leader(s) == NULL)
+        sim_postpone_shortages(s, INTERVAL_US);
     if (!is_complete)
         segments_note_degraded(s, repair_sources(s, healthy));
     for (uint32_t i = 1; i <= s->node_count; i++) {

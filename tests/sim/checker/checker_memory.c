@@ -61,6 +61,15 @@ sim_check_memory(struct sim *s, struct sim_node *n)
     *m = (struct sim_memory){lead, n->incarnation, period, admitted_bytes};
 }
 
+void
+sim_postpone_shortages(struct sim *s, uint64_t by_us)
+{
+    uint64_t *times_us[] = {&s->memory_short_us, &s->producers_short_us, &s->queues_short_us};
+    for (size_t i = 0; i < sizeof times_us / sizeof times_us[0]; i++)
+        if (*times_us[i] != 0)
+            *times_us[i] += by_us;
+}
+
 bool
 sim_lacked_memory(const struct sim *s, unsigned code)
 {

@@ -170,6 +170,12 @@ check_retention(const struct message *m, uint64_t now_ms)
                       (unsigned long long)(now_ms - since_ms - keep_ms));
 }
 
+static struct deep_message *
+deep_message_of(const struct message *m)
+{
+    return &world->deep->messages[get_u32(m->body->data)];
+}
+
 WRAPPED(message_lease);
 
 /* Only a full dead-letter queue lets a message of DEEP_QUEUE exceed its delivery limit. */
@@ -208,6 +214,8 @@ __wrap_message_lease(struct state *s,
         topics_check_delivery(world, m);
     if (is_delivery)
         dispatch_check_delivery(world, m);
+    if (strcmp(m->queue->name, DEEP_QUEUE) == 0 && deep_message_of(m)->first_ready_ms == 0)
+        deep_message_of(m)->first_ready_ms = m->ready_ms;
     __real_message_lease(s, m, lease, now_ms);
 }
 
@@ -228,7 +236,7 @@ __wrap_expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
     if (q->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED)
         check_order(m, b->clock.time_ms);
     if (strcmp(q->name, DEEP_QUEUE) == 0)
-        world->deep->messages[get_u32(m->body->data)].may_be_gone = true;
+        deep_message_of(m)->may_be_gone = true;
     __real_expiry_drop(b, lq, m);
 }
 
@@ -236,10 +244,14 @@ __wrap_expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
 static void
 excuse_if_expired(const struct broker *b, const struct queue *q, const struct message *m)
 {
+    if (strcmp(q->name, DEEP_QUEUE) != 0 || world->deep->ttl_ms == 0)
+        return;
     uint64_t since_ms = min_u64(message_fields_ready_ms(&m->fields), m->ready_ms);
-    if (strcmp(q->name, DEEP_QUEUE) == 0 && world->deep->ttl_ms != 0 &&
-        m->state == MESSAGE_WAITING && b->clock.time_ms >= since_ms + world->deep->ttl_ms)
-        world->deep->messages[get_u32(m->body->data)].may_be_gone = true;
+    /* The wait of a promoted message has begun before the end of its delay. */
+    if (deep_message_of(m)->first_ready_ms != 0)
+        since_ms = min_u64(since_ms, deep_message_of(m)->first_ready_ms);
+    if (m->state == MESSAGE_WAITING && b->clock.time_ms >= since_ms + world->deep->ttl_ms)
+        deep_message_of(m)->may_be_gone = true;
 }
 
 WRAPPED(admin_revoke);

@@ -213,7 +213,7 @@ has_copy(const struct model_segment *g,
     if (is_owed && is_complete)
         return true;
     bool is_in_log = sim_disk_has_synced(n->disk, m->out);
-    if (is_in_log && sim_disk_next_snapshot(n->disk) < m->out.index)
+    if (is_in_log && sim_disk_next_snapshot(n->disk).index < m->out.index)
         return true;
     return (is_owed || is_in_log) && file_has(g, n, m->offset, m->size_bytes);
 }
@@ -224,7 +224,7 @@ static bool
 has_taken_out(const struct sim *s, const struct model_message *m, const struct sim_node *n)
 {
     return oracle_is_committed(s->oracle, m->left) &&
-           (sim_disk_next_snapshot(n->disk) >= m->left.index ||
+           (sim_disk_next_snapshot(n->disk).index >= m->left.index ||
             sim_disk_has_synced(n->disk, m->left));
 }
 
@@ -253,11 +253,13 @@ update_node(struct sim *s, struct model_segment *g, const struct sim_node *n, bo
 {
     uint8_t bit = bit_of(n);
     bool is_complete = file_has(g, n, 0, g->committed_bytes);
+    /* A snapshot of an earlier term has other entries, which a crashed majority has lost. */
+    struct log_position snapshot = sim_disk_next_snapshot(n->disk);
     bool holds_all = true;
     for (uint32_t i = 0; i < g->count; i++) {
         struct model_message *m = &g->messages[i];
         if (is_in_segment(s, m) && !oracle_is_synced(s->oracle, m->out) && n->is_member &&
-            sim_disk_next_snapshot(n->disk) >= m->out.index)
+            snapshot.index >= m->out.index && snapshot.term >= m->out.term)
             sim_violation(s, "synced-cover: the snapshot of node %u covers entry %" PRIu64, n->id,
                           m->out.index);
         if (!is_needed(s, m))
@@ -416,10 +418,9 @@ bool
 segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us)
 {
     const uint64_t reply_late_us = 3000000;
-    /* The time limit of a search also passes while its leader is suspended. */
+    /* The time limit of a search also passes while its leader is suspended or its disk hangs. */
     if (code == FAILURE_BACKLOG_SEARCH)
-        return s->long_pause_end_us > sent_us &&
-               s->now_us >= sent_us + UINT64_C(1000) * PARKED_MAX_MS;
+        return s->outage_end_us > sent_us && s->now_us >= sent_us + UINT64_C(1000) * PARKED_MAX_MS;
     return code == FAILURE_BACKLOG_READ && s->segments->unavailable_us != 0 &&
            s->now_us < s->segments->unavailable_us + reply_late_us;
 }
