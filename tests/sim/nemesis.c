@@ -475,7 +475,9 @@ attempt(struct sim *s, struct injection d)
         return;
     }
     s->fault_us = s->now_us;
-    if (d.fault->length_ms >= PARKED_MAX_MS)
+    enum fault_kind kind = d.fault->kind;
+    if (d.fault->length_ms >= PARKED_MAX_MS && d.who != NULL && d.who->is_serving &&
+        (kind == FAULT_PAUSE || kind == FAULT_FREEZE || kind == FAULT_STALL))
         s->outage_end_us = max_u64(s->outage_end_us, s->now_us + 1000 * d.fault->length_ms);
     s->counts.faults[d.fault->kind]++;
     s->counts.triggered += d.fault->trigger != TRIGGER_NONE;

@@ -48,7 +48,8 @@ begin_epoch(struct sim *s, struct sim_node *n)
                            .term = log.term,
                            .began_ms = broker_cluster_time_ms(replica_broker(n->replica))};
     s->counts.epochs++;
-    s->may_have_late_time |= s->epochs[n->epoch].began_ms + 10 < sim_true_ms(s);
+    uint64_t behind_us = 1000 * excess_u64(sim_true_ms(s), s->epochs[n->epoch].began_ms);
+    s->late_time_us = clamp_u64(behind_us, s->late_time_us, LATE_FRAME_US);
     sim_log(s, "n%u cluster time is %lld ms behind", n->id,
             (long long)sim_true_ms(s) -
                 (long long)broker_cluster_time_ms(replica_broker(n->replica)));
@@ -128,7 +129,7 @@ event_cb(void *ctx, const char *event, const char *fields)
      * startup, n->replica is still NULL. */
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL) {
         s->counts.installs++;
-        s->may_have_late_time = true;
+        s->late_time_us = LATE_FRAME_US;
         checker_digest(s->checker, s, n);
     }
 }
@@ -200,7 +201,9 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->incarnation++;
     n->started_us = n->last_iteration_us = s->now_us;
     n->members_index = n->seen_applied = 0;
-    s->may_have_late_time |= s->now_us > 0;
+    n->seen_peers = 0;
+    if (s->now_us > 0)
+        s->late_time_us = LATE_FRAME_US;
     n->is_alive = true;
     n->is_dying = n->is_founding = n->is_poisoned = false;
     n->retried_seq = 0;
@@ -502,6 +505,7 @@ take_link(struct sim *s, struct sim_node *n, uint64_t number)
 {
     uint64_t peer = number & 0xffffffff;
     n->sees[peer] = (number >> 32 & 1) != 0;
+    n->seen_peers |= (uint32_t)n->sees[peer] << peer;
     if (n->sees[peer])
         replica_peer_up(n->replica, peer, sim_node_now_ms(s));
     else

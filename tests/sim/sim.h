@@ -272,6 +272,7 @@ struct sim_node {
     uint64_t link_reported_us[SIM_NODES_MAX + 1];
     /* For each peer, true if the node believes that the link is up. */
     bool sees[SIM_NODES_MAX + 1];
+    uint32_t seen_peers; /* Has the bit 1 << id for each peer that this process has ever seen. */
     uint64_t iterations;
     uint64_t last_iteration_us;
     /* The remaining fields describe the node's gateway, which forwards client requests
@@ -352,9 +353,10 @@ struct sim {
      * acceptable to have no leader. */
     uint64_t served_us;
     uint64_t fault_us;      /* When the last fault was injected or the last node died. */
-    uint64_t outage_end_us; /* When the last fault of PARKED_MAX_MS or more ends, or 0. */
-    /* True if a node has restarted or installed a snapshot, or a new leader's time was behind. */
-    bool may_have_late_time;
+    uint64_t outage_end_us; /* When a leader continues after PARKED_MAX_MS or more, or 0. */
+    /* How far late clock frames may have set a leader's time back. It is LATE_FRAME_US once a node has
+     * restarted or installed a snapshot. */
+    uint64_t late_time_us;
     bool is_busy; /* If set, clients publish at a high rate. */
     bool is_lazy; /* If set, publishers rarely use durability 2. */
     /* If set, connections have small write queues, so deliveries often wait in the

@@ -392,12 +392,10 @@ static void
 check_delay(struct sim *s, const struct broker *b, const struct known *m, const struct delivery *d)
 {
     uint64_t delay_us = 1000000ull * m->fields.delay_secs;
-    uint64_t slack_us = 20000 + sim_clock_gain_us(s);
+    uint64_t slack_us = 20000 + sim_clock_gain_us(s) + s->late_time_us;
     if (d->fields.received_ms + delay_us / 1000 > broker_cluster_time_ms(b))
         sim_violation(s, "not-early: m%llu has a delay of %u s", (unsigned long long)m->key,
                       m->fields.delay_secs);
-    if (s->may_have_late_time)
-        slack_us += LATE_FRAME_US;
     if (s->now_us + slack_us < m->sent_us + delay_us)
         sim_violation(s, "not-early: m%llu has a delay of %u s and was published %llu us ago",
                       (unsigned long long)m->key, m->fields.delay_secs,

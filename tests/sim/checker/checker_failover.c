@@ -133,9 +133,21 @@ record_gateway_lost(struct sim *s, const struct sim_node *leader, struct sim_nod
     }
 }
 
+/* A new leader does not wait for a node to which it has had no link since its own start. */
+static void
+record_unknown_gateways(struct sim *s, const struct sim_node *leader)
+{
+    for (uint64_t i = 0; i < s->conn_count; i++) {
+        struct sim_conn *c = s->conns[i];
+        c->was_dropped |= c->node != leader->id && (leader->seen_peers & 1u << c->node) == 0;
+    }
+}
+
 void
 failover_on_event(struct sim *s, struct sim_node *n, const char *event, const char *fields)
 {
+    if (strcmp(event, "leader.serving") == 0)
+        record_unknown_gateways(s, n);
     if (strcmp(event, "gateway.lost") == 0)
         record_gateway_lost(s, n, &s->nodes[strtoul(fields + strlen("peer="), NULL, 10)]);
     if (strcmp(event, "clients.closed") == 0 && strstr(fields, "dropped this node's gateway"))

@@ -11,7 +11,8 @@
  *   live-replies   A request to such a node gets its reply within BOUND_US, plus the wait of a long
  *                  poll. The node may instead close the connection, but only for the reasons that
  *                  checker_failover.c allows. A new leader has SEARCH_US to repeat or fail the
- *                  requests that search the backlog. A search of a throttled disk does not count.
+ *                  requests that search the backlog. A search of a throttled disk does not count
+ *                  if the disk is too fast for a leadership transfer, or once that has begun.
  *   live-repair    A request waits for a repair until its deadline, and at least GRACE_MS. If the
  *                  majority can rebuild the segment, the request may then fail only if a fault had
  *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
@@ -75,8 +76,8 @@ find_majorities(const struct sim *s, bool *ret_is_complete)
     uint32_t crashed = 0;
     uint32_t found = 0;
     *ret_is_complete = false;
-    if (sim_fault_rate(s, FAULT_LOSS) > 0 || sim_fault_rate(s, FAULT_SLOW) > 5 ||
-        !sim_operator_is_idle(s))
+    if (sim_fault_rate(s, FAULT_LOSS) > 0 || sim_fault_rate(s, FAULT_SHUFFLE) > 0 ||
+        sim_fault_rate(s, FAULT_SLOW) > 5 || !sim_operator_is_idle(s))
         return 0;
     for (uint32_t i = 1; i <= s->node_count; i++) {
         const struct sim_node *n = &s->nodes[i];
@@ -162,7 +163,8 @@ check_replies(struct sim *s, const struct sim_client *client)
     if (c == NULL || !sim_conn_is_open(c) || c->answers >= c->timed_request)
         return;
     const struct sim_node *leader = searching_leader(s, client);
-    if (leader != NULL && s->now_us < leader->disk->throttled_until_us)
+    if (leader != NULL && s->now_us < leader->disk->throttled_until_us &&
+        (leader->disk->throttled_ms < IO_WATCH_READ_MS || replica_is_transferring(leader->replica)))
         c->timed_us = s->now_us;
     if (leader != NULL && s->now_us < s->epochs[leader->epoch].began_us + SEARCH_US)
         return;
@@ -248,7 +250,7 @@ sim_check_liveness(struct sim *s)
     bool is_complete;
     uint32_t healthy = find_majorities(s, &is_complete);
     check_availability(s, healthy != 0 || is_complete);
-    if (sim_leader(s) == NULL)
+    if (sim_leader(s) == NULL || s->now_us < sim_leader(s)->disk->frozen_until_us)
         sim_postpone_shortages(s, INTERVAL_US);
     if (!is_complete)
         segments_note_degraded(s, repair_sources(s, healthy));

@@ -52,7 +52,10 @@ retry(struct sim *s, struct sim_client *c, uint64_t seq)
 bool
 producer_may_be_new(struct sim *s, const struct sim_client *c)
 {
-    return c->producer.is_used && (uuid_is_zero(&c->producer.id) || may_have_expired(s));
+    /* A login evicts an idle producer if there is no memory for another. */
+    bool may_be_evicted = s->producers_short_us != 0;
+    return c->producer.is_used &&
+           (uuid_is_zero(&c->producer.id) || may_have_expired(s) || may_be_evicted);
 }
 
 void

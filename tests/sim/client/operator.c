@@ -168,6 +168,7 @@ clear_away(struct sim *s)
         n->is_crashed = n->is_empty = n->is_joining = n->is_failing = false;
         sim_log(s, "n%u is deleted", n->id);
         sim_disk_wipe(n->disk, true);
+        segments_forget(s, n);
         sim_archive_wipe(n);
         oracle_forget(s->oracle, n);
     }
