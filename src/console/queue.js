@@ -110,6 +110,7 @@ function summary(queue) {
       queue.segments > 0 && figure("Segments", amount(queue.segments)),
       Object.entries(REMOVALS).map(([key, label]) => queue.ledger[key] > 0 && figure(label, amount(queue.ledger[key]))),
     ),
+    h("p.intro", queue.on_failure),
   ];
 }
 

@@ -4,6 +4,7 @@ src_diagnostics_libdiagnostics_a_SOURCES = \
 	src/diagnostics/browse.c src/diagnostics/browse.h \
 	src/diagnostics/cache.c src/diagnostics/cache.h \
 	src/diagnostics/consumers.c src/diagnostics/consumers.h \
+	src/diagnostics/dead_route.c src/diagnostics/dead_route.h \
 	src/diagnostics/declared.c src/diagnostics/declared.h \
 	src/diagnostics/depths.c src/diagnostics/depths.h \
 	src/diagnostics/forecast.c src/diagnostics/forecast.h \

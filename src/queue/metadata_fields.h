@@ -43,6 +43,8 @@
 /* A topic that an AMQP link has created on first use has this attribute. Only such a topic is
  * deleted after delete-unused-secs. */
 #define METADATA_AUTO_CREATED     "autoCreated"
+/* Marks a queue whose creator expects it to delete rejected messages. See queue_dead_route(). */
+#define METADATA_DROPS_REJECTED   "dropsRejected"
 /* A queue whose dead-letter-queue has a grantor (broker/tenant/grants.h) has one of these two
  * attributes, with the grantor as its value. Only the broker sets them, and it may exceed
  * METADATA_BYTES by METADATA_GRANT_BYTES to do so. */

@@ -104,7 +104,7 @@ struct requeue {
     bool is_unseen;
     bool is_retry;       /* If set, the failed delivery counts towards max-failures. */
     bool is_node_loss;   /* If set, the delivery does not count towards max-deliveries. */
-    bool never_discards; /* If set, a message is dead-lettered even if on-reject is discard. */
+    bool never_discards; /* If set, METADATA_DROPS_REJECTED does not apply. */
     enum blame blame;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */

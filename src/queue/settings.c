@@ -117,15 +117,15 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The maximum number of deliveries of a message, in any protocol. 0 means no "
         "limit."},
     [SETTING_ON_EXHAUSTED] = {"on-exhausted", 1, SETTING_GROUP_DEAD_LETTERS, false,
-        OF_QUEUES, IN_ALL, GUARD_MANAGE,
-        POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
-        "Whether a message that has used up its deliveries or retries is "
-        "dead-lettered or discarded."},
+        OF_QUEUES, IN_ALL,
+        GUARD_MANAGE, POLICY_DEAD_LETTER, POLICY_AUTO, POLICY_AUTO, POLICY_AUTO,
+        "Whether a message that has used up its deliveries is dead-lettered or discarded. auto "
+        "discards it only in a declared queue without a dead-letter queue or exchange."},
     [SETTING_ON_REJECT] = {"on-reject", 1, SETTING_GROUP_DEAD_LETTERS, false,
-        OF_QUEUES, IN_WEBSOCKETS | IN(AMQP_RESTRICTED) | IN(AMQP091), GUARD_MANAGE,
-        POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
-        "Whether a message that a consumer rejects is dead-lettered or discarded. "
-        "AMQP 1.0 consumers on a plain address always dead-letter it."},
+        OF_QUEUES, IN_SESSIONS,
+        GUARD_MANAGE, POLICY_DEAD_LETTER, POLICY_AUTO, POLICY_AUTO, POLICY_AUTO,
+        "Whether a rejected message is dead-lettered or discarded. auto discards it only if the "
+        "queue has no dead-letter queue or exchange, and was declared or created as queues/NAME."},
     [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_TARGET, 0, QUEUE_NUMBER_LIMIT, 0, 0,
@@ -393,8 +393,8 @@ setting_find(struct slice name)
 #define WORDS_MAX 5
 static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_LOG_LEVEL] = {"error", "warn", "info", "debug"},
-    [SETTING_ON_EXHAUSTED] = {"dead", "discard"},
-    [SETTING_ON_REJECT] = {"dead", "discard"},
+    [SETTING_ON_EXHAUSTED] = {"dead", "discard", "auto"},
+    [SETTING_ON_REJECT] = {"dead", "discard", "auto"},
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair", "auto"},
     [SETTING_DISPATCH] = {"first-available", "round-robin", "auto", "single-active"},

@@ -140,6 +140,7 @@ enum exhaust_on {
 enum dead_letter_policy {
     POLICY_DEAD_LETTER,
     POLICY_DISCARD,
+    POLICY_AUTO, /* Nobody has chosen. See queue_dead_route(). */
 };
 
 /* The effect of message keys on delivery (queue/message/keys.h). */

@@ -194,8 +194,6 @@ set_if_given(struct api_request *r, enum setting_id id, const struct argument *a
 static void
 put_settings(struct api_request *r, const struct argument *a)
 {
-    uint64_t policy =
-        a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT ? POLICY_DEAD_LETTER : POLICY_DISCARD;
     bool has_limit = a[DELIVERY_LIMIT].type != ARGUMENT_ABSENT && a[DELIVERY_LIMIT].number >= 0;
     set_if_given(r, SETTING_MESSAGE_TTL_MS, &a[MESSAGE_TTL]);
     set_if_given(r, SETTING_MAX_LENGTH, &a[MAX_LENGTH]);
@@ -212,8 +210,11 @@ put_settings(struct api_request *r, const struct argument *a)
     declaration_set(r, SETTING_EXHAUST_ON, EXHAUST_ON_FAILURE);
     declaration_set(r, SETTING_MAX_FAILURES, 0);
     declaration_set(r, SETTING_RETRY_DELAY_SECS, 0);
-    declaration_set(r, SETTING_ON_REJECT, policy);
-    declaration_set(r, SETTING_ON_EXHAUSTED, policy);
+    /* The client's exchange takes precedence over a `discard` in the node's defaults. */
+    if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT) {
+        declaration_set(r, SETTING_ON_REJECT, POLICY_AUTO);
+        declaration_set(r, SETTING_ON_EXHAUSTED, POLICY_AUTO);
+    }
     if (a[SINGLE_ACTIVE].number != 0)
         declaration_set(r, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
 }

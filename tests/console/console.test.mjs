@@ -353,7 +353,7 @@ describe("the console", () => {
     await tab.visit("queue/reminders", /Disconnected, expires in \d+ min/);
     await tab.click("Delayed 1");
     await tab.click(/^Show all/);
-    await tab.click("Change on-reject, now dead");
+    await tab.click("Change on-reject, now auto");
     await tab.dialog.getByRole("combobox").selectOption("discard");
     await tab.answer("Save");
     assert.equal(queue.show().settings["on-reject"], "discard");

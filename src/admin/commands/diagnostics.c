@@ -21,6 +21,7 @@
 #include "broker/tenant/name_walk.h"
 #include "broker/work.h"
 #include "diagnostics/browse.h"
+#include "diagnostics/dead_route.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
 #include "node/certificates.h"
@@ -375,6 +376,7 @@ handle_queue_inspect(struct command *command)
     struct report r = begin(command);
     put_source(&r);
     report_queue(&r, q);
+    dead_route_report(&r.w, NULL, q);
     command_put_metadata(&r.w, q);
     rank_tasks(&tasks, q, 0);
     put_tasks(command, &r.w, &tasks);

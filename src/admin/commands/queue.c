@@ -8,6 +8,7 @@
 #include "admin/commands/topic.h"
 #include "admin/page.h"
 #include "broker/delivery/dead_letters.h"
+#include "diagnostics/dead_route.h"
 #include "diagnostics/declared.h"
 #include "diagnostics/report.h"
 #include "queue/fence.h"
@@ -215,10 +216,12 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
                      queue_forwards(q) ? "the dead-letter exchange" : "dead-letter-queue");
     if (q->fence.phase != FENCE_NONE)
         bytes_printf(&command->text, "\n%s %s", q->name, command_fence_text(q));
-    if (kind == KIND_TOPIC)
+    if (kind == KIND_TOPIC) {
         command_show_topic(command, &w, q);
-    else
+    } else {
         describe_counts(command, q);
+        dead_route_report(&w, &command->text, q);
+    }
     if (queue_is_topic_controlled(q) || q->subscription_count > 0)
         command_show_subscriptions(command, &w, q, only);
     report_ledger(&w, q);

@@ -22,6 +22,7 @@
 #include "broker/tenant/client_share.h"
 #include "broker/tenant/quota.h"
 #include "broker/topic/topics.h"
+#include "queue/metadata.h"
 #include "queue/name_defaults.h"
 
 #include <string.h>
@@ -51,10 +52,8 @@ inherit_limit(uint64_t *settings, const struct queue *topic, enum setting_id id)
 
 /* Changes the node's defaults into the settings of a queue or topic that a link creates. */
 static void
-adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
+adjust_settings(struct slice name, uint64_t *settings)
 {
-    if (!(options & LINK_STANDARD_OUTCOMES))
-        settings[SETTING_ON_REJECT] = POLICY_DISCARD;
     set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
     if (name_is_topic(name)) {
         settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
@@ -83,29 +82,32 @@ create(struct broker *b,
        const struct queue *topic,
        struct slice map)
 {
-    struct queue_spec spec = {
-        .name = name, .tier = TIER_STANDARD, .metadata = map, .may_be_reserved = true};
+    struct queue_spec spec = {.name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
+    struct metadata_entry mark = {METADATA_ATTRIBUTE, .value = slice_from_text("true")};
+    struct bytes marked = {0};
+    bytes_put_slice(&marked, map);
+    if (name_is_topic(name) ? map.size == 0 : !(options & LINK_STANDARD_OUTCOMES)) {
+        mark.name =
+            slice_from_text(name_is_topic(name) ? METADATA_AUTO_CREATED : METADATA_DROPS_REJECTED);
+        metadata_edit(&marked, &mark, false);
+    }
+    spec.metadata = slice_of(marked.data, marked.size);
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     name_defaults_apply(name, spec.settings);
-    adjust_settings(name, options, spec.settings);
+    adjust_settings(name, spec.settings);
     if (topic != NULL) {
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES);
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES_MEMORY);
     }
-    return operate_create(b, &spec);
+    unsigned code = operate_create(b, &spec);
+    bytes_fini(&marked);
+    return code;
 }
 
 unsigned
 link_create(struct broker *b, struct slice name, uint16_t options, const struct queue *topic)
 {
-    struct bytes map = {0};
-    if (name_is_topic(name))
-        metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
-                                                    slice_from_text(METADATA_AUTO_CREATED),
-                                                    slice_from_text("AMQP")});
-    unsigned code = create(b, name, options, topic, slice_of(map.data, map.size));
-    bytes_fini(&map);
-    return code;
+    return create(b, name, options, topic, slice_of(NULL, 0));
 }
 
 unsigned

@@ -54,7 +54,7 @@ struct consumer_policy {
     /* A message that was never sent keeps its position when the session ends. */
     bool unseen_keeps_position;
 
-    /* A rejected message is dead-lettered even if on-reject is discard. */
+    /* METADATA_DROPS_REJECTED does not apply to the consumer's rejections. */
     bool reject_never_discards;
     /* The consumer may reject a message of durability 0, which deletes it. */
     bool may_reject_volatile;

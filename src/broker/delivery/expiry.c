@@ -18,6 +18,7 @@
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
+#include "queue/message/requeue.h"
 #include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -208,7 +209,8 @@ void
 expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     if (m->state == MESSAGE_WAITING && m->fields.durability > 0 &&
-        message_ttl_end_ms(m) <= b->clock.time_ms && queue_forwards(lq->queue)) {
+        message_ttl_end_ms(m) <= b->clock.time_ms &&
+        queue_dead_route(lq->queue, DEAD_EXPIRED).form != DEAD_IS_DELETED) {
         dead_letter(b, lq, m, MOVE_EXPIRED, DEAD_EXPIRED);
         return;
     }
@@ -223,7 +225,7 @@ expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 void
 expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    if (queue_forwards(lq->queue)) {
+    if (queue_dead_route(lq->queue, DEAD_MAX_LENGTH).form != DEAD_IS_DELETED) {
         dead_letter(b, lq, m, MOVE_MAX_LENGTH, DEAD_MAX_LENGTH);
         return;
     }

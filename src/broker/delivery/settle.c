@@ -93,16 +93,13 @@ type_of(const struct message *m, bool is_ack)
     return m->state == MESSAGE_WAITING ? RECORD_DELETE : RECORD_ACK;
 }
 
-/* Returns true if the rejected message m must be dead-lettered although its queue has
- * on-reject set to discard. A queue that was created through the AMQP address
- * queues/NAME has that setting. A consumer on a plain address still
- * expects a rejected message to be dead-lettered. In a declared queue, discarding is deliberate. */
+/* Returns true if m's consumer expects a dead letter, although the queue's creator did not. */
 static bool
 overrides_discard(const struct message *m)
 {
-    return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD && m->state == MESSAGE_UNACKED &&
+    return m->queue->settings[SETTING_ON_REJECT] == POLICY_AUTO && m->state == MESSAGE_UNACKED &&
            consumer_of(m->consumer)->policy->reject_never_discards &&
-           !metadata_has(metadata_slice(m->queue->metadata), METADATA_HOST);
+           metadata_has(metadata_slice(m->queue->metadata), METADATA_DROPS_REJECTED);
 }
 
 static inline uint64_t

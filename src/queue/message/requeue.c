@@ -4,9 +4,7 @@
  *        │
  *        │ reached max-deliveries or max-failures, or was rejected
  *        ▼
- *     failed ──► removed (on-exhausted, on-reject, or durability 0)
- *            ──► waiting in the dead-letter-queue, if that queue exists and is not full
- *            ──► a dead letter in its own queue
+ *     failed ──► where queue_dead_route() says, or removed if its durability is 0
  *
  * If the queue's exhaust-on is `delivery`, a leased message waits again even at max-deliveries. It
  * fails when the leader next selects it for a delivery (broker/delivery/expiry.h).
@@ -28,6 +26,7 @@
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
+#include "queue/metadata_fields.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/state.h"
@@ -35,17 +34,36 @@
 
 #include <assert.h>
 
+struct dead_route
+queue_dead_route(const struct queue *q, enum dead_reason reason)
+{
+    bool is_trimmed = reason == DEAD_EXPIRED || reason == DEAD_MAX_LENGTH;
+    uint64_t policy = reason == DEAD_NACK       ? q->settings[SETTING_ON_REJECT]
+                      : reason == DEAD_ATTEMPTS ? q->settings[SETTING_ON_EXHAUSTED]
+                                                : POLICY_DEAD_LETTER;
+    if (policy == POLICY_DISCARD || reason == DEAD_DAMAGED)
+        return (struct dead_route){policy == POLICY_DISCARD ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
+    struct queue *to = queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(q->state, q);
+    if (to != NULL && !is_trimmed)
+        return (struct dead_route){queue_owns_dlq(q) ? DEAD_TO_OWN_QUEUE : DEAD_TO_QUEUE, to};
+    if (reason != DEAD_MOVED && queue_forwards(q))
+        return (struct dead_route){DEAD_TO_EXCHANGE, NULL};
+    struct slice map = metadata_slice(q->metadata);
+    bool is_deleted = policy == POLICY_AUTO && q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 &&
+                      (metadata_has(map, METADATA_HOST) ||
+                       (reason == DEAD_NACK && metadata_has(map, METADATA_DROPS_REJECTED)));
+    return (struct dead_route){is_deleted || is_trimmed ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
+}
+
 bool
 message_lacks_dead_space(const struct message *m)
 {
-    const struct queue *q = m->queue;
-    if (q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || queue_owns_dlq(q) ||
-        q->settings[SETTING_ON_EXHAUSTED] == POLICY_DISCARD || m->fields.durability == 0)
+    if (m->queue->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || m->fields.durability == 0)
         return false;
-    const struct queue *to =
-        queue_dead_target(CONTAINER_OF(q->accounts, struct state, accounts), q);
+    const struct dead_route route = queue_dead_route(m->queue, DEAD_ATTEMPTS);
     /* The history can still grow before message_dead_letter() checks the actual cost. */
-    return to != NULL && queue_is_full_for(to, message_max_cost_bytes(m->body->size, true));
+    return route.form == DEAD_TO_QUEUE &&
+           queue_is_full_for(route.queue, message_max_cost_bytes(m->body->size, true));
 }
 
 /* Returns true if the delivery that has just failed was the message's last attempt, and the message
@@ -272,10 +290,9 @@ message_dead_letter(struct state *s,
                     struct requeue *how)
 {
     const struct queue *q = m->queue;
-    struct queue *to = queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(s, q);
-    enum setting_id policy = reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
-    bool is_discarded = (reason == DEAD_NACK || reason == DEAD_ATTEMPTS) && !how->never_discards &&
-                        q->settings[policy] == POLICY_DISCARD;
+    const struct dead_route route = queue_dead_route(q, reason);
+    struct queue *to = route.queue;
+    bool is_discarded = route.form == DEAD_IS_DELETED && !how->never_discards;
     /* The dead-letter queue can already have a message with this id, but only if it is
      * a topic message. If that copy came from this queue, this message is a
      * replay that has failed again, and it is removed. If the copy came from another
@@ -287,7 +304,7 @@ message_dead_letter(struct state *s,
         return;
     }
     /* Delays and retries are built from forwarding, so it causes no notification. */
-    if (reason == DEAD_MOVED || reason == DEAD_DAMAGED || !queue_forwards(q))
+    if (route.form != DEAD_TO_EXCHANGE)
         events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, m, reason);
@@ -295,9 +312,8 @@ message_dead_letter(struct state *s,
      * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its
      * dead letters always move, because its subscriptions stop adding messages while its
      * dead-letter queue is full (broker/topic/backfill.c). */
-    if (to != NULL && !queue_owns_dlq(q) && queue_is_full_for(to, message_cost_bytes(m)))
-        to = NULL;
-    if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
+    if (to == NULL || copy != NULL ||
+        (route.form == DEAD_TO_QUEUE && queue_is_full_for(to, message_cost_bytes(m)))) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }

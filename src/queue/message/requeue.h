@@ -1,8 +1,29 @@
-/* Declares the rule of requeue.c that the leader also needs. Its operations are in queue/ops.h. */
+/* Declares the rules of requeue.c that the leader also needs. Its operations are in queue/ops.h. */
 #ifndef HF_QUEUE_REQUEUE_H
 #define HF_QUEUE_REQUEUE_H
 
 #include "queue/model.h"
+
+struct dead_route {
+    enum dead_form {
+        DEAD_IS_DELETED,
+        DEAD_STAYS,        /* In the queue's own list of dead letters. */
+        DEAD_TO_OWN_QUEUE, /* To NAME.dlq of a dedicated queue. */
+        DEAD_TO_QUEUE,     /* To the dead-letter-queue, which other queues may share. */
+        DEAD_TO_EXCHANGE,  /* Through the queue's own list (broker/delivery/forward.h). */
+    } form;
+    struct queue *queue; /* The destination if it is a queue, and otherwise NULL. */
+};
+
+/* Returns where a durable message of q goes if it fails for this reason. The first rule applies:
+ *
+ * 1. on-reject or on-exhausted deletes it, if the value is `discard`.
+ * 2. It goes to the dead-letter queue or exchange. Only an exchange takes expired and dropped
+ *    messages, which are otherwise deleted.
+ * 3. If the value is `auto` and no destination was ever named, a declared queue deletes it. A queue
+ *    with METADATA_DROPS_REJECTED does so after a rejection.
+ * 4. It stays. */
+struct dead_route queue_dead_route(const struct queue *q, enum dead_reason reason);
 
 /* Returns true if m's queue has exhaust-on=delivery and its dead-letter queue is too full for m.
  * max-deliveries then does not apply to m, because SQS cannot see a queue's own dead letters. The

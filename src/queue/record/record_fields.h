@@ -155,7 +155,7 @@ enum move_cause {
     MOVE_REQUESTED, /* An administrator asked for it. */
     MOVE_DAMAGED,   /* The leader found the body corrupt. */
     MOVE_EXHAUSTED, /* See message_is_exhausted(). */
-    MOVE_REJECTED,  /* A consumer rejected it, and the queue's on-reject does not apply. */
+    MOVE_REJECTED,  /* A consumer rejected it, and METADATA_DROPS_REJECTED does not apply. */
     MOVE_EXPIRED,
     MOVE_MAX_LENGTH,
     MOVE_CAUSE_COUNT

@@ -327,6 +327,38 @@ test("a revocation that rejects publishes is reported with commands that end it"
   assert.equal((await ch.purgeQueue("kept")).messageCount, 2);
 });
 
+test("a dead-letter-queue takes effect in a declared queue, and queue show says so", async () => {
+  const ch = await channel("/");
+  const onFailure = (name) => ctl("queue", "show", name).on_failure;
+  await ch.assertQueue("work");
+  await ch.assertQueue("failed");
+  assert.match(onFailure("work"), /a rejection, a message is deleted\.$/);
+  ok("queue", "set", "work", "dead-letter-queue=failed", "max-deliveries=2");
+  await ch.assertQueue("work");
+  assert.deepEqual(exported().queues.work.settings, { "max-deliveries": 2, "dead-letter-queue": "failed" });
+  apply(exported());
+  assert.match(
+    ok("queue", "show", "work"),
+    /^After 2 deliveries, or a rejection, a message goes to the queue failed\.$/m,
+  );
+  for (const body of ["rejected", "exhausted"]) await publish(ch, "", "work", body);
+  for (const requeue of [false, true, true]) ch.reject(await until(() => ch.get("work")), requeue);
+  await until(async () => (await ch.checkQueue("failed")).messageCount === 2);
+  ok("queue", "set", "work", "on-reject=discard");
+  assert.equal(
+    onFailure("work"),
+    "After 2 deliveries, a message goes to the queue failed. After a rejection, it is deleted.",
+  );
+
+  const { both } = declared("both", { arguments: { "x-dead-letter-exchange": "x" } });
+  refused(
+    { queues: { both: { ...both, settings: { "dead-letter-queue": "failed" } } } },
+    /cannot have a dead-letter-queue/,
+  );
+  apply({ queues: { both } });
+  assert.match(onFailure("both"), /a rejection, a message goes to the exchange x\. An expired or dropped message goes/);
+});
+
 for (const [command, hint] of [
   ["msg move --queue dead", /failed: 0 of 1 .*forwarded by a dead-letter exchange.*--queue dead --to QUEUE/],
   ["dlq redrive w --all", /finished: 0 of 0 .*dead-letter exchange.*--to w'.*other sources/],

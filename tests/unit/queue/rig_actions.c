@@ -224,7 +224,7 @@ act_settings(struct rig *rig, const struct queue *q)
         enum setting_id id;
         uint64_t below;
     } settings[] = {{SETTING_MAX_DELIVERIES, 4},   {SETTING_MAX_FAILURES, 3},
-                    {SETTING_ON_EXHAUSTED, 2},     {SETTING_ON_REJECT, 2},
+                    {SETTING_ON_EXHAUSTED, 3},     {SETTING_ON_REJECT, 3},
                     {SETTING_RETRY_DELAY_SECS, 3}, {SETTING_DEAD_LETTER_QUEUE, 0},
                     {SETTING_KEY_LIMIT, 3},        {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
     /* The key mode can change only while the queue is empty. */

@@ -13,6 +13,7 @@
 #include "broker/topic/topics.h"
 #include "diagnostics/declared.h"
 #include "node/parts.h"
+#include "queue/forward_fields.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -351,6 +352,13 @@ plan_settings(struct item *item, struct queue_plan *plan)
     memcpy(wanted, defaults, sizeof defaults);
     if (!read_settings(item, plan))
         return false;
+    if (wanted[SETTING_DEAD_LETTER_QUEUE] != 0 &&
+        (q != NULL ? queue_forwards(q)
+                   : forward_target_get(plan->spec.metadata, &(struct forward_target){0}))) {
+        (void)item_at(item, "settings", setting_info(SETTING_DEAD_LETTER_QUEUE)->name);
+        return item_fail(item, EXIT_REFUSED,
+                         "a queue with a dead-letter exchange cannot have a dead-letter-queue");
+    }
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         char from[COMMAND_SETTING_BYTES], to[COMMAND_SETTING_BYTES];
         uint64_t old = q != NULL ? value_of(item->state, q, id) : defaults[id];

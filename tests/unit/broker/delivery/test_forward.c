@@ -12,6 +12,7 @@
 #include "broker/topic/topics.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/content.h"
+#include "queue/message/requeue.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/routed_requests.h"
@@ -658,15 +659,64 @@ START_TEST(a_queue_with_an_ack_is_no_delay_queue)
 }
 END_TEST
 
-START_TEST(a_declared_queue_without_an_exchange_deletes_what_any_consumer_rejects)
+static void
+set_in(const char *name, enum setting_id id, uint64_t value)
 {
-    struct api_request *r = routed_queue("work", NULL, NULL);
+    const struct record_settings_set set = {.count = 1, .items = {{id, value}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(name), &set, &batch), ST_OK);
+}
+
+/* clang-format off */
+static const struct {
+    enum { BY_OPERATOR, BY_DECLARATION, BY_RESTRICTED_LINK } creator;
+    enum dead_letter_policy on_reject;
+    bool has_target;
+    enum dead_form form;  /* For most consumers. */
+    unsigned kept, moved; /* For a consumer on a plain address. */
+} ROUTES[] = {
+    {BY_OPERATOR,        POLICY_AUTO,        false, DEAD_STAYS,      1, 0},
+    {BY_OPERATOR,        POLICY_DISCARD,     true,  DEAD_IS_DELETED, 0, 0},
+    {BY_DECLARATION,     POLICY_AUTO,        false, DEAD_IS_DELETED, 0, 0},
+    {BY_DECLARATION,     POLICY_AUTO,        true,  DEAD_TO_QUEUE,   0, 1},
+    {BY_DECLARATION,     POLICY_DEAD_LETTER, false, DEAD_STAYS,      1, 0},
+    {BY_RESTRICTED_LINK, POLICY_AUTO,        false, DEAD_IS_DELETED, 1, 0},
+    {BY_RESTRICTED_LINK, POLICY_AUTO,        true,  DEAD_TO_QUEUE,   0, 1},
+    {BY_RESTRICTED_LINK, POLICY_DISCARD,     false, DEAD_IS_DELETED, 0, 0},
+};
+/* clang-format on */
+
+START_TEST(a_setting_wins_over_the_convention_of_the_queues_creator)
+{
     begin(0, 0, KEY_MODE_NONE);
-    declaration_set(r, SETTING_ON_REJECT, POLICY_DISCARD);
-    declare(r);
+    if (ROUTES[_i].creator == BY_OPERATOR)
+        create_queue(&w, "work");
+    else if (ROUTES[_i].creator == BY_DECLARATION)
+        declare(routed_queue("work", NULL, NULL));
+    else
+        ck_assert_uint_eq(link_create(w.b, slice_from_text("work"), 0, NULL), 0);
+    ck_assert_uint_eq(named("work")->settings[SETTING_ON_REJECT], POLICY_AUTO);
+    set_in("work", SETTING_ON_REJECT, ROUTES[_i].on_reject);
+    if (ROUTES[_i].has_target)
+        set_in("work", SETTING_DEAD_LETTER_QUEUE, demo()->number);
+    declare(routed_queue("work", NULL, NULL));
+    ck_assert_int_eq(queue_dead_route(named("work"), DEAD_NACK).form, ROUTES[_i].form);
     send_to("", "work", 1);
     settle_plain(OUTCOME_REJECT);
-    ck_assert_uint_eq(named("work")->counts.messages, 0);
+    ck_assert_uint_eq(named("work")->counts.messages, ROUTES[_i].kept);
+    ck_assert_uint_eq(demo()->counts.messages, ROUTES[_i].moved);
+}
+END_TEST
+
+START_TEST(a_declared_queue_keeps_its_dead_letters_if_its_dead_letter_queue_is_deleted)
+{
+    uint64_t batch;
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", NULL, NULL));
+    create_queue(&w, "failed");
+    set_in("work", SETTING_DEAD_LETTER_QUEUE, named("failed")->number);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("failed"), &batch), ST_OK);
+    ck_assert_int_eq(queue_dead_route(named("work"), DEAD_ATTEMPTS).form, DEAD_STAYS);
 }
 END_TEST
 
@@ -821,7 +871,9 @@ suite_forward(void)
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
     tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
-    tcase_add_test(c, a_declared_queue_without_an_exchange_deletes_what_any_consumer_rejects);
+    tcase_add_loop_test(c, a_setting_wins_over_the_convention_of_the_queues_creator, 0,
+                        sizeof ROUTES / sizeof ROUTES[0]);
+    tcase_add_test(c, a_declared_queue_keeps_its_dead_letters_if_its_dead_letter_queue_is_deleted);
     tcase_add_loop_test(c, a_ready_consumer_gets_a_burst_that_is_paged_out_before_its_dispatch, 0,
                         2);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);

@@ -4,6 +4,7 @@
 
 #include "protocol/amqp/internal.h"
 #include "queue/message/message_history.h"
+#include "queue/message/requeue.h"
 
 #include <string.h>
 
@@ -104,7 +105,7 @@ END_TEST
 
 START_TEST(rejected_message_is_dead_lettered_with_its_error)
 {
-    set(SETTING_ON_REJECT, _i == 0 ? POLICY_DEAD_LETTER : POLICY_DISCARD);
+    set(SETTING_ON_REJECT, _i == 0 ? POLICY_DEAD_LETTER : POLICY_AUTO);
     receive_first_of_two("'demo'");
     send_frames("DISPOSITION(yes 0 _ yes REJECTED(ERROR(#app:stock# 'no tea')))");
     EXPECT("");
@@ -239,7 +240,7 @@ START_TEST(queue_gets_the_name_of_a_topic_only_on_request)
     send_frames("ATTACH('u' 3 no _ _ _ TARGET('news' _ _ _ _ _ [e00801a3057175657565]) _ _ 0)");
     EXPECT("ATTACH(*); FLOW(*)");
     const struct queue *q = state_queue_by_name(rig.world.state, slice_from_text("news"));
-    ck_assert_uint_eq(q->settings[SETTING_ON_REJECT], POLICY_DEAD_LETTER);
+    ck_assert_int_eq(queue_dead_route(q, DEAD_NACK).form, DEAD_STAYS);
 }
 END_TEST
 

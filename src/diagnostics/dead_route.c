@@ -1,0 +1,89 @@
+/* Describes the results of queue_dead_route(). */
+#include "diagnostics/dead_route.h"
+
+#include "base/text/printable.h"
+#include "queue/forward_fields.h"
+#include "queue/message/requeue.h"
+#include "queue/state.h"
+
+#include <inttypes.h>
+
+static void
+put_exchange(struct bytes *out, const struct queue *q)
+{
+    struct forward_target t;
+    (void)forward_target_get(metadata_slice(q->metadata), &t);
+    if (t.exchange.size == 0 && !t.has_key) {
+        bytes_put_text(out, "goes to the queue that its routing key names");
+        return;
+    }
+    bytes_printf(out, "goes to the %s ", t.exchange.size > 0 ? "exchange" : "queue");
+    printable_put_inline(out, t.exchange.size > 0 ? t.exchange : t.key);
+}
+
+static void
+put_route(struct bytes *out, const struct queue *q, struct dead_route route)
+{
+    if (route.queue != NULL)
+        bytes_printf(out, "goes to the queue %s", route.queue->name);
+    else if (route.form == DEAD_TO_EXCHANGE)
+        put_exchange(out, q);
+    else
+        bytes_put_text(out, route.form == DEAD_STAYS ? "stays in this queue as a dead letter"
+                                                     : "is deleted");
+}
+
+/* Appends the start of a sentence about the delivery limit. Returns false if there is no limit. */
+static bool
+put_limit(struct bytes *out, const struct queue *q)
+{
+    uint64_t deliveries = q->settings[SETTING_MAX_DELIVERIES];
+    uint64_t failures = q->settings[SETTING_MAX_FAILURES];
+    if (queue_is_limit_suspended(q))
+        return false;
+    if (deliveries > 0)
+        bytes_printf(out, "After %" PRIu64 " %s, ", deliveries,
+                     deliveries == 1 ? "delivery" : "deliveries");
+    else if (failures > 0)
+        bytes_printf(out, "After %" PRIu64 " failures in WebSocket or plain AMQP 1.0 consumers, ",
+                     failures);
+    return deliveries + failures > 0;
+}
+
+static void
+describe(struct bytes *out, const struct queue *q)
+{
+    const struct dead_route exhausted = queue_dead_route(q, DEAD_ATTEMPTS);
+    const struct dead_route rejected = queue_dead_route(q, DEAD_NACK);
+    bool has_plain_exception = rejected.form == DEAD_IS_DELETED &&
+                               q->settings[SETTING_ON_REJECT] == POLICY_AUTO &&
+                               metadata_has(metadata_slice(q->metadata), METADATA_DROPS_REJECTED);
+    if (!put_limit(out, q)) {
+        bytes_put_text(out, "There is no delivery limit. After a rejection, a message ");
+    } else if (exhausted.form == rejected.form && !has_plain_exception) {
+        bytes_put_text(out, "or a rejection, a message ");
+    } else {
+        bytes_put_text(out, "a message ");
+        put_route(out, q, exhausted);
+        bytes_put_text(out, ". After a rejection, it ");
+    }
+    put_route(out, q, rejected);
+    bytes_put_text(out, has_plain_exception ? ", unless the consumer uses a plain AMQP 1.0 address."
+                                            : ".");
+    if (queue_dead_route(q, DEAD_EXPIRED).form == DEAD_TO_EXCHANGE) {
+        bytes_put_text(out, " An expired or dropped message ");
+        put_exchange(out, q);
+        bytes_put_u8(out, '.');
+    }
+}
+
+void
+dead_route_report(struct json_writer *w, struct bytes *text, const struct queue *q)
+{
+    struct bytes sentence = {0};
+    describe(&sentence, q);
+    json_put_text(w, "on_failure", slice_of(sentence.data, sentence.size));
+    if (text != NULL)
+        bytes_printf(text, "\n%.*s", (int)sentence.size, (const char *)sentence.data);
+    bytes_fini(&sentence);
+}
