@@ -42,7 +42,6 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/timer.h"
 #include "broker/topic/route.h"
-#include "broker/topic/subscription_budget.h"
 #include "queue/message/outcomes.h"
 #include "queue/topic/subscription.h"
 #include "queue/undo.h"
@@ -64,8 +63,6 @@ broker_new(struct state *state, const struct broker_options *options)
     b->has_ipv4 = options->has_ipv4;
     memory_init(&b->memory, options->messages_bytes);
     outcomes_set_budget(state, options->messages_bytes);
-    b->subscription_budget_bytes =
-        subscription_budget_total(options->resident_bytes, b->memory.budget_bytes);
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
     settings_defaults(TIER_STANDARD, 0, b->queue_settings);
     batches_init(&b->batches);

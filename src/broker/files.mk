@@ -117,5 +117,4 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/topic/overflow.c src/broker/topic/overflow.h \
 	src/broker/topic/rewind.c src/broker/topic/rewind.h \
 	src/broker/topic/route.c src/broker/topic/route.h \
-	src/broker/topic/subscription_budget.c src/broker/topic/subscription_budget.h \
 	src/broker/topic/topics.c src/broker/topic/topics.h

@@ -401,9 +401,6 @@ struct broker {
     /* True if the disks have no space for the log to grow (broker_set_disk_space()). */
     bool is_full;
     struct memory_admission memory;
-    /* The memory budget of all subscriptions together (broker/topic/subscription_budget.h), or 0
-     * if they have none. */
-    uint64_t subscription_budget_bytes;
     uint64_t queue_settings[SETTING_COUNT];
     uint64_t links;
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They

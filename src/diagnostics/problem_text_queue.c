@@ -440,16 +440,7 @@ static void
 behind(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "%s behind its topic.", phrase_counted(of->queue->lag, "message").text);
-    if (of->queue->is_budget_held_by_others) {
-        bytes_put_text(&s->cause,
-                       "The queue cannot look past its delayed or blocked messages, "
-                       "because other dedicated queues hold the memory that they share.");
-        advise(s, of,
-               "An operator can find them with 'holdfastctl subscription list', and drain or "
-               "purge them, or raise resident-bytes.");
-    } else {
-        explain_contents(s, of);
-    }
+    explain_contents(s, of);
     bytes_put_text(&s->cause, " The subscription misses messages if they expire from "
                               "the archive before it has caught up.");
 }

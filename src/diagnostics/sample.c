@@ -7,7 +7,6 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/forward.h"
 #include "broker/memory.h"
-#include "broker/topic/subscription_budget.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
 #include "queue/jobs/schedule.h"
@@ -54,11 +53,7 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
     f->unreadable_segments = paging.unreadable_segments;
     f->unreadable_messages = paging.unreadable_messages;
     f->is_look_ahead_full = paging.is_at_look_ahead_limit;
-    /* resident_percent warns of rejected publishes, so it does not apply to a
-     * subscription. A subscription without free memory falls behind its topic
-     * instead. */
-    if (!queue_has_archive_backlog(q))
-        f->resident_percent = 100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q);
+    f->resident_percent = 100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q);
     f->disk_bytes = q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
 }
 
@@ -82,23 +77,18 @@ read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
 }
 
 static void
-read_subscriptions(struct queue_sample *f,
-                   const struct state *s,
-                   const struct broker *b,
-                   const struct queue *q)
+read_subscriptions(struct queue_sample *f, const struct state *s, const struct queue *q)
 {
     const struct subscription *sub = q->subscription_count > 0 || topic_is_exchange(q)
                                          ? subscription_first_of(s, slice_from_text(q->name))
                                          : NULL;
-    f->is_paused = f->has_suspended_binding = f->is_budget_held_by_others = false;
+    f->is_paused = f->has_suspended_binding = false;
     f->lag = f->missed = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {
         if (sub->fields.position.is_suspended)
             f->has_suspended_binding = true;
         else if (sub->fields.position.is_paused)
             f->is_paused = true;
-        else if (sub->fields.position.is_behind && sub->queue != NULL)
-            f->is_budget_held_by_others |= subscription_budget_is_held_by_others(b, sub);
         f->lag += subscription_lag(sub);
         f->missed += sub->fields.position.missed;
     }
@@ -148,7 +138,7 @@ sample_read_queue(struct queue_sample *f,
     read_tasks(f, q, now_ms);
     read_move_and_import(f, q);
     read_backlog(f, b, q);
-    read_subscriptions(f, s, b, q);
+    read_subscriptions(f, s, q);
 }
 
 uint64_t

@@ -51,22 +51,6 @@ message_waiting_position(const struct message *m, uint64_t order, uint64_t ready
     return position;
 }
 
-static void
-count_dedicated(const struct queue *q, const struct message *m)
-{
-    struct shared_body *share = share_of(m);
-    bool is_first = share == NULL || share->dedicated_count++ == 0;
-    *q->dedicated_bytes += message_cost_bytes(m) - (is_first ? 0 : m->body->size);
-}
-
-static void
-uncount_dedicated(const struct queue *q, const struct message *m)
-{
-    struct shared_body *share = share_of(m);
-    bool is_last = share == NULL || --share->dedicated_count == 0;
-    *q->dedicated_bytes -= message_cost_bytes(m) - (is_last ? 0 : m->body->size);
-}
-
 /* Adds the message to the counters if sign is 1. If sign is UINT64_MAX, the unsigned arithmetic
  * subtracts it. */
 static inline void
@@ -85,23 +69,19 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     *q->all_bytes += bytes - shared_bytes;
     account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
     account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM, sign * message_headroom_bytes(m));
-    if (shared_bytes != 0 && !queue_has_archive_backlog(q))
+    if (shared_bytes != 0)
         account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
 }
 
 static void
 count_message(struct queue *q, const struct message *m)
 {
-    if (queue_has_archive_backlog(q))
-        count_dedicated(q, m);
     add_counts(q, m, 1);
 }
 
 static void
 uncount_message(struct queue *q, const struct message *m)
 {
-    if (queue_has_archive_backlog(q))
-        uncount_dedicated(q, m);
     add_counts(q, m, UINT64_MAX);
 }
 
@@ -526,7 +506,6 @@ index_add_queue(struct state *s, struct queue *q)
     q->accounts = &s->accounts;
     q->work_steps = &s->work_steps;
     q->all_bytes = &s->messages_bytes;
-    q->dedicated_bytes = &s->dedicated_bytes;
     subscriptions_connect(s, q, true);
     s->messages_bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
     s->backlog_segments += q->segments.count;
@@ -615,11 +594,8 @@ free_messages(struct state *s, struct tree *ids)
         chain = chain->next;
         if (m->is_in_handle_index)
             handle_index_remove(s, m);
-        if (queue_has_archive_backlog(m->queue))
-            uncount_dedicated(m->queue, m);
-        else
-            account_add(&s->accounts, m->fields.account, ACCOUNT_COPIES,
-                        -(uint64_t)message_shared_bytes(m));
+        account_add(&s->accounts, m->fields.account, ACCOUNT_COPIES,
+                    -(uint64_t)message_shared_bytes(m));
         account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
                     message_shared_bytes(m) - message_cost_bytes(m));
         account_add(&s->accounts, m->fields.account, ACCOUNT_HEADROOM, -message_headroom_bytes(m));

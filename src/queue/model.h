@@ -350,8 +350,8 @@ struct queue {
     uint32_t subscription_count;
     /* True if this is a dedicated queue, which was created together with a subscription and
      * its own dead-letter queue NAME.dlq (queue/topic/subscription.h). It never changes. Only code
-     * that stores or validates the flag reads it. Other code calls queue_owns_dlq(),
-     * queue_has_archive_backlog() or queue_is_topic_controlled(). */
+     * that stores or validates the flag reads it. Other code calls queue_owns_dlq() or
+     * queue_is_topic_controlled(). */
     bool is_dedicated;
     /* True if the queue ends soon after its last use (broker/client/temporary.h). The value
      * follows from the name and the metadata. */
@@ -378,7 +378,6 @@ struct queue {
     struct notified notified;
     /* Points to the total message memory of all queues, state->messages_bytes. */
     uint64_t *all_bytes;
-    uint64_t *dedicated_bytes;  /* Points to state->dedicated_bytes. */
     struct accounts *accounts;  /* Points to state->accounts. */
     uint64_t *work_steps;       /* Points to state->work_steps. */
     struct queue_totals totals; /* The counters for metrics. Leader only. */
@@ -526,14 +525,6 @@ bool queue_is_limit_suspended(const struct queue *q);
  * count as this queue's dead letters. */
 static inline bool
 queue_owns_dlq(const struct queue *q)
-{
-    return q->is_dedicated;
-}
-
-/* Returns true if the messages that do not fit in memory stay in the archives of the queue's
- * topics. Such a queue is never paged out, and uses the memory budget for subscriptions. */
-static inline bool
-queue_has_archive_backlog(const struct queue *q)
 {
     return q->is_dedicated;
 }

@@ -126,10 +126,6 @@ struct state {
     uint64_t backlog_bytes;    /* The total size of those segments' files. */
     uint64_t stats_segments;   /* The number of statistics segments. */
     uint64_t stats_bytes;      /* The total size of their files. */
-    /* The total memory of the messages in dedicated queues, which are the queues
-     * that the command `subscription create` has created. Shared data counts once. A
-     * deleted queue counts until it is freed. */
-    uint64_t dedicated_bytes;
     /* All subscriptions, ordered by the name of their queue and then by their topic's number. */
     struct tree subscriptions;
     struct tree fallbacks;        /* The subscriptions that have a fallback, ordered by its name. */

@@ -154,7 +154,7 @@ struct api_queue {
     char dead_letter_queue[API_NAME_BYTES + 1];
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
-    uint64_t waiting;    /* The messages that are ready for delivery. */
+    uint64_t waiting;    /* The ready messages, plus queue_lag(). */
     uint64_t delayed;
     uint64_t in_flight;
     uint64_t dead;             /* The dead letters stored in this queue itself. */

@@ -546,7 +546,7 @@ add_unread(struct import *x, const struct import_frame *frame)
     if (awaits_archive(topic))
         return FAILURE_NOT_NOW;
     if (task->import.skipped_from == 0 &&
-        (topic == NULL ? import_leaves_to_topic(x->b, x->queues[0], frame)
+        (topic == NULL ? frame->unread == UNREAD_HELD
                        : import_can_read_later(x->queues[0], topic, frame, x->b->clock.time_ms))) {
         task->import.skipped_from = frame->sequence;
         task->import.missed = frame->missed;

@@ -88,17 +88,6 @@ import_position(const struct subscription *sub,
     return position;
 }
 
-bool
-import_leaves_to_topic(const struct broker *b,
-                       const struct queue *q,
-                       const struct import_frame *frame)
-{
-    /* A dedicated queue cannot page out, and the import of the topic needs memory too. */
-    return frame->unread == UNREAD_HELD ||
-           (frame->unread == UNREAD_LAG && queue_has_archive_backlog(q) &&
-            queue_resident_bytes(q) > memory_available(b, MEMORY_STORE, q->tenant->account, q));
-}
-
 uint64_t
 import_topic_hash(const struct import_topic *exported)
 {

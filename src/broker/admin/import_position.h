@@ -6,8 +6,8 @@
  * import adds them to the queue until it reaches one that the topic in this cluster has in its
  * archive. It skips the rest, and the subscription or replay continues at that sequence number.
  *
- * If the topic is missing, the queue gets those that it may receive and can hold. It then keeps a
- * bookmark (queue/topic/bookmark.h), at which the subscription continues when the topic is imported. */
+ * If the topic is missing, the queue gets those that it may receive. It then keeps a bookmark
+ * (queue/topic/bookmark.h), at which the subscription continues when the topic is imported. */
 #ifndef HF_BROKER_IMPORT_POSITION_H
 #define HF_BROKER_IMPORT_POSITION_H
 
@@ -34,12 +34,6 @@ struct subscription_position import_position(const struct subscription *sub,
                                              bool is_new,
                                              const struct import_frame *frame,
                                              uint64_t sequence);
-
-/* Returns true if q, whose topic is missing, must not get the message of an IMPORT_UNREAD frame
- * until that topic is imported. */
-bool import_leaves_to_topic(const struct broker *b,
-                            const struct queue *q,
-                            const struct import_frame *frame);
 
 /* Returns a hash that is equal for two backups in which the topic ends with the same message. */
 uint64_t import_topic_hash(const struct import_topic *exported);

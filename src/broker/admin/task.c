@@ -18,7 +18,6 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/tenant/admin_jobs.h"
-#include "broker/topic/subscription_budget.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -235,25 +234,14 @@ task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
 
 /* --- Steps --- */
 
-/* Returns true if q is a dedicated queue that has used its share of the memory budget. */
-static bool
-is_over_budget(const struct broker *b, const struct queue *q)
-{
-    const struct subscription *sub = queue_has_archive_backlog(q)
-                                         ? subscription_first_of(b->state, slice_from_text(q->name))
-                                         : NULL;
-    return sub != NULL && subscription_budget_left(b, sub, 4) == 0;
-}
-
 static unsigned
-check_capacity(const struct broker *b, const struct message *m, const struct queue *to)
+check_capacity(const struct message *m, const struct queue *to)
 {
     if (queue_is_fenced(to))
         return FAILURE_MOVING;
-    bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
-                   queue_memory_bytes(to) + message_cost_bytes(m) >
-                       to->settings[SETTING_MAX_MESSAGES_MEMORY] ||
-                   is_over_budget(b, to);
+    bool is_full =
+        to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
+        queue_memory_bytes(to) + message_cost_bytes(m) > to->settings[SETTING_MAX_MESSAGES_MEMORY];
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }
 
@@ -358,7 +346,7 @@ choose_cb(void *ctx, struct message *m)
     const struct queue *to = destination_of(step, m);
     if (to != NULL) {
         if (step->chosen_count == 0)
-            step->error = check_capacity(step->b, m, to);
+            step->error = check_capacity(m, to);
         if (step->error != 0 || step->chosen_count == step->max)
             return SCAN_STOP;
         if (!scan_is_resident(m) && !is_worth_paging_in(step, m, to))
@@ -399,7 +387,7 @@ move_between(struct step *step,
         }
         if (step->moved == step->max)
             return false;
-        step->error = check_capacity(step->b, m, to);
+        step->error = check_capacity(m, to);
         if (step->error != 0)
             return false;
         step->moved++;

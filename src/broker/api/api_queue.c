@@ -13,6 +13,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/name_walk.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
 #include <string.h>
@@ -269,7 +270,7 @@ describe(struct broker *b, const struct queue *q, struct api_queue *info)
         memcpy(info->dead_letter_queue, target->name, strnlen(target->name, API_NAME_BYTES));
     info->created_ms = q->created_ms;
     info->changed_ms = q->changed_ms;
-    info->waiting = trim_ready_count(b, leader_queue_of(q));
+    info->waiting = trim_ready_count(b, leader_queue_of(q)) + queue_lag(b->state, q);
     info->delayed = delayed;
     info->in_flight = q->counts.in_flight;
     info->dead = q->counts.dead;

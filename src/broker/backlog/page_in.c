@@ -78,6 +78,8 @@ struct page_in {
     bool is_finished;
     /* The result of pager_is_starved() when page-ins were last planned. */
     bool was_starved;
+    /* True if the last step with a starved consumer had nothing more to read. */
+    bool is_exhausted;
 };
 
 struct step {
@@ -687,6 +689,15 @@ page_in_may_look_further(const struct broker *b, const struct leader_queue *lq)
            (in == NULL || !in->is_finished || !in->was_starved);
 }
 
+bool
+page_in_is_exhausted(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct page_in *in = lq->pager.page_in;
+    return !may_have_due_segment(lq->queue, b->clock.time_ms) ||
+           (in != NULL && in->is_exhausted &&
+            backlog_first_due(lq->queue, slice_of(NULL, 0), b->clock.time_ms) == NULL);
+}
+
 void
 page_in_stop(struct broker *b, struct leader_queue *lq)
 {
@@ -721,6 +732,8 @@ deliver(struct step *s, bool is_reading)
         in->progress_ms = s->b->clock.mono_ms;
     /* A read that hangs must not hold an AMQP drain forever. */
     in->is_finished = !is_reading || s->b->clock.mono_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
+    if (s->is_starved)
+        in->is_exhausted = !is_reading;
     polls_after_page_in(s->b, s->lq);
     dispatch(s->b, s->lq);
     in->is_finished = false;

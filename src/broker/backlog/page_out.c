@@ -41,7 +41,7 @@ pageable_bytes(const struct leader_queue *lq)
     uint64_t resident = queue_resident_bytes(q);
     uint64_t count =
         excess_u64(q->waiting.count + q->dead.count, q->counts.messages - q->counts.durable);
-    if (count == 0 || queue_has_archive_backlog(q))
+    if (count == 0)
         return 0;
     uint64_t average = resident / (q->counts.messages - q->counts.paged);
     return min_u64(count * average, excess_u64(resident, lq->pager.floor_bytes));
@@ -153,15 +153,12 @@ scan_queues(struct broker *b)
     p->scan_end_ms = b->clock.mono_ms;
 }
 
-/* Returns the memory that pageable messages may use now. The queues that are never
- * paged out (broker/topic/subscription_budget.h) reduce this budget by their own size, but
- * by no more than half. A full disk reduces the budget too, because a resident message needs space
- * in two snapshots and a paged-out message only in one segment. */
+/* Returns the memory that pageable messages may use now. A full disk reduces the budget, because a
+ * resident message needs space in two snapshots and a paged-out message only in one segment. */
 static uint64_t
 current_budget_bytes(const struct broker *b)
 {
     uint64_t bytes = b->pager.limits.budget_bytes;
-    bytes -= min_u64(b->state->dedicated_bytes, bytes / 2);
     /* Job ids displace messages too, but leave enough for one selection of try_next_queue(). */
     bytes -= min_u64(b->state->jobs_bytes, bytes - b->pager.limits.budget_bytes / 4);
     return b->memory.has_pressure || b->is_full ? bytes / 4 : bytes;

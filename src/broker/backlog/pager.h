@@ -256,6 +256,10 @@ bool page_in_is_expected(const struct broker *b, const struct leader_queue *lq);
  * messages from disk, or has reached the memory limit of pager_may_look_ahead(). */
 bool page_in_may_look_further(const struct broker *b, const struct leader_queue *lq);
 
+/* Returns true if all paged-out messages are delayed or blocked by their keys, as far as the pager
+ * knows. */
+bool page_in_is_exhausted(const struct broker *b, const struct leader_queue *lq);
+
 /* Returns the minimum read-ahead window of a message key. That is the size of a full reply if a
  * receive request waits for a page-in and the next deliverable message has this key, and else 0. */
 uint64_t

@@ -464,7 +464,7 @@ publish_message(struct broker *b,
     if (q->topic != NULL) {
         struct labels labels = publish_labels(publish);
         publish->body = NULL;
-        fanout_publish(b, lq, publish, body, &record, &labels);
+        fanout_publish(b, lq, tenant, publish, body, &record, &labels);
         blob_put(body);
         *ret_required_batch = batch_open_number(b);
         return record.id;

@@ -27,9 +27,9 @@
 #include "broker/time_lag.h"
 #include "broker/topic/overflow.h"
 #include "broker/topic/rewind.h"
-#include "broker/topic/subscription_budget.h"
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
+#include "queue/message/keys.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -46,6 +46,10 @@
 #define STALLED_MS     1000
 /* A subscription with more than this in memory has enough work for its consumers. */
 #define SHORT_BYTES    (1u << 20)
+/* The subscriptions of a topic divide this size among them, but each gets at least SHORT_BYTES. */
+#define BACKLOGS_BYTES (32u << 20)
+/* A consumer that uses short polls counts as present for this long after each request. */
+#define POLLED_MS      60000
 
 /* The leader's state for a subscription that is catching up with its topic. */
 struct catch_up {
@@ -94,19 +98,46 @@ has_full_dlq(const struct broker *b, const struct queue *q)
            (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) || lacks_disk_space(b, lq->dlq));
 }
 
-/* Returns how many more bytes of messages the subscription's queue may keep in memory,
- * before it reaches `quarters` quarters of its memory limit. A dedicated queue is
- * limited by its share of the memory budget (broker/topic/subscription_budget.h). Any other
- * queue can page its messages out to disk, and has the same limit as when a client
- * publishes to it directly. */
-static uint64_t
-resident_bytes_left(const struct broker *b, const struct subscription *sub, unsigned quarters)
+static bool
+is_polled(const struct broker *b, const struct leader_queue *lq)
 {
-    const struct queue *q = sub->queue;
-    if (queue_has_archive_backlog(q))
-        return subscription_budget_left(b, sub, quarters);
-    return left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
-                   memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);
+    return lq->poll_count > 0 || b->clock.time_ms < lq->polled_ms + POLLED_MS;
+}
+
+static bool
+has_consumers(const struct broker *b, const struct queue *q)
+{
+    return q->session_order.count > 0 || q->counts.in_flight > 0 ||
+           is_polled(b, leader_queue_read(q));
+}
+
+/* Returns true if a consumer wants a message, and q has none for it in memory or on disk. */
+static bool
+is_starved(const struct broker *b, const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_of(q);
+    bool has_demand = leader_queue_has_demand(lq) || (is_polled(b, lq) && queue_delivers(q));
+    return has_demand && page_in_is_exhausted(b, lq) &&
+           (selective_is_starved(lq) ||
+            (waiting_ready(q, b->clock.time_ms) == NULL && !keys_search_is_interrupted(q)));
+}
+
+uint64_t
+subscription_backlog_bytes(const struct queue *q)
+{
+    uint64_t waiting = q->counts.messages - q->counts.in_flight - q->counts.dead;
+    return waiting == 0 ? 0 : waiting * pager_average_bytes(q);
+}
+
+uint64_t
+subscription_share_bytes(const struct broker *b,
+                         const struct subscription *sub,
+                         const struct tenant *t)
+{
+    uint64_t disk_bytes =
+        max_u64(disk_space_free_bytes(b, sub->queue), disk_space_small_bytes(b, sub->queue));
+    return min_u64(storage_quota_left(b, t), disk_bytes) / 2 /
+           sub->topic->topic->subscription_count;
 }
 
 /* Returns how many more messages and bytes the subscription's queue can accept
@@ -123,8 +154,16 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4, q->counts.messages),
         min_u64(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
                         q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
-                resident_bytes_left(b, sub, quarters)),
+                left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
+                        memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes)),
     };
+    if (subscription_prefers_archive(sub)) {
+        uint64_t max_bytes =
+            max_u64(BACKLOGS_BYTES / sub->topic->topic->subscription_count, SHORT_BYTES);
+        uint64_t left = left_of(max_bytes / 4 * quarters, subscription_backlog_bytes(q));
+        capacity.bytes =
+            min_u64(capacity.bytes, left == 0 && is_starved(b, q) ? SHORT_BYTES : left);
+    }
     if (!trim_has_length_limit(q))
         return capacity;
     struct queue_length left = trim_capacity(b, leader_queue_of(q));
@@ -176,14 +215,20 @@ subscription_is_short(const struct broker *b, const struct subscription *sub)
 
 /* Returns how much memory the messages that a backfill copies now may use. */
 static uint64_t
-admitted_bytes(const struct broker *b, const struct subscription *sub)
+admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_catch_up)
 {
     const struct queue *q = sub->queue;
     const struct tenant *t = q->tenant;
     uint64_t spare_bytes = memory_available(b, MEMORY_SPARE, t->account, q);
     uint64_t bytes = min_u64(spare_bytes, storage_quota_left(b, t));
+    /* The owner may also be the publisher, so even a starved queue leaves half of its quota. On a
+     * full disk, waits_for_disk() applies instead. */
+    if (is_catch_up && !b->is_full && subscription_prefers_archive(sub) &&
+        !(storage_quota_is_within(b, t, q, 50) && is_starved(b, q)))
+        bytes = min_u64(
+            bytes, left_of(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
     /* A delay queue has no consumers, but passes its messages on to those of other queues. */
-    if (!subscription_has_consumers(b, sub) && !queue_forwards(q))
+    if (!has_consumers(b, q) && !queue_forwards(q))
         return bytes;
     /* Dead letters keep a subscription from urgent memory, but they do not feed its consumers. */
     if (!subscription_is_short(b, sub))
@@ -548,7 +593,8 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     uint64_t pause_ms = min_u64((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
     step->b = b;
     f->is_full = !step->may_read;
-    step->admitted_bytes = step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub);
+    step->admitted_bytes =
+        step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub, step->task == NULL);
     f->lacks_memory = step->admitted_bytes < max_u64(f->refused_bytes, 1);
     if (f->is_full || waits_for_disk(b, f) || f->lacks_memory)
         f->failing_ms = 0; /* The archive is not the cause of this stall. */

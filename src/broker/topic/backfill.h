@@ -7,6 +7,7 @@
 #include "broker/reads.h"
 #include "broker/topic/archive.h"
 #include "queue/state.h"
+#include "queue/topic/subscription.h"
 
 /* A replay pauses while the subscription has this many ready messages, or
  * REPLAY_WAITING_BYTES of messages. */
@@ -15,7 +16,6 @@
 
 struct catch_up;
 struct leader_queue;
-struct subscription;
 
 /* The state of one backfill, which copies archived messages into a subscription. Its
  * owner (a replay's task runner or a struct catch_up) embeds it and sets
@@ -90,6 +90,24 @@ void backfills_on_publish(struct broker *b,
 bool topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
 /* Returns the timestamp at which such a replay or subscription starts. It is earlier than from_ms, a wall clock time, if cluster time has lagged. That correction stops at the start of the archive. */
 uint64_t topic_start_ms(const struct broker *b, const struct queue *topic, uint64_t from_ms);
+/* Returns true if the subscription has a dedicated queue and its topic has an archive. Such a
+ * subscription leaves a large backlog in the archive, which stores each message once for all
+ * subscriptions (decision 102). */
+static inline bool
+subscription_prefers_archive(const struct subscription *sub)
+{
+    return sub->queue != NULL && queue_is_topic_controlled(sub->queue) &&
+           sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
+}
+
+/* Returns how many bytes the copies in one queue that prefers the archive may have, if they are
+ * charged to t. The queues of a topic together get half of what remains of t's max-stored-bytes and
+ * of the disk, so that the archive can still grow. */
+uint64_t subscription_share_bytes(const struct broker *b,
+                                  const struct subscription *sub,
+                                  const struct tenant *t);
+/* Returns an estimate of the size of the waiting messages of q, including paged-out ones. */
+uint64_t subscription_backlog_bytes(const struct queue *q);
 /* Returns true if the subscription's queue, which must exist, can accept one more message of any
  * size. */
 bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);

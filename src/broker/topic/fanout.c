@@ -242,9 +242,18 @@ receiver_at(const struct broker *b, const struct leader_queue *lq, uint32_t i)
                : NULL;
 }
 
+/* Returns true if the publish needs space on disk for the copy at one of these places.
+ * leave_full_ones_behind() omits the other copies if they do not fit. */
+static inline bool
+needs_copy(const struct broker *b, const struct leader_queue *lq, uint32_t i)
+{
+    return receiver_at(b, lq, i) != NULL &&
+           (topic_is_exchange(lq->queue) ||
+            !subscription_prefers_archive(lq->queue->topic->subscriptions[i]));
+}
+
 /* The copies share their memory, but each needs its full size on disk if its queue pages it out.
- * Dedicated queues never page out. A topic with subscriptions in the SNS form adds its name to the
- * envelope. */
+ * A topic with subscriptions in the SNS form adds its name to the envelope. */
 struct memory_charge
 fanout_charge(const struct broker *b,
               const struct leader_queue *lq,
@@ -252,16 +261,14 @@ fanout_charge(const struct broker *b,
               struct memory_charge charge)
 {
     uint64_t copies = 0;
-    uint64_t pageable = 0;
+    uint64_t needed = 0;
     for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++) {
-        const struct queue *q = receiver_at(b, lq, i);
-        copies += q != NULL;
-        pageable += q != NULL && !queue_has_archive_backlog(q);
+        copies += receiver_at(b, lq, i) != NULL;
+        needed += needs_copy(b, lq, i);
     }
     charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
                              STORED_NAME_BYTES + ARCHIVE_SEGMENT_COST_BYTES;
-    charge.stored_bytes +=
-        excess_u64(copies, 1) * MESSAGE_COST_BYTES + excess_u64(pageable, 1) * publish->body->size;
+    charge.stored_bytes += excess_u64(needed, 1) * (MESSAGE_COST_BYTES + publish->body->size);
     return charge;
 }
 
@@ -278,13 +285,11 @@ check_copies(const struct broker *b,
     unsigned code = memory_admit(b, tenant, all);
     if (code != 0 || all.stored_bytes == one.stored_bytes)
         return code;
-    /* All backlogs are on the same disk, so any queue that can page out stands for them. */
-    for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++) {
-        const struct queue *q = receiver_at(b, lq, i);
-        if (q != NULL && !queue_has_archive_backlog(q))
-            return storage_quota_check_disk(b, tenant, q,
+    /* All backlogs are on the same disk, so any queue stands for them. */
+    for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++)
+        if (needs_copy(b, lq, i))
+            return storage_quota_check_disk(b, tenant, receiver_at(b, lq, i),
                                             b->memory.pending.stored_bytes + all.stored_bytes);
-    }
     return 0;
 }
 
@@ -354,8 +359,24 @@ leave_revoked_ones_behind(struct broker *b, const struct leader_queue *lq)
     }
 }
 
+/* Returns true if the subscription may have another copy of size_bytes at the publisher's expense.
+ * *share_bytes is 0 at first, and caches the share for the topic's other subscriptions. */
+static bool
+copy_fits(const struct broker *b,
+          const struct subscription *sub,
+          const struct tenant *publisher,
+          uint64_t size_bytes,
+          uint64_t *share_bytes)
+{
+    if (!subscription_prefers_archive(sub))
+        return true;
+    if (*share_bytes == 0)
+        *share_bytes = subscription_share_bytes(b, sub, publisher);
+    return subscription_backlog_bytes(sub->queue) + size_bytes <= *share_bytes;
+}
+
 /* Marks a subscription as behind if it would receive the message, but its queue is
- * full or its tenant has exceeded the rate limit for filter evaluation. Such a
+ * full, the copy does not fit, or its tenant has exceeded the rate limit for filter evaluation. Such a
  * subscription catches up from the archive later. A subscription also falls behind at the end of
  * its rewind, where the catch-up pauses it. Returns the message's position in
  * the delivery order, which is after all earlier messages of the queues that receive
@@ -363,9 +384,12 @@ leave_revoked_ones_behind(struct broker *b, const struct leader_queue *lq)
 static uint64_t
 leave_full_ones_behind(struct broker *b,
                        const struct leader_queue *lq,
+                       const struct tenant *publisher,
                        const struct message_fields *fields)
 {
     const struct topic *t = lq->queue->topic;
+    uint64_t copy_bytes = message_fields_blob_bytes(fields) + MESSAGE_COST_BYTES;
+    uint64_t share_bytes = 0;
     /* Copies that nobody needs yet must not use up the publisher's memory. */
     bool has_spare = memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
     uint64_t order = 1;
@@ -376,6 +400,7 @@ leave_full_ones_behind(struct broker *b,
         /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
         if (sub->queue == NULL || !can_catch_up(sub) ||
             (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub) &&
+             copy_fits(b, sub, publisher, copy_bytes, &share_bytes) &&
              !position_ends_before(&sub->fields.position, fields->received_ms) &&
              (has_spare || subscription_is_short(b, sub)))) {
             const struct queue *q = subscription_destination(b->state, sub);
@@ -408,6 +433,7 @@ add_matches(struct broker *b, struct leader_queue *lq)
 void
 fanout_publish(struct broker *b,
                struct leader_queue *lq,
+               const struct tenant *tenant,
                const struct publish_fields *requested,
                const struct blob *body,
                const struct record_publish *publish,
@@ -442,7 +468,7 @@ fanout_publish(struct broker *b,
     if (grants_may_be_stale(b, q))
         leave_revoked_ones_behind(b, lq);
     if (!is_exchange)
-        p->order = leave_full_ones_behind(b, lq, &p->fields);
+        p->order = leave_full_ones_behind(b, lq, tenant, &p->fields);
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
                                  subscriber_container_to_archive(b, q), slice_from_text(""));
     p->fields.envelope_size = (uint16_t)p->envelope.size;

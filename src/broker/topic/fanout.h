@@ -30,7 +30,7 @@ unsigned fanout_check(const struct broker *b,
                       struct tenant *tenant,
                       const struct publish_fields *publish,
                       struct memory_charge charge);
-/* Returns what all copies of a topic message add to the publisher's usage. `charge` is the result
+/* Returns what the required copies of a topic message add to the publisher's usage. `charge` is the result
  * of publish_charge(). fanout_check() must just have evaluated the filters for the message. */
 struct memory_charge fanout_charge(const struct broker *b,
                                    const struct leader_queue *lq,
@@ -46,6 +46,7 @@ enum fanout_match fanout_match_behind(const struct broker *b,
  * call dispatch_dirty() to deliver the copies. */
 void fanout_publish(struct broker *b,
                     struct leader_queue *lq,
+                    const struct tenant *tenant,
                     const struct publish_fields *asked,
                     const struct blob *body,
                     const struct record_publish *publish,

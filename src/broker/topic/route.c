@@ -115,18 +115,13 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
 
 /* Returns 0, or the error code for which only this queue cannot get the message. */
 static unsigned
-check_queue(const struct walk *w, struct route_destination to, const struct subscription *sub)
+check_queue(const struct walk *w, struct route_destination to)
 {
     if (w->is_past_stop)
         return FAILURE_PAUSED;
     if (to.awaiting != 0)
         return 0;
-    unsigned code = publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);
-    /* Such a queue cannot page out, so its share of the memory is a length limit. */
-    if (code == 0 && queue_has_archive_backlog(to.queue) &&
-        !subscription_has_capacity(w->r->b, sub))
-        return FAILURE_QUEUE_MEMORY;
-    return code;
+    return publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);
 }
 
 /* Returns the code of SEND_OVERFLOWED for a copy that q has rejected. See struct route_result. */
@@ -140,13 +135,13 @@ overflow_code(const struct queue *q, unsigned code)
 }
 
 static void
-add_queue(struct walk *w, struct route_destination to, const struct subscription *sub)
+add_queue(struct walk *w, struct route_destination to)
 {
     struct router *r = w->r;
     const struct queue *q = to.queue;
     if (!reach(w, q) || is_excluded(r->options, q))
         return;
-    unsigned code = check_queue(w, to, sub);
+    unsigned code = check_queue(w, to);
     if (code == 0 && to.awaiting != 0)
         r->latest.is_awaited = true;
     else if (queue_is_fenced(q))
@@ -183,16 +178,16 @@ is_exposed(struct walk *w, const struct queue *to)
 }
 
 /* Continues to the queue or topic `to`. The end of a stopped binding waits until the walk has tried
- * all other paths. `sub` may be NULL unless a queue can get a copy. */
+ * all other paths. */
 static void
-go_to(struct walk *w, struct route_destination to, const struct subscription *sub, bool is_stopped)
+go_to(struct walk *w, struct route_destination to, bool is_stopped)
 {
     if (to.queue == NULL)
         return;
     if (!w->is_past_stop && (is_stopped || (to.queue->topic == NULL && is_exposed(w, to.queue))))
         bytes_put(&w->r->stopped, &to, sizeof to);
     else if (to.queue->topic == NULL)
-        add_queue(w, to, sub);
+        add_queue(w, to);
     else
         add_topic(w, to.queue, to.delay_ms);
 }
@@ -207,9 +202,9 @@ follow(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
     struct route_destination to = {subscription_receiver(sub), .delay_ms = delay_ms};
     if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind)) {
         to.awaiting = (uint16_t)(sub->fields.slot + 1);
-        add_queue(w, to, sub);
+        add_queue(w, to);
     } else {
-        go_to(w, to, sub, is_stopped);
+        go_to(w, to, is_stopped);
     }
 }
 
@@ -252,7 +247,7 @@ visit(struct walk *w, struct route_destination at, size_t number)
         go_to(w,
               (struct route_destination){exchange_alternate(w->r->b, at.queue),
                                          .delay_ms = at.delay_ms},
-              NULL, grants_deny_alternate(w->r->b, at.queue));
+              grants_deny_alternate(w->r->b, at.queue));
     (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
 }
 
@@ -273,7 +268,7 @@ visit_all(struct walk *w)
             visit(w, at, topics / sizeof at);
         } else if (stopped < w->r->stopped.size) {
             w->is_past_stop = true;
-            go_to(w, take(&w->r->stopped, &stopped), NULL, true);
+            go_to(w, take(&w->r->stopped, &stopped), true);
         } else {
             return;
         }

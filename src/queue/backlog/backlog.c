@@ -322,7 +322,7 @@ backlog_stream_of(const struct message *m, bool is_keyed)
 bool
 backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream)
 {
-    if (q->topic != NULL || queue_has_archive_backlog(q))
+    if (q->topic != NULL)
         return false;
     return stream->kind == BACKLOG_DEAD || backlog_is_delay_stream(q, stream) ||
            (stream->kind == waiting_kind(q) && (stream->key_size == 0 || keys_are_used(q)));

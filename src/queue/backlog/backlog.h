@@ -326,7 +326,7 @@ bool backlog_precedes(const struct backlog_segment *g, const struct message *m);
 /* --- State operations (backlog_ops.c) --- */
 
 /* Returns true if the format allows m to be paged out. It must be a durable waiting message
- * or dead letter that is not in a subscription and not larger than BACKLOG_MESSAGE_BYTES. */
+ * or dead letter that is not larger than BACKLOG_MESSAGE_BYTES. */
 bool backlog_can_page_out(const struct message *m);
 
 /* Returns true if m sorts after the last message in the segment's file. m must belong

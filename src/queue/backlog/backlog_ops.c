@@ -179,8 +179,7 @@ backlog_can_page_out(const struct message *m)
 {
     bool is_idle =
         m->state == MESSAGE_WAITING || (m->state == MESSAGE_DEAD && m->dead_reason != DEAD_DAMAGED);
-    return is_idle && m->fields.durability > 0 && !queue_has_archive_backlog(m->queue) &&
-           m->body->size <= BACKLOG_MESSAGE_BYTES;
+    return is_idle && m->fields.durability > 0 && m->body->size <= BACKLOG_MESSAGE_BYTES;
 }
 
 bool

@@ -223,8 +223,7 @@ recount_messages(struct accounts *all, const struct tree *ids)
         account_add(all, m->fields.account, ACCOUNT_MESSAGES,
                     message_cost_bytes(m) - message_shared_bytes(m));
         account_add(all, m->fields.account, ACCOUNT_HEADROOM, message_headroom_bytes(m));
-        if (!queue_has_archive_backlog(m->queue))
-            account_add(all, m->fields.account, ACCOUNT_COPIES, message_shared_bytes(m));
+        account_add(all, m->fields.account, ACCOUNT_COPIES, message_shared_bytes(m));
     }
 }
 

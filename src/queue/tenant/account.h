@@ -34,8 +34,8 @@ enum account_counter {
      * messages. */
     ACCOUNT_MESSAGES,
     ACCOUNT_SHARED, /* The data that the copies of a topic message share, counted once. */
-    /* The data in ACCOUNT_SHARED, but counted once for each copy that is in memory and can be paged
-     * out. Copies do not share their data on disk. */
+    /* The data in ACCOUNT_SHARED, but counted once for each copy that is in memory. Copies do not
+     * share their data on disk. */
     ACCOUNT_COPIES,
     ACCOUNT_DEDUPS,    /* The deduplication ids, and the job ids of paged-out messages. */
     ACCOUNT_PRODUCERS, /* The producers, without their in-flight windows. */

@@ -19,9 +19,6 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
-    /* The part of message_count that is in dedicated queues (queue/topic/subscription.h). It
-     * excludes the messages in dead-letter queues and in the undo log. */
-    uint32_t dedicated_count;
     /* The generation number of the last snapshot that wrote the blob. */
     uint32_t snapshot_generation;
     /* Identifies the one copy of the topic message whose frame contains the blob in the last

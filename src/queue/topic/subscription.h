@@ -23,8 +23,8 @@
  * Such a subscription may name another exchange instead of a queue, and ends with that exchange.
  *
  * A dedicated queue is one that was created together with its first subscription. Its dead
- * letters wait in a queue of its own, NAME.dlq. Its messages are never paged out, because its
- * backlog waits in the topic's archive (broker/topic/subscription_budget.h). */
+ * letters wait in a queue of its own, NAME.dlq. It leaves a large backlog in the topic's archive
+ * (broker/topic/backfill.h). */
 #ifndef HF_QUEUE_SUBSCRIPTION_H
 #define HF_QUEUE_SUBSCRIPTION_H
 

@@ -60,6 +60,7 @@ main(void)
     srunner_add_suite(runner, suite_filter_work());
     srunner_add_suite(runner, suite_publish_rate());
     srunner_add_suite(runner, suite_topics());
+    srunner_add_suite(runner, suite_lag());
     srunner_add_suite(runner, suite_exchanges());
     srunner_add_suite(runner, suite_bindings());
     srunner_add_suite(runner, suite_route());

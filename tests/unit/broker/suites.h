@@ -55,6 +55,7 @@ Suite *suite_schedules(void);
 Suite *suite_admin_jobs(void);
 Suite *suite_send(void);
 Suite *suite_topics(void);
+Suite *suite_lag(void);
 Suite *suite_bindings(void);
 Suite *suite_route(void);
 Suite *suite_exchanges(void);

@@ -203,10 +203,7 @@ END_TEST
 static bool
 mentions(enum problem_kind kind, uint64_t count, const char *words)
 {
-    const struct queue_sample queue = {.missed = count,
-                                       .dead_elsewhere = count,
-                                       .retrying = count,
-                                       .is_budget_held_by_others = true};
+    const struct queue_sample queue = {.missed = count, .dead_elsewhere = count, .retrying = count};
     const struct node_sample node =
         HEALTH([HEALTH_BACKLOG_MISSING] = count, [HEALTH_DISK_FREE_BYTES] = GIB,
                [HEALTH_DISK_LOSS_BYTES] = MIB);
@@ -246,13 +243,6 @@ END_TEST
 START_TEST(the_advice_for_a_lagging_node_covers_one_that_never_catches_up)
 {
     ck_assert(mentions(PROBLEM_NODE_BEHIND, 0, "If it does not catch up"));
-}
-END_TEST
-
-START_TEST(a_queue_is_not_blamed_for_the_memory_that_others_hold)
-{
-    ck_assert(mentions(PROBLEM_BEHIND, 1, "other dedicated queues"));
-    ck_assert(!mentions(PROBLEM_BEHIND, 1, "fix the consumers"));
 }
 END_TEST
 
@@ -433,7 +423,6 @@ suite_problems(void)
     tcase_add_loop_test(tc, node_sample_yields_the_expected_problem, 0, ROWS(NODES));
     tcase_add_loop_test(tc, a_problem_text_agrees_with_its_count, 0, ROWS(NUMBERS));
     tcase_add_test(tc, the_advice_for_a_lagging_node_covers_one_that_never_catches_up);
-    tcase_add_test(tc, a_queue_is_not_blamed_for_the_memory_that_others_hold);
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
     tcase_add_test(tc, a_backup_is_overdue_only_while_backups_are_expected);
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);

@@ -872,31 +872,6 @@ START_TEST(only_a_move_makes_an_attaching_client_reconnect)
 }
 END_TEST
 
-START_TEST(a_dedicated_queue_leaves_a_large_lag_to_its_topic)
-{
-    const uint16_t count = 5000;
-    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
-    struct import_frame frame = reader_frame(IMPORT_UNREAD, 1);
-    frame.topic.end_sequence = binding.topic.end_sequence = count + 1u;
-    queue.is_dedicated = true;
-    begin(&queue, count);
-    w->b->memory.budget_bytes = 2 << 20;
-    put_position(&topic.frames, 1, PAST_MS);
-    for (uint16_t i = 1; i <= count; i++, frame.sequence++) {
-        put_message_in(&queue.frames, frame, (struct message){.id = past_id(i)});
-        put_archived(&topic.frames, i, i, PAST_MS);
-    }
-    import_frame_put(&queue.frames, &binding);
-    import_frame_put(&topic.frames, &binding);
-    finish(&queue);
-    ck_assert_uint_gt(queue.progress.messages, 0);
-    begin(&topic, count);
-    finish(&topic);
-    ck_assert_uint_eq(subscription_lag(news_subscription(&n, "demo")),
-                      count - queue.progress.messages);
-}
-END_TEST
-
 START_TEST(a_disk_shortage_does_not_trim_an_archive_during_its_import)
 {
     begin(&topic, 1001);
@@ -1027,7 +1002,6 @@ suite_import(void)
     tcase_add_loop_test(tc, a_new_bookmark_replaces_the_oldest_at_the_limit, 0, 2);
     tcase_add_loop_test(tc, only_a_move_makes_an_attaching_client_reconnect, 0, 2);
     tcase_add_loop_test(tc, a_bookmark_does_not_apply_to_a_backup_of_another_cluster, 0, 3);
-    tcase_add_test(tc, a_dedicated_queue_leaves_a_large_lag_to_its_topic);
     tcase_add_test(tc, a_disk_shortage_does_not_trim_an_archive_during_its_import);
     tcase_add_loop_test(tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
     tcase_add_test(tc, an_overflow_is_not_abandoned_before_its_import_ends);

@@ -208,8 +208,7 @@ START_TEST(the_archive_and_the_copies_in_subscriptions_are_charged)
     send_several("FLOOD", "news", 3);
     const struct queue *q = world_queue(&n.w);
     uint64_t archive_bytes = topic_archive_bytes(news_queue(&n, "news")->topic);
-    ck_assert_uint_eq(usage("FLOOD"),
-                      archive_bytes + q->counts.memory_bytes + 3 * MESSAGE_COST_BYTES);
+    ck_assert_uint_eq(usage("FLOOD"), archive_bytes + 2 * q->counts.memory_bytes);
     set_key("FLOOD", usage("FLOOD") + BODY_BYTES);
     ck_assert_uint_eq(send_as("FLOOD", "news", NULL), FAILURE_QUOTA_STORED_BYTES);
     ck_assert_uint_eq(send_as("QUIET", "news", NULL), 0);
