@@ -53,20 +53,6 @@ tests:
               description: Consumers rejected the messages, or the messages reached a limit, are corrupt or cannot be forwarded. Inspect the dead letters in the console or with holdfastctl dlq groups.
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#messages-are-dead-lettered
 
-  - name: a suspension raises an alert
-    interval: 1m
-    input_series:
-      - {series: 'holdfast_problems{kind="suspended"}', values: 1x3}
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: HoldfastRoutingSuspended
-        exp_alerts:
-          - exp_labels: {severity: warning}
-            exp_annotations:
-              summary: A revocation has suspended a subscription, binding or dead-letter target
-              description: Its messages wait or are rejected. holdfastctl problems has the fix.
-              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#routing-is-suspended
-
   - name: an expiring access key raises an alert
     interval: 1m
     input_series:

@@ -300,15 +300,6 @@ groups:
           description: holdfastctl problems names the node, whose standard error has the reason.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#the-definitions-file-is-not-applied
 
-      - alert: HoldfastRoutingSuspended
-        expr: sum(holdfast_problems{kind="suspended"}) > 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: A revocation has suspended a subscription, binding or dead-letter target
-          description: Its messages wait or are rejected. holdfastctl problems has the fix.
-          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#routing-is-suspended
-
       - alert: HoldfastKeyExpiry
         expr: sum(holdfast_problems{kind="key-expiry"}) > 0
         for: 5m

@@ -441,13 +441,6 @@ read_archived(struct exporter *e, uint64_t offset, struct record_publish *ret_pu
     return topic_read_message(&bytes, ret_publish) == ST_OK || fail_read(e, offset);
 }
 
-static bool
-is_held(const struct subscription *sub, const struct record_publish *publish)
-{
-    return sub->fields.position.is_suspended ||
-           position_ends_before(&sub->fields.position, publish->fields.received_ms);
-}
-
 /* Writes the archived messages that the subscription, or `replay` if it is not NULL, has yet to
  * read, and returns their number. If is_dry is true, only counts them. A replay omits the messages
  * that the subscription will deliver anyway. */
@@ -479,9 +472,11 @@ put_unread(struct exporter *e,
             bool is_wanted = (replay == NULL || publish.fields.received_ms < replay->before_ms) &&
                              subscription_wants(sub, replay, &publish, &steps);
             if (is_wanted && !is_dry) {
-                frame.unread = replay != NULL           ? UNREAD_REPLAY
-                               : is_held(sub, &publish) ? UNREAD_HELD
-                                                        : UNREAD_LAG;
+                frame.unread =
+                    replay != NULL ? UNREAD_REPLAY
+                    : position_ends_before(&sub->fields.position, publish.fields.received_ms)
+                        ? UNREAD_HELD
+                        : UNREAD_LAG;
                 bytes_clear(&stored);
                 subscription_put_copy(&stored, sub, &publish, replay != NULL,
                                       e->state->timestamp_ms);

@@ -38,7 +38,6 @@
 #include "broker/publish/producer.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/timer.h"
 #include "broker/topic/route.h"
@@ -203,11 +202,8 @@ expire_queue_or_messages(struct broker *b, struct leader_queue *lq)
 static void
 fire_cb(struct broker *b, struct timer *timer)
 {
-    if (timer->kind < LEADER_QUEUE_TIMERS && !timer_has_flag(timer, TIMER_KEEPS_IDLE)) {
-        const struct queue *q = ((struct leader_queue *)timer->owner)->queue;
-        (void)leader_queue_of(q);
-        grants_refresh_dead_target(b, q);
-    }
+    if (timer->kind < LEADER_QUEUE_TIMERS && !timer_has_flag(timer, TIMER_KEEPS_IDLE))
+        (void)leader_queue_of(((struct leader_queue *)timer->owner)->queue);
     if (fence_postpones(b, timer))
         return;
     /* The handler may free the timer. */

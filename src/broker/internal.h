@@ -116,7 +116,7 @@ struct leader_queue {
     bool has_copied;
     /* True while messages beyond a length limit remain to be dropped (broker/delivery/trim.h). */
     bool has_surplus;
-    /* True if a skipped dead letter may wait for a stopped binding (broker/delivery/forward.h). */
+    /* True if a skipped dead letter may wait for a throttled filter (broker/delivery/forward.h). */
     bool awaits_binding;
     uint32_t unresponsive; /* The number of clients with is_unresponsive. */
     /* The position in the queue's leases at which authz_enforce_leases() continues. It
@@ -380,7 +380,6 @@ struct broker {
     struct list listeners; /* Clients that are subscribed to notifications. */
     /* The actor to which audit events are currently attributed (broker/admin/audit.h). */
     struct actor actor;
-    uint8_t grantor[1 + LIMIT_ACCESS_ID_BYTES]; /* The result of grants_current_grantor(). */
     struct event_totals event_totals;
     uint64_t committed_index;
     /* Replies and deliveries for durability-0 messages wait for this batch to

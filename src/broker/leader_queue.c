@@ -25,7 +25,6 @@
 #include "broker/jobs/schedules.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "broker/timer.h"
 #include "queue/message/ledger.h"
 
@@ -231,7 +230,7 @@ leader_queue_activate(const struct queue *q)
     struct broker *b = q->state->leader;
     struct leader_queue *lq = activate(q);
     /* A revocation must not wait for the pass if the queue is in use. */
-    if (lq != NULL && timer_is_set(&b->queues.pass) && (grants_exist(q) || q->counts.leased > 0))
+    if (lq != NULL && timer_is_set(&b->queues.pass) && q->counts.leased > 0)
         timer_set_due(b, queue_timer(lq, TIMER_REVOKE));
     return lq;
 }
@@ -306,7 +305,6 @@ leader_queues_begin(struct broker *b)
     s->leader = b;
     s->free_leader_cb = free_memory_cb;
     s->lead_count++;
-    b->queues.may_have_demotions = true; /* The previous leader may not have finished its pass. */
     b->queues.lead_ms = b->clock.time_ms;
     SUBSET_FOREACH (q, s, SUBSET_SESSIONS)
         (void)leader_queue_of(q);
@@ -357,7 +355,7 @@ visit(struct broker *b, const struct queue *q)
     work_charge(b, WORK_DECISION_STEPS);
     if (lq != NULL)
         temporary_check_soon(b, lq);
-    if (lq != NULL && !was_active && !grants_exist(q) && q->schedules == NULL)
+    if (lq != NULL && !was_active && q->schedules == NULL)
         return;
     lq = leader_queue_of(q);
     /* The clients, sessions and tasks were checked when the pass was requested. */

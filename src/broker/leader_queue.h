@@ -25,8 +25,6 @@ struct leader_queues {
     struct timer pass;   /* Set while a pass over all queues is unfinished. */
     struct queue *next;  /* The next queue of that pass, or NULL. */
     bool needs_pass;     /* True if another pass must follow. */
-    /* True if a key may have been demoted since grants_store_demotions() last ran. */
-    bool may_have_demotions;
 };
 
 /* Visits the active queues, including those that the body activates. The body must not free lq. */

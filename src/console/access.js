@@ -147,12 +147,14 @@ function confirmRevoke(name) {
     title: `Revoke the key ${name}?`,
     text: [
       "Programs that use this key, or a queue password that depends on it, lose access immediately. ",
+      "Its schedules stop. Its bindings and dead-letter targets continue until 'holdfastctl key delete --unbind' removes them. ",
       name === self.id && h("b", "You are signed in with this key and will be signed out."),
     ],
     verb: "Revoke the key",
     async work() {
-      await runCommand("key/delete", { name });
-      return `Revoked ${name}.`;
+      const { routes_kept: routes, schedules_stopped: schedules } = await runCommand("key/delete", { name });
+      const rest = routes + schedules > 0 ? ` Schedules stopped: ${schedules}. Routes kept: ${routes}.` : "";
+      return `Revoked ${name}.${rest}`;
     },
   });
 }

@@ -27,7 +27,7 @@ export const bytes = (value) => (value > 0 ? size(value) : amount(null));
 const perSecond = (value) => (value > 0 ? rate(value) : amount(value));
 
 /** Returns true if a queue delivers nothing, or if a subscription takes no messages from its topic. */
-const isPaused = ({ paused, state }) => paused || state === "paused" || state === "suspended";
+const isPaused = ({ paused, state }) => paused || state === "paused";
 
 /** Returns the labels that follow a queue's name. */
 export const badges = (queue) => [

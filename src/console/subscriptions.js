@@ -29,8 +29,6 @@ function filterText({ kinds, prefix, policy, policy_scope, selector, binding_key
   return capitalize(conditions.filter(Boolean).join("; ") || "all messages");
 }
 
-const isStopped = (state) => state === "paused" || state === "suspended";
-
 /** Returns the lines that describe a subscription's filter, delivery form and state. */
 export const subscriptionNotes = (row) => [
   h("small", filterText(row)),
@@ -88,7 +86,7 @@ function pauseButton({ subscription: name, topic, state }, label) {
       return `${name} is paused.`;
     },
   };
-  if (isStopped(state)) return button("Resume", resume, { "aria-label": `Resume ${label}` });
+  if (state === "paused") return button("Resume", resume, { "aria-label": `Resume ${label}` });
   return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${label}` });
 }
 
@@ -110,10 +108,10 @@ function unbindButton({ subscription: name, topic }, label) {
  * readers. replay() opens the replay dialog.
  */
 export function subscriptionButtons(row, label, replay) {
-  const mayReplay = row.has_archive && !isStopped(row.state) && !row.queue_missing && may(row.subscription, "manage");
+  const mayReplay = row.has_archive && row.state !== "paused" && !row.queue_missing && may(row.subscription, "manage");
   return [
     mayReplay && button("Replay", replay, { "aria-label": `Replay to ${label}` }),
-    ownsTopic(row.topic) && pauseButton(row, label),
+    ownsTopic(row.topic) && !row.from_exchange && pauseButton(row, label),
     (ownsTopic(row.topic) || may(row.subscription, "admin")) && unbindButton(row, label),
   ];
 }

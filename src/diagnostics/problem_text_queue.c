@@ -451,30 +451,6 @@ is_about_topic(const struct problem_subject *of)
     return of->name != NULL && name_is_topic(slice_from_text(of->name));
 }
 
-/* Describes a paused or suspended binding from an exchange. Returns false if there is none. */
-static bool
-stopped_binding(struct problem_text *s, const struct problem_subject *of, bool is_suspended)
-{
-    const struct subscription *sub =
-        of->state == NULL ? NULL : subscription_first_of(of->state, slice_from_text(of->name));
-    while (sub != NULL && !(topic_is_exchange(sub->topic) && sub->fields.position.is_paused &&
-                            sub->fields.position.is_suspended == is_suspended))
-        sub = subscription_next_of(sub);
-    if (sub == NULL)
-        return false;
-    bytes_printf(&s->text, "A binding is %s, so publishes that need it %s rejected.",
-                 subscription_state_name(sub),
-                 sub->queue == NULL ? "are" : "and a second exchange are");
-    bytes_put_text(&s->cause, is_suspended
-                                  ? "An access key that added it has lost its permission."
-                                  : "It was paused manually. The audit log shows by whom.");
-    bytes_printf(&s->next,
-                 "Run 'holdfastctl subscription resume %s --topic %s', or 'subscription unbind' "
-                 "with the same arguments if nobody needs the messages.",
-                 of->name, name_plain_text(sub->topic->name));
-    return true;
-}
-
 static void
 paused(struct problem_text *s, const struct problem_subject *of)
 {
@@ -487,8 +463,6 @@ paused(struct problem_text *s, const struct problem_subject *of)
         advise(s, of, "Run 'holdfastctl queue resume NAME' when the consumers are ready.");
         return;
     }
-    if (stopped_binding(s, of, false))
-        return;
     bytes_printf(&s->text, "Paused, %s behind its topic.", phrase_counted(f->lag, "message").text);
     bytes_put_text(&s->cause, "The subscription was paused manually. The audit log shows by whom.");
     advise(s, of,
@@ -496,28 +470,6 @@ paused(struct problem_text *s, const struct problem_subject *of)
            "from the archive, or delete the subscription. If the queue has several "
            "topics, "
            "add --topic.");
-}
-
-static void
-suspended(struct problem_text *s, const struct problem_subject *of)
-{
-    bool is_binding = of->queue->has_suspended_binding;
-    if (stopped_binding(s, of, true))
-        return;
-    bytes_printf(&s->text, "%s is suspended.",
-                 is_binding            ? "A subscription"
-                 : is_about_topic(of)  ? "The alternate exchange"
-                 : of->queue->forwards ? "The dead-letter exchange"
-                                       : "The setting dead-letter-queue");
-    bytes_put_text(&s->cause, "The access key that set it up has lost its permission.");
-    if (!is_binding && (of->queue->forwards || is_about_topic(of))) {
-        bytes_printf(&s->next, "Restore the permission, or declare the %s with another key.",
-                     is_about_topic(of) ? "exchange" : "queue");
-        return;
-    }
-    bytes_put_text(&s->next, "Restore the permission, or take over with 'holdfastctl ");
-    advise(s, of,
-           is_binding ? "subscription resume NAME'." : "queue set NAME dead-letter-queue=QUEUE'.");
 }
 
 static void
@@ -588,7 +540,6 @@ problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct 
     static void (*const writers[PROBLEM_KIND_COUNT])(struct problem_text *,
                                                      const struct problem_subject *) = {
         [PROBLEM_UNREADABLE] = unreadable,
-        [PROBLEM_SUSPENDED] = suspended,
         [PROBLEM_SCHEDULE] = schedule_failing,
         [PROBLEM_MOVE_STALLED] = move_stalled,
         [PROBLEM_IMPORT_STALLED] = import_stalled,

@@ -297,9 +297,7 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
     set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= PROBLEM_STUCK_MS),
         now_ms - f->slowest_age_ms);
-    set(p, PROBLEM_BEHIND, warn_if(is_behind && !is_paused && !f->has_suspended_binding),
-        f->caught_up_ms);
-    set(p, PROBLEM_SUSPENDED, warn_if(f->has_suspended_binding || f->has_suspended_target), now_ms);
+    set(p, PROBLEM_BEHIND, warn_if(is_behind && !is_paused), f->caught_up_ms);
     set(p, PROBLEM_SCHEDULE, critical_if(f->has_failing_schedule, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_PAUSED, warn_if(is_paused), now_ms);
     set(p, PROBLEM_TASK_FAILED, warn_if(is_recent(f->task_failed_ms, now_ms)), f->task_failed_ms);

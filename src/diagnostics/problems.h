@@ -42,7 +42,6 @@
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_QUEUE_MISSING, "queue-missing") \
-    X(PROBLEM_SUSPENDED, "suspended") \
     X(PROBLEM_SCHEDULE, "schedule-failing") \
     X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
@@ -72,8 +71,9 @@ enum severity {
 
 /* The kinds from PROBLEM_UNREADABLE onwards concern a queue. Nothing has problems from both parts
  * of the list, so they share their storage. */
-#define PROBLEM_SLOTS (PROBLEM_KIND_COUNT - PROBLEM_UNREADABLE)
-_Static_assert(PROBLEM_UNREADABLE <= PROBLEM_SLOTS, "each problem of a node needs its own slot");
+#define PROBLEM_QUEUE_KINDS (PROBLEM_KIND_COUNT - PROBLEM_UNREADABLE)
+#define PROBLEM_SLOTS                                                                              \
+    (PROBLEM_QUEUE_KINDS > PROBLEM_UNREADABLE ? PROBLEM_QUEUE_KINDS : PROBLEM_UNREADABLE)
 
 /* The problems of the cluster, one node or one queue. A zeroed struct has no
  * problems. */

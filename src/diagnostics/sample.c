@@ -79,15 +79,12 @@ read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
 static void
 read_subscriptions(struct queue_sample *f, const struct state *s, const struct queue *q)
 {
-    const struct subscription *sub = q->subscription_count > 0 || topic_is_exchange(q)
-                                         ? subscription_first_of(s, slice_from_text(q->name))
-                                         : NULL;
-    f->is_paused = f->has_suspended_binding = false;
+    const struct subscription *sub =
+        q->subscription_count > 0 ? subscription_first_of(s, slice_from_text(q->name)) : NULL;
+    f->is_paused = false;
     f->lag = f->missed = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {
-        if (sub->fields.position.is_suspended)
-            f->has_suspended_binding = true;
-        else if (sub->fields.position.is_paused)
+        if (sub->fields.position.is_paused)
             f->is_paused = true;
         f->lag += subscription_lag(sub);
         f->missed += sub->fields.position.missed;
@@ -128,7 +125,6 @@ sample_read_queue(struct queue_sample *f,
     f->is_subscription = queue_is_topic_controlled(q);
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;
-    f->has_suspended_target = queue_dead_target_is_suspended(q);
     f->forwards = queue_forwards(q);
     f->is_forwarding = forward_is_flowing(q);
     f->is_delay_queue = forward_is_delay_queue(q);

@@ -82,9 +82,6 @@ struct queue_sample {
     uint64_t missed;
     uint64_t missed_ms; /* When a subscription last missed messages. */
     bool is_paused;
-    /* True if a subscription, or dead-letter-queue, is suspended (broker/tenant/grants.h). */
-    bool has_suspended_binding;
-    bool has_suspended_target;
     bool has_failing_schedule;
     /* For a topic, the number of its subscriptions whose queue does not exist. */
     uint32_t missing_queues;

@@ -57,9 +57,11 @@ subscription_put(struct json_writer *w, const struct subscription *sub, size_t p
         json_put_text(w, "binding_keys", slice_of(keys.data, keys.size));
         bytes_fini(&keys);
     }
+    if (topic_is_exchange(sub->topic))
+        json_put_bool(w, "from_exchange", true);
     json_put_string(w, "state", subscription_state_name(sub));
-    if (sub->fields.grantor.size > 0 && !grantor_is_operator(sub->fields.grantor))
-        json_put_text(w, "grantor", sub->fields.grantor);
+    if (sub->fields.creator.size > 0)
+        json_put_text(w, "creator", sub->fields.creator);
     subscription_put_options(w, &f->options, policy_bytes);
     json_put_u64(w, "lag", subscription_lag(sub));
     json_put_u64(w, "missed", f->position.missed);

@@ -40,7 +40,7 @@ enum import_frame_type {
 /* Says how the message of an IMPORT_UNREAD frame would have reached its queue. */
 enum import_unread {
     UNREAD_LAG,
-    UNREAD_HELD,   /* The subscription is suspended, or its rewind ends before the message. */
+    UNREAD_HELD,   /* The rewind of the subscription ends before the message. */
     UNREAD_REPLAY, /* Through a replay task. */
 };
 

@@ -87,12 +87,6 @@ queue_dead_target(const struct state *s, const struct queue *q)
 }
 
 bool
-queue_dead_target_is_suspended(const struct queue *q)
-{
-    return metadata_dead_grant(metadata_slice(q->metadata)).is_suspended;
-}
-
-bool
 queue_forwards(const struct queue *q)
 {
     struct forward_target target;
@@ -104,8 +98,7 @@ queue_is_limit_suspended(const struct queue *q)
 {
     const struct state *s = CONTAINER_OF(q->accounts, struct state, accounts);
     return q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
-           q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 &&
-           (queue_dead_target(s, q) == NULL || queue_dead_target_is_suspended(q));
+           q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && queue_dead_target(s, q) == NULL;
 }
 
 uint64_t

@@ -8,14 +8,12 @@
 #include "queue/topic/bookmark.h"
 #include "queue/undo_records.h"
 
-/* Returns the bytes of an entry that do not count towards the size limit. A grant does not count,
- * because the broker must be able to set or suspend it even in an imported map that is full. */
+/* Returns the bytes of an entry that do not count towards the size limit. The creator does not
+ * count, because the broker must be able to set it even in an imported map that is full. */
 static size_t
 exempt_bytes(const struct metadata_entry *entry)
 {
-    if (entry->kind != METADATA_ATTRIBUTE ||
-        !(slice_equal_text(entry->name, METADATA_GRANTOR) ||
-          slice_equal_text(entry->name, METADATA_DENIED_GRANTOR)))
+    if (entry->kind != METADATA_ATTRIBUTE || !slice_equal_text(entry->name, METADATA_ROUTE_CREATOR))
         return 0;
     return METADATA_ENTRY_HEADER_BYTES + entry->name.size +
            min_u64(entry->value.size, METADATA_GRANT_BYTES);

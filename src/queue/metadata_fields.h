@@ -45,11 +45,9 @@
 #define METADATA_AUTO_CREATED     "autoCreated"
 /* Marks a queue whose creator expects it to delete rejected messages. See queue_dead_route(). */
 #define METADATA_DROPS_REJECTED   "dropsRejected"
-/* A queue whose dead-letter-queue has a grantor (broker/tenant/grants.h) has one of these two
- * attributes, with the grantor as its value. Only the broker sets them, and it may exceed
- * METADATA_BYTES by METADATA_GRANT_BYTES to do so. */
-#define METADATA_GRANTOR          "deadLetterGrantor"
-#define METADATA_DENIED_GRANTOR   "deadLetterDeniedGrantor"
+/* The creator (broker/tenant/grants.h) of a dead-letter target or an alternate exchange. Only the
+ * broker sets it, and it may exceed METADATA_BYTES by METADATA_GRANT_BYTES to do so. */
+#define METADATA_ROUTE_CREATOR    "routeCreator"
 #define METADATA_GRANT_BYTES      256
 /* Lists the queues where a queue has left dead letters (broker/delivery/dead_letters.h). Only the
  * broker sets it, and it may exceed METADATA_BYTES by METADATA_LEFT_IN_BYTES to do so. */
@@ -203,38 +201,6 @@ metadata_original_name(struct slice map, struct slice stored_name)
 {
     struct slice name = metadata_attribute(map, METADATA_ORIGINAL_NAME);
     return name.size > 0 ? name : name_without_host(stored_name, metadata_host(map));
-}
-
-/* Precedes a grantor (broker/tenant/grants.h) that acted as the operator. */
-#define GRANTOR_OPERATOR_MARK '*'
-
-static inline bool
-grantor_is_operator(struct slice grantor)
-{
-    return grantor.size > 0 && grantor.data[0] == GRANTOR_OPERATOR_MARK;
-}
-
-/* Returns the id of a grantor's access key. */
-static inline struct slice
-grantor_key_id(struct slice grantor)
-{
-    return grantor_is_operator(grantor) ? slice_of(grantor.data + 1, grantor.size - 1) : grantor;
-}
-
-/* The permission behind a queue's dead-letter-queue setting. */
-struct dead_grant {
-    struct slice grantor; /* Empty if there is none. */
-    bool is_suspended;
-};
-
-/* Returns the grant in a queue's map. The grantor borrows from the map. */
-static inline struct dead_grant
-metadata_dead_grant(struct slice map)
-{
-    struct slice denied = metadata_attribute(map, METADATA_DENIED_GRANTOR);
-    if (denied.size > 0)
-        return (struct dead_grant){denied, true};
-    return (struct dead_grant){metadata_attribute(map, METADATA_GRANTOR), false};
 }
 
 /* Returns true if valid UTF-8 text has at most max_length characters and no control character. */

@@ -280,9 +280,6 @@ struct queue *state_topic_by_name(const struct state *s, struct slice name);
 struct queue *state_queue_or_topic(const struct state *s, struct slice name);
 /* Returns the queue to which the dead letters of q move, or NULL if they stay in q. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
-/* Returns true if q must not move dead letters to its dead-letter queue
- * (broker/tenant/grants.h). */
-bool queue_dead_target_is_suspended(const struct queue *q);
 /* Returns true if the leader publishes the dead letters of q again (queue/forward_fields.h). */
 bool queue_forwards(const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its

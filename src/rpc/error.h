@@ -137,8 +137,7 @@ enum failure_kind {
     X(FAILURE_BINDING, 240, 1, REQUEST,                                                \
       "Invalid binding. Its arguments are too large or have an unknown x-match.")      \
     X(FAILURE_BINDINGS, 241, 1, CONFLICT,                                              \
-      "The bindings from one exchange to one destination may use at most 512 KiB, "    \
-      "and come from at most 60 access keys.")                                         \
+      "The bindings from one exchange to one destination may use at most 512 KiB.")                                              \
     X(FAILURE_TOPIC_INTERNAL, 242, 1, REQUEST,                                         \
       "Cannot publish: the exchange is internal. Publish to an exchange that is "      \
       "bound to it.")                                                                  \
@@ -278,7 +277,7 @@ enum failure_kind {
       "The time range must not start before the archive, in the future, or after "     \
       "its own end.")                                                                  \
     X(FAILURE_PAUSED, 637, 1, CONFLICT,                                                \
-      "The subscription or binding is paused. Resume it first.")                       \
+      "The subscription is paused. Resume it first.")                       \
     X(FAILURE_DAY_LIMIT, 638, 1, CONFLICT,                                             \
       "The subscription has reached its daily (UTC) limit for tasks of this kind.")    \
     X(FAILURE_IN_USE, 639, 1, CONFLICT,                                                \

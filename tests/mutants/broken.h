@@ -159,8 +159,7 @@ enum broken {
     BROKEN_PREDICATE,
     BROKEN_RESUME_LAG,
     BROKEN_COPY_RETURNS,
-    BROKEN_GRANT,
-    BROKEN_KEY_EXPIRY,
+    BROKEN_CREATOR,
     BROKEN_REWIND_LAG,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant/mutant.c describes. */

@@ -15,7 +15,7 @@
 #include "tests/sim/sim.h"
 
 #define BOUND_PUBLISHES 2000
-#define BOUND_GRANTOR   "binder" /* The access key that creates some of the bindings. */
+#define BOUND_CREATOR   "binder" /* The access key that creates some of the bindings. */
 #define BOUND_KEYS      4
 
 struct sim_client;
@@ -131,8 +131,5 @@ void bound_excuse_queue(struct sim *s, enum bound_queue queue);
 
 /* Checks that the queues are drained and that no owed copy is missing. */
 void bound_finish(struct sim *s, const struct state *state);
-
-/* Returns true if BOUND_GRANTOR exists and has not expired. It only ever expires at once. */
-bool bound_has_grantor(const struct state *state);
 
 #endif

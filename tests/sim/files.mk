@@ -100,9 +100,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
 	-Wl,--wrap=predicate_matches,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
 	-Wl,--wrap=topic_publish,--wrap=topic_set_matches,--wrap=subscription_predicate,--wrap=subscription_move \
-	-Wl,--wrap=topic_needed_from_except,--wrap=fanout_drop_segments,--wrap=archiving_eviction \
-	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults,--wrap=grants_enforce \
-	-Wl,--wrap=access_keys_of \
+	-Wl,--wrap=topic_needed_from_except,--wrap=archiving_eviction \
+	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults,--wrap=subscription_edit \
 	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \
 	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write,--wrap=reply_log_write_buffered \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach,--wrap=outbox_probe \

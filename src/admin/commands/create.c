@@ -279,8 +279,8 @@ handle_create(struct command *command)
 /* Compares the subscription that a declare command requests with the subscription of
  * the existing queue q, and adds the differences to the reply. If q is not bound to the
  * requested topic, the reply reports the topic of q's first subscription as the actual
- * topic, or an empty name if q has no subscription. The caller takes over a suspended
- * subscription if it has the permissions. */
+ * topic, or an empty name if q has no subscription. A caller with the permissions
+ * becomes the creator of the subscription. */
 static void
 compare_subscription(struct command *command, struct json_writer *w, const struct queue *q)
 {
@@ -294,7 +294,7 @@ compare_subscription(struct command *command, struct json_writer *w, const struc
             command, w, "topic", command->options.topic,
             slice_from_text(sub != NULL ? name_plain_text(sub->topic->name) : ""));
     } else {
-        (void)broker_adopt_binding(replica_broker(command->node->replica), &sub);
+        grants_repeat_binding(replica_broker(command->node->replica), sub);
     }
     if (sub != NULL)
         command_compare_subscription(command, w, sub);
@@ -323,6 +323,9 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
     for (uint32_t i = 0; i < set.count; i++) {
         enum setting_id id = set.items[i].id;
         char actual[COMMAND_SETTING_BYTES];
+        if (id == SETTING_DEAD_LETTER_QUEUE && set.items[i].value == q->settings[id] &&
+            set.items[i].value != 0)
+            grants_repeat_target(replica_broker(command->node->replica), q);
         if (set.items[i].value == q->settings[id])
             continue;
         command_put_setting(&w, s, id, q->settings[id]);

@@ -26,59 +26,28 @@ put_id(struct json_writer *w, const char *name, const struct uuid *id)
     json_put_string(w, name, text);
 }
 
-struct listed_key {
-    const struct record_access *fields;
-    bool is_grantor;
-};
-
-static int
-compare_key_cb(const void *id, const void *key)
-{
-    return slice_compare(*(const struct slice *)id, ((const struct listed_key *)key)->fields->id);
-}
-
-/* Marks the access keys without which a subscription to q would become suspended
- * (broker/tenant/grants.h). The keys are sorted by id. */
-static void
-mark_grantors(const struct queue *q, struct listed_key *keys, size_t count)
-{
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
-        const struct subscription_fields *f = &q->topic->subscriptions[i]->fields;
-        struct listed_key *key = bsearch(&f->grantor, keys, count, sizeof *keys, compare_key_cb);
-        if (key != NULL && !f->position.is_suspended)
-            key->is_grantor = true;
-    }
-}
-
-/* Lists the access keys that may publish to or consume from any queue or topic in the group, and
- * those that a member depends on.
+/* Lists the access keys that may publish to or consume from any queue or topic in the group.
  * Keys that administer the whole cluster are omitted, because the target cluster has its own
  * administrator keys. */
 static void
 put_keys(struct json_writer *w, const struct state *s, const struct fence_group *group)
 {
-    struct listed_key *keys = mem_calloc(s->access.count + 1, sizeof *keys);
-    size_t count = 0;
-    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
-        keys[count++].fields = &CONTAINER_OF(n, struct stored_access, in_access)->fields;
-    for (uint32_t i = 0; i < group->count; i++)
-        mark_grantors(group->members[i], keys, count);
     json_array_begin(w, "keys");
-    for (const struct listed_key *k = keys; k < keys + count; k++) {
-        struct access_key key = {.number = k->fields->number};
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        const struct record_access *f = &CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        struct access_key key = {.number = f->number};
         const char *error = NULL;
-        if (access_rules_parse(k->fields->rules, &key, &error) != ST_OK ||
+        if (access_rules_parse(f->rules, &key, &error) != ST_OK ||
             access_allows(s, &key, ALL_NAMES, ACCESS_ADMIN))
             continue;
-        bool is_needed = k->is_grantor;
+        bool is_needed = false;
         for (uint32_t i = 0; i < group->count && !is_needed; i++)
             is_needed =
                 access_allows(s, &key, group->members[i]->name, ACCESS_PUBLISH | ACCESS_CONSUME);
         if (is_needed)
-            json_put_text(w, NULL, k->fields->id);
+            json_put_text(w, NULL, f->id);
     }
     json_array_end(w);
-    mem_free(keys);
 }
 
 /* Writes the links through which q sends messages to other queues. holdfastctl compares them

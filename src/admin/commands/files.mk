@@ -25,7 +25,8 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/fence.c \
 	src/admin/commands/import.c \
 	src/admin/commands/messages/job.c \
-	src/admin/commands/key.c src/admin/commands/key.h \
+	src/admin/commands/key.c \
+	src/admin/commands/key_change.c src/admin/commands/key_change.h \
 	src/admin/commands/key_quotas.c src/admin/commands/key_quotas.h \
 	src/admin/commands/login.c \
 	src/admin/commands/members.c \

@@ -3,9 +3,8 @@
  * A secret appears only in the reply of the command that generates it, and never in a
  * list or the server's log file. With --keep, the old secret remains valid for a time
  * after a rotation, so that clients can switch without errors. */
-#include "admin/commands/key.h"
-
 #include "admin/authz.h"
+#include "admin/commands/key_change.h"
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
@@ -18,8 +17,6 @@
 #include "base/text/text.h"
 #include "broker/admin/audit.h"
 #include "broker/tenant/access.h"
-#include "broker/tenant/grants.h"
-#include "broker/work.h"
 #include "node/members.h"
 #include "queue/tenant/access.h"
 
@@ -180,53 +177,19 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     mem_free_secret(secret);
 }
 
-bool
-key_find_dependent(struct command *command, struct slice id, const struct queue **ret_queue)
-{
-    struct broker *b = replica_broker(command->node->replica);
-    const struct state *s = replica_state(command->node->replica);
-    *ret_queue = NULL;
-    if (command->job == NULL)
-        command->job = mem_calloc(1, sizeof(uint64_t));
-    uint64_t *next = command->job;
-    const struct queue *q = state_queue_resume(s, *next);
-    *next = 0;
-    if (command->options.is_forced || id.size == 0 || access_find(s, id) != NULL)
-        return true;
-    while (q != NULL && grants_find_dependent(b, q, id) == NULL) {
-        if ((q = state_queue_after(s, q)) != NULL && !work_may_continue(b)) {
-            *next = q->number;
-            return false;
-        }
-    }
-    *ret_queue = q;
-    return true;
-}
-
-void
-key_refuse_dependent(struct command *command, struct slice id, const struct queue *q)
-{
-    command_fail(command, EXIT_REFUSED,
-                 "the key '%.*s' could resume what an earlier key of that name has set up: "
-                 "choose another name, or use --force after you have reviewed 'problems' "
-                 "and %s of %s",
-                 (int)id.size, (const char *)id.data,
-                 grants_find_dependent(replica_broker(command->node->replica), q, id), q->name);
-}
-
-/* Returns true if the key may be created. Otherwise the command has failed, or has yielded and will
- * continue with the next queue. */
+/* Returns true if the key may get these rules, which are NULL for its deletion or expiry. Otherwise
+ * the command has failed, or has yielded and will continue with the next queue. */
 static bool
-check_dependents(struct command *command, struct slice id)
+check_dependents(struct command *command, struct slice id, const struct slice *rules)
 {
-    const struct queue *q;
-    if (!key_find_dependent(command, id, &q)) {
-        command_yield(command);
+    if (command->options.is_unbind && command->options.keeps_routes) {
+        command_fail(command, EXIT_USAGE, KEY_CHANGE_BOTH_OPTIONS);
         return false;
     }
-    if (q != NULL)
-        key_refuse_dependent(command, id, q);
-    return q == NULL;
+    const struct key_change *change = key_change_prepare(command, id, rules);
+    if (change == NULL)
+        command_yield(command);
+    return change != NULL && key_change_check(change, command);
 }
 
 void
@@ -249,7 +212,7 @@ handle_key_create(struct command *command)
         return;
     }
     if (read_expiry(command, &key) && key_quotas_read(command, &key.quotas) &&
-        check_dependents(command, key.id))
+        check_dependents(command, key.id, &key.rules))
         set_key(command, &key, "");
 }
 
@@ -285,6 +248,10 @@ describe_key(struct command *command, const struct record_access *key)
                access_has_expired(key, wall_ms(command)) ? "\nEXPIRED    " : "\nexpires    ",
                key->expires_ms);
     key_quotas_show(command, &w, tenant_find(replica_state(command->node->replica), key->id));
+    if (command->job != NULL) {
+        key_change_put(command->job, &w);
+        key_change_print(command->job, &command->text);
+    }
     json_object_end(&w);
 }
 
@@ -302,6 +269,16 @@ handle_key_show(struct command *command)
     if (!is_own_key(command, id) && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
         return;
     const struct record_access *key = find_key(command, id);
+    if (key == NULL)
+        return;
+    describe_key(command, key);
+    command_reply(command);
+}
+
+static void
+reply_set_cb(struct command *command)
+{
+    const struct record_access *key = find_key(command, command->args[0]);
     if (key == NULL)
         return;
     describe_key(command, key);
@@ -335,13 +312,14 @@ handle_key_set(struct command *command)
                      command->args[0]);
         return;
     }
-    enum status st = broker_set_access(replica_broker(command->node->replica), &key, &batch);
-    if (st != ST_OK) {
-        command_fail_status(command, st, "");
+    bool disables = command->options.expires != NULL && access_has_expired(&key, wall_ms(command));
+    if (!check_dependents(command, key.id, disables ? NULL : &key.rules))
         return;
-    }
-    describe_key(command, find_key(command, command->args[0]));
-    command_wait_batch(command, batch);
+    enum status st = broker_set_access(replica_broker(command->node->replica), &key, &batch);
+    if (st == ST_OK)
+        key_change_finish(command, reply_set_cb);
+    else
+        command_fail_status(command, st, "");
 }
 
 void
@@ -372,21 +350,42 @@ handle_key_rotate(struct command *command)
     bytes_fini(&text);
 }
 
+static void
+reply_deleted_cb(struct command *command)
+{
+    struct json_writer w;
+    bytes_printf(&command->text, "key %s is deleted", command->args[0]);
+    key_change_print(command->job, &command->text);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    key_change_put(command->job, &w);
+    json_object_end(&w);
+    command_reply(command);
+}
+
+static void
+reply_missing_cb(struct command *command)
+{
+    if (key_change_has_results(command->job))
+        reply_deleted_cb(command);
+    else
+        command_fail(command, EXIT_NOT_FOUND, "there is no key '%s'", command->args[0]);
+}
+
+/* With --unbind, the command also removes the routes of a key that was deleted earlier. */
 void
 handle_key_delete(struct command *command)
 {
     uint64_t batch = 0;
-    const char *id = command->args[0];
-    if (find_key(command, id) == NULL)
+    struct slice id = slice_from_text(command->args[0]);
+    if ((!command->options.is_unbind && find_key(command, command->args[0]) == NULL) ||
+        !check_dependents(command, id, NULL))
         return;
-    enum status st =
-        broker_delete_access(replica_broker(command->node->replica), slice_from_text(id), &batch);
-    if (st != ST_OK) {
-        command_fail_status(command, st, "there is no such key");
-        return;
-    }
-    bytes_printf(&command->text, "key %s is deleted", id);
-    command_wait_batch(command, batch);
+    enum status st = broker_delete_access(replica_broker(command->node->replica), id, &batch);
+    if (st == ST_OK || st == ST_NOTFOUND)
+        key_change_finish(command, st == ST_OK ? reply_deleted_cb : reply_missing_cb);
+    else
+        command_fail_status(command, st, "");
 }
 
 void
@@ -436,7 +435,7 @@ import_key(struct command *command, struct slice encoded)
         st = ST_INVALID;
     else if (access_find(replica_state(replica), key.id) != NULL)
         st = ST_EXISTS;
-    else if (check_dependents(command, key.id))
+    else if (check_dependents(command, key.id, &key.rules))
         st = broker_set_access(replica_broker(replica), &key, &batch);
     else
         return;
@@ -461,7 +460,7 @@ handle_key_import(struct command *command)
     struct slice argument = slice_from_text(command->args[0]);
     struct bytes encoded = {.is_secret = true};
     if (command->options.is_dry_run) {
-        if (check_dependents(command, argument))
+        if (check_dependents(command, argument, &(struct slice){0}))
             command_reply(command);
     } else if (base64_decode(argument, &encoded) == ST_OK) {
         import_key(command, slice_of(encoded.data, encoded.size));

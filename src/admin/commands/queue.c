@@ -210,10 +210,6 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
     describe_purpose(command, slice_from_text(q->name));
     if (q->is_paused)
         bytes_printf(&command->text, "\ndelivery is paused: 'queue resume %s' resumes it", q->name);
-    if (queue_dead_target_is_suspended(q))
-        bytes_printf(&command->text,
-                     "\n%s is suspended, because the key that set it may no longer publish there",
-                     queue_forwards(q) ? "the dead-letter exchange" : "dead-letter-queue");
     if (q->fence.phase != FENCE_NONE)
         bytes_printf(&command->text, "\n%s %s", q->name, command_fence_text(q));
     if (kind == KIND_TOPIC) {

@@ -420,24 +420,32 @@ store(struct command *command,
     return code == 0;
 }
 
-bool
-command_define_schedule(struct command *command,
-                        const struct queue *q,
-                        const struct schedule *old,
-                        const struct schedule_definition *d)
+static bool
+define(struct command *command,
+       const struct queue *q,
+       const struct schedule *old,
+       const struct schedule_definition *d,
+       struct slice owner)
 {
-    struct schedule_fields f = {
-        .name = name_of(command), .owner = caller_id(command), .definition = *d};
+    struct schedule_fields f = {.name = name_of(command), .owner = owner, .definition = *d};
     if (old != NULL)
         f.progress = old->fields.progress;
-    if (old != NULL && is_operator(command) && !is_revoked(command, old))
-        f.owner = old->fields.owner;
     if (old == NULL || !has_same_timing(d, &old->fields.definition)) {
         f.progress.next_ms = broker_cluster_time_ms(broker_of(command));
         if (!start_from_now(command, &f))
             return false;
     }
     return store(command, q, old == NULL ? EVENT_SCHEDULE_CREATE : EVENT_SCHEDULE_SET, &f);
+}
+
+bool
+command_define_schedule(struct command *command,
+                        const struct queue *q,
+                        const struct schedule *old,
+                        const struct schedule_definition *d)
+{
+    bool keeps_owner = old != NULL && is_operator(command) && !is_revoked(command, old);
+    return define(command, q, old, d, keeps_owner ? old->fields.owner : caller_id(command));
 }
 
 bool
@@ -525,11 +533,11 @@ handle_schedule_declare(struct command *command)
         return;
     const struct schedule *old = schedule_find(q, name_of(command));
     bool is_new = old == NULL;
-    bool is_free = is_new || is_revoked(command, old);
+    bool is_own_already = !is_new && slice_equal(old->fields.owner, caller_id(command));
     bool differs = !is_new && !is_same_definition(&d, &old->fields.definition);
     if (differs && !caller_require_schedule(command, q->name, old))
         return;
-    if ((is_free || differs) && !command_define_schedule(command, q, old, &d))
+    if ((!is_own_already || differs) && !define(command, q, old, &d, caller_id(command)))
         return;
     begin_reply(command, &w, q, 0);
     json_put_bool(&w, "created", is_new);

@@ -315,9 +315,6 @@ describe(struct bytes *text, const struct subscription *sub, bool is_of_topic, s
     if (fallback.size > 0)
         bytes_printf(text, ", fallback queue %.*s", (int)fallback.size,
                      (const char *)fallback.data);
-    if (sub->fields.position.is_suspended)
-        bytes_printf(text, "; the key %s has lost its permission",
-                     (const char *)sub->fields.grantor.data);
     if (subscription_receiver(sub) == NULL)
         bytes_put_text(text, "; the queue does not exist");
 }
@@ -557,7 +554,7 @@ handle_subscription_bind(struct command *command)
     const struct subscription *sub = find_pair(command, name, command->options.topic);
     struct bytes storage = {0};
     if (sub != NULL && caller_has(command, ACCESS_ANY, name)) {
-        (void)broker_adopt_binding(broker_of(command), &sub);
+        grants_repeat_binding(broker_of(command), sub);
         reply_already_bound(command, sub);
     } else {
         bind_queue(command, &storage);
@@ -610,14 +607,12 @@ handle_pause_or_resume(struct command *command)
     if (sub == NULL || !caller_require(command, ACCESS_TO_SET, sub->topic->name))
         return;
     bool is_pause = strcmp(command->argv[1], "pause") == 0;
-    if (!is_pause && !broker_adopt_binding(broker_of(command), &sub)) {
-        command_refuse(command, FAILURE_DENIED,
-                       "cannot resume %s: the key that bound it has lost its "
-                       "permission. To take it over, you also need %s",
-                       subscription_queue_name(sub),
-                       topic_is_exchange(sub->topic)
-                           ? "consume on the exchange, and publish or consume on the destination"
-                           : "manage or admin on the queue, and publish on any fallback queue");
+    if (topic_is_exchange(sub->topic)) {
+        command_refuse(command, FAILURE_IS_EXCHANGE,
+                       "cannot %s %s, because %s is an exchange, which keeps no messages for a "
+                       "binding: use 'queue %s' for the queues behind it, or 'subscription unbind'",
+                       command->argv[1], subscription_queue_name(sub), topic_name_of(sub),
+                       command->argv[1]);
         return;
     }
     broker_set_paused(broker_of(command), sub, is_pause);

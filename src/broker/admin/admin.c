@@ -24,7 +24,6 @@
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "broker/timer.h"
 #include "queue/message/bulk.h"
 #include "queue/record/record_check.h"
@@ -91,8 +90,6 @@ remove_message(struct broker *b,
         message_remove(b->state, m, removal == REMOVED_MOVED ? REMOVED_LOST : removal);
         return BATCH_NONE;
     }
-    if (removal == REMOVED_MOVED)
-        grants_refresh_dead_target(b, lq->queue);
     uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
     struct record_message fields = {.id = m->id, .removal = (uint8_t)removal};
     enum record_type type = RECORD_DELETE;

@@ -246,8 +246,6 @@ audit_subscription(struct broker *b, const struct subscription *sub, enum event_
         is_routine_binding(b, sub))
         return;
     begin_subscription(b, &d, action, sub);
-    if (action == EVENT_PAUSE && sub->fields.position.is_suspended)
-        json_put_text(&d.w, "denied_key", sub->fields.grantor);
     if (action == EVENT_SUBSCRIPTION_DELETE)
         put_unless_zero(&d, "lag", subscription_lag(sub));
     if (action == EVENT_FILTER)

@@ -21,7 +21,6 @@
 #include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/producer.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/topics.h"
 #include "queue/jobs/job_index.h"
@@ -282,8 +281,8 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
     audit_creation(b, q);
     (void)broker_metadata_store(b, q, from->metadata);
     declare_adapt_import(b, q);
-    broker_metadata_set_grant(b, q, metadata_dead_grant(from->metadata));
-    grants_enforce_dead_target(b, q);
+    broker_metadata_set_attribute(b, q, METADATA_ROUTE_CREATOR,
+                                  metadata_attribute(from->metadata, METADATA_ROUTE_CREATOR));
     forward_all(b, leader_queue_of(q)); /* The pass waits for the end of the import. */
     if (x->move == NULL && dead_letters_shared_queue(b->state, q) != NULL)
         dead_letters_leave(b, q, queue_dead_target(b->state, q));
@@ -670,7 +669,7 @@ place_binding(struct import *x,
             store_bookmark(x->b, x->queues[0], frame, at.sequence);
     } else {
         struct subscription_position old = sub->fields.position;
-        struct subscription_position position = import_position(sub, is_new, frame, at.sequence);
+        struct subscription_position position = import_position(sub, frame, at.sequence);
         bool continues = import_topic_continues(topic, &frame->topic);
         uint64_t next = (old.is_behind ? old.cursor : topic->topic->end).sequence;
         if (!is_new && (!continues || next >= at.sequence)) {
@@ -686,7 +685,6 @@ place_binding(struct import *x,
         }
         position.missed = min_u64(old.missed + at.missed, RECORD_NUMBER_LIMIT / 2);
         subscription_move(x->b, sub, &position, true);
-        grants_enforce_binding(x->b, sub);
         note_messages(x, frame, "has yet to read", subscription_lag(sub), "");
     }
     note_messages(x, frame, "has missed", at.missed,
@@ -785,7 +783,6 @@ add_dead_source(struct import *x, struct slice name)
                       &(struct record){.type = RECORD_SETTINGS_SET,
                                        .queue = source->number,
                                        .settings = {1, {{SETTING_DEAD_LETTER_QUEUE, q->number}}}});
-    grants_enforce_dead_target(x->b, source);
     return 0;
 }
 

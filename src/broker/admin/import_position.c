@@ -54,33 +54,24 @@ import_can_read_later(const struct queue *q,
 }
 
 struct subscription_position
-import_position(const struct subscription *sub,
-                bool is_new,
-                const struct import_frame *frame,
-                uint64_t sequence)
+import_position(const struct subscription *sub, const struct import_frame *frame, uint64_t sequence)
 {
     const struct queue *topic = sub->topic;
     const struct topic *t = topic->topic;
-    /* The overflow of an exchange names its readers by their slots. Another subscription may have
-     * had this slot, unless the backup shows otherwise for all messages. */
-    bool may_read =
-        !topic_is_exchange(topic) || !is_new ||
-        (sub->fields.slot == frame->binding.slot && t->end.sequence == frame->topic.end_sequence);
+    if (topic_is_exchange(topic))
+        return (struct subscription_position){.cursor = t->end};
     const struct subscription_position *exported = &frame->binding.position;
-    struct subscription_position position = {.is_paused = exported->is_paused,
-                                             .is_suspended = exported->is_suspended,
-                                             .cursor = t->end,
-                                             .rewind = exported->rewind};
+    struct subscription_position position = {
+        .is_paused = exported->is_paused, .cursor = t->end, .rewind = exported->rewind};
     position.rewind.origin = (struct cursor){0, 0};
     if (import_topic_continues(topic, &frame->topic)) {
-        position.cursor = may_read ? topic_seek_sequence(t, sequence) : t->end;
+        position.cursor = topic_seek_sequence(t, sequence);
         position.from_ms = exported->from_ms;
         if (exported->rewind.origin.sequence != 0)
             position.rewind.origin =
                 topic_seek_sequence(t, min_u64(exported->rewind.origin.sequence, t->end.sequence));
         position.missed = excess_u64(position.cursor.sequence, sequence);
-    } else if (!topic_is_exchange(topic) && frame->topic.backup_ms != 0 &&
-               frame->topic.backup_ms <= t->last_ms) {
+    } else if (frame->topic.backup_ms != 0 && frame->topic.backup_ms <= t->last_ms) {
         position.from_ms = frame->topic.backup_ms;
         position.cursor = topic_seek(t, position.from_ms);
     }

@@ -29,9 +29,8 @@ bool import_can_read_later(const struct queue *q,
 
 /* Returns the position for `sub`, the subscription of an IMPORT_BINDING frame, whose next
  * message has this sequence number. Its `missed` counts only the messages from there on that the
- * topic lacks. is_new is true if this frame has created `sub`. */
+ * topic lacks. */
 struct subscription_position import_position(const struct subscription *sub,
-                                             bool is_new,
                                              const struct import_frame *frame,
                                              uint64_t sequence);
 

@@ -131,28 +131,20 @@ store(struct broker *b, const struct queue *q, struct slice map)
     return operate_apply(b, &record);
 }
 
-static uint64_t
-store_with_grant(struct broker *b, const struct queue *q, struct slice map, struct dead_grant grant)
-{
-    struct bytes result = {0};
-    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_GRANTOR),
-                                   grant.grantor};
-    bytes_put_slice(&result, map);
-    metadata_edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
-    entry.name = slice_from_text(METADATA_DENIED_GRANTOR);
-    metadata_edit(&result, &entry, !grant.is_suspended);
-    entry.name = slice_from_text(METADATA_LEFT_IN);
-    if (metadata_find(metadata_slice(q->metadata), entry.kind, entry.name, &entry.value))
-        metadata_edit(&result, &entry, false);
-    uint64_t batch = store(b, q, contents(&result));
-    bytes_fini(&result);
-    return batch;
-}
-
 uint64_t
 broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
 {
-    return store_with_grant(b, q, map, metadata_dead_grant(metadata_slice(q->metadata)));
+    static const char *const kept[] = {METADATA_ROUTE_CREATOR, METADATA_LEFT_IN};
+    struct bytes result = {0};
+    bytes_put_slice(&result, map);
+    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+        struct metadata_entry entry = {METADATA_ATTRIBUTE, .name = slice_from_text(kept[i])};
+        if (metadata_find(metadata_slice(q->metadata), entry.kind, entry.name, &entry.value))
+            metadata_edit(&result, &entry, false);
+    }
+    uint64_t batch = store(b, q, contents(&result));
+    bytes_fini(&result);
+    return batch;
 }
 
 void
@@ -169,13 +161,6 @@ broker_metadata_set_attribute(struct broker *b,
     if (metadata_is_valid(contents(&map)))
         (void)store(b, q, contents(&map));
     bytes_fini(&map);
-}
-
-void
-broker_metadata_set_grant(struct broker *b, const struct queue *q, struct dead_grant grant)
-{
-    if (q->metadata != NULL || grant.grantor.size > 0)
-        (void)store_with_grant(b, q, metadata_slice(q->metadata), grant);
 }
 
 static bool

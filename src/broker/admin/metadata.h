@@ -40,13 +40,9 @@ unsigned broker_metadata_prepare_declared(const struct broker *b,
 unsigned broker_metadata_check(struct slice map, struct slice changes) MUST_USE;
 
 /* Replaces the metadata of q with a map from broker_metadata_prepare(), unless the two are equal.
- * The queue keeps its current struct dead_grant and METADATA_LEFT_IN.
+ * The queue keeps its current METADATA_ROUTE_CREATOR and METADATA_LEFT_IN.
  * Returns the number of the batch whose commit the reply must wait for. */
 uint64_t broker_metadata_store(struct broker *b, const struct queue *q, struct slice map);
-
-/* Replaces the grant in the metadata of q, unless it is equal. This needs no admission, because a
- * revocation must not fail. `grant` may borrow from that metadata. */
-void broker_metadata_set_grant(struct broker *b, const struct queue *q, struct dead_grant grant);
 
 /* Replaces an attribute that the broker maintains, without admission. An empty value removes it. */
 void broker_metadata_set_attribute(struct broker *b,

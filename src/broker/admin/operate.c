@@ -212,7 +212,7 @@ broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *r
     batch_pin(b);
     const struct queue *q = operate_create_queue(b, spec);
     audit_creation(b, q);
-    grants_adopt_dead_target(b, q);
+    grants_record_target(b, q);
     batch_unpin(b);
     *ret_batch = batch_open_number(b);
     return ST_OK;
@@ -466,7 +466,7 @@ operate_set_settings(struct broker *b,
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS && !keeps_dlq)
             copy_retention_to_dlq(b, q);
         else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE && !queue_forwards(q))
-            grants_adopt_dead_target(b, q);
+            grants_record_target(b, q);
     batch_unpin(b);
     admin_settings_changed(b, leader_queue_of(q));
     throttle_step(b, leader_queue_of(q));

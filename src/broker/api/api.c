@@ -10,7 +10,6 @@
 #include "broker/outbox.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "queue/message/leased.h"
 #include "queue/topic/subscription.h"
 
@@ -33,7 +32,6 @@ api_refuse(struct broker *b, struct api_request *request, unsigned code)
 void
 api_catch_up(struct broker *b, struct leader_queue *lq)
 {
-    grants_refresh_dead_target(b, lq->queue);
     const struct message *first = leased_first(lq->queue);
     if (first != NULL && first->until_ms <= b->clock.time_ms) {
         leases_expire(b, lq);

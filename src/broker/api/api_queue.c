@@ -12,6 +12,7 @@
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
+#include "broker/tenant/grants.h"
 #include "broker/tenant/name_walk.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -210,6 +211,8 @@ create(struct broker *b, const struct queue *q, struct api_request *request)
         code = FAILURE_SETTING;
     } else if (q != NULL) {
         code = api_queue_compare(q, request);
+        if (code == 0 && request->target_size > 0)
+            grants_repeat_target(b, q);
         batch = batch_required_for_read(b);
     } else if (is_target_denied(b, NULL, request)) {
         code = FAILURE_REDRIVE_DENIED;

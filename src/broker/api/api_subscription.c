@@ -202,8 +202,7 @@ create(struct broker *b,
     if (differs(&current, given))
         return FAILURE_BOUND;
     api_subscription_put(&request->names, &(struct api_subscription){.id = current.id});
-    const struct subscription *sub = subscription_find(topic, given->queue);
-    (void)broker_adopt_binding(b, &sub);
+    grants_repeat_binding(b, subscription_find(topic, given->queue));
     return 0;
 }
 

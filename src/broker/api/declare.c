@@ -179,8 +179,9 @@ declare_execute(struct broker *b, struct api_request *r)
     unsigned code = queue_is_fenced(q) ? FAILURE_MOVING : compare(b, q, r);
     if (code != 0)
         return code;
-    if (!(r->flags & API_IS_PASSIVE))
-        grants_adopt_forwarding(b, q);
+    if (!(r->flags & API_IS_PASSIVE) && metadata_has(metadata_slice(q->metadata), METADATA_HOST) &&
+        q->settings[SETTING_DEAD_LETTER_QUEUE] == 0)
+        grants_repeat_target(b, q);
     leader_queue_of(q)->used_ms = b->clock.time_ms;
     temporary_use(b, leader_queue_of(q));
     count(b, q, r);

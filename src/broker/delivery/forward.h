@@ -6,8 +6,8 @@
  * - Dead letters leave in the order in which they arose. Those that were paged out, exceed the
  *   leader's list or come from an earlier leader leave in the order of their ids.
  * - If any destination is full, the queue's forwarding waits.
- * - A dead letter without a permitted destination is skipped. A rare pass tries it again.
- *   That also applies if a destination is behind a stopped binding.
+ * - A dead letter without a destination is skipped. A rare pass tries it again.
+ *   That also applies if a destination is behind a throttled filter.
  *
  * Leader only, core thread only. */
 #ifndef HF_BROKER_FORWARD_H

@@ -7,7 +7,6 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forward.h"
 #include "broker/internal.h"
-#include "broker/tenant/grants.h"
 #include "broker/timer.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
@@ -71,8 +70,6 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
 {
     struct queue *q = m->queue;
     bool is_durable = m->fields.durability > 0;
-    if (is_durable)
-        grants_refresh_dead_target(b, q);
     uint64_t timestamp_ms = is_durable ? batch_begin_now(b, false) : b->clock.time_ms;
     struct requeue how = requeue_begin(b, q, timestamp_ms);
     struct record record;

@@ -15,7 +15,6 @@
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "broker/timer.h"
 #include "queue/message/message_history.h"
 
@@ -429,8 +428,6 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     assert(!tree_is_linked(&consumer->in_ready) && !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
     work_charge(b, WORK_DECISION_STEPS * (1 + x->unacked_count));
-    if (x->unacked_count > 0)
-        grants_refresh_dead_target(b, lq->queue);
     return_all_sent(b, consumer, ending);
     uint64_t timestamp_ms = batch_begin_now(b, false);
     struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);

@@ -13,7 +13,6 @@
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
-#include "broker/tenant/grants.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
 #include "queue/metadata_fields.h"
@@ -120,8 +119,6 @@ settle_as(struct broker *b,
         message_remove(b->state, m, is_ack ? REMOVED_ACKED : REMOVED_DISCARDED);
         return b->volatile_batch;
     }
-    if (!is_ack)
-        grants_refresh_dead_target(b, lq->queue);
     uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
     struct record_message fields = {.id = m->id, .removal = REMOVED_ACKED, .consumer = consumer};
     enum record_type type = type_of(m, is_ack);

@@ -226,13 +226,11 @@ find_in_queue(struct broker *b, struct schedule *x, const struct queue *q, struc
     return scan_locate(b, q, &id, x->fields.definition.key, &x->found_segment, &x->found_number);
 }
 
-/* JMS subscribers and suspended subscriptions do not count, because their keys have no permission to
- * stop the schedule. */
+/* JMS subscribers do not count, because their keys have no permission to stop the schedule. */
 static bool
 can_overlap(const struct subscription *sub)
 {
-    return sub->queue != NULL && !sub->fields.position.is_suspended &&
-           !name_is_subscriber(sub->fields.queue);
+    return sub->queue != NULL && !name_is_subscriber(sub->fields.queue);
 }
 
 static enum status
@@ -254,9 +252,6 @@ find_last_message(struct broker *b, struct schedule *x)
         if (t->end.sequence - subscription_lag(sub) <= p->last_sequence)
             return ST_OK;
         status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
-        /* The copies of a route keep the id of the publish. */
-        if (status == ST_NOTFOUND && topic_is_exchange(x->queue))
-            status = find_in_queue(b, x, sub->queue, p->last_id);
     }
     return status;
 }

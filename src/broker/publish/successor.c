@@ -3,7 +3,6 @@
 
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
@@ -40,7 +39,6 @@ static const char *const REASONS[DEAD_REASONS] = {
 struct survey {
     struct broker *b;
     const struct queue *from;
-    struct dead_grant grant;
     const struct publish_fields *publish;
     uint64_t account; /* The account of the original. */
     struct amqp091_trail trail;
@@ -51,7 +49,6 @@ struct survey {
     uint64_t max_dead;
     size_t death_bytes;   /* The size of the headers that forwarding has added. */
     bool is_oversized;    /* True if the message would not fit in a destination that was empty. */
-    bool is_exposed;      /* See grants_would_expose(). */
     bool may_match_later; /* True if a filter that was not evaluated may select the message. */
 };
 
@@ -76,7 +73,6 @@ is_on_trail(const struct amqp091_trail *trail, unsigned from, const struct queue
 static void
 add_destination(struct survey *v, const struct queue *q)
 {
-    v->is_exposed |= grants_would_expose(v->b, v->grant, v->from->name, q->name);
     v->destinations++;
     v->unbounded += queue_forwards(q) || q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 ||
                     q->counts.dead >= STARVED_MESSAGES;
@@ -98,8 +94,7 @@ excludes_cb(void *ctx, const struct queue *q)
     return false;
 }
 
-/* Adds the subscriptions of an ordinary topic, which does not call excludes_cb(). One that is behind
- * evaluates its filter later, so it may get any message. */
+/* Adds the subscriptions of an ordinary topic, which does not call excludes_cb(). */
 static void
 add_subscriptions(struct survey *v, const struct leader_queue *to)
 {
@@ -108,10 +103,7 @@ add_subscriptions(struct survey *v, const struct leader_queue *to)
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         const struct queue *q = subscription_destination(v->b->state, sub);
-        if (sub->fields.position.is_behind)
-            v->is_exposed |=
-                grants_would_expose(v->b, v->grant, v->from->name, subscription_queue_name(sub));
-        else if (q != NULL && subscription_is_selected(t, i, to->matches))
+        if (q != NULL && subscription_is_selected(t, i, to->matches))
             add_destination(v, q);
     }
 }
@@ -169,17 +161,17 @@ admit(struct broker *b, struct successor *s, struct survey *v)
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
     const struct route_result ordinary = route(s, v, false);
     const struct route_result r = ordinary.result == SEND_FAILED ? route(s, v, true) : ordinary;
-    if (r.result == SEND_STORED && !v->is_exposed)
+    if (r.result == SEND_STORED)
         return ordinary.result == SEND_STORED || may_overdraw(s, v, ordinary.code)
                    ? SUCCESSOR_ADMITTED
                    : SUCCESSOR_WAITS;
-    if (v->may_match_later && !v->is_exposed)
+    if (v->may_match_later)
         return SUCCESSOR_PAUSED;
-    if (v->is_exposed || r.result == SEND_UNROUTABLE || v->is_oversized ||
-        r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
-        r.code == FAILURE_REQUEST_SIZE || failure_is_late_delay(r.code))
+    if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||
+        r.code == FAILURE_FILTER_WORK || r.code == FAILURE_REQUEST_SIZE ||
+        failure_is_late_delay(r.code))
         return SUCCESSOR_UNROUTABLE;
-    return r.code == FAILURE_PAUSED ? SUCCESSOR_PAUSED : SUCCESSOR_WAITS;
+    return SUCCESSOR_WAITS;
 }
 
 /* Copies m with a new address and further headers. A copy that would lose attributes is
@@ -218,7 +210,7 @@ build(const struct message *m,
     return !is_whole ? SUCCESSOR_UNROUTABLE : has_memory ? SUCCESSOR_ADMITTED : SUCCESSOR_WAITS;
 }
 
-/* Sets s->to and s->tenant. Returns false if the target is missing or is not permitted. */
+/* Sets s->to and s->tenant. Returns false if the target is missing. */
 static bool
 find_target(struct broker *b,
             const struct queue *q,
@@ -226,12 +218,11 @@ find_target(struct broker *b,
             struct successor *s)
 {
     char name[STORED_NAME_BYTES + 1];
-    struct dead_grant grant = metadata_dead_grant(metadata_slice(q->metadata));
     const struct queue *to = state_queue_by_name(b->state, forward_target_name(target, name));
-    if (to == NULL || to->fence.phase == FENCE_MOVED || !grants_allow_publish(b, grant, name))
+    if (to == NULL || to->fence.phase == FENCE_MOVED)
         return false;
-    struct tenant *tenant =
-        grant.grantor.size == 0 ? NULL : tenant_find(b->state, grantor_key_id(grant.grantor));
+    struct slice creator = metadata_attribute(metadata_slice(q->metadata), METADATA_ROUTE_CREATOR);
+    struct tenant *tenant = creator.size == 0 ? NULL : tenant_find(b->state, creator);
     *s = (struct successor){.to = leader_queue_of(to),
                             .tenant = tenant != NULL ? tenant : q->tenant};
     return true;
@@ -273,8 +264,7 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);
     const struct amqp091_block address = {target.exchange, target.key, .is_forwarded = true};
-    struct survey survey = {b, q, metadata_dead_grant(metadata_slice(q->metadata)),
-                            .publish = &ret->publish, .account = m->fields.account};
+    struct survey survey = {b, q, .publish = &ret->publish, .account = m->fields.account};
     struct bytes headers = {0};
     enum successor_verdict verdict = SUCCESSOR_WAITS;
     /* Ordinary topics ignore excludes_cb, so their cycles end here. A redrive is no cycle. */

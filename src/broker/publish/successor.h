@@ -2,8 +2,8 @@
  * queue's dead-letter exchange. broker/delivery/forward.h decides when. Leader only.
  *
  * The successor is an AMQP 0-9-1 message, whatever the protocol of the original was. It is
- * published with the permissions of the queue's grantor (broker/tenant/grants.h), and is charged to
- * that key. Decision 222 describes how far it may exceed the ordinary admission. Only the first
+ * charged to the creator of the dead-letter exchange (broker/tenant/grants.h).
+ * Decision 222 describes how far it may exceed the ordinary admission. Only the first
  * successor of a message is exempt from the rate quotas, because loops and fan-out can turn one
  * publish into any number. */
 #ifndef HF_BROKER_SUCCESSOR_H
@@ -17,8 +17,8 @@ struct message;
 enum successor_verdict {
     SUCCESSOR_ADMITTED,
     SUCCESSOR_WAITS,      /* A destination is full or is moving, or space is short. */
-    SUCCESSOR_PAUSED,     /* A destination is behind a stopped binding or a throttled filter. */
-    SUCCESSOR_UNROUTABLE, /* The message has no permitted destination that can ever accept it. */
+    SUCCESSOR_PAUSED,     /* A destination is behind a throttled filter. */
+    SUCCESSOR_UNROUTABLE, /* The message has no destination that can ever accept it. */
     SUCCESSOR_NONE,       /* The message is corrupt, or an operator has dead-lettered it. */
 };
 

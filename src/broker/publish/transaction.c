@@ -18,7 +18,6 @@
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
@@ -456,8 +455,7 @@ keep_route(struct commit *x, uint32_t i)
     x->routes[i] = route_keep(x->b);
     x->copies += x->routes[i].count;
     x->route_steps += x->routes[i].steps;
-    x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies +
-                     (x->routes[i].is_awaited ? MATCHES_BYTES : 0);
+    x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
     return is_within_limits(x) ? 0 : FAILURE_TRANSACTION_SIZE;
 }
 
@@ -667,14 +665,6 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
     work_set_tenant(b, x.tenant);
     work_charge(b, WORK_DECISION_STEPS * (t->target_count + t->send_count + t->settlement_count));
-    /* A suspension must not enlarge the transaction's log entry. The request has had no effect
-     * yet, so the batch may still close. */
-    for (uint32_t i = 0; r->code == 0 && i < t->settlement_count; i++) {
-        const struct client *consumer = consumer_client(&x, i);
-        if (consumer != NULL)
-            grants_refresh_dead_target(b, consumer->lq->queue);
-        batch_untie(b);
-    }
     bool is_skipped = t->is_chained && !connection_is_chain_intact(b, &r->rpc);
     unsigned code = is_skipped ? FAILURE_CHAIN_BROKEN : check(&x);
     batch_tie(b, code == 0 && x.is_sync);

@@ -5,7 +5,6 @@
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
-#include "broker/tenant/grants.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 
@@ -133,8 +132,6 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     enum status checked = record_check(&record, b->state->format_version);
     if (checked != ST_OK)
         return checked;
-    if (old != NULL && old->fields.quotas.is_exempt && !record.access.quotas.is_exempt)
-        b->queues.may_have_demotions = true;
     *ret_batch = operate_apply(b, &record);
     if (old == NULL)
         authz_key_added(b);
@@ -148,11 +145,8 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
 {
     if (!b->is_leading)
         return ST_NOTLEADER;
-    const struct stored_access *key = access_find(b->state, id);
-    if (key == NULL)
+    if (access_find(b->state, id) == NULL)
         return ST_NOTFOUND;
-    if (!key->fields.quotas.is_exempt)
-        grants_store_demotions(b);
     struct record record;
     record.type = RECORD_ACCESS_DELETE;
     record.queue = 0;

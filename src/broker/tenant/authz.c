@@ -13,14 +13,13 @@
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/tenant/access.h"
-#include "broker/tenant/grants.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
 #include "queue/topic/subscription.h"
 
 #include <string.h>
 
-/* After a change of keys, the grants, schedules and leases of this many active queues are checked
+/* After a change of keys, the schedules and leases of this many active queues are checked
  * ahead of the pass over all queues. */
 #define AHEAD_OF_PASS_MAX 1024
 
@@ -144,10 +143,16 @@ permits(struct broker *b,
     return key != NULL && access_allows(b->state, key, name, needed);
 }
 
+const struct access_key *
+authz_find_key(struct broker *b, struct slice id)
+{
+    return access_key_find(keys_of(b), id);
+}
+
 bool
 authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed)
 {
-    const struct access_key *key = access_key_find(keys_of(b), id);
+    const struct access_key *key = authz_find_key(b, id);
     return key != NULL && access_allows(b->state, key, name, needed);
 }
 
@@ -302,10 +307,6 @@ void
 authz_enforce_leases(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    if (!grants_enforce(b, q)) {
-        timer_set(b, queue_timer(lq, TIMER_REVOKE), b->clock.time_ms);
-        return;
-    }
     uint64_t permitted = 0; /* The last credential that has passed the check. */
     struct message *m = leased_from(q, lq->revoke_until_ms, lq->revoke_order);
     while (m != NULL) {
@@ -369,7 +370,7 @@ void
 authz_keys_changed(struct broker *b)
 {
     authz_drop_keys(b);
-    (void)keys_of(b); /* A key must expire even if only bindings or schedules use it. */
+    (void)keys_of(b); /* A key must expire even if only schedules use it. */
     uint32_t count = 0;
     ACTIVE_FOREACH (lq, b) {
         (void)enforce_users(b, lq);

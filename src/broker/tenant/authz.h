@@ -60,6 +60,9 @@ bool authz_allow_role(struct broker *b,
                       const char *queue,
                       enum login_role role);
 
+/* Returns the access key with this id, or NULL if it is missing or has expired. The result is
+ * borrowed until any key changes. */
+const struct access_key *authz_find_key(struct broker *b, struct slice id);
 /* Returns true if the access key with this id exists and has any of the permissions in `needed` on
  * the queue or topic with this stored name. */
 bool authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed);
@@ -81,13 +84,12 @@ bool authz_allow_api(struct broker *b, const struct queue *q, struct api_request
  * credentials no longer permit, and requeues their messages. If there are many sessions or
  * leases, timers end the rest. Returns the number of clients that it has closed. */
 uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
-/* Continues to enforce the queue's grants (broker/tenant/grants.h) and to end its revoked leases
- * when TIMER_REVOKE fires. */
+/* Continues to end the queue's revoked leases when TIMER_REVOKE fires. */
 void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
 /* Works like authz_enforce_leases(), but begins again with the first lease. Also checks the owners of the schedules. */
 void authz_enforce_stored(struct broker *b, struct leader_queue *lq);
 /* Calls authz_enforce() for every active queue, and begins a pass over the others. If very many are
- * active, their grants, schedules and leases are left to that pass too. Call it when an
+ * active, their schedules and leases are left to that pass too. Call it when an
  * access key has changed, when TIMER_SECRET fires, and when this node starts leading. The time is
  * linear in the number of active queues, clients, long polls and sessions. */
 void authz_keys_changed(struct broker *b);

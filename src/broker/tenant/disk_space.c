@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
+#include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
@@ -223,7 +223,7 @@ has_unneeded_segment(const struct topic *t, uint64_t needed_from)
 static bool
 is_denied_cb(void *ctx, const struct subscription *sub)
 {
-    return grants_deny(ctx, sub);
+    return subscriber_is_denied(ctx, sub);
 }
 
 /* Returns the archive position from which nothing may be trimmed, or TOPIC_NOT_NEEDED. */
@@ -251,7 +251,7 @@ compare_accounts_cb(const void *a, const void *b)
     return compare_u64(*(const uint64_t *)a, *(const uint64_t *)b);
 }
 
-/* Returns true if the topic keeps its oldest segment only for revoked subscriptions, and the main
+/* Returns true if the topic keeps its oldest segment only for revoked JMS subscribers, and the main
  * publisher of that segment has less quota left than both the archive's size and a quarter of its
  * max-stored-bytes. */
 static bool

@@ -1,418 +1,347 @@
-/* Compares the grantors of bindings and dead-letter-queue settings with the current access keys. */
+/* Compares routes with the rules of access keys. */
 #include "broker/tenant/grants.h"
 
-#include "broker/admin/audit.h"
 #include "broker/admin/metadata.h"
-#include "broker/admin/operate.h"
-#include "broker/client/jms_subscriber.h"
-#include "broker/delivery/forward.h"
 #include "broker/internal.h"
+#include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
 #include "broker/topic/topics.h"
 #include "queue/forward_fields.h"
 #include "queue/jobs/schedule.h"
-#include "queue/record/record_check.h"
-#include "queue/tenant/access.h"
+#include "queue/metadata.h"
 #include "queue/tenant/tenant.h"
 
+#include <stdio.h>
 #include <string.h>
 
-/* The maximum number of keys that may add bindings between one exchange and one destination. */
-#define GRANTORS_MAX 60
+/* --- The rules --- */
 
-_Static_assert((LIMIT_ACCESS_ID_BYTES + 2) * GRANTORS_MAX <= LIMIT_SUBSCRIPTION_NOTES_BYTES,
-               "the grantors must fit in the notes of a subscription");
-
-struct slice
-grants_current_grantor(struct broker *b)
-{
-    struct slice id = slice_of(b->actor.name, b->actor.name_size);
-    if (b->actor.kind != ACTOR_KEY)
-        return slice_from_text("");
-    /* A key that was deleted while its command waited may have no tenant, but it is not the
-     * operator. */
-    if (operate_creator(b) != NULL || tenant_find(b->state, id) == NULL)
-        return id;
-    b->grantor[0] = GRANTOR_OPERATOR_MARK;
-    memcpy(b->grantor + 1, id.data, id.size);
-    return slice_of(b->grantor, 1 + id.size);
-}
-
-/* Returns the grantor, without its operator's mark if its key has been demoted. A missing key keeps
- * the mark, unless its deletion would then end a suspension. */
 static struct slice
-apply_demotion(const struct broker *b, struct slice grantor, bool is_suspended)
+id_of(const struct access_key *key)
 {
-    if (!grantor_is_operator(grantor))
-        return grantor;
-    const struct stored_access *key = access_find(b->state, grantor_key_id(grantor));
-    bool is_demoted = key != NULL ? !key->fields.quotas.is_exempt : is_suspended;
-    return is_demoted ? grantor_key_id(grantor) : grantor;
+    return slice_of(key->id, key->id_size);
 }
 
+/* The queues that an operator's key creates have no owner. */
 static bool
-needs_permissions(struct slice grantor)
+has_created(const struct access_key *key, const struct queue *q)
 {
-    return grantor.size > 0 && !grantor_is_operator(grantor);
+    return q != NULL && q->topic == NULL &&
+           (key->quotas.is_exempt || slice_equal_text(id_of(key), q->tenant->id));
 }
 
-/* --- Bindings --- */
-
-bool
-grants_allow_binding(struct broker *b,
-                     struct slice key_id,
-                     const char *topic,
-                     const char *destination)
+static enum grant_level
+binding_level(const struct state *s, const struct access_key *key, const char *from, const char *to)
 {
-    const struct queue *q = state_queue_by_name(b->state, slice_from_text(topic));
-    bool is_ordinary = q != NULL && !topic_is_exchange(q);
-    return authz_key_allows(b, key_id, topic, is_ordinary ? ACCESS_TO_SET : ACCESS_CONSUME) &&
-           authz_key_allows(b, key_id, destination,
-                            is_ordinary ? ACCESS_TO_SET : ACCESS_PUBLISH | ACCESS_CONSUME);
+    const struct queue *topic = state_queue_by_name(s, slice_from_text(from));
+    if (topic != NULL && !topic_is_exchange(topic))
+        return access_allows(s, key, from, ACCESS_TO_SET) &&
+                       access_allows(s, key, to, ACCESS_TO_SET)
+                   ? GRANT_CREATE
+                   : GRANT_NONE;
+    if (!access_allows(s, key, from, ACCESS_CONSUME) ||
+        !access_allows(s, key, to, ACCESS_PUBLISH | ACCESS_CONSUME))
+        return GRANT_NONE;
+    return access_allows(s, key, to, ACCESS_PUBLISH) ||
+                   has_created(key, state_queue_by_name(s, slice_from_text(to)))
+               ? GRANT_CREATE
+               : GRANT_REPEAT;
 }
 
-static bool
-may_bind(struct broker *b, struct slice grantor, const struct subscription *sub)
+static enum grant_level
+subscription_level(const struct state *s,
+                   const struct access_key *key,
+                   const struct subscription *sub)
 {
     struct slice fallback = sub->fields.options.fallback;
-    grantor = apply_demotion(b, grantor, sub->fields.position.is_suspended);
-    return !needs_permissions(grantor) ||
-           (grants_allow_binding(b, grantor, sub->topic->name, subscription_queue_name(sub)) &&
-            (fallback.size == 0 ||
-             authz_key_allows(b, grantor, (const char *)fallback.data, ACCESS_PUBLISH)));
+    if (fallback.size > 0 && !access_allows(s, key, (const char *)fallback.data, ACCESS_PUBLISH))
+        return GRANT_NONE;
+    return binding_level(s, key, sub->topic->name, subscription_queue_name(sub));
 }
 
-/* Stores the grantors of a subscription in `ret`, and returns their number. The first may be empty.
- * In an exchange, the subscription's notes list the others, each after a 1-byte size. */
-static unsigned
-list_grantors(const struct subscription *sub, struct slice ret[GRANTORS_MAX])
-{
-    struct reader r = reader_of(sub->fields.options.notes);
-    unsigned count = 1;
-    ret[0] = sub->fields.grantor;
-    while (reader_left(&r) > 0 && !r.bad && topic_is_exchange(sub->topic) && count < GRANTORS_MAX) {
-        ret[count] = read_slice(&r, read_u8(&r));
-        count += record_is_access_id(grantor_key_id(ret[count]));
-    }
-    return count;
-}
-
-/* Returns a grantor that lacks a permission, or an empty slice. */
-static struct slice
-denied_grantor(struct broker *b, const struct subscription *sub)
-{
-    struct slice all[GRANTORS_MAX];
-    for (unsigned i = 0, count = list_grantors(sub, all); i < count; i++)
-        if (!may_bind(b, all[i], sub))
-            return all[i];
-    return slice_from_text("");
-}
-
-static bool
-is_granted(struct broker *b, const struct subscription *sub)
-{
-    return denied_grantor(b, sub).size == 0;
-}
-
-/* Sets the first grantor, which reports name. In an exchange, the others remain and get their
- * demotions, except for deleted operator keys and, in a takeover, those that lack a permission.
- * Invalidates `sub` and returns its replacement. */
-static const struct subscription *
-store_grantors(struct broker *b,
-               const struct subscription *sub,
-               struct slice first,
-               bool is_takeover)
-{
-    struct slice all[GRANTORS_MAX];
-    struct bytes others = {0};
-    unsigned count = topic_is_exchange(sub->topic) ? list_grantors(sub, all) : 0;
-    for (unsigned i = 0; i < count; i++) {
-        struct slice g = apply_demotion(b, all[i], false);
-        if (g.size == 0 || slice_equal(g, first) || (is_takeover && !may_bind(b, g, sub)) ||
-            (grantor_is_operator(g) && access_find(b->state, grantor_key_id(g)) == NULL))
-            continue;
-        bytes_put_u8(&others, (uint8_t)g.size);
-        bytes_put_slice(&others, g);
-    }
-    struct slice notes = count > 0 ? slice_of(others.data, others.size) : sub->fields.options.notes;
-    if (!slice_equal(first, sub->fields.grantor) ||
-        !slice_equal(notes, sub->fields.options.notes)) {
-        work_charge(b, WORK_DECISION_STEPS + sub->fields.options.filter.size / WORK_STEP_BYTES);
-        sub = topics_set_grantor(b, sub, first, notes);
-    }
-    bytes_fini(&others);
-    return sub;
-}
-
-static bool
-has_grantor(const struct subscription *sub, struct slice grantor)
-{
-    struct slice all[GRANTORS_MAX];
-    for (unsigned i = list_grantors(sub, all); i > 0; i--)
-        if (slice_equal(all[i - 1], grantor))
-            return true;
-    return false;
-}
-
-unsigned
-grants_join_binding(struct broker *b, const struct subscription **sub)
-{
-    struct slice all[GRANTORS_MAX];
-    struct slice grantor = grants_current_grantor(b);
-    if (grantor.size == 0 || !topic_is_exchange((*sub)->topic) || has_grantor(*sub, grantor))
-        return 0;
-    /* A takeover removes the revoked grantors, which makes room. */
-    if (list_grantors(*sub, all) == GRANTORS_MAX)
-        return !is_granted(b, *sub) && broker_adopt_binding(b, sub) ? 0 : FAILURE_BINDINGS;
-    *sub = store_grantors(b, *sub, grantor, false);
-    return 0;
-}
-
-static bool
-needs_change(struct broker *b, const struct subscription *sub)
-{
-    return is_granted(b, sub) ? sub->fields.position.is_suspended : !sub->fields.position.is_paused;
-}
-
-void
-grants_enforce_binding(struct broker *b, const struct subscription *sub)
-{
-    if (needs_change(b, sub))
-        topics_set_suspended(b, sub, !sub->fields.position.is_suspended);
-}
-
-/* Stores the demotion of the binding's grantor, so that it outlasts the deletion of the key.
- * Invalidates `sub` and returns its replacement. */
-static const struct subscription *
-store_demotion(struct broker *b, const struct subscription *sub)
-{
-    struct slice first = sub->fields.grantor;
-    if (sub->fields.options.notes.size > 0 && topic_is_exchange(sub->topic) && !is_granted(b, sub))
-        first = denied_grantor(b, sub);
-    return store_grantors(b, sub, apply_demotion(b, first, sub->fields.position.is_suspended),
-                          false);
-}
-
-bool
-grants_deny(struct broker *b, const struct subscription *sub)
-{
-    return (sub->fields.position.is_paused && !is_granted(b, sub)) || subscriber_is_denied(b, sub);
-}
-
-bool
-broker_adopt_binding(struct broker *b, const struct subscription **sub)
-{
-    if (is_granted(b, *sub))
-        return true;
-    /* A queue password never covers both the topic and the queue. */
-    if (b->actor.kind == ACTOR_LOGIN || b->actor.kind == ACTOR_ANONYMOUS ||
-        !may_bind(b, grants_current_grantor(b), *sub))
-        return false;
-    *sub = store_grantors(b, *sub, grants_current_grantor(b), true);
-    grants_enforce_binding(b, *sub);
-    return true;
-}
-
-/* --- Dead-letter queues and exchanges --- */
-
-bool
-grants_allow_publish(struct broker *b, struct dead_grant grant, const char *name)
-{
-    struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
-    return !needs_permissions(grantor) || authz_key_allows(b, grantor, name, ACCESS_PUBLISH);
-}
-
-bool
-grants_would_expose(struct broker *b, struct dead_grant grant, const char *from, const char *to)
-{
-    /* NOLINTNEXTLINE(misc-redundant-expression) */
-    const uint8_t reads = ACCESS_CONSUME | ACCESS_TO_READ | ACCESS_TO_SET;
-    struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
-    return needs_permissions(grantor) && !authz_key_allows(b, grantor, from, reads) &&
-           authz_key_allows(b, grantor, to, reads);
-}
-
-/* Returns true if q has a dead-letter exchange or an alternate exchange. */
-static bool
-names_exchange(const struct queue *q)
-{
-    return q->topic != NULL ? q->topic->routing.alternate.size > 0 : queue_forwards(q);
-}
-
-static bool
-may_divert(struct broker *b, struct slice grantor, const char *from, const char *to)
-{
-    return authz_key_allows(b, grantor, to, ACCESS_PUBLISH) &&
-           !grants_would_expose(b, (struct dead_grant){grantor, false}, from, to);
-}
-
-/* Returns false if the metadata of `from` has such an exchange that the grantor may not use. If each
- * message names its own queue, that is checked later, and the grantor must be able to declare. */
-static bool
-may_forward(struct broker *b, struct slice grantor, struct slice map, const char *from)
-{
-    struct forward_target target;
+struct target {
+    const char *kind;  /* NULL if there is no target. */
+    uint8_t on_source; /* The permissions, of which the creator needs one on the source. */
     char name[STORED_NAME_BYTES + 1];
+};
+
+/* If each message names its own queue, the name of the target stands for all queues of the virtual
+ * host. It ends with a character that no rule contains, so only a rule for all of them matches. */
+static struct target
+exchange_target(struct slice map)
+{
+    struct target t = {.on_source = ACCESS_CONSUME};
+    struct forward_target forward;
     struct slice alternate = metadata_attribute(map, METADATA_ALTERNATE_TOPIC);
-    if (!needs_permissions(grantor))
+    if (alternate.size > 0) {
+        t.kind = "alternate exchange";
+        (void)name_of_topic(alternate, t.name);
+    } else if (forward_target_get(map, &forward)) {
+        t.kind = "dead-letter exchange";
+        if (forward.exchange.size > 0 || forward.has_key)
+            (void)forward_target_name(&forward, t.name);
+        else
+            (void)snprintf(t.name, sizeof t.name, "%.*s(any queue)", (int)forward.prefix.size,
+                           forward.prefix.size > 0 ? (const char *)forward.prefix.data : "");
+    }
+    return t;
+}
+
+static struct target
+target_of(const struct state *s, const struct queue *q)
+{
+    if (q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 || queue_owns_dlq(q))
+        return exchange_target(metadata_slice(q->metadata));
+    const struct queue *to = queue_dead_target(s, q);
+    struct target t = {"dead-letter queue", .on_source = ACCESS_TO_SET};
+    (void)snprintf(t.name, sizeof t.name, "%s", to != NULL ? to->name : "(a deleted queue)");
+    return t;
+}
+
+static bool
+allows_target(const struct state *s,
+              const struct access_key *key,
+              const char *from,
+              const struct target *t)
+{
+    return key->quotas.is_exempt || (access_allows(s, key, from, t->on_source) &&
+                                     access_allows(s, key, t->name, ACCESS_PUBLISH));
+}
+
+/* --- The current actor --- */
+
+struct slice
+grants_creator(const struct broker *b)
+{
+    return slice_of(b->actor.name, b->actor.kind == ACTOR_KEY ? b->actor.name_size : 0);
+}
+
+enum grant_level
+grants_of_binding(struct broker *b, const char *topic, const char *destination)
+{
+    if (b->actor.kind != ACTOR_KEY)
+        return GRANT_CREATE;
+    const struct access_key *key = authz_find_key(b, grants_creator(b));
+    return key == NULL ? GRANT_NONE : binding_level(b->state, key, topic, destination);
+}
+
+static bool
+actor_allows_target(struct broker *b, const char *from, const struct target *t)
+{
+    if (b->actor.kind != ACTOR_KEY)
         return true;
-    if (alternate.size > 0)
-        return name_of_topic(alternate, name).size > 0 && may_divert(b, grantor, from, name);
-    if (!forward_target_get(map, &target))
-        return true;
-    if (target.exchange.size == 0 && !target.has_key)
-        return authz_key_allows(b, grantor, from, ACCESS_PUBLISH | ACCESS_CONSUME);
-    (void)forward_target_name(&target, name);
-    return may_divert(b, grantor, from, name);
+    const struct access_key *key = authz_find_key(b, grants_creator(b));
+    return key != NULL && allows_target(b->state, key, from, t);
 }
 
 bool
 grants_allow_forwarding(struct broker *b, struct slice name, struct slice map)
 {
     char from[STORED_NAME_BYTES + 1] = "";
+    const struct target t = exchange_target(map);
     memcpy(from, name.data, name.size);
-    return may_forward(b, grants_current_grantor(b), map, from);
+    return t.kind == NULL || actor_allows_target(b, from, &t);
 }
 
 void
-grants_adopt_forwarding(struct broker *b, const struct queue *q)
+grants_record_target(struct broker *b, const struct queue *q)
 {
-    if (!names_exchange(q))
+    bool has_target = target_of(b->state, q).kind != NULL;
+    broker_metadata_set_attribute(b, q, METADATA_ROUTE_CREATOR,
+                                  has_target ? grants_creator(b) : slice_from_text(""));
+}
+
+static struct slice
+creator_of_target(const struct queue *q)
+{
+    return metadata_attribute(metadata_slice(q->metadata), METADATA_ROUTE_CREATOR);
+}
+
+/* Returns true if a repetition by the current actor can change this creator. */
+static bool
+may_replace(const struct broker *b, struct slice creator)
+{
+    return (b->actor.kind == ACTOR_KEY || b->actor.kind == ACTOR_USER) && !b->is_full &&
+           !slice_equal(creator, grants_creator(b));
+}
+
+static bool
+is_being_moved(const struct subscription *sub)
+{
+    const struct queue *to = subscription_receiver(sub);
+    return queue_is_fenced(sub->topic) || (to != NULL && queue_is_fenced(to));
+}
+
+void
+grants_repeat_target(struct broker *b, const struct queue *q)
+{
+    const struct target t = target_of(b->state, q);
+    if (t.kind != NULL && may_replace(b, creator_of_target(q)) && !queue_is_fenced(q) &&
+        actor_allows_target(b, q->name, &t))
+        grants_record_target(b, q);
+}
+
+void
+grants_repeat_binding(struct broker *b, const struct subscription *sub)
+{
+    if (!may_replace(b, sub->fields.creator) || is_being_moved(sub) ||
+        name_is_subscriber(sub->fields.queue))
         return;
-    grants_refresh_dead_target(b, q);
-    if (!queue_dead_target_is_suspended(q) || b->actor.kind == ACTOR_ANONYMOUS ||
-        !may_forward(b, grants_current_grantor(b), metadata_slice(q->metadata), q->name))
-        return;
-    grants_adopt_dead_target(b, q);
-    forward_all(b, leader_queue_of(q));
+    const struct access_key *key = authz_find_key(b, grants_creator(b));
+    if (b->actor.kind == ACTOR_USER ||
+        (key != NULL &&
+         (key->quotas.is_exempt || subscription_level(b->state, key, sub) != GRANT_NONE)))
+        topics_set_creator(b, sub, grants_creator(b));
 }
 
-void
-grants_adopt_dead_target(struct broker *b, const struct queue *q)
+/* --- The search --- */
+
+static struct dependent *
+add_row(struct grants_search *search,
+        const char *kind,
+        struct slice source,
+        const char *destination)
 {
-    struct dead_grant grant = {.is_suspended = false};
-    if ((q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q)) || names_exchange(q))
-        grant.grantor = grants_current_grantor(b);
-    broker_metadata_set_grant(b, q, grant);
-    grants_enforce_dead_target(b, q);
+    if (search->listed_count == GRANTS_LISTED_MAX)
+        return NULL;
+    struct dependent *d = &search->listed[search->listed_count++];
+    *d = (struct dependent){.kind = kind};
+    memcpy(d->source, source.data, min_u64(source.size, STORED_NAME_BYTES));
+    (void)snprintf(d->destination, sizeof d->destination, "%s", destination);
+    return d;
 }
 
-void
-grants_enforce_dead_target(struct broker *b, const struct queue *q)
+static void
+add_route(struct grants_search *search,
+          const char *kind,
+          const struct queue *from,
+          const char *to,
+          bool is_removed)
 {
-    struct dead_grant grant = metadata_dead_grant(metadata_slice(q->metadata));
-    const struct queue *to = queue_dead_target(b->state, q);
-    struct slice grantor = apply_demotion(b, grant.grantor, grant.is_suspended);
-    bool is_denied = to != NULL ? !grants_allow_publish(b, grant, to->name)
-                                : !may_forward(b, grantor, metadata_slice(q->metadata), q->name);
-    if (grant.is_suspended && !is_denied)
-        forward_all(b, leader_queue_of(q));
-    if (is_denied != grant.is_suspended || grantor.size != grant.grantor.size)
-        broker_metadata_set_grant(b, q, (struct dead_grant){grantor, is_denied});
+    struct dependent *d = add_row(search, kind, slice_from_text(from->name), to);
+    if (d != NULL)
+        d->is_removed = is_removed;
+    search->removed += is_removed;
+    search->kept += !is_removed;
 }
 
-/* A repeated call starts with the first binding again. The visits are charged last, so that they
- * cannot use up every turn before a binding has changed. */
-bool
-grants_enforce(struct broker *b, const struct queue *q)
+/* A key without rules is deleted, and loses even the routes that an earlier change has kept. */
+static bool
+loses_subscription(const struct state *s,
+                   const struct grants_search *search,
+                   const struct subscription *sub)
 {
-    const struct topic *t = q->topic;
-    if (!grants_exist(q))
-        return true;
-    if (!work_may_continue(b))
+    if (!slice_equal(sub->fields.creator, id_of(&search->before)) || search->after.quotas.is_exempt)
         return false;
-    if (t == NULL || names_exchange(q))
-        grants_enforce_dead_target(b, q);
-    if (t == NULL)
-        return true;
-    uint32_t i = 0;
-    for (; i < t->subscription_count && work_may_continue(b); i++)
-        grants_enforce_binding(b, store_demotion(b, t->subscriptions[i]));
-    work_charge(b, WORK_VISIT_STEPS * i);
-    return i == t->subscription_count;
+    return search->after.rule_count == 0 ||
+           subscription_level(s, &search->after, sub) <
+               (search->before.quotas.is_exempt ? GRANT_CREATE
+                                                : subscription_level(s, &search->before, sub));
 }
 
-bool
-grants_exist(const struct queue *q)
+/* Returns false if the turn has ended first. Only removed subscriptions have been listed by then. */
+static bool
+search_subscriptions(struct broker *b, struct grants_search *search, const struct topic *t)
 {
-    return q->topic == NULL ? q->metadata != NULL &&
-                                  (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 || queue_forwards(q))
-                            : q->topic->subscription_count > 0 || names_exchange(q);
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = t->subscription_count; search->removes && i > 0; i--) {
+        const struct subscription *sub = t->subscriptions[i - 1];
+        if (!loses_subscription(b->state, search, sub) || is_being_moved(sub))
+            continue;
+        add_route(search, "subscription", sub->topic, subscription_queue_name(sub), true);
+        broker_unbind(b, sub);
+        work_charge(b, WORK_DECISION_STEPS);
+        if (!work_may_continue(b))
+            return false;
+    }
+    for (uint32_t i = 0; search->lists_rest && i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (loses_subscription(b->state, search, sub))
+            add_route(search, "subscription", sub->topic, subscription_queue_name(sub), false);
+    }
+    return true;
 }
 
-const char *
-grants_find_dependent(struct broker *b, const struct queue *q, struct slice id)
+/* The messages that fail afterwards stay in the queue, unless it was set to discard them. */
+static void
+remove_target(struct broker *b, const struct queue *q)
 {
-    uint32_t count = q->topic != NULL ? q->topic->subscription_count : 0;
-    work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * count);
-    for (uint32_t i = 0; i < count; i++)
-        if (has_grantor(q->topic->subscriptions[i], id))
-            return "a subscription";
+    static const char *const attributes[] = {METADATA_FORWARD_EXCHANGE, METADATA_FORWARD_PREFIX,
+                                             METADATA_FORWARD_KEY, METADATA_ALTERNATE,
+                                             METADATA_ALTERNATE_TOPIC};
+    static const enum setting_id policies[] = {SETTING_ON_REJECT, SETTING_ON_EXHAUSTED};
+    struct record_settings_set set = {1, {{SETTING_DEAD_LETTER_QUEUE, 0}}};
+    struct bytes map = {0};
+    uint64_t batch;
+    bytes_put_slice(&map, metadata_slice(q->metadata));
+    for (size_t i = 0; i < sizeof attributes / sizeof attributes[0]; i++)
+        metadata_edit(
+            &map,
+            &(struct metadata_entry){METADATA_ATTRIBUTE, .name = slice_from_text(attributes[i])},
+            true);
+    for (size_t i = 0; i < sizeof policies / sizeof policies[0]; i++)
+        if (q->settings[policies[i]] == POLICY_AUTO) {
+            set.items[set.count].id = policies[i];
+            set.items[set.count++].value = POLICY_DEAD_LETTER;
+        }
+    batch_pin(b);
+    (void)broker_metadata_store(b, q, slice_of(map.data, map.size));
+    if (q->topic == NULL)
+        (void)!broker_set_settings(b, slice_from_text(q->name), &set, &batch);
+    grants_record_target(b, q);
+    batch_unpin(b);
+    work_charge(b, WORK_DECISION_STEPS + map.size / WORK_STEP_BYTES);
+    bytes_fini(&map);
+}
+
+static void
+search_target(struct broker *b, struct grants_search *search, const struct queue *q)
+{
+    if (!slice_equal(creator_of_target(q), id_of(&search->before)))
+        return;
+    const struct target t = target_of(b->state, q);
+    if (t.kind == NULL ||
+        (search->after.rule_count > 0 && (allows_target(b->state, &search->after, q->name, &t) ||
+                                          !allows_target(b->state, &search->before, q->name, &t))))
+        return;
+    bool removes = search->removes && !queue_is_fenced(q);
+    if (removes || search->lists_rest)
+        add_route(search, t.kind, q, t.name, removes);
+    if (removes)
+        remove_target(b, q);
+}
+
+static void
+search_schedules(struct broker *b, struct grants_search *search, const struct queue *q)
+{
+    const struct access_key *key = &search->after;
+    if (q->schedules == NULL || !search->lists_rest || key->quotas.is_exempt ||
+        access_allows(b->state, key, q->name, ACCESS_PUBLISH))
+        return;
     for (const struct schedule *x = schedule_after(q, 0); x != NULL;
          x = schedule_after(q, x->number)) {
         work_charge(b, WORK_VISIT_STEPS);
-        if (slice_equal(x->fields.owner, id))
-            return "a schedule";
-    }
-    if (grants_exist(q) &&
-        slice_equal(metadata_dead_grant(metadata_slice(q->metadata)).grantor, id))
-        return q->topic != NULL ? "the alternate exchange" : "the dead-letter target";
-    return NULL;
-}
-
-/* --- Uses that precede the enforcement --- */
-
-bool
-grants_may_be_stale(const struct broker *b, const struct queue *q)
-{
-    const struct leader_queue *lq = leader_queue_peek(q);
-    return lq == NULL || timer_is_set(&b->queues.pass) ||
-           timer_is_set(queue_timer_peek(lq, TIMER_REVOKE));
-}
-
-bool
-grants_await_suspension(struct broker *b, const struct subscription *sub)
-{
-    return !sub->fields.position.is_paused && grants_may_be_stale(b, sub->topic) &&
-           !is_granted(b, sub);
-}
-
-bool
-grants_deny_alternate(struct broker *b, const struct queue *q)
-{
-    if (!grants_may_be_stale(b, q))
-        return q->topic->routing.is_alternate_suspended;
-    struct slice map = metadata_slice(q->metadata);
-    struct dead_grant grant = metadata_dead_grant(map);
-    return !may_forward(b, apply_demotion(b, grant.grantor, grant.is_suspended), map, q->name);
-}
-
-void
-grants_refresh_dead_target(struct broker *b, const struct queue *q)
-{
-    if (q->metadata == NULL || !grants_may_be_stale(b, q) || !grants_exist(q))
-        return;
-    const struct actor actor = b->actor;
-    broker_set_actor(b, NULL); /* The current client has not made this change. */
-    grants_enforce_dead_target(b, q);
-    broker_set_actor(b, &actor);
-}
-
-void
-grants_store_demotions(struct broker *b)
-{
-    if (!b->queues.may_have_demotions)
-        return;
-    b->queues.may_have_demotions = false;
-    LIST_FOREACH (node, &b->state->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (!grants_exist(q) || !grants_may_be_stale(b, q))
+        if (!slice_equal(x->fields.owner, id_of(key)))
             continue;
-        uint32_t count = q->topic != NULL ? q->topic->subscription_count : 0;
-        work_charge(b, WORK_VISIT_STEPS * (1 + count));
-        for (uint32_t i = 0; i < count; i++)
-            (void)store_demotion(b, q->topic->subscriptions[i]);
-        if (grantor_is_operator(metadata_dead_grant(metadata_slice(q->metadata)).grantor))
-            grants_enforce_dead_target(b, q);
+        struct dependent *d = add_row(search, "schedule", x->fields.name, q->name);
+        if (d != NULL)
+            d->is_schedule = true;
+        search->schedules++;
     }
+}
+
+bool
+grants_search_step(struct broker *b, struct grants_search *search)
+{
+    const struct queue *q = state_queue_resume(b->state, search->next);
+    while (q != NULL && (q->topic == NULL || search_subscriptions(b, search, q->topic))) {
+        work_charge(b, WORK_DECISION_STEPS);
+        search_target(b, search, q);
+        search_schedules(b, search, q);
+        q = state_queue_after(b->state, q);
+        if (!work_may_continue(b))
+            break;
+    }
+    search->next = q != NULL ? q->number : 0;
+    return q == NULL;
 }

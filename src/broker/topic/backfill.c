@@ -22,7 +22,6 @@
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/time_lag.h"
 #include "broker/topic/overflow.h"
@@ -253,9 +252,6 @@ subscription_move(struct broker *b,
     record.queue = sub->topic->number;
     record.subscription =
         (struct subscription_fields){.queue = sub->fields.queue, .position = *position};
-    /* Only a queue can catch up, so a binding between exchanges resumes with the next message. */
-    if (sub->next_topic != NULL && !position->is_paused)
-        record.subscription.position.is_behind = false;
     batch_begin(b, is_sync);
     subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue),
                       &record.subscription.position);
@@ -667,8 +663,6 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
     struct subscription *sub = subscription_of_task(b->state, q, task);
     if (sub == NULL)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_NO_SUBSCRIPTION};
-    if (grants_await_suspension(b, sub)) /* The suspension will cancel the replay. */
-        return (struct backfill_result){.pause_ms = AGAIN_MAX_MS};
     const struct topic *t = sub->topic->topic;
     if (next_retained(t, task->cursor).sequence != task->cursor.sequence)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_GONE};
@@ -791,10 +785,6 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
     /* An import compares its messages with the cursor, which therefore must not move. */
     if (queue_is_importing(f->lq->queue)) {
         timer_set(b, f->timer, b->clock.time_ms + AGAIN_MAX_MS);
-        return;
-    }
-    if (grants_await_suspension(b, sub)) {
-        grants_enforce_binding(b, sub); /* This frees catch_up. */
         return;
     }
     const struct topic *t = sub->topic->topic;

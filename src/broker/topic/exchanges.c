@@ -99,16 +99,6 @@ store_standard(struct broker *b, struct slice host, struct end *end)
     return code;
 }
 
-/* Sets a filter with one more binding, which depends on the current actor. Updates *sub. */
-static unsigned
-extend_filter(struct broker *b, const struct subscription **sub, struct slice text)
-{
-    if (queue_is_fenced((*sub)->topic) || queue_is_fenced(subscription_receiver(*sub)))
-        return FAILURE_MOVING;
-    unsigned code = grants_join_binding(b, sub);
-    return code != 0 ? code : topics_edit_filter(b, *sub, text);
-}
-
 static unsigned
 add_binding(struct broker *b, const struct ends *e, struct binding binding)
 {
@@ -125,11 +115,11 @@ add_binding(struct broker *b, const struct ends *e, struct binding binding)
     if (status == ST_OK && sub == NULL)
         code = broker_bind(b, e->from.queue, slice_from_text(e->to.stored), &options, 0);
     else if (status == ST_OK)
-        code = extend_filter(b, &sub, options.filter);
-    else if (status != ST_EXISTS)
+        code = topics_edit_filter(b, sub, options.filter);
+    else if (status == ST_EXISTS)
+        grants_repeat_binding(b, sub);
+    else
         code = status == ST_FULL ? FAILURE_BINDINGS : FAILURE_BINDING;
-    if (code == 0 && sub != NULL)
-        (void)broker_adopt_binding(b, &sub);
     bytes_fini(&text);
     return code;
 }
@@ -178,6 +168,30 @@ exchange_unbind(struct broker *b, const struct binding_spec *spec)
     return code;
 }
 
+static bool
+has_binding(struct broker *b, const struct ends *e, const struct binding_spec *spec)
+{
+    const struct subscription *sub = find_subscription(b, e);
+    struct bytes rest = {0};
+    bool exists = sub != NULL && sub->fields.options.language == FILTER_BINDINGS &&
+                  bindings_remove(sub->fields.options.filter,
+                                  (struct binding){spec->key, spec->arguments}, &rest) == ST_OK;
+    bytes_fini(&rest);
+    return exists;
+}
+
+/* The consumer of a queue may remove its bindings, and may learn that it is missing. */
+static bool
+is_permitted(struct broker *b, const struct ends *e, const struct binding_spec *spec, bool is_bind)
+{
+    enum grant_level grant = grants_of_binding(b, e->from.stored, e->to.stored);
+    if (grant != GRANT_REPEAT)
+        return grant == GRANT_CREATE;
+    if (!spec->is_to_exchange && (!is_bind || e->to.queue == NULL))
+        return true;
+    return is_bind && has_binding(b, e, spec);
+}
+
 unsigned
 exchange_execute(struct broker *b, const struct api_request *request)
 {
@@ -186,9 +200,7 @@ exchange_execute(struct broker *b, const struct api_request *request)
     if (!binding_request_read(request, &spec))
         return FAILURE_ARGUMENT;
     find_ends(b, &spec, &e);
-    if (request->key >= KEY_FIRST &&
-        !grants_allow_binding(b, slice_of(request->actor.name, request->actor.name_size),
-                              e.from.stored, e.to.stored))
+    if (request->key >= KEY_FIRST && !is_permitted(b, &e, &spec, request->operation == API_BIND))
         return FAILURE_DENIED;
     if (temporary_is_locked(b, e.to.queue, &request->rpc))
         return FAILURE_EXCLUSIVE_QUEUE;

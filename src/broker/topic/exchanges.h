@@ -13,7 +13,7 @@ struct binding_spec;
 struct broker;
 
 /* Adds a binding for the current actor, whose permissions the caller must have checked. If the
- * binding exists, only calls broker_adopt_binding(). Returns 0, an error of broker_bind(), or:
+ * binding exists, only calls grants_repeat_binding(). Returns 0, an error of broker_bind(), or:
  * - FAILURE_NO_TOPIC for a missing source, and FAILURE_NO_QUEUE for a missing destination.
  * - FAILURE_BOUND if the two have a subscription of another kind.
  * - FAILURE_DENIED if the destination is a dedicated queue or its dead-letter queue.
@@ -25,7 +25,7 @@ unsigned exchange_unbind(struct broker *b, const struct binding_spec *spec) MUST
  * code. */
 unsigned exchange_execute(struct broker *b, const struct api_request *request) MUST_USE;
 
-/* Returns the alternate exchange of the topic q, or NULL. See also grants_deny_alternate(). */
+/* Returns the alternate exchange of the topic q, or NULL. */
 struct queue *exchange_alternate(struct broker *b, const struct queue *q);
 
 /* Returns 0 if `topic` can have a subscription with these options to the queue or topic `to`, which

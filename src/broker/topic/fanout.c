@@ -6,8 +6,7 @@
  *   skips the message and later catches up from the archive.
  * - A MATCHES record lists the subscriptions whose filters match. Followers never evaluate a
  *   filter, so nodes with different versions of the matcher still have the same state.
- * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). Its
- *   PUBLISH record lists the subscriptions that will read the message from the overflow. */
+ * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). */
 #include "broker/topic/fanout.h"
 
 #include "base/mem.h"
@@ -15,7 +14,6 @@
 #include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
-#include "broker/tenant/grants.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive.h"
 #include "broker/topic/backfill.h"
@@ -326,13 +324,13 @@ uint64_t
 fanout_max_bytes(const struct queue *topic, unsigned count)
 {
     uint64_t subscriptions = topic->topic->subscription_count;
-    uint64_t list_bytes = MATCHES_BYTES;
     if (topic_is_exchange(topic))
-        list_bytes += ROUTE_ENTRY_BYTES * min_u64(topic->state->queue_count, LIMIT_ROUTE_QUEUES);
-    else if (subscriptions == 0)
+        return count * (BATCH_RECORD_FIXED_BYTES +
+                        ROUTE_ENTRY_BYTES * min_u64(topic->state->queue_count, LIMIT_ROUTE_QUEUES));
+    if (subscriptions == 0)
         return 0;
     return subscriptions * (BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) +
-           (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + list_bytes);
+           (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
 }
 
 static void
@@ -342,21 +340,6 @@ leave_behind(struct broker *b, const struct subscription *sub)
     position.is_behind = true;
     position.cursor = sub->topic->topic->end;
     subscription_move(b, sub, &position, false);
-}
-
-/* Keeps the message from the bindings that await their suspension. The records of a suspension
- * would exceed fanout_max_bytes(). */
-static void
-leave_revoked_ones_behind(struct broker *b, const struct leader_queue *lq)
-{
-    const struct topic *t = lq->queue->topic;
-    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
-        if (!sub->fields.position.is_behind && sub->next_topic == NULL &&
-            grants_await_suspension(b, sub))
-            leave_behind(b, sub);
-    }
 }
 
 /* Returns true if the subscription may have another copy of size_bytes at the publisher's expense.
@@ -442,7 +425,6 @@ fanout_publish(struct broker *b,
     struct queue *q = lq->queue;
     const struct topic *t = q->topic;
     uint8_t envelope[ENVELOPE_BYTES];
-    uint8_t awaiting[MATCHES_BYTES];
     struct record record;
     struct record_publish *p = &record.publish;
     bool is_exchange = topic_is_exchange(q);
@@ -465,8 +447,6 @@ fanout_publish(struct broker *b,
     if (!is_exchange && lq->matched_body != body)
         (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
-    if (grants_may_be_stale(b, q))
-        leave_revoked_ones_behind(b, lq);
     if (!is_exchange)
         p->order = leave_full_ones_behind(b, lq, tenant, &p->fields);
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
@@ -474,8 +454,6 @@ fanout_publish(struct broker *b,
     p->fields.envelope_size = (uint16_t)p->envelope.size;
     uint64_t max_bytes = overflow_archive_max_bytes(b, q);
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
-    if (is_exchange && p->location.is_archived)
-        p->awaiting = route_awaiting(b, awaiting);
 
     batch_begin(b, p->fields.durability == 2);
     if (is_exchange)

@@ -41,7 +41,7 @@ overflow_needed_from(const struct queue *topic)
     uint64_t from = TOPIC_NOT_NEEDED;
     for (uint32_t i = 0; t->may_have_lag && i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (sub->fields.position.is_behind && sub->next_topic == NULL)
+        if (sub->fields.position.is_behind)
             from = min_u64(from, sub->fields.position.cursor.position);
     }
     return from;

@@ -9,8 +9,8 @@
  * abandoned. Those of all topics share a quarter of the disk. Beyond that, their subscribers miss
  * the oldest messages, which are counted and reported (broker/topic/backfill.h).
  *
- * Any other subscription uses the overflow from a pause or suspension (broker/tenant/grants.h)
- * until it has caught up, and is not abandoned while its queue exists. */
+ * Any other subscription uses the overflow from a pause until it has caught up, and is not abandoned
+ * while its queue exists. An exchange has no overflow, because its bindings cannot be paused. */
 #ifndef HF_BROKER_OVERFLOW_H
 #define HF_BROKER_OVERFLOW_H
 

@@ -4,7 +4,6 @@
 
 #include "broker/admin/task.h"
 #include "broker/internal.h"
-#include "broker/tenant/grants.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/topics.h"
 
@@ -39,10 +38,7 @@ static void
 seek(struct broker *b, const struct subscription *sub, const struct subscription_position *position)
 {
     catch_up_drop(b, sub); /* Its pending read is for the old cursor. */
-    batch_pin(b);
     subscription_move(b, sub, position, true);
-    grants_enforce_binding(b, sub); /* A revocation skips paused subscriptions. */
-    batch_unpin(b);
 }
 
 void

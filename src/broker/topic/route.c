@@ -5,10 +5,10 @@
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/filter_pace.h"
-#include "broker/tenant/grants.h"
 #include "broker/topic/exchanges.h"
 #include "filter/bindings.h"
 #include "queue/message/message_source.h"
+#include "queue/topic/subscription.h"
 
 /* Costs in the steps of filter/view.h. */
 #define BINDING_STEPS  16
@@ -21,8 +21,7 @@ struct router {
     struct broker *b;
     const struct route_options *options;
     uint64_t walks;
-    struct bytes topics;  /* The topics that the walk has reached, as struct route_destination. */
-    struct bytes stopped; /* The same for the ends of matching bindings that are stopped. */
+    struct bytes topics; /* The topics that the walk has reached, as struct route_destination. */
     struct bytes destinations; /* Those of the kept routes, and then those of the latest route. */
     uint32_t kept;             /* The number of destinations of the kept routes. */
     struct route latest;
@@ -38,8 +37,6 @@ struct walk {
     struct filter_view view;
     uint64_t masks[2]; /* The message's mask without and with patterns, or 0 if not yet known. */
     unsigned code;     /* The error that has ended the walk, or 0. */
-    size_t via;        /* route_destination.via for the next destination. */
-    bool is_past_stop; /* True while it looks for the queues behind the stopped bindings. */
 };
 
 static const struct route_options DEFAULT_OPTIONS;
@@ -57,7 +54,6 @@ void
 router_free(struct router *r)
 {
     bytes_fini(&r->topics);
-    bytes_fini(&r->stopped);
     bytes_fini(&r->destinations);
     bytes_fini(&r->encoded);
     mem_free(r);
@@ -109,19 +105,8 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
         w->code = FAILURE_MOVING;
     if (topic->topic->routing.is_delayed && topic != w->start)
         delay_ms = bindings_delay_ms(&w->view);
-    struct route_destination next = {topic, delay_ms, .via = w->via};
+    struct route_destination next = {topic, .delay_ms = delay_ms};
     bytes_put(&w->r->topics, &next, sizeof next);
-}
-
-/* Returns 0, or the error code for which only this queue cannot get the message. */
-static unsigned
-check_queue(const struct walk *w, struct route_destination to)
-{
-    if (w->is_past_stop)
-        return FAILURE_PAUSED;
-    if (to.awaiting != 0)
-        return 0;
-    return publish_check_length(w->r->b, leader_queue_of(to.queue), w->publish);
 }
 
 /* Returns the code of SEND_OVERFLOWED for a copy that q has rejected. See struct route_result. */
@@ -141,10 +126,8 @@ add_queue(struct walk *w, struct route_destination to)
     const struct queue *q = to.queue;
     if (!reach(w, q) || is_excluded(r->options, q))
         return;
-    unsigned code = check_queue(w, to);
-    if (code == 0 && to.awaiting != 0)
-        r->latest.is_awaited = true;
-    else if (queue_is_fenced(q))
+    unsigned code = publish_check_length(r->b, leader_queue_of(q), w->publish);
+    if (queue_is_fenced(q))
         w->code = FAILURE_MOVING;
     else if (code == 0)
         w->code = publish_check_space(r->b, leader_queue_of(q), w->tenant, w->publish);
@@ -157,55 +140,19 @@ add_queue(struct walk *w, struct route_destination to)
         r->latest.full_code = code;
     to.code = code;
     bytes_put(&r->destinations, &to, sizeof to);
-    r->latest.copies += code == 0 && to.awaiting == 0;
+    r->latest.copies += code == 0;
     if (++r->latest.count > LIMIT_ROUTE_QUEUES)
         w->code = FAILURE_ROUTE_SIZE;
 }
 
-/* Returns true if an alternate on the way would expose the message to its grantor in `to`. */
-static bool
-is_exposed(struct walk *w, const struct queue *to)
-{
-    const struct route_destination *topics = (void *)w->r->topics.data;
-    for (size_t via = w->via; via != 0; via = topics[via - 1].via) {
-        const struct queue *from = topics[via - 1].queue;
-        w->view.steps += BINDING_STEPS;
-        if (grants_would_expose(w->r->b, metadata_dead_grant(metadata_slice(from->metadata)),
-                                from->name, to->name))
-            return true;
-    }
-    return false;
-}
-
-/* Continues to the queue or topic `to`. The end of a stopped binding waits until the walk has tried
- * all other paths. */
+/* Continues to the queue or topic `to`, which may be NULL. */
 static void
-go_to(struct walk *w, struct route_destination to, bool is_stopped)
+go_to(struct walk *w, struct queue *to, uint32_t delay_ms)
 {
-    if (to.queue == NULL)
-        return;
-    if (!w->is_past_stop && (is_stopped || (to.queue->topic == NULL && is_exposed(w, to.queue))))
-        bytes_put(&w->r->stopped, &to, sizeof to);
-    else if (to.queue->topic == NULL)
-        add_queue(w, to);
-    else
-        add_topic(w, to.queue, to.delay_ms);
-}
-
-/* Follows a matching binding. Only the first topic logs the message, so only its overflow can keep
- * the message for a stopped binding. */
-static void
-follow(struct walk *w, const struct subscription *sub, uint32_t delay_ms)
-{
-    const struct subscription_position *position = &sub->fields.position;
-    bool is_stopped = position->is_paused || grants_await_suspension(w->r->b, sub);
-    struct route_destination to = {subscription_receiver(sub), .delay_ms = delay_ms};
-    if (sub->topic == w->start && sub->queue != NULL && (is_stopped || position->is_behind)) {
-        to.awaiting = (uint16_t)(sub->fields.slot + 1);
-        add_queue(w, to);
-    } else {
-        go_to(w, to, is_stopped);
-    }
+    if (to != NULL && to->topic != NULL)
+        add_topic(w, to, delay_ms);
+    else if (to != NULL)
+        add_queue(w, (struct route_destination){to, .delay_ms = delay_ms});
 }
 
 /* Charges work to the walk. Returns false if the walk must end. */
@@ -218,14 +165,12 @@ spend(struct walk *w, uint64_t steps)
     return w->code == 0;
 }
 
-/* `number` is the position of `at` in router.topics, counted from 1. */
 static void
-visit(struct walk *w, struct route_destination at, size_t number)
+visit(struct walk *w, struct route_destination at)
 {
     const struct topic *t = at.queue->topic;
     bool has_patterns = t->routing.type == ROUTING_PATTERN;
     bool has_match = false;
-    w->via = at.via;
     if (w->masks[has_patterns] == 0)
         w->masks[has_patterns] = bindings_message_mask(&w->view, has_patterns);
     const uint64_t mask = w->masks[has_patterns];
@@ -239,40 +184,12 @@ visit(struct walk *w, struct route_destination at, size_t number)
         if (!spend(w, BINDING_STEPS))
             return;
         if (is_match)
-            follow(w, sub, at.delay_ms);
+            go_to(w, subscription_receiver(sub), at.delay_ms);
         has_match |= is_match;
     }
-    w->via = number;
     if (!has_match && t->routing.alternate.size > 0)
-        go_to(w,
-              (struct route_destination){exchange_alternate(w->r->b, at.queue),
-                                         .delay_ms = at.delay_ms},
-              grants_deny_alternate(w->r->b, at.queue));
+        go_to(w, exchange_alternate(w->r->b, at.queue), at.delay_ms);
     (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
-}
-
-/* Reads the element at offset *at of a list, and advances *at. */
-static struct route_destination
-take(const struct bytes *list, size_t *at)
-{
-    *at += sizeof(struct route_destination);
-    return ((const struct route_destination *)(void *)(list->data + *at))[-1];
-}
-
-static void
-visit_all(struct walk *w)
-{
-    for (size_t topics = 0, stopped = 0; w->code == 0;) {
-        if (topics < w->r->topics.size) {
-            struct route_destination at = take(&w->r->topics, &topics);
-            visit(w, at, topics / sizeof at);
-        } else if (stopped < w->r->stopped.size) {
-            w->is_past_stop = true;
-            go_to(w, take(&w->r->stopped, &stopped), true);
-        } else {
-            return;
-        }
-    }
 }
 
 unsigned
@@ -291,10 +208,10 @@ route_check(const struct broker *b,
     r->latest = (struct route){.first = r->kept};
     r->destinations.size = r->kept * sizeof(struct route_destination);
     bytes_clear(&r->topics);
-    bytes_clear(&r->stopped);
     view_init(&w.view, publish);
     add_topic(&w, lq->queue, 0);
-    visit_all(&w);
+    for (size_t i = 0; w.code == 0 && i < r->topics.size / sizeof(struct route_destination); i++)
+        visit(&w, ((const struct route_destination *)(void *)r->topics.data)[i]);
     r->latest.steps = w.view.steps;
     uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
     uint64_t free_steps = w.code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
@@ -327,7 +244,7 @@ route_admit(const struct broker *b,
             return (struct route_result){SEND_OVERFLOWED, overflow_code(lq->queue, code)};
         return (struct route_result){SEND_FAILED, code};
     }
-    bool has_copies = !is_exchange || r->latest.copies > 0 || r->latest.is_awaited;
+    bool has_copies = !is_exchange || r->latest.copies > 0;
     if (is_exchange && r->latest.full_code != 0)
         return (struct route_result){SEND_OVERFLOWED, r->latest.full_code};
     return (struct route_result){has_copies ? SEND_STORED : SEND_UNROUTABLE, 0};
@@ -351,14 +268,14 @@ struct queue *
 route_queue(const struct broker *b, uint32_t i)
 {
     const struct route_destination *d = destination_at(b->router, i);
-    return d->code == 0 && d->awaiting == 0 ? d->queue : NULL;
+    return d->code == 0 ? d->queue : NULL;
 }
 
 bool
 route_count(struct broker *b, struct queue *topic)
 {
     const struct route *route = &b->router->latest;
-    bool has_copies = route->copies > 0 || route->is_awaited;
+    bool has_copies = route->copies > 0;
     for (uint32_t i = 0; i < route->count && route->copies < route->count; i++) {
         const struct route_destination *d = destination_at(b->router, i);
         if (d->code != 0)
@@ -390,22 +307,6 @@ route_log(struct broker *b, struct leader_queue *lq)
     topic_set_route(lq->queue->topic, record.route);
     batch_add(b, lq, &record);
     return order;
-}
-
-struct slice
-route_awaiting(const struct broker *b, uint8_t *out)
-{
-    size_t size = 0;
-    memset(out, 0, MATCHES_BYTES);
-    for (uint32_t i = 0; i < b->router->latest.count; i++) {
-        const struct route_destination *d = destination_at(b->router, i);
-        if (d->code != 0 || d->awaiting == 0)
-            continue;
-        unsigned slot = d->awaiting - 1u;
-        out[slot / 8] |= (uint8_t)(1u << slot % 8);
-        size = max_u64(size, slot / 8 + 1);
-    }
-    return slice_of(out, size);
 }
 
 struct route

@@ -10,11 +10,8 @@
  *
  *   R1 A walk visits each topic once, and gives each queue at most one copy.
  *   R2 A walk changes no replicated state. FILTER_STEPS_MAX and LIMIT_ROUTE_QUEUES bound it.
- *   R3 Only a queue's own limits or R4 can keep a message from some queues but not from others.
- *      After any other rejection, a retry therefore creates no duplicate.
- *   R4 A stopped binding, which is paused or suspended, loses no confirmed message. Unless it can
- *      catch up, the queues that only it leads to count as full, with the code FAILURE_PAUSED.
- *   R5 A catch-up delivers what the walk has chosen for it, whatever the bindings are by then. */
+ *   R3 Only a queue's own limits can keep a message from some queues but not from others. After any
+ *      other rejection, a retry therefore creates no duplicate. */
 #ifndef HF_BROKER_ROUTE_H
 #define HF_BROKER_ROUTE_H
 
@@ -60,18 +57,14 @@ struct route_destination {
     struct queue *queue;
     uint32_t delay_ms; /* The delay that a topic on the way has added. */
     unsigned code;     /* 0 if the queue gets a copy, or else the reason. */
-    size_t via; /* The last topic on the way that used its alternate, counted from 1, or 0. */
-    /* If the queue will read its copy from the overflow, its subscription's slot plus 1. Otherwise 0. */
-    uint16_t awaiting;
 };
 
 struct route {
     uint32_t first; /* The index of the first destination in the router's array. */
     uint32_t count;
-    uint32_t copies;    /* The number of queues that get a copy now. */
+    uint32_t copies;    /* The number of queues that get a copy. */
     unsigned full_code; /* The error code if a queue is left out, or 0. */
     uint64_t steps;     /* The work of the walk. */
-    bool is_awaited;    /* True if a binding will read the message from the topic's overflow. */
 };
 
 /* Allocates the broker's state for this module. */
@@ -88,7 +81,7 @@ unsigned route_check(const struct broker *b,
                      const struct publish_fields *publish);
 /* Returns the latest route. */
 const struct route *route_latest(const struct broker *b);
-/* Returns the queue of destination i if that gets a copy now, or else NULL. */
+/* Returns the queue of destination i if that gets a copy, or else NULL. */
 struct queue *route_queue(const struct broker *b, uint32_t i);
 /* Counts the message as unroutable or rejected where that applies. Returns true if it must be
  * stored. */
@@ -96,8 +89,6 @@ bool route_count(struct broker *b, struct queue *topic);
 /* Applies and adds the ROUTE record, after batch_begin(). Returns the message's position in the
  * delivery order, which follows all earlier messages of its queues. */
 uint64_t route_log(struct broker *b, struct leader_queue *lq);
-/* Writes record_publish.awaiting to `out`, which needs MATCHES_BYTES, and returns it. */
-struct slice route_awaiting(const struct broker *b, uint8_t *out);
 
 /* Returns the latest route, and keeps it valid until route_release(). */
 struct route route_keep(struct broker *b);

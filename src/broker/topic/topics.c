@@ -57,7 +57,7 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     operate_apply(b, &record);
     audit_creation(b, state_queue(b->state, record.queue));
     if (topic_is_exchange(state_queue(b->state, record.queue)))
-        grants_adopt_dead_target(b, state_queue(b->state, record.queue));
+        grants_record_target(b, state_queue(b->state, record.queue));
     batch_unpin(b);
     return 0;
 }
@@ -231,9 +231,9 @@ plan_subscription(struct broker *b,
                      .cursor = topic_seek(topic->topic, from_ms),
                      .from_ms = min_u64(from_ms, b->clock.time_ms)},
     };
-    /* A JMS subscriber needs no grantor, because its consumers need a permission on the topic. */
+    /* A JMS subscriber has no creator, because its consumers need a permission on the topic. */
     if (!name_is_subscriber(queue))
-        ret_record->subscription.grantor = grants_current_grantor(b);
+        ret_record->subscription.creator = grants_creator(b);
     return set_options(b, options, is_import, ret_record);
 }
 
@@ -250,14 +250,12 @@ store(struct broker *b, const struct record *record)
     return sub;
 }
 
-/* Stores a new subscription. Its grantor may have been revoked since the command was authorized. */
 static void
 store_new(struct broker *b, const struct record *record, bool is_dedicated)
 {
     const struct subscription *sub = store(b, record);
     audit_subscribe(b, sub, is_dedicated);
     temporary_add_consumer(b, leader_queue_of(sub->topic));
-    grants_enforce_binding(b, sub);
 }
 
 unsigned
@@ -327,7 +325,7 @@ topics_import_binding(struct broker *b,
     }
     fields->owner = from->owner;
     fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
-    fields->grantor = from->grantor;
+    fields->creator = from->creator;
     audit_subscribe(b, store(b, &record), false);
     temporary_add_consumer(b, leader_queue_of(topic));
     return 0;
@@ -349,11 +347,10 @@ broker_set_subscription(struct broker *b,
     if (code != 0)
         return code;
     if (options->fallback.size > 0 && !slice_equal(options->fallback, sub->fields.options.fallback))
-        record.subscription.grantor = grants_current_grantor(b);
+        record.subscription.creator = grants_creator(b);
     batch_pin(b);
     sub = store(b, &record);
     audit_subscription(b, sub, EVENT_FILTER);
-    grants_enforce_binding(b, sub);
     batch_unpin(b);
     return 0;
 }
@@ -375,6 +372,16 @@ reduce_to_edit(struct slice old, struct subscription_fields *fields)
     fields->options.filter = slice_of(text.data + head, text.size - head - tail);
 }
 
+/* Adds and applies a SUBSCRIPTION_EDIT record, which has the entire new filter until then. */
+static void
+store_edit(struct broker *b, const struct subscription *sub, struct record *record)
+{
+    reduce_to_edit(sub->fields.options.filter, &record->subscription);
+    state_apply_record(b->state, record, batch_begin(b, true));
+    batch_add(b, NULL, record);
+    catch_up_update(b, sub);
+}
+
 unsigned
 topics_edit_filter(struct broker *b, const struct subscription *sub, struct slice text)
 {
@@ -390,28 +397,22 @@ topics_edit_filter(struct broker *b, const struct subscription *sub, struct slic
                        text.size > old.size ? operate_creator(b) : NULL, &record.subscription);
     if (code != 0)
         return code;
-    reduce_to_edit(old, &record.subscription);
+    if (text.size > old.size)
+        record.subscription.creator = grants_creator(b);
     batch_pin(b);
-    state_apply_record(b->state, &record, batch_begin(b, true));
-    batch_add(b, NULL, &record);
-    catch_up_update(b, sub);
+    store_edit(b, sub, &record);
     audit_subscription(b, sub, EVENT_FILTER);
     batch_unpin(b);
     return 0;
 }
 
-const struct subscription *
-topics_set_grantor(struct broker *b,
-                   const struct subscription *sub,
-                   struct slice grantor,
-                   struct slice notes)
+void
+topics_set_creator(struct broker *b, const struct subscription *sub, struct slice creator)
 {
     struct record record = {
-        .type = RECORD_SUBSCRIPTION_SET, .queue = sub->topic->number, .subscription = sub->fields};
-    record.subscription.grantor = grantor;
-    record.subscription.options.notes = notes;
-    record.subscription.cost_bytes += (uint32_t)(notes.size - sub->fields.options.notes.size);
-    return store(b, &record);
+        .type = RECORD_SUBSCRIPTION_EDIT, .queue = sub->topic->number, .subscription = sub->fields};
+    record.subscription.creator = creator;
+    store_edit(b, sub, &record);
 }
 
 /* Prepares the removal of a subscription. */
@@ -442,15 +443,14 @@ broker_unbind(struct broker *b, const struct subscription *sub)
     batch_unpin(b);
 }
 
-static void
-set_paused(struct broker *b, const struct subscription *sub, bool is_paused, bool is_suspended)
+void
+broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused)
 {
     const struct queue *q = sub->queue;
     struct subscription_position position = sub->fields.position;
-    assert(b->is_leading);
-    if (position.is_paused == is_paused && position.is_suspended == is_suspended)
+    assert(b->is_leading && !topic_is_exchange(sub->topic));
+    if (position.is_paused == is_paused)
         return;
-    position.is_suspended = is_suspended;
     if (!position.is_behind)
         position.cursor = sub->topic->topic->end;
     position.is_behind = true;
@@ -468,18 +468,6 @@ set_paused(struct broker *b, const struct subscription *sub, bool is_paused, boo
         task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));
     }
     batch_unpin(b);
-}
-
-void
-broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused)
-{
-    set_paused(b, sub, is_paused, false);
-}
-
-void
-topics_set_suspended(struct broker *b, const struct subscription *sub, bool is_suspended)
-{
-    set_paused(b, sub, is_suspended, is_suspended);
 }
 
 /* Each subscription can have a replay and a dry run of a replay to cancel. Each

@@ -43,7 +43,7 @@ void broker_unbind(struct broker *b, const struct subscription *sub);
 /* Pauses or resumes a subscription. Pausing stops new messages and cancels the subscription's
  * replays, but the queue's messages can still be consumed. If all subscriptions of a dedicated
  * queue are then paused, its other tasks are cancelled too. A resumed subscription catches up
- * from the archive. */
+ * from the archive. The topic must not be an exchange. */
 void broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused);
 
 struct subscription_spec {
@@ -88,17 +88,13 @@ unsigned topics_import_binding(struct broker *b,
                                const struct subscription_fields *from) MUST_USE;
 
 /* Replaces a list of bindings with a valid one, and logs only the part that differs. `sub` stays
- * valid. Fails like broker_set_subscription(), but a shorter text needs no capacity. */
+ * valid. Fails like broker_set_subscription(), but a shorter text needs no capacity. A longer
+ * one makes the current actor the creator. */
 unsigned
 topics_edit_filter(struct broker *b, const struct subscription *sub, struct slice text) MUST_USE;
 
-/* Works like broker_set_paused() for a suspension (broker/tenant/grants.h). */
-void topics_set_suspended(struct broker *b, const struct subscription *sub, bool is_suspended);
-/* Changes the grantor and the notes. Invalidates `sub` and returns its replacement. */
-const struct subscription *topics_set_grantor(struct broker *b,
-                                              const struct subscription *sub,
-                                              struct slice grantor,
-                                              struct slice notes);
+/* Changes only the creator (broker/tenant/grants.h). `sub` stays valid. */
+void topics_set_creator(struct broker *b, const struct subscription *sub, struct slice creator);
 
 /* Ends the replays and catch-ups of all subscriptions to a topic that is about to be deleted. */
 void topic_stop_backfills(struct broker *b, const struct queue *topic);

@@ -29,7 +29,6 @@
 /* The producer and the sequence number, which only log records contain. */
 #define LATE_PRODUCER   132
 #define LATE_JOB        133
-#define LATE_AWAITING   134 /* Only the records in the overflow of an exchange contain it. */
 
 #define LOCATION_BYTES 12
 #define PRODUCER_BYTES 24
@@ -47,7 +46,6 @@ struct late_blocks {
     struct slice location;
     struct slice producer;
     struct slice job;
-    struct slice awaiting;
 };
 
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
@@ -83,7 +81,7 @@ count_blocks(const struct late_blocks *blocks)
 {
     return (uint8_t)((blocks->attributes.size > 0) + (blocks->dedup.size > 0) +
                      (blocks->envelope.size > 0) + (blocks->location.size > 0) +
-                     (blocks->job.size > 0) + (blocks->awaiting.size > 0));
+                     (blocks->job.size > 0));
 }
 
 static void
@@ -125,8 +123,6 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
         blocks->producer = block;
     else if (number == LATE_JOB)
         blocks->job = block;
-    else if (number == LATE_AWAITING)
-        blocks->awaiting = block;
     else
         return ST_VERSION;
     return ST_OK;
@@ -172,8 +168,7 @@ get_all_late(struct reader *r, uint8_t count, struct message_fields *f, struct l
     f->attributes_size = (uint32_t)blocks->attributes.size;
     f->envelope_size = (uint16_t)blocks->envelope.size;
     f->job_size = (uint8_t)blocks->job.size;
-    if (blocks->job.size > JOB_STORED_BYTES ||
-        blocks->awaiting.size > (blocks->location.size > 0 ? MATCHES_BYTES : 0))
+    if (blocks->job.size > JOB_STORED_BYTES)
         return ST_CORRUPT;
     return blocks->location.size == 0 || blocks->location.size == LOCATION_BYTES ? all : ST_CORRUPT;
 }
@@ -254,7 +249,7 @@ record_publish_set_body(struct record_publish *publish, struct slice key, struct
     publish->fields.key_size = (uint8_t)key.size;
     publish->fields.body_size = (uint32_t)body.size;
     publish->fields.body_crc = crc32c(0, body.data, body.size);
-    publish->job = publish->dedup = publish->envelope = publish->awaiting = slice_of(NULL, 0);
+    publish->job = publish->dedup = publish->envelope = slice_of(NULL, 0);
     publish->location.is_archived = false;
     publish->producer.seq = 0;
     publish->fields.envelope_size = 0;
@@ -292,7 +287,6 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
         put_u64(location, publish->location.segment);
         put_u32(location + 8, publish->location.offset);
         blocks.location = slice_of(location, sizeof location);
-        blocks.awaiting = publish->awaiting;
     }
     uint8_t *fixed = bytes_extend(out, FIXED_BYTES);
     memcpy(fixed, publish->id.b, UUID_SIZE);
@@ -314,7 +308,6 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
     if (has_producer)
         put_producer(out, &publish->producer);
     put_block(out, LATE_JOB, publish->job);
-    put_block(out, LATE_AWAITING, blocks.awaiting);
     bytes_put_slice(out, publish->key);
     size_t after_at = crc_at + sizeof crc;
     put_u32(out->data + crc_at, crc32c(crc, out->data + after_at, out->size - after_at));
@@ -343,7 +336,6 @@ record_publish_get(struct reader *r, const uint8_t *fields, struct record_publis
     enum status status = get_all_late(r, late_count, f, &blocks);
     ret_publish->attributes = blocks.attributes;
     ret_publish->job = blocks.job;
-    ret_publish->awaiting = blocks.awaiting;
     ret_publish->dedup = blocks.dedup;
     ret_publish->envelope = blocks.envelope;
     ret_publish->location =

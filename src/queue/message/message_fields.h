@@ -201,9 +201,6 @@ struct record_publish {
     struct slice dedup;    /* The deduplication id, or empty. */
     struct slice envelope; /* Empty unless this is a topic message. */
     struct archive_location location;
-    /* In the overflow of an exchange: the subscriptions for which the message waits, as a bitmap of
-     * their slots without trailing zero bytes. Otherwise empty. */
-    struct slice awaiting;
     struct producer_sequence producer;
     /* The entire encoded record, starting at its type byte. The decoder sets this
      * field. */

@@ -43,7 +43,7 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
                                                 : POLICY_DEAD_LETTER;
     if (policy == POLICY_DISCARD || reason == DEAD_DAMAGED)
         return (struct dead_route){policy == POLICY_DISCARD ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
-    struct queue *to = queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(q->state, q);
+    struct queue *to = queue_dead_target(q->state, q);
     if (to != NULL && !is_trimmed)
         return (struct dead_route){queue_owns_dlq(q) ? DEAD_TO_OWN_QUEUE : DEAD_TO_QUEUE, to};
     if (reason != DEAD_MOVED && queue_forwards(q))

@@ -160,21 +160,22 @@ record_subscription_is_valid(enum record_type type, const struct subscription_fi
             ? name.size > STORED_NAME_BYTES || memchr(name.data, '\0', name.size) != NULL
             : !is_queue_name(name))
         return false;
+    if ((type == RECORD_SUBSCRIPTION_SET || type == RECORD_SUBSCRIPTION_EDIT) &&
+        fields->creator.size > 0 && !record_is_access_id(fields->creator))
+        return false;
     if (type == RECORD_SUBSCRIPTION_EDIT)
         return fields->account <= ACCOUNT_ID_MAX && fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES;
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return true;
-    if ((position->is_paused && !position->is_behind) ||
-        (position->is_suspended && !position->is_paused) || !is_cursor(position->cursor))
+    if ((position->is_paused && !position->is_behind) || !is_cursor(position->cursor))
         return false;
-    if (position->rewind.has_ended && (!position->is_paused || position->is_suspended))
+    if (position->rewind.has_ended && !position->is_paused)
         return false;
     return type == RECORD_SUBSCRIPTION_SEEK ||
            (fields->slot < LIMIT_SUBSCRIPTIONS &&
             (fields->id.b[UUID_SIZE - 2] << 8 | fields->id.b[UUID_SIZE - 1]) == fields->slot + 1 &&
             fields->account <= ACCOUNT_ID_MAX && fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES &&
             (fields->owner.size == 0 || record_is_access_id(fields->owner)) &&
-            (fields->grantor.size == 0 || record_is_access_id(grantor_key_id(fields->grantor))) &&
             options_are_valid(&fields->options));
 }
 

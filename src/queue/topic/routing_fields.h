@@ -34,7 +34,6 @@ struct topic_routing {
     /* The stored name of the exchange that gets the messages for which no binding matches, or
      * empty. That exchange need not exist. The name borrows from the metadata. */
     struct slice alternate;
-    bool is_alternate_suspended; /* See broker/tenant/grants.h. */
 };
 
 /* Returns the name by which clients know a type. It is empty for ROUTING_NONE. */

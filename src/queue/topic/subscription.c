@@ -179,9 +179,7 @@ uint64_t
 subscription_lag(const struct subscription *sub)
 {
     const struct subscription_position *position = &sub->fields.position;
-    return position->is_behind && sub->next_topic == NULL
-               ? sub->topic->topic->end.sequence - position->cursor.sequence
-               : 0;
+    return position->is_behind ? sub->topic->topic->end.sequence - position->cursor.sequence : 0;
 }
 
 uint64_t
@@ -214,8 +212,7 @@ topic_needed_from_except(const struct topic *t,
         const struct subscription *sub = t->subscriptions[i];
         const struct queue_task *replay =
             sub->queue == NULL ? NULL : task_running(sub->queue, TASK_REPLAY);
-        if (sub->fields.position.is_behind && sub->next_topic == NULL &&
-            (skips_cb == NULL || !skips_cb(ctx, sub)))
+        if (sub->fields.position.is_behind && (skips_cb == NULL || !skips_cb(ctx, sub)))
             from = min_u64(from, sub->fields.position.cursor.position);
         if (replay != NULL && replay->topic == sub->topic->number)
             from = min_u64(from, replay->cursor.position);
@@ -232,8 +229,6 @@ const char *
 subscription_state_name(const struct subscription *sub)
 {
     const struct subscription_position *position = &sub->fields.position;
-    if (position->is_suspended)
-        return "suspended";
     return position->is_paused ? "paused" : position->is_behind ? "behind" : "live";
 }
 
@@ -258,12 +253,23 @@ copy_text(char **at, struct slice text)
     return copy;
 }
 
+/* `creator` may borrow from the subscription. */
+static void
+set_creator(struct subscription *sub, struct slice creator)
+{
+    assert(creator.size <= LIMIT_ACCESS_ID_BYTES);
+    if (creator.size > 0)
+        memmove(sub->creator, creator.data, creator.size);
+    sub->creator[creator.size] = '\0';
+    sub->fields.creator = slice_of(sub->creator, creator.size);
+}
+
 static struct subscription *
 subscription_new(struct state *s, struct queue *topic, const struct subscription_fields *fields)
 {
     const struct subscription_options *options = &fields->options;
-    size_t texts_bytes = fields->queue.size + fields->owner.size + options->fallback.size +
-                         options->notes.size + fields->grantor.size + 5;
+    size_t texts_bytes =
+        fields->queue.size + fields->owner.size + options->fallback.size + options->notes.size + 4;
     struct subscription *sub = mem_calloc(1, sizeof *sub + texts_bytes);
     char *at = sub->texts;
     sub->topic = topic;
@@ -271,7 +277,7 @@ subscription_new(struct state *s, struct queue *topic, const struct subscription
     sub->fields = *fields;
     sub->fields.queue = copy_text(&at, fields->queue);
     sub->fields.owner = copy_text(&at, fields->owner);
-    sub->fields.grantor = copy_text(&at, fields->grantor);
+    set_creator(sub, fields->creator);
     sub->fields.options.fallback = copy_text(&at, options->fallback);
     sub->fields.options.notes = copy_text(&at, options->notes);
     at = sub->filter = mem_calloc(1, options->filter.size + 1);
@@ -475,6 +481,7 @@ splice_filter(struct state *s, struct subscription *sub, const struct subscripti
     struct topic *t = sub->topic->topic;
     t->key_masks[topic_subscription_from(t, sub->fields.queue, false)] = key_mask_of(sub);
     add_counts(s, sub, UINT64_MAX);
+    set_creator(sub, edit->creator);
     sub->fields.account = edit->account;
     sub->fields.cost_bytes = edit->cost_bytes;
     add_counts(s, sub, 1);
@@ -504,6 +511,7 @@ subscription_edit(struct state *s, struct subscription *sub, const struct subscr
     struct undo_record *undo = undo_log_add(s, UNDO_SUBSCRIPTION);
     if (undo != NULL) {
         struct subscription_fields reverse = {
+            .creator = sub->fields.creator,
             .account = sub->fields.account,
             .cost_bytes = sub->fields.cost_bytes,
             .edit = {.offset = edit->edit.offset,
@@ -675,15 +683,15 @@ code_subscription(struct record_codec c, enum record_type type, struct subscript
         CODE_U32(c, fields->edit.removed_bytes);
         CODE_U32(c, fields->edit.old_crc);
         CODE_SLICE(c, options->filter, CODE_VARINT);
+        CODE_SLICE(c, fields->creator, CODE_VARINT);
         return;
     }
-    uint8_t state = (uint8_t)(position->is_behind + position->is_paused + position->is_suspended);
+    uint8_t state = (uint8_t)(position->is_behind + position->is_paused);
     CODE_U8(c, state);
     if (c.is_decoding) {
-        code_require(c, state <= 3);
+        code_require(c, state <= 2);
         position->is_behind = state >= 1;
         position->is_paused = state >= 2;
-        position->is_suspended = state == 3;
     }
     code_cursor(c, &position->cursor);
     CODE_U64(c, position->from_ms);
@@ -702,7 +710,7 @@ code_subscription(struct record_codec c, enum record_type type, struct subscript
     CODE_SLICE(c, options->filter, CODE_VARINT);
     CODE_SLICE(c, options->fallback, CODE_VARINT);
     CODE_SLICE(c, options->notes, CODE_VARINT);
-    CODE_SLICE(c, fields->grantor, CODE_VARINT);
+    CODE_SLICE(c, fields->creator, CODE_VARINT);
 }
 
 void

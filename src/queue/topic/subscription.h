@@ -21,6 +21,7 @@
  *
  * The subscriptions of an exchange (queue/topic/routing_fields.h) have filters that list bindings.
  * Such a subscription may name another exchange instead of a queue, and ends with that exchange.
+ * It is never paused or behind.
  *
  * A dedicated queue is one that was created together with its first subscription. Its dead
  * letters wait in a queue of its own, NAME.dlq. It leaves a large backlog in the topic's archive
@@ -46,7 +47,7 @@ struct subscription {
      * compiled it. The subscription owns a reference. */
     struct predicate *predicate;
     bool is_compiled;
-    /* The slices point into `filter` and `texts`, where a zero byte follows each of them. */
+    /* The slices point into `filter`, `creator` and `texts`, where a zero byte follows each of them. */
     struct subscription_fields fields;
     struct queue *topic;
     struct queue *next_topic; /* The destination if it is a topic. `queue` is then NULL. */
@@ -55,6 +56,7 @@ struct subscription {
     struct tree_node in_state;     /* The node in state->subscriptions. */
     struct tree_node in_fallbacks; /* The node in state->fallbacks, if there is a fallback. */
     uint32_t snapshot_generation;  /* See message.snapshot_generation. */
+    char creator[LIMIT_ACCESS_ID_BYTES + 1];
     char texts[];
 };
 
@@ -142,7 +144,7 @@ uint64_t topic_needed_from(const struct topic *t);
 uint64_t topic_needed_from_except(const struct topic *t,
                                   bool (*skips_cb)(void *ctx, const struct subscription *sub),
                                   void *ctx);
-/* Returns "live", "behind", "paused" or "suspended". */
+/* Returns "live", "behind" or "paused". */
 const char *subscription_state_name(const struct subscription *sub);
 /* Returns "native", "raw" or "sns". */
 const char *delivery_form_name(enum delivery_form form);

@@ -34,14 +34,12 @@ subscription_destination(const struct state *s, const struct subscription *sub)
 
 /* While a subscription's queue is missing, its messages go to a fallback queue, which other
  * subscriptions may use too. Such a copy therefore needs an id of its own, even with
- * FORM_NATIVE. So does a copy from the overflow of an exchange: after a restore,
- * the queue may already have the message through another binding. */
+ * FORM_NATIVE. */
 struct uuid
 subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id)
 {
     struct uuid id = *publish_id;
-    if (sub->fields.options.form == FORM_NATIVE && sub->queue != NULL &&
-        !topic_is_exchange(sub->topic))
+    if (sub->fields.options.form == FORM_NATIVE && sub->queue != NULL)
         return id;
     for (int i = SUBSCRIPTION_MASK_AT; i < UUID_SIZE; i++)
         id.b[i] ^= sub->fields.id.b[i];
@@ -242,10 +240,6 @@ subscription_wants(struct subscription *sub,
     if (replay != NULL && replay->key_size > 0 &&
         !slice_equal(publish->key, slice_of(replay->key, replay->key_size)))
         return false;
-    unsigned slot = sub->fields.slot;
-    if (topic_is_exchange(sub->topic) && replay == NULL)
-        return slot / 8 < publish->awaiting.size &&
-               (publish->awaiting.data[slot / 8] >> slot % 8 & 1) != 0;
     if (sub->fields.options.language == FILTER_NONE)
         return true;
     struct envelope envelope = envelope_read(publish->envelope);
@@ -277,7 +271,7 @@ copy_archived(const struct subscription *sub,
               uint8_t envelope[ORIGIN_ENVELOPE_BYTES])
 {
     struct record_publish copy = *publish;
-    if (sub->fields.options.form == FORM_SNS || lacks_exchange(publish, sub->topic))
+    if (sub->fields.options.form == FORM_SNS)
         add_origin(&copy, sub->topic, envelope);
     prepare_copy(&copy, publish, sub, sub->queue);
     return copy;

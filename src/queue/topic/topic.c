@@ -158,7 +158,6 @@ topic_load_routing(struct queue *q)
     routing->is_delayed = is_delayed;
     routing->is_internal = metadata_attribute(map, METADATA_INTERNAL).size > 0;
     routing->alternate = metadata_attribute(map, METADATA_ALTERNATE_TOPIC);
-    routing->is_alternate_suspended = metadata_dead_grant(map).is_suspended;
 }
 
 /* Creating a topic needs no undo record. The same log entry creates the topic's queue,

@@ -34,9 +34,6 @@ struct subscription_rewind {
 struct subscription_position {
     /* True if the subscription is paused. is_behind is then also true. */
     bool is_paused;
-    /* True if the pause is due to a lost permission, and ends when that returns
-     * (broker/tenant/grants.h). */
-    bool is_suspended;
     /* True if the subscription gets its messages from the archive and ignores new
      * publishes. */
     bool is_behind;
@@ -89,7 +86,7 @@ struct filter_edit {
 
 /* The fields of a SUBSCRIPTION_SET record, whose queue number is that of the topic.
  * SUBSCRIPTION_SEEK uses only `queue` and `position`, and SUBSCRIPTION_DELETE only `queue`.
- * SUBSCRIPTION_EDIT uses `queue`, `account`, cost_bytes and `edit`, and has the inserted text in
+ * SUBSCRIPTION_EDIT uses `queue`, `creator`, `account`, cost_bytes and `edit`, and has the inserted text in
  * options.filter. The slices are borrowed. */
 struct subscription_fields {
     struct slice queue; /* The stored name of the queue or topic that receives the messages. */
@@ -100,10 +97,8 @@ struct subscription_fields {
     /* The id of the tenant whose max-queues quota the subscription counts against
      * (queue/tenant/tenant.h), or empty. */
     struct slice owner;
-    /* The id of the access key whose permissions the subscription needs (broker/tenant/grants.h),
-     * or empty. */
-    struct slice grantor;
-    uint64_t account; /* The account that is charged cost_bytes (queue/tenant/account.h). */
+    struct slice creator; /* The id of an access key (broker/tenant/grants.h), or empty. */
+    uint64_t account;     /* The account that is charged cost_bytes (queue/tenant/account.h). */
     /* The memory that the subscription uses with its compiled filter, as the leader
      * measured it. */
     uint32_t cost_bytes;

@@ -374,7 +374,7 @@ test("a limited key works within its names and its quota, and its objects surviv
   );
   const withTeam = await exported();
   ctl("key delete team --yes");
-  await refused(withTeam, /keys.team: .*--force.* of t-a/);
+  await refused(withTeam, /keys.team: .*--force.*schedule s -> t-a/);
   await apply(withTeam, "--force");
   await apply({ ...(await exported()), keys: original.keys }, "--prune");
   assert.equal(ctl("schedule show s").owner, undefined);

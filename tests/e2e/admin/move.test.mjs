@@ -364,26 +364,20 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
   succeeds(ctl("queue", "delete", "news-own", "--yes"));
 });
 
-test("a move checks and copies the key that a subscription depends on", async () => {
-  const { secret } = source.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin");
+test("a move checks and copies the keys of its queues, but does not resume a revoked key's schedule", async () => {
+  const { secret } = source.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin,publish");
   source.ctl(1, "topic", "create", "wire");
-  const argv = [
-    "--url",
-    source.info.nodes[0].admin,
-    "--ca",
-    source.info.ca,
-    "subscription",
-    "create",
-    "wire-own",
-    "--topic",
-    "wire",
-  ];
-  succeeds(
-    spawnSync(program("ctl", "holdfastctl"), argv, {
-      env: { ...process.env, HOLDFAST_ACCESS_KEY: `deployer:${secret}` },
-      encoding: "utf8",
-    }),
-  );
+  const node = ["--url", source.info.nodes[0].admin, "--ca", source.info.ca];
+  for (const line of [
+    "subscription create wire-own --topic wire",
+    "schedule create s --topic wire --every 1d --body x",
+  ])
+    succeeds(
+      spawnSync(program("ctl", "holdfastctl"), [...node, ...line.split(" ")], {
+        env: { ...process.env, HOLDFAST_ACCESS_KEY: `deployer:${secret}` },
+        encoding: "utf8",
+      }),
+    );
   fails(move("topic", "wire"), /the access key 'deployer'/);
   target.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin");
   fails(move("topic", "wire", "--keys", "copy"), /'deployer' has another secret/);
@@ -393,10 +387,9 @@ test("a move checks and copies the key that a subscription depends on", async ()
 
   // Another move must not undo the revocation in the target.
   target.ctl(1, "key", "delete", "deployer", "--yes");
-  source.ctl(1, "key", "set", "deployer", "--allow", "wire*:admin,publish");
   source.ctl(1, "queue", "create", "wire2");
   for (const more of [["--dry-run"], []])
-    fails(move("queue", "wire2", "--keys", "copy", ...more), /--force.* a subscription of topics\/wire/);
+    fails(move("queue", "wire2", "--keys", "copy", ...more), /--force.*schedule s -> topics\/wire/);
   fails(move("queue", "wire2", "--keys", "copy", "--force", "--abort"), /cannot be combined/);
   succeeds(move("queue", "wire2", "--keys", "copy", "--force"));
   assert.equal(target.ctl(1, "key", "show", "deployer").id, "deployer");

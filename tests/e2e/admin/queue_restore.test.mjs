@@ -297,25 +297,6 @@ test("a restored topic does not repeat what its queue has read since the backup"
   await deliversOnce("onward", bodies(plain(2, 12)));
 });
 
-test("a queue that is restored without its topic gets nothing through a suspended subscription", async () => {
-  const topic = await t.pair("beside");
-  await t.json("queue create barred");
-  assert.equal((await withKey("binder", "b*:admin", `subscription bind barred --topic ${topic}`)).code, 0);
-  await t.publish(topic, plain(2));
-  await t.json("key delete binder --yes");
-  await until(async () => (await bindings(topic)).some((s) => s.state === "suspended"));
-  await t.publish(topic, plain(3, 2));
-  const file = await backup();
-  await t.json("queue delete barred --yes");
-  await t.json(`topic delete ${topic} --yes`);
-  const { out, err } = await t.ctl(`queue restore barred ${file}`);
-  assert.match(out, /with 2 messages; remaining: 3 /);
-  assert.match(err, /lacks up to 3 messages.*restore that topic/);
-  await t.json(`topic restore ${topic} ${file}`);
-  await t.json("subscription resume barred");
-  await deliversOnce("barred", bodies(plain(5)));
-});
-
 test("a restored queue does not mistake reused sequence numbers for its unread messages", async () => {
   const topic = await t.pair("fork", "max-messages=100");
   const save = (name) => t.json("backup", path(name), "--with-archive");

@@ -173,19 +173,24 @@ test("a wrong declaration or binding changes nothing", () => {
   refused({ queues }, /needs 'topics\/x', which --prune would delete/, "--prune");
 });
 
-test("a file needs the permissions of a client, and takes over from a revoked key", async () => {
+test("a file needs the permissions of a client, and says what happens to the routes of a key", async () => {
   const queues = declared("t-q", { arguments: { "x-dead-letter-exchange": "x" } });
   const bindings = [{ source: "x", destination: "t-q" }];
   apply({ topics: declared("x", { type: "fanout" }) });
   const tenant = using("tenant", "t-*:admin,consume x:manage");
-  refused({ queues }, /needs the publish permission/, ...tenant);
+  refused({ queues }, /needs consume on this object, and publish/, ...tenant);
   refused({ queues: declared("t-q"), bindings }, /needs consume on the source/, ...tenant);
   ctl("key", "set", "tenant", "--allow", "t-*:admin,consume x:manage,publish,consume");
   apply({ queues, bindings }, ...tenant);
-  ctl("key", "delete", "tenant", "--yes");
-  await until(() => /exchange is suspended/.test(ok("queue", "show", "t-q")));
-  assert.match(apply({ queues, bindings }), /change queue t-q\n.*owner.*\nchange binding/);
-  assert.doesNotMatch(ok("queue", "show", "t-q"), /suspended/);
+  const keys = { tenant: { allow: "t-*:admin,consume x:manage,publish" } };
+  refused({ keys }, /--unbind.*--keep-routes.*subscription topics\/x -> t-q/);
+  assert.match(run("definitions", "apply", file({ keys }), "--unbind", "--keep-routes").stderr, /exclude each other/);
+  assert.match(run("definitions", "diff", file({ keys }), "--unbind").stderr, /removed: the subscription topics\/x/);
+  assert.equal(ctl("queue", "show", "t-q").binding_count, 1);
+  apply({ keys }, "--unbind");
+  assert.deepEqual(ctl("subscription", "list", "--queue", "t-q").subscriptions, []);
+  apply({ keys: { tenant: { allow: "t-*:admin" } } }, "--keep-routes");
+  assert.match(ok("key", "delete", "tenant", "--yes"), /kept: the dead-letter exchange t-q -> topics\/x/);
 });
 
 test("a file from RabbitMQ adds what is supported, and lists the rest", async () => {
@@ -304,27 +309,33 @@ test("topic list shows the unroutable messages of built-in exchanges to those wh
   );
 });
 
-test("a revocation that rejects publishes is reported with commands that end it", async () => {
-  const key = JSON.parse(ok("key", "create", "leaver", "--allow", "*:publish,consume", "--json"));
-  const leaver = await openChannel(await connect(cluster.info.nodes[0].amqp_login, { key }));
-  await leaver.assertExchange("events", "direct", { alternateExchange: "rest" });
-  for (const name of ["kept", "gone"]) {
-    await leaver.assertExchange(name, "fanout");
-    await leaver.bindExchange(name, "events", "k");
+test("a change of credentials interrupts nothing, and --unbind removes only the routes of the old key", async () => {
+  const channels = {};
+  for (const name of ["leaver", "heir"]) {
+    const key = JSON.parse(ok("key", "create", name, "--allow", "*:publish,consume", "--json"));
+    const ch = (channels[name] = await openChannel(await connect(cluster.info.nodes[0].amqp_login, { key })));
+    await ch.assertExchange("events", "direct", { alternateExchange: "rest" });
+    await ch.assertQueue("kept", { deadLetterExchange: "events" });
+    await ch.bindQueue("kept", "events", "k");
   }
+  const { leaver } = channels;
+  await leaver.assertQueue("gone", { deadLetterExchange: "events" });
+  await leaver.bindQueue("gone", "events", "k");
   await closeAll();
   const ch = await channel("/");
-  for (const name of ["kept", "gone"]) await ch.bindQueue((await ch.assertQueue(name)).queue, name, "");
-  ok("key", "delete", "leaver", "--yes");
-  const resume = "subscription resume topics/kept --topic events";
-  for (const part of [resume, "The alternate exchange is suspended"])
-    await until(() => run("problems", "--json").stdout.includes(part));
-  for (const command of [resume, "subscription unbind topics/gone --topic events --yes"]) {
-    await assert.rejects(publish(ch, "events", "k", "m"), /nacked/);
-    ok(...command.split(" "));
-  }
+  assert.equal(ctl("key", "delete", "leaver", "--yes").routes_kept, 2);
   await publish(ch, "events", "k", "m");
-  assert.equal((await ch.purgeQueue("kept")).messageCount, 2);
+  const { dependents } = ctl("key", "delete", "leaver", "--yes", "--unbind");
+  assert.deepEqual(
+    dependents.map((d) => Object.values(d).join(" ")),
+    ["subscription topics/events gone removed", "dead-letter exchange gone topics/events removed"],
+  );
+  assert.equal(run("key", "delete", "leaver", "--yes", "--unbind").status, 4);
+  assert.match(ok("audit"), /subscription\.delete/);
+  await publish(ch, "events", "k", "m");
+  assert.deepEqual([ctl("queue", "show", "kept").messages, ctl("queue", "show", "gone").messages], [2, 1]);
+  assert.match(run("subscription", "pause", "kept").stderr, /is an exchange.*queue pause/);
+  for (const name of ["kept", "gone"]) await ch.purgeQueue(name);
 });
 
 test("a dead-letter-queue takes effect in a declared queue, and queue show says so", async () => {

@@ -70,19 +70,3 @@ test("an exclusive queue returns only if it is restored by name", async () => {
   ctl("queue restore shop.private", path("backup"));
   assert.equal(String((await get(ch, "private")).content), "mine");
 });
-
-test("a restored exchange still has the messages for its paused binding", async () => {
-  await ch.assertExchange("held", "direct");
-  await ch.assertQueue("waits");
-  await ch.bindQueue("waits", "held", "old");
-  ctl("subscription pause shop.waits");
-  await publish(ch, "held", "old", "kept");
-  await ch.bindQueue("waits", "held", "new");
-  await ch.unbindQueue("waits", "held", "old");
-  ctl("backup --yes", path("paused"));
-  ctl("topic delete shop.held --yes");
-  ctl("topic restore shop.held", path("paused"));
-  ctl("subscription resume shop.waits");
-  const [message] = await (await consume(ch, "waits", { noAck: true })).take(1);
-  assert.equal(String(message.content), "kept");
-});

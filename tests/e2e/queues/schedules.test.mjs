@@ -126,7 +126,9 @@ test("an application declares its own schedules within its quota, until its key 
   assert.match((await until(() => problemOf("app"))).cause, /access key/);
   const taken = succeeds(await second("declare", daily)).result;
   assert.deepEqual([taken.owner, taken.state, taken.next_ms], ["second", "active", result.next_ms]);
-  succeeds(await second("delete"));
+  const third = await application("third", "app:publish");
+  assert.equal(succeeds(await third("declare", daily)).result.owner, "third");
+  succeeds(await third("delete"));
 });
 
 test("a full queue raises a problem, and a topic's schedule skips while a copy is unfinished", async () => {

@@ -270,18 +270,14 @@ test("a restored password needs no key, and is valid only if it was at the time 
   }
 });
 
-test("a new key takes over what a deleted key of its name has set up only with --force", async () => {
+test("a new key resumes the schedules of a deleted key of its name only with --force", async () => {
   await api.ok("queue/create", { name: "a-left" });
-  for (const [command, fields, expected] of [
-    ["schedule/create", { name: "s", queue: "a-left", every: "1h", body: "x" }, /a schedule of a-left/],
-    ["subscription/bind", { name: "a-left", topic: "a-topic" }, /a subscription of topics\/a-topic/],
-    ["queue/set", { name: "a-left", settings: { "dead-letter-queue": "a-queue" } }, /target of a-left/],
-  ]) {
-    const key = { name: command.replace("/", "-"), allow: "a-*:publish,manage" };
-    await (await api.withKey(key.name, key.allow)).ok(command, fields);
-    await api.ok("key/delete", { name: key.name });
-    assert.match((await api.ask("key/create", key)).json.error ?? "created", expected);
-    await api.ok("key/create", { ...key, force: true });
-  }
-  await until(async () => (await api.ok("subscription/show", { name: "a-left" })).state === "live");
+  const key = { name: "planner", allow: "a-*:publish,manage" };
+  const schedule = { name: "s", queue: "a-left", every: "1h", body: "x" };
+  await (await api.withKey(key.name, key.allow)).ok("schedule/create", schedule);
+  assert.deepEqual((await api.ok("key/delete", { name: key.name })).dependents, [
+    { kind: "schedule", source: "s", destination: "a-left", outcome: "stopped" },
+  ]);
+  assert.match((await api.ask("key/create", key)).json.error ?? "created", /--force.*schedule s -> a-left/);
+  await api.ok("key/create", { ...key, force: true });
 });

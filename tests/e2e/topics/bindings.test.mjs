@@ -286,65 +286,27 @@ test("pub --topic publishes to the topic, and pub reports a duplicate on both tr
     assert.equal(/duplicate/.test((await t.ctl("pub x --queue told --dedup-id twice")).err), isDuplicate);
 });
 
-const isReportedSuspended = async (queue) =>
-  (await run("problem list")).problems.some((p) => p.kind === "suspended" && p.queue === queue);
-
-test("a binding is suspended without loss while its key lacks a permission", async () => {
+test("a subscription outlives its key unless the operator removes it", async () => {
   const topics = ["watched-a", "watched-b"];
-  await run("topic create watched-a");
-  await run("topic create watched-b archive-max-bytes=0");
+  for (const topic of topics) await run(`topic create ${topic}`);
   await run("queue create watcher");
-  const bindAll = async (client) => {
-    for (const topic of topics)
-      assert.equal(await codeOf(client, { cmd: "subscription bind", name: "watcher", topic }), 0);
-  };
-  const states = async () =>
-    (await run("subscription list --queue watcher")).subscriptions.map((s) => `${s.state} ${s.messages} ${s.missed}`);
-  const allow = (rules) => run("key set spy --allow", rules);
-  await bindAll(await withKey("spy", "watche*:manage"));
-  const [ofQueue, ofTopics] = [await withKey("half-1", "watcher:manage"), await withKey("half-2", "watched*:manage")];
-  for (const [revoke, restore] of [
-    [() => allow("watcher:manage"), () => allow("watche*:manage")],
-    [() => allow("watched*:manage"), async () => bindAll(await withKey("heir", "watche*:manage"))],
-    [
-      () => run("key delete heir"),
-      () => Promise.all(topics.map((topic) => run(`subscription resume watcher --topic ${topic}`))),
-    ],
-  ]) {
-    await revoke();
-    for (const topic of topics) await t.publish(topic, texts(topic));
-    await bindAll(ofQueue);
-    assert.equal(await codeOf(ofTopics, { cmd: "subscription resume", name: "watcher", topic: topics[0] }), DENIED);
-    assert.deepEqual(await states(), ["suspended 0 0", "suspended 0 0"]);
-    await until(() => isReportedSuspended("watcher"));
-    await restore();
-    assert.deepEqual(bodies(await t.consume("watcher", 2)), topics);
-  }
-});
-
-test("a pause outlasts the return of a permission, and a restore does not revive a revoked binding", async () => {
-  await run("topic create kept-news");
-  await run("queue create kept");
-  assert.equal(
-    await codeOf(await withKey("binder", "kept*:manage"), {
-      cmd: "subscription bind",
-      name: "kept",
-      topic: "kept-news",
-    }),
-    0,
-  );
-  const file = join(t.cluster.dir, "kept.backup");
-  await t.json("backup --queue kept", file);
-  for (const line of [
-    "key set binder --allow kept:manage",
-    "subscription pause kept",
-    "key set binder --allow kept*:manage",
-  ])
-    await run(line);
-  assert.equal((await run("subscription show kept")).state, "paused");
-  for (const line of ["key delete binder", "queue delete kept"]) await run(line);
-  await t.json("queue restore kept", file);
-  assert.equal((await run("subscription show kept")).state, "suspended");
+  const bind = async (client, topic) =>
+    assert.equal(await codeOf(client, { cmd: "subscription bind", name: "watcher", topic }), 0);
+  const creators = async () => (await run("subscription list --queue watcher")).subscriptions.map((s) => s.creator);
+  const spy = await withKey("spy", "watche*:manage");
+  for (const topic of topics) await bind(spy, topic);
+  await bind(await withKey("half", "watcher:manage"), topics[0]);
+  await bind(await withKey("heir", "watche*:manage"), topics[1]);
+  assert.deepEqual(await creators(), ["spy", "heir"]);
+  await t.refused(7, /--unbind.*--keep-routes.*watched-a -> watcher/, "key set spy --allow watcher:manage");
+  assert.match((await run("key show spy")).allow, /watche\*/);
+  assert.equal((await run("key set spy --allow watch*:manage")).routes_kept, 0);
+  assert.equal((await run("key set spy --allow watcher:manage --keep-routes")).routes_kept, 1);
+  assert.equal((await run("key delete spy")).routes_kept, 1);
+  for (const topic of topics) await t.publish(topic, texts(topic));
+  assert.deepEqual(bodies(await t.consume("watcher", 2)), topics);
+  assert.equal((await run("key set heir --allow watcher:manage --unbind")).routes_removed, 1);
+  assert.deepEqual(await creators(), ["spy"]);
 });
 
 test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
@@ -359,30 +321,23 @@ test("pub on the control socket applies and checks the delay-secs of the queue",
   assert.deepEqual([messages, delayed], [2, 1]);
 });
 
-test("a restored topic without an archive keeps the messages of a suspended binding", async () => {
+test("a restored topic without an archive keeps the messages of a paused binding", async () => {
   await run("topic create held-news archive-max-bytes=0");
   await run("queue create held");
-  assert.equal(
-    await codeOf(await withKey("holder", "held*:manage"), {
-      cmd: "subscription bind",
-      name: "held",
-      topic: "held-news",
-    }),
-    0,
-  );
-  await run("key set holder --allow held:manage");
+  await run("subscription bind held --topic held-news");
+  await run("subscription pause held");
   await t.publish("held-news", texts("waiting"));
   const file = join(t.cluster.dir, "held.backup");
   await t.json("backup --queue held", file);
   await run("topic delete held-news");
   await t.json("topic restore held-news", file);
   const { state, lag, missed } = await run("subscription show held");
-  assert.deepEqual([state, lag, missed], ["suspended", 1, 0]);
-  await run("key set holder --allow held*:manage");
+  assert.deepEqual([state, lag, missed], ["paused", 1, 0]);
+  await run("subscription resume held");
   assert.deepEqual(bodies(await t.consume("held", 1)), ["waiting"]);
 });
 
-test("dead letters stay in their queue while the key that set dead-letter-queue may not publish there", async () => {
+test("dead-letter-queue outlives the key that set it, until --unbind removes it", async () => {
   for (const queue of ["leaky", "victim"]) await run(`queue create ${queue}`);
   const key = await run("key create leaker --allow", "leaky:manage victim:publish");
   const RedrivePolicy = JSON.stringify({
@@ -403,19 +358,11 @@ test("dead letters stay in their queue while the key that set dead-letter-queue 
     await t.consume("leaky", 1, { ack: 0, requeue: false });
     return [(await run("queue show leaky")).dead_letter, (await run("queue show victim")).messages];
   }
-  await run("key set leaker --allow leaky:manage");
-  assert.deepEqual(await rejectOne(), [1, 0]);
-  await until(() => isReportedSuspended("leaky"));
-  await run("key set leaker --allow victim:publish");
-  assert.deepEqual(await rejectOne(), [1, 1]);
-  const file = join(t.cluster.dir, "leaky.backup");
-  await t.json("backup", file);
+  await t.refused(7, /dead-letter queue leaky -> victim/, "key set leaker --allow leaky:manage");
   await run("key delete leaker");
-  assert.deepEqual(await rejectOne(), [2, 1]);
-  await t.json("queue restore leaky", file, "--as", "leaky-2");
-  assert.match((await t.ctl("queue show leaky-2")).out, /dead-letter-queue is suspended/);
-  await run("queue set leaky dead-letter-queue=victim");
-  assert.deepEqual(await rejectOne(), [2, 2]);
+  assert.deepEqual(await rejectOne(), [0, 1]);
+  await run("key delete leaker --unbind");
+  assert.deepEqual(await rejectOne(), [1, 1]);
 });
 
 test("a subscription without a queue is reported, and a replay recovers its messages after the queue is created", async () => {

@@ -2,12 +2,11 @@
  *
  *   binding-no-loss  If a publish is committed, each queue whose subscription matches gets a copy.
  *                    While that queue is missing, its fallback queue gets the copy.
+ *                    That also applies after the creator of the subscription was deleted or has expired.
  *   binding-filter   A queue gets no other messages.
  *   binding-once     A queue gets no more copies than it is owed, and no deleted copy returns.
  *   binding-form     A copy has the delivery form of its subscription, and the id and envelope of that form.
  *   binding-order    An ordered queue delivers the messages of one topic and key in the order of the topic.
- *   binding-grant    A subscription is paused while its access key is revoked (client_bindings.c).
- *                    No publish reaches it, even before the leader has paused it.
  *   binding-drained  At the end, no queue has a message for its consumers, and no subscription is behind.
  *
  * A subscription that is behind applies its options when it reaches a message. If the operator
@@ -16,8 +15,6 @@
 #include "tests/sim/bindings.h"
 
 #include "broker/internal.h"
-#include "broker/tenant/disk_space.h"
-#include "broker/topic/fanout.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
 #include "tests/sim/checker/checker.h"
@@ -61,23 +58,12 @@ bound_sending(struct sim *s, uint32_t number, enum bound_queue queue)
     owe(&add_publish(s, number)->copies[queue], FORM_NATIVE);
 }
 
-bool
-bound_has_grantor(const struct state *state)
-{
-    const struct stored_access *key = access_find(state, slice_from_text(BOUND_GRANTOR));
-    return key != NULL && key->fields.expires_ms == 0;
-}
-
 static void
 expect(const struct state *state, struct bound_publish *p, const struct subscription *sub)
 {
     const struct subscription_options *options = &sub->fields.options;
     struct bound_copies *own = &p->copies[bound_queue_named(subscription_queue_name(sub))];
     bool is_missing = state_queue_by_name(state, sub->fields.queue) == NULL;
-    if (sub->fields.grantor.size > 0 && !sub->fields.position.is_behind &&
-        !bound_has_grantor(state))
-        sim_violation(checker_world(), "binding-grant: n%u reaches %s", p->number,
-                      subscription_queue_name(sub));
     if (is_missing && sub->fields.position.is_behind)
         own->is_excused = p->copies[BOUND_FALLBACK].is_excused = true;
     else if (bound_matches(options->language, p->number) &&
@@ -109,43 +95,17 @@ __wrap_topic_publish(struct state *state,
     __real_topic_publish(state, q, publish, waits_cb, ctx);
 }
 
-static void
-excuse_range(struct sim *s, const struct subscription *sub, uint64_t sequence, uint64_t end)
+void
+bound_excuse_from(struct sim *s, const struct subscription *sub, uint64_t sequence)
 {
     enum bound_queue queue = bound_queue_named(subscription_queue_name(sub));
     for (uint32_t i = 0; i < s->bound->count; i++) {
         struct bound_publish *p = &s->bound->publishes[i];
-        if (p->topic != sub->topic->number || p->sequence < sequence || p->sequence >= end)
+        if (p->topic != sub->topic->number || p->sequence < sequence)
             continue;
         p->copies[queue].is_excused = true;
         p->copies[BOUND_FALLBACK].is_excused |= queue >= BOUND_ORDERED;
     }
-}
-
-void
-bound_excuse_from(struct sim *s, const struct subscription *sub, uint64_t sequence)
-{
-    excuse_range(s, sub, sequence, UINT64_MAX);
-}
-
-WRAPPED(fanout_drop_segments);
-
-/* A full disk may trim the lag of a subscription whose grantor is deleted. */
-uint64_t
-__wrap_fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
-{
-    const uint64_t *stored = b->state->accounts.sum.bytes;
-    bool is_short =
-        disk_space_free_bytes(b, q) <= (stored[ACCOUNT_ARCHIVE] + stored[ACCOUNT_BACKLOG]) / 8;
-    uint64_t size_bytes = __real_fanout_drop_segments(b, q, count);
-    for (uint32_t i = 0; is_short && i < q->topic->subscription_count; i++) {
-        const struct subscription *sub = q->topic->subscriptions[i];
-        const struct subscription_fields *f = &sub->fields;
-        if (f->position.is_paused && f->grantor.size > 0 && !bound_has_grantor(b->state))
-            excuse_range(checker_world(), sub, f->position.cursor.sequence,
-                         topic_seek(q->topic, 0).sequence);
-    }
-    return size_bytes;
 }
 
 void

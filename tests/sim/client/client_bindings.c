@@ -8,6 +8,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/topic/rewind.h"
 #include "broker/topic/topics.h"
+#include "queue/tenant/access.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -143,38 +144,35 @@ has_archive(const struct queue *topic)
 }
 
 static bool
-has_grantor(const struct broker *b)
+has_key(const struct broker *b)
 {
-    return bound_has_grantor(b->state);
+    const struct stored_access *key = access_find(b->state, slice_from_text(BOUND_CREATOR));
+    return key != NULL && key->fields.expires_ms == 0;
+}
+
+/* Makes the access key or the control socket the current actor. */
+static void
+choose_actor(struct sim *s, struct broker *b)
+{
+    struct actor actor;
+    actor_set(&actor, has_key(b) && sim_chance(s, 500) ? ACTOR_KEY : ACTOR_USER, VIA_SQS,
+              slice_from_text(BOUND_CREATOR));
+    broker_set_actor(b, &actor);
 }
 
 /* Makes the access key valid if it is not, and otherwise deletes it or lets it expire. */
 static void
-toggle_grantor(struct broker *b)
+toggle_key(struct broker *b)
 {
-    const struct record_access key = {.id = slice_from_text(BOUND_GRANTOR),
+    const struct record_access key = {.id = slice_from_text(BOUND_CREATOR),
                                       .secrets = {slice_from_text("secret")},
                                       .rules = slice_from_text("*:manage,publish"),
-                                      .expires_ms = has_grantor(b) ? 1 : 0};
+                                      .expires_ms = has_key(b) ? 1 : 0};
     uint64_t batch;
-    if (has_grantor(b) && b->state->applied % 2 == 0)
+    if (has_key(b) && b->state->applied % 2 == 0)
         (void)!broker_delete_access(b, key.id, &batch);
     else
         (void)!broker_set_access(b, &key, &batch);
-}
-
-static void
-check_grant(struct sim *s, const struct broker *b, const struct subscription *sub)
-{
-    if (sub == NULL || sub->fields.grantor.size == 0 || has_grantor(b) ||
-        sub->fields.position.is_paused)
-        return;
-    const struct leader_queue *lq = leader_queue_peek(sub->topic);
-    if ((lq == NULL || !list_is_linked(&lq->in_active)) && timer_is_set(&b->queues.pass))
-        return;
-    if (lq == NULL || !timer_is_set(queue_timer_peek(lq, TIMER_REVOKE)))
-        sim_violation(s, "binding-grant: %s still reads %s", subscription_queue_name(sub),
-                      sub->topic->name);
 }
 
 /* A subscription that starts in the past can repeat messages that its queue still has from an
@@ -185,9 +183,7 @@ bind_queue(struct sim *s, struct broker *b, const struct queue *topic, enum boun
     struct subscription_options options = random_options(s, queue);
     struct slice name = slice_from_text(bound_name(queue));
     uint64_t from_ms = has_archive(topic) && sim_chance(s, 200) ? topic->topic->last_ms - 1000 : 0;
-    struct actor actor;
-    actor_set(&actor, ACTOR_KEY, VIA_SQS, slice_from_text(BOUND_GRANTOR));
-    broker_set_actor(b, has_grantor(b) && sim_chance(s, 500) ? &actor : NULL);
+    choose_actor(s, b);
     unsigned code = broker_bind(b, topic, name, &options, from_ms);
     broker_set_actor(b, NULL);
     if (code == FAILURE_TOPIC_FILTER || code == FAILURE_INTERNAL)
@@ -220,6 +216,9 @@ change(struct sim *s, struct broker *b, const struct subscription *sub, enum bou
     uint64_t action = sim_range(s, 0, 24);
     sim_log_client(s, "action %u on %s at %s", (unsigned)action, bound_name(queue),
                    sub->topic->name);
+    choose_actor(s, b);
+    grants_repeat_binding(b, sub);
+    broker_set_actor(b, NULL);
     if (action <= 1)
         excuse_lag(s, sub);
     if (action == 0)
@@ -230,7 +229,7 @@ change(struct sim *s, struct broker *b, const struct subscription *sub, enum bou
         (void)!broker_start_task(b, sub->queue, &replay);
     else if (action >= 23)
         rewind_randomly(s, b, sub);
-    else if (broker_adopt_binding(b, &sub))
+    else
         broker_set_paused(b, sub, action <= 6);
 }
 
@@ -265,9 +264,8 @@ operate(struct sim *s, struct sim_node *n)
     const struct queue *topic = find(n, bound_topic_name(name));
     const struct subscription *sub = subscription_find(topic, slice_from_text(bound_name(queue)));
     bool is_missing = find(n, bound_name(queue)) == NULL;
-    check_grant(s, b, sub);
-    if (sim_chance(s, has_grantor(b) ? 30 : 200))
-        toggle_grantor(b);
+    if (sim_chance(s, has_key(b) ? 30 : 200))
+        toggle_key(b);
     if (is_missing && sim_chance(s, 200))
         create_queue(n, queue);
     else if (sub == NULL)
@@ -287,13 +285,10 @@ operate(struct sim *s, struct sim_node *n)
 static void
 resume_all(struct sim_node *n)
 {
-    if (!has_grantor(replica_broker(n->replica)))
-        toggle_grantor(replica_broker(n->replica));
     for (enum bound_topic name = 0; name < BOUND_TOPICS; name++) {
         const struct topic *t = find(n, bound_topic_name(name))->topic;
         for (uint32_t i = 0; i < t->subscription_count; i++)
-            if (!t->subscriptions[i]->fields.position.is_suspended)
-                broker_set_paused(replica_broker(n->replica), t->subscriptions[i], false);
+            broker_set_paused(replica_broker(n->replica), t->subscriptions[i], false);
     }
 }
 

@@ -2,8 +2,6 @@
  * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
  * wrapping. */
 #include "broker/internal.h"
-#include "broker/tenant/access.h"
-#include "broker/tenant/grants.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/overflow.h"
 #include "broker/topic/topics.h"
@@ -151,24 +149,15 @@ __wrap_subscription_move(struct broker *b,
     __real_subscription_move(b, sub, &changed, is_sync);
 }
 
-WRAPPED(grants_enforce);
+WRAPPED(subscription_edit);
 
-bool
-__wrap_grants_enforce(struct broker *b, const struct queue *q)
+void
+__wrap_subscription_edit(struct state *s,
+                         struct subscription *sub,
+                         const struct subscription_fields *edit)
 {
-    return mutant_breaks(BROKEN_GRANT) || __real_grants_enforce(b, q);
-}
-
-WRAPPED(access_keys_of);
-
-struct access_keys *
-__wrap_access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
-{
-    if (!mutant_breaks(BROKEN_KEY_EXPIRY))
-        return __real_access_keys_of(s, now_ms, lag_ms);
-    struct access_keys *set = __real_access_keys_of(s, 0, 0);
-    set->expires_ms = UINT64_MAX;
-    return set;
+    if (!mutant_breaks(BROKEN_CREATOR) || s->undo_log != NULL)
+        __real_subscription_edit(s, sub, edit);
 }
 
 WRAPPED(overflow_archive_max_bytes);

@@ -379,93 +379,6 @@ START_TEST(a_subscription_counts_against_the_creators_max_queues)
 }
 END_TEST
 
-/* An admin command can pass its permission check before a revocation, and run after it. */
-START_TEST(what_a_key_sets_up_after_its_revocation_starts_suspended)
-{
-    uint64_t batch;
-    act_as_key(QUOTA_QUEUES, 10);
-    struct record_access key = {.id = slice_from_text("TEAM"),
-                                .secrets = {slice_from_text("secret")},
-                                .rules = slice_from_text("demo:manage")};
-    ck_assert_int_eq(_i == 0 ? broker_delete_access(n.w.b, key.id, &batch)
-                             : broker_set_access(n.w.b, &key, &batch),
-                     ST_OK);
-    world_commit(&n.w);
-    struct actor actor;
-    actor_set(&actor, ACTOR_KEY, VIA_WSS, key.id);
-    broker_set_actor(n.w.b, &actor);
-    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
-    ck_assert(find("news", "demo")->fields.position.is_suspended);
-    struct subscription_spec spec = {.topic = slice_from_text("news")};
-    world_spec(&spec.queue, "own");
-    ck_assert_uint_eq(broker_create_subscription(n.w.b, &spec), 0);
-    ck_assert(find("news", "own")->fields.position.is_suspended);
-    struct record_settings_set set = {1,
-                                      {{SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "own")->number}}};
-    ck_assert_int_eq(broker_set_settings(n.w.b, slice_from_text("demo"), &set, &batch), ST_OK);
-    ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
-}
-END_TEST
-
-/* Deletes the key of act_as_key() while all queues are idle, in a turn that has no time for them. */
-static void
-revoke_while_idle(void)
-{
-    uint64_t batch;
-    world_commit(&n.w);
-    world_tick(&n.w, 20000);
-    n.w.state->work_steps = UINT32_MAX;
-    ck_assert_int_eq(broker_delete_access(n.w.b, slice_from_text("TEAM"), &batch), ST_OK);
-    n.w.state->work_steps = 0;
-}
-
-START_TEST(a_revoked_binding_gets_no_copy_before_it_is_suspended)
-{
-    const char *topic = _i == 0 ? "news" : "sport";
-    act_as_key(QUOTA_QUEUES, 10);
-    ck_assert_uint_eq(bind_queue(topic, "demo", NATIVE), 0);
-    revoke_while_idle();
-    ck_assert(!find(topic, "demo")->fields.position.is_suspended);
-    publish(topic, "");
-    ck_assert_uint_eq(count_in("demo"), 0);
-    /* The catch-up must not depend on the other timers being first. */
-    queue_timer_cancel(n.w.b, leader_queue_of(news_queue(&n, topic)), TIMER_REVOKE);
-    timer_set(n.w.b, &n.w.b->queues.pass, n.w.b->clock.time_ms + 1000);
-    world_tick(&n.w, 1);
-    ck_assert(find(topic, "demo")->fields.position.is_suspended);
-    ck_assert_uint_eq(subscription_lag(find(topic, "demo")), 1);
-    ck_assert_uint_gt(topic_archive_bytes(news_queue(&n, topic)->topic), 0);
-}
-END_TEST
-
-START_TEST(a_request_first_suspends_a_revoked_dead_letter_queue)
-{
-    uint64_t batch;
-    struct record_access key = {.id = slice_from_text("TEAM"),
-                                .secrets = {slice_from_text("secret")},
-                                .rules = slice_from_text("*:manage,publish")};
-    create_queue(&n.w, "failed");
-    publish("demo", "");
-    struct message *m = waiting_first(news_queue(&n, "demo"));
-    if (_i == 2)
-        subscribe(&n.w, 7);
-    act_as_key(QUOTA_QUEUES, 10);
-    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
-    set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
-    revoke_while_idle();
-    ck_assert(!queue_dead_target_is_suspended(news_queue(&n, "demo")));
-    struct queue *q = news_queue(&n, "demo");
-    if (_i == 0)
-        broker_handle(n.w.b, &demo_request(API_RECEIVE, 1, 1)->rpc);
-    else if (_i == 1)
-        (void)admin_revoke(n.w.b, leader_queue_of(q), m, REMOVED_MOVED);
-    else
-        (void)settle_message(n.w.b, leader_queue_of(q), m, false);
-    ck_assert_uint_eq(count_in("failed"), 0);
-    ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
-}
-END_TEST
-
 START_TEST(a_filter_counts_against_the_creators_stored_bytes)
 {
     struct subscription_options filtered = with_filter("article,video news/");
@@ -548,68 +461,6 @@ START_TEST(the_memory_of_all_subscriptions_is_bounded)
 }
 END_TEST
 
-START_TEST(an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted)
-{
-    static const char *const demotions[] = {NULL, "demo:manage", "*:manage,publish"};
-    uint64_t batch;
-    struct actor actor;
-    struct record_access key = {.id = slice_from_text("ROOT"),
-                                .secrets = {slice_from_text("secret")},
-                                .rules = slice_from_text("*:admin")};
-    struct queue_spec spec;
-    world_spec(&spec, "failed");
-    ck_assert_int_eq(broker_create_queue(n.w.b, &spec, &batch), ST_OK);
-    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
-    actor_set(&actor, ACTOR_KEY, VIA_WSS, key.id);
-    broker_set_actor(n.w.b, &actor);
-    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
-    broker_set_actor(n.w.b, &actor);
-    set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
-    world_commit(&n.w);
-    world_fail_over(&n.w);
-    if (demotions[_i] != NULL) {
-        key.rules = slice_from_text(demotions[_i]);
-        ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
-    }
-    ck_assert_int_eq(find("news", "demo")->fields.position.is_suspended, _i == 1);
-    ck_assert_int_eq(queue_dead_target_is_suspended(news_queue(&n, "demo")), _i == 1);
-    ck_assert_int_eq(broker_delete_access(n.w.b, key.id, &batch), ST_OK);
-    ck_assert_int_eq(find("news", "demo")->fields.position.is_suspended, _i > 0);
-    ck_assert_int_eq(queue_dead_target_is_suspended(news_queue(&n, "demo")), _i > 0);
-}
-END_TEST
-
-START_TEST(a_demotion_outlasts_a_deletion_that_precedes_the_pass)
-{
-    uint64_t batch;
-    struct actor actor;
-    struct record_access key = {.id = slice_from_text("ROOT"),
-                                .secrets = {slice_from_text("secret")},
-                                .rules = slice_from_text("*:admin")};
-    create_queue(&n.w, "failed");
-    if (_i == 1) { /* This is not the leader's first deletion. */
-        act_as_key(QUOTA_QUEUES, 10);
-        revoke_while_idle();
-    }
-    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
-    actor_set(&actor, ACTOR_KEY, VIA_WSS, key.id);
-    broker_set_actor(n.w.b, &actor);
-    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
-    broker_set_actor(n.w.b, &actor);
-    set_setting(&n.w, SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "failed")->number);
-    world_commit(&n.w);
-    world_tick(&n.w, 20000);
-    n.w.state->work_steps = UINT32_MAX;
-    key.rules = slice_from_text("*:manage,publish");
-    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
-    ck_assert_int_eq(broker_delete_access(n.w.b, key.id, &batch), ST_OK);
-    n.w.state->work_steps = 0;
-    world_tick(&n.w, 1);
-    ck_assert(find("news", "demo")->fields.position.is_suspended);
-    ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
-}
-END_TEST
-
 START_TEST(only_short_polls_of_unrelated_queues_contend_with_a_topic)
 {
     create_queue(&n.w, "first");
@@ -671,15 +522,9 @@ suite_bindings(void)
     tcase_add_test(tc, pause_and_replay_affect_only_their_own_subscription);
     tcase_add_test(tc, a_leader_rolls_back_uncommitted_changes_of_subscriptions);
     tcase_add_test(tc, a_subscription_counts_against_the_creators_max_queues);
-    tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0, 2);
-    tcase_add_loop_test(tc, a_revoked_binding_gets_no_copy_before_it_is_suspended, 0, 2);
-    tcase_add_loop_test(tc, a_request_first_suspends_a_revoked_dead_letter_queue, 0, 3);
-    tcase_add_loop_test(tc, a_demotion_outlasts_a_deletion_that_precedes_the_pass, 0, 2);
     tcase_add_loop_test(tc, only_short_polls_of_unrelated_queues_contend_with_a_topic, 0, 2);
     tcase_add_test(tc, a_search_of_all_queues_skips_those_without_segments);
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
-    tcase_add_loop_test(tc, an_operator_key_may_be_deleted_but_loses_its_grants_when_it_is_demoted,
-                        0, 3);
     tcase_add_test(tc, the_subscriptions_of_one_queue_are_limited);
     suite_add_tcase(suite, tc);
 

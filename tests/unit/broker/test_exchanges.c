@@ -3,6 +3,7 @@
 #include "broker/admin/fence.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
+#include "broker/tenant/grants.h"
 #include "broker/topic/exchanges.h"
 #include "encoding/amqp091_table.h"
 #include "filter/bindings.h"
@@ -283,7 +284,7 @@ START_TEST(bindings_need_permissions_and_count_once_for_each_pair)
     ck_assert_uint_eq(try_bind("missing", "demo", ""), FAILURE_DENIED);
     use_key("APP", "a:consume demo:monitor");
     ck_assert_uint_eq(try_bind("a", "demo", ""), FAILURE_DENIED);
-    use_key("APP", "*:consume");
+    use_key("APP", "*:consume demo:publish a:publish");
     BIND("a", "demo", "");
     BIND("amq.topic", "demo", "");
     BIND("amq.direct", "demo", "");
@@ -322,41 +323,49 @@ link_a_to_b(bool is_alternate)
     return try_bind("a", "topics/b", "");
 }
 
-START_TEST(a_revoked_link_between_exchanges_stops_until_a_key_repeats_it)
+START_TEST(a_link_between_exchanges_needs_its_permissions_only_at_its_creation)
 {
+    uint64_t batch;
     declare("b", false);
     BIND("b", "demo", "");
-    use_key("OLD", "a:consume");
+    use_key("OLD", "a:consume b:consume");
+    ck_assert_uint_eq(link_a_to_b(_i), FAILURE_DENIED);
+    use_key("OLD", "a:publish b:publish");
     ck_assert_uint_eq(link_a_to_b(_i), FAILURE_DENIED);
     use_key("OLD", "a:consume b:publish");
     ck_assert_uint_eq(link_a_to_b(_i), 0);
-    ck_assert_uint_eq(publish(), 1);
     use_key("OLD", "a:consume");
-    ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
+    ck_assert_uint_eq(publish(), 1);
+    ck_assert_int_eq(broker_delete_access(n.w.b, TEXT("OLD"), &batch), ST_OK);
+    world_commit(&n.w);
     world_fail_over(&n.w);
     run_timers();
-    ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
-    ck_assert_uint_eq(topic_archive_bytes(topic("a")->topic), 0);
-    ck_assert_uint_eq(topic_needed_from(topic("a")->topic), TOPIC_NOT_NEEDED);
-    use_key("NEW", "a:consume b:publish");
-    ck_assert_uint_eq(link_a_to_b(_i), 0);
     ck_assert_uint_eq(publish(), 1);
-    ck_assert(_i == 1 || !find("a", "topics/b")->fields.position.is_behind);
 }
 END_TEST
 
-START_TEST(an_alternate_exposes_no_message_through_further_exchanges)
+START_TEST(a_consumer_adds_bindings_only_to_a_queue_that_it_has_created)
 {
-    declare("c", false);
-    BIND("c", "demo", "");
-    ck_assert_uint_eq(declare_alternate("b", "c"), 0);
-    use_key("KEY", "a:publish b:publish");
-    ck_assert_uint_eq(declare_alternate("a", "b"), 0);
-    ck_assert_uint_eq(publish(), 1);
-    use_key("KEY", "a:publish b:publish demo:consume");
-    ck_assert(publish() == 0 && publish_code == FAILURE_PAUSED);
-    use_key("KEY", "a:consume b:publish demo:consume");
-    ck_assert_uint_eq(publish(), 1);
+    declare("a", false);
+    BIND("a", "demo", "old");
+    use_key("WORKER", "*:consume");
+    struct api_request *r = declaration_new(API_DECLARE, 1, TEXT(""), TEXT("own"), false);
+    r->flags |= API_MAY_CREATE;
+    ck_assert_uint_eq(call(r), 0);
+    declare("mine", false);
+    BIND("a", "own", "");
+    BIND("a", "demo", "old");
+    ck_assert(slice_equal(find("a", "demo")->fields.creator, TEXT("WORKER")));
+    ck_assert_uint_eq(try_bind("a", "demo", "new"), FAILURE_DENIED);
+    ck_assert_uint_eq(try_bind("mine", "demo", "old"), FAILURE_DENIED);
+    ck_assert_uint_eq(try_bind("a", "topics/mine", ""), FAILURE_DENIED);
+    ck_assert_uint_eq(try_bind("a", "missing", ""), FAILURE_NO_QUEUE);
+    use_key("NEXT", "*:consume");
+    ck_assert_uint_eq(call(declaration_new(API_DECLARE, 1, TEXT(""), TEXT("own"), false)), 0);
+    BIND("a", "own", "");
+    ck_assert_uint_eq(try_bind("mine", "own", ""), FAILURE_DENIED);
+    UNBIND("a", "own", "");
+    ck_assert_ptr_null(find("a", "own"));
 }
 END_TEST
 
@@ -429,46 +438,58 @@ START_TEST(connected_exchanges_move_together_and_their_bindings_are_frozen)
 }
 END_TEST
 
-START_TEST(a_pair_depends_on_each_key_that_has_added_a_binding)
+/* Searches for what the key `id` would lose with these rules, one queue or removal in each turn. */
+static const struct grants_search *
+search(const char *id, const char *rules, bool removes)
 {
-    static const char *const keys[] = {"FIRST", "SECOND", "THIRD"};
-    declare("a", false);
-    for (int i = 0; i < 3; i++) {
-        use_key(keys[i], "*:consume");
-        BIND("a", "demo", keys[i]);
-    }
-    for (int i = _i; i < _i + 2; i++) {
-        ck_assert_uint_eq(publish(), 1);
-        use_key(keys[i], "demo:consume");
-        ck_assert_uint_eq(publish(), 0);
-        world_fail_over(&n.w);
-        run_timers();
-        ck_assert(find("a", "demo")->fields.position.is_suspended);
-        ck_assert(slice_equal(find("a", "demo")->fields.grantor, TEXT(keys[i])));
-        use_key("NEW", "*:consume");
-        BIND("a", "demo", "FIRST");
-        news_advance(&n, 5);
-    }
-    ck_assert_uint_eq(world_queue(&n.w)->counts.messages, 4);
+    static struct grants_search s;
+    struct record_access key = access_find(n.w.state, TEXT(id))->fields;
+    s = (struct grants_search){.removes = removes, .lists_rest = true};
+    access_fill_key(&s.before, &key);
+    key.rules = TEXT(rules);
+    access_fill_key(&s.after, &key);
+    n.w.state->work_steps = UINT32_MAX;
+    while (!grants_search_step(n.w.b, &s))
+        continue;
+    n.w.state->work_steps = 0;
+    world_commit(&n.w);
+    return &s;
+}
+
+START_TEST(a_search_finds_and_removes_only_the_routes_that_lose_a_permission)
+{
+    declare("b", false);
+    create_queue(&n.w, "other");
+    use_key("APP", "*:publish,consume");
+    ck_assert_uint_eq(declare_alternate("a", "b"), 0);
+    BIND("a", "demo", "");
+    BIND("a", "other", "");
+    ck_assert_uint_eq(
+        search("APP", "a:consume b:publish demo:publish other:publish", true)->removed, 0);
+    ck_assert_uint_eq(search("APP", "*:consume b:publish other:publish", false)->kept, 1);
+    ck_assert_uint_eq(search("APP", "*:publish", false)->kept, 3);
+    ck_assert_uint_eq(search("APP", "*:consume other:publish", true)->removed, 2);
+    ck_assert(find("a", "demo") == NULL && find("a", "other") != NULL);
+    ck_assert_ptr_null(exchange_alternate(n.w.b, topic("a")));
 }
 END_TEST
 
-START_TEST(a_new_key_can_replace_one_of_the_most_grantors)
+START_TEST(a_permitted_key_that_repeats_a_route_becomes_its_creator)
 {
-    char id[16];
-    declare("a", false);
-    for (int i = 0; i <= 60; i++) {
-        (void)snprintf(id, sizeof id, "KEY%d", i);
-        use_key(id, "*:consume");
-        ck_assert_uint_eq(try_bind("a", "demo", id), i < 60 ? 0 : FAILURE_BINDINGS);
+    static const char *const keys[][2] = {
+        {"OLD", "*:publish,consume"}, {"NEW", "*:publish,consume"}, {"WEAK", "*:publish"}};
+    declare("b", false);
+    for (int i = 0; i < 3; i++) {
+        use_key(keys[i][0], keys[i][1]);
+        ck_assert_uint_eq(declare_alternate("a", "b"), 0);
+        ck_assert_uint_eq(try_bind("a", "demo", ""), i < 2 ? 0 : FAILURE_DENIED);
     }
-    use_key("KEY7", "demo:consume");
-    user = "KEY60";
-    BIND("a", "demo", "new");
-    news_advance(&n, 5);
-    ck_assert_uint_eq(publish(), 1);
-    use_key("KEY0", "demo:consume");
-    ck_assert_uint_eq(publish(), 0);
+    tenant_act_as(&n.w, "OLD");
+    ck_assert_uint_eq(exchange_bind(n.w.b, spec_of("a", "demo", "")), 0);
+    world_stop(&n.w); /* This rolls the repetition back. */
+    world_lead(&n.w);
+    ck_assert_uint_eq(search("OLD", "", true)->removed, 0);
+    ck_assert_uint_eq(search("NEW", "", false)->kept, 2);
 }
 END_TEST
 
@@ -519,14 +540,15 @@ suite_exchanges(void)
     tcase_add_test(tc, a_standard_exchange_is_stored_from_its_first_binding);
     tcase_add_test(tc, bindings_need_permissions_and_count_once_for_each_pair);
     tcase_add_test(tc, a_filter_is_limited_and_can_shrink_on_a_full_disk);
-    tcase_add_loop_test(tc, a_revoked_link_between_exchanges_stops_until_a_key_repeats_it, 0, 2);
+    tcase_add_loop_test(tc, a_link_between_exchanges_needs_its_permissions_only_at_its_creation, 0,
+                        2);
+    tcase_add_test(tc, a_consumer_adds_bindings_only_to_a_queue_that_it_has_created);
     tcase_add_test(tc, an_ordinary_topic_keeps_its_permissions_and_binds_only_queues);
     tcase_add_test(tc, an_exchange_has_no_other_subscriptions_and_no_archive);
     tcase_add_test(tc, connected_exchanges_move_together_and_their_bindings_are_frozen);
-    tcase_add_loop_test(tc, a_pair_depends_on_each_key_that_has_added_a_binding, 0, 2);
+    tcase_add_test(tc, a_search_finds_and_removes_only_the_routes_that_lose_a_permission);
+    tcase_add_test(tc, a_permitted_key_that_repeats_a_route_becomes_its_creator);
     tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
-    tcase_add_test(tc, a_new_key_can_replace_one_of_the_most_grantors);
-    tcase_add_test(tc, an_alternate_exposes_no_message_through_further_exchanges);
     tcase_add_test(tc, a_draining_move_has_the_same_plan_from_each_member);
     suite_add_tcase(suite, tc);
     return suite;

@@ -282,19 +282,16 @@ add(struct item *item, const struct binding_plan *plan)
 {
     struct broker *b = item->broker;
     item->is_changed = item->is_new = plan->addition != ST_EXISTS;
-    if (plan->sub != NULL && (grants_deny(b, plan->sub) || grants_await_suspension(b, plan->sub)))
-        item_take_over(item);
     if (!item->is_changed)
         return true;
     if (!check_end(item, &plan->from) || !check_end(item, &plan->to))
         return false;
-    struct slice grantor = grants_current_grantor(b);
     bool is_exchange = plan->from.type != ROUTING_NONE;
-    if (is_exchange && grantor.size > 0 && !grantor_is_operator(grantor) &&
-        !grants_allow_binding(b, grantor, plan->from.stored, plan->to.stored)) {
+    if (is_exchange && !caller_has(item->command, ACCESS_ADMIN, ALL_NAMES) &&
+        grants_of_binding(b, plan->from.stored, plan->to.stored) != GRANT_CREATE) {
         command_refuse(item->command, FAILURE_DENIED,
-                       "the key needs consume on the source, and publish or consume on the "
-                       "destination");
+                       "the key needs consume on the source and publish on the destination, or "
+                       "consume on a destination queue that it has created");
         return false;
     }
     if (plan->spec.is_to_exchange && (!is_exchange || plan->to.type == ROUTING_NONE))

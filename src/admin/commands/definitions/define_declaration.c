@@ -186,8 +186,8 @@ prepare(struct item *item, const char *stored, struct slice changes, struct byte
                                 slice_of(ret_map->data, ret_map->size)))
         return true;
     command_refuse(item->command, FAILURE_DENIED,
-                   "the key needs the publish permission on the dead-letter or alternate exchange, "
-                   "and consume on this object if it can read that exchange");
+                   "the key needs consume on this object, and publish on its dead-letter or "
+                   "alternate exchange");
     return false;
 }
 

@@ -1,7 +1,7 @@
 /* The section "keys". No reply contains a secret. If the file supplies no secret, an existing key
  * keeps its own, and a new key has none until `key rotate` generates one. */
 #include "admin/commands/definitions/item.h"
-#include "admin/commands/key.h"
+#include "admin/commands/key_change.h"
 #include "admin/commands/key_quotas.h"
 #include "base/text/calendar.h"
 #include "base/text/key_token.h"
@@ -73,7 +73,9 @@ read_expiry(struct item *item, struct record_access *key)
     const char *text = item_at(item, "expires", NULL)->text;
     if (!json_tree_has(item->definition, "expires") &&
         access_has_expired(key, broker_access_time_ms(item->broker))) {
-        item->note = "the key stays expired: to enable it, set \"expires\" to a time or \"never\"";
+        bytes_put_text(
+            &item->note,
+            "the key stays expired: to enable it, set \"expires\" to a time or \"never\"");
         return true;
     }
     key->expires_ms = 0;
@@ -149,6 +151,11 @@ static bool
 store(struct item *item, const struct record_access *key)
 {
     uint64_t batch;
+    if (item->is_dry_run && key_change_has_results(item->key_change)) {
+        if (item->note.size == 0)
+            bytes_put_text(&item->note, "the change affects what the key has created:");
+        key_change_print(item->key_change, &item->note);
+    }
     if (item->is_dry_run || !item->is_changed)
         return true;
     /* Each change rebuilds the set of all keys. */
@@ -192,10 +199,8 @@ define_cb(struct item *item)
         return item_fail(item, EXIT_REFUSED,
                          "a cluster can have at most %d access keys: delete some first",
                          LIMIT_ACCESS_KEYS);
-    if (item->dependent != NULL) {
-        key_refuse_dependent(item->command, id, item->dependent);
+    if (!key_change_check(item->key_change, item->command))
         return false;
-    }
     compare(item, &old, &key);
     return store(item, &key);
 }

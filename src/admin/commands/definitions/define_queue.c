@@ -9,7 +9,6 @@
 #include "broker/api/declare.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/retry.h"
-#include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "diagnostics/declared.h"
 #include "node/parts.h"
@@ -287,8 +286,7 @@ read_target(struct item *item, const struct queue *old, const char *name, uint64
 {
     const struct queue *q = state_queue_by_name(item->state, slice_from_text(name));
     *ret_number = q != NULL ? q->number : TARGET_PLANNED;
-    if (old != NULL && old->settings[SETTING_DEAD_LETTER_QUEUE] == *ret_number &&
-        !queue_dead_target_is_suspended(old))
+    if (old != NULL && old->settings[SETTING_DEAD_LETTER_QUEUE] == *ret_number)
         return true;
     if (q != NULL || !json_tree_has(item->planned, name))
         return command_read_target(item->command, name, ret_number);
@@ -363,8 +361,7 @@ plan_settings(struct item *item, struct queue_plan *plan)
         char from[COMMAND_SETTING_BYTES], to[COMMAND_SETTING_BYTES];
         uint64_t old = q != NULL ? value_of(item->state, q, id) : defaults[id];
         bool is_target = id == SETTING_DEAD_LETTER_QUEUE;
-        bool is_suspended = is_target && q != NULL && old != 0 && queue_dead_target_is_suspended(q);
-        if (!setting_exists_for(plan->kind, id) || (old == wanted[id] && !is_suspended))
+        if (!setting_exists_for(plan->kind, id) || old == wanted[id])
             continue;
         const struct json_node *m = item_at(item, "settings", setting_info(id)->name);
         if ((id == SETTING_ARCHIVE_DAYS || id == SETTING_ARCHIVE_MAX_BYTES) &&
@@ -374,8 +371,7 @@ plan_settings(struct item *item, struct queue_plan *plan)
             return false;
         command_format_setting(item->state, id, old, from);
         command_format_setting(item->state, id, wanted[id], to);
-        item_compare(item, "settings", setting_info(id)->name,
-                     slice_from_text(is_suspended ? "(suspended)" : from),
+        item_compare(item, "settings", setting_info(id)->name, slice_from_text(from),
                      slice_from_text(is_target ? m->text : to));
         if (is_target && wanted[id] == TARGET_PLANNED) {
             plan->lacks_target = true;
@@ -526,23 +522,6 @@ store(struct item *item, struct queue_plan *plan)
     return true;
 }
 
-/* Takes over a suspended dead-letter or alternate exchange, as a client's declaration does. */
-static void
-adopt_forwarding(struct item *item, const struct queue *q)
-{
-    if (!declared_exists(q) || q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 || queue_is_fenced(q))
-        return;
-    if (!item->is_dry_run)
-        grants_refresh_dead_target(item->broker, q);
-    if (!queue_dead_target_is_suspended(q) || !caller_has(item->command, ACCESS_TO_SET, q->name) ||
-        !grants_allow_forwarding(item->broker, slice_from_text(q->name),
-                                 metadata_slice(q->metadata)))
-        return;
-    item_take_over(item);
-    if (!item->is_dry_run)
-        grants_adopt_forwarding(item->broker, q);
-}
-
 static bool
 change(struct item *item, struct queue_plan *plan)
 {
@@ -574,8 +553,6 @@ define(struct item *item, enum queue_kind noun)
         item_read(item, command_kind_name(noun), "create", members) &&
         caller_require(item->command, ACCESS_TO_SEE, stored) && read_owner(item, &plan) &&
         item_read_declaration(item, stored, plan.old, &plan.declaration) && change(item, &plan);
-    if (is_done)
-        adopt_forwarding(item, plan.old);
     bytes_fini(&plan.declaration);
     bytes_fini(&plan.tag_changes);
     bytes_fini(&plan.metadata);

@@ -1,5 +1,5 @@
 /* The section "schedules". The parent of an item is the stored name of its target. The owner of a
- * schedule is not in the file, and follows the rules of `schedule declare`. */
+ * schedule is not in the file, and follows the rules of `schedule set`. */
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/schedule.h"
 #include "broker/jobs/occurrence.h"
@@ -87,7 +87,8 @@ compare(struct item *item, const struct schedule *old, const struct schedule_def
     item->is_changed = item->is_new = old == NULL;
     item_compare_fields(item, from.list, to.list);
     if (old != NULL && !schedules_allow_owner(item->broker, old->queue, old->fields.owner))
-        item_take_over(item);
+        item_compare(item, NULL, "owner", slice_from_text("(a key without permission)"),
+                     slice_from_text("(the caller)"));
 }
 
 /* A body that stays the same is valid even if max-message-bytes has been lowered since. */

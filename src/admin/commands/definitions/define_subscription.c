@@ -3,7 +3,6 @@
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/subscription.h"
 #include "broker/admin/operate.h"
-#include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 
 #include <inttypes.h>
@@ -121,11 +120,7 @@ change(struct item *item, const struct subscription *old, const struct subscript
     if (old == NULL)
         return item_check_code(
             item, broker_bind(item->broker, topic.queue, slice_from_text(item->name), o, 0));
-    if (!item_check_code(item, broker_set_subscription(item->broker, old, o)))
-        return false;
-    old = find(item);
-    (void)broker_adopt_binding(item->broker, &old);
-    return true;
+    return item_check_code(item, broker_set_subscription(item->broker, old, o));
 }
 
 static void
@@ -139,9 +134,6 @@ compare(struct item *item, const struct subscription *old, const struct subscrip
     item_compare_fields(item, from.list, to.list);
     item_compare(item, NULL, OUTLIVES, slice_from_text(was.outlives_queue ? "true" : "false"),
                  slice_from_text(o->outlives_queue ? "true" : "false"));
-    if (old != NULL &&
-        (grants_deny(item->broker, old) || grants_await_suspension(item->broker, old)))
-        item_take_over(item);
 }
 
 static bool

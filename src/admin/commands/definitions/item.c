@@ -210,10 +210,3 @@ item_tally(struct item *item, enum tally_id id, uint32_t count)
 {
     return item->is_dry_run ? item->tally[id] += count : count;
 }
-
-void
-item_take_over(struct item *item)
-{
-    item_compare(item, NULL, "owner", slice_from_text("(a key without permission)"),
-                 slice_from_text("(the caller)"));
-}

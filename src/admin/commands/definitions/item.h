@@ -36,14 +36,14 @@ struct item {
     bool is_dry_run;
     bool
         is_foreign; /* True if RabbitMQ has exported the file. Existing objects stay as they are. */
-    const struct json_node *exported; /* The definition of a binding that is to be deleted. */
-    const struct queue *dependent;    /* For a key, the result of key_find_dependent(). */
-    uint32_t *tally;                  /* Has TALLY_COUNT elements. */
+    const struct json_node *exported;    /* The definition of a binding that is to be deleted. */
+    const struct key_change *key_change; /* For a key, the result of key_change_prepare(). */
+    uint32_t *tally;                     /* Has TALLY_COUNT elements. */
 
     /* The members that lead from the definition to the value that is being checked, or NULL. */
     const char *path[2];
     struct json_writer *w; /* Writes to the open array of the item's changes. */
-    const char *note;      /* A static text for the operator, or NULL. */
+    struct bytes note;     /* A text for the operator, or empty. */
     struct bytes id;       /* The name of a binding's row. */
     struct bytes ignored;  /* Says which arguments of a foreign item have no effect. */
     bool is_new;
@@ -106,9 +106,6 @@ void item_compare(
 
 /* Calls item_compare() for two lists with the same names. */
 void item_compare_fields(struct item *item, const struct field *from, const struct field *to);
-
-/* Reports that the caller replaces the revoked key on which the object depends. */
-void item_take_over(struct item *item);
 
 /* Returns the number of objects that must fit if this item adds `count`. */
 uint32_t item_tally(struct item *item, enum tally_id id, uint32_t count);

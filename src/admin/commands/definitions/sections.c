@@ -13,7 +13,7 @@
  * of subscriptions that its queue has after adding only this one. */
 #include "admin/command.h"
 #include "admin/commands/definitions/item.h"
-#include "admin/commands/key.h"
+#include "admin/commands/key_change.h"
 #include "admin/commands/table.h"
 #include "broker/work.h"
 
@@ -76,12 +76,13 @@ item_done_cb(void *ctx, struct command *command)
                         : item->is_new                        ? "create"
                                                               : "change");
     }
-    if (item->note != NULL)
-        json_put_string(w, "note", item->note);
+    if (item->note.size > 0)
+        json_put_text(w, "note", slice_of(item->note.data, item->note.size));
     if (item->id.size > 0)
         json_put_text(w, "id", slice_of(item->id.data, item->id.size));
     if (item->ignored.size > 0)
         json_put_text(w, "ignored", slice_of(item->ignored.data, item->ignored.size));
+    bytes_fini(&item->note);
     bytes_fini(&item->id);
     bytes_fini(&item->ignored);
     if (item->bindings > 0)
@@ -94,7 +95,6 @@ item_done_cb(void *ctx, struct command *command)
 static bool
 run_item(const struct command *batch,
          const struct json_node *request,
-         const struct queue *dependent,
          uint32_t *tally,
          struct json_writer *w)
 {
@@ -110,7 +110,7 @@ run_item(const struct command *batch,
         .is_dry_run = batch->options.is_dry_run,
         .is_foreign = json_tree_has(request, "foreign"),
         .exported = json_tree_get(request, "exported"),
-        .dependent = dependent,
+        .key_change = batch->job,
         .tally = tally,
         .w = w,
     };
@@ -131,17 +131,38 @@ run_item(const struct command *batch,
     return true;
 }
 
-/* Calls key_find_dependent() if the item defines a key. That search can need several turns. */
 static bool
-find_dependent(struct command *batch,
-               const struct json_node *request,
-               const struct queue **ret_queue)
+is_key(const struct command *batch, const struct json_node *request)
 {
-    *ret_queue = NULL;
-    return strcmp(json_tree_get(request, "section")->text, SECTION_KEYS.name) != 0 ||
-           !json_tree_has(request, "definition") || !caller_has(batch, ACCESS_ADMIN, ALL_NAMES) ||
-           key_find_dependent(batch, slice_from_text(json_tree_get(request, "name")->text),
-                              ret_queue);
+    return strcmp(json_tree_get(request, "section")->text, SECTION_KEYS.name) == 0 &&
+           caller_has(batch, ACCESS_ADMIN, ALL_NAMES);
+}
+
+/* Calls key_change_prepare() for the item of a key. That search can need several turns. */
+static bool
+prepare_key(struct command *batch, const struct json_node *request)
+{
+    const struct json_node *definition = json_tree_get(request, "definition");
+    struct slice rules = slice_from_text(json_tree_get(definition, "allow")->text);
+    return key_change_prepare(batch, slice_from_text(json_tree_get(request, "name")->text),
+                              definition->type == JSON_OBJECT ? &rules : NULL) != NULL;
+}
+
+static void
+reply_after_key_cb(struct command *command)
+{
+    struct bytes list = {0};
+    if (!key_change_has_unseen(command->job)) {
+        command_reply(command);
+        return;
+    }
+    key_change_print(command->job, &list);
+    bytes_clear(&command->json);
+    command_fail(command, EXIT_REFUSED,
+                 "a key has been changed, but has just created routes that its new rules do not "
+                 "permit: review them, and repeat the command%.*s",
+                 (int)list.size, (const char *)list.data);
+    bytes_fini(&list);
 }
 
 static void
@@ -150,6 +171,7 @@ run_batch(struct command *command, const struct json_node *request)
     const struct json_node *items = json_tree_get(request, "items");
     const struct json_node *earlier = json_tree_get(request, "tally");
     uint32_t tally[TALLY_COUNT] = {0};
+    bool awaits_key = false;
     struct json_writer w;
     for (uint32_t i = 0; i < TALLY_COUNT && i < earlier->count; i++)
         tally[i] = (uint32_t)min_u64(command_integer(earlier->children[i].text), LIMIT_QUEUES);
@@ -157,15 +179,18 @@ run_batch(struct command *command, const struct json_node *request)
     json_object_begin(&w, NULL);
     json_array_begin(&w, "results");
     for (uint32_t i = 0; i < items->count && command->json.size < REPLY_BYTES; i++) {
-        const struct queue *dependent;
-        if (!find_dependent(command, &items->children[i], &dependent)) {
+        const struct json_node *item = &items->children[i];
+        bool has_key = is_key(command, item);
+        if (has_key && !prepare_key(command, item)) {
             if (i > 0)
                 break; /* The next batch begins with this item. */
             command_yield(command);
             return;
         }
-        if ((!run_item(command, &items->children[i], dependent, tally, &w) &&
-             !command->options.is_dry_run) ||
+        bool is_done = run_item(command, item, tally, &w);
+        awaits_key = has_key && is_done &&
+                     (!key_change_search_again(command) || key_change_has_unseen(command->job));
+        if (awaits_key || (!is_done && !command->options.is_dry_run) ||
             !work_may_continue(replica_broker(command->node->replica)))
             break;
     }
@@ -175,7 +200,10 @@ run_batch(struct command *command, const struct json_node *request)
         json_put_u64(&w, NULL, tally[i]);
     json_array_end(&w);
     json_object_end(&w);
-    command_reply(command);
+    if (awaits_key)
+        key_change_finish(command, reply_after_key_cb);
+    else
+        command_reply(command);
 }
 
 void
@@ -185,12 +213,14 @@ handle_definitions_batch(struct command *command)
     struct json_tree_error error;
     struct json_node request;
     struct broker *b = replica_broker(command->node->replica);
-    /* Even a large request leaves half a turn, so that find_dependent() advances. */
+    /* Even a large request leaves half a turn, so that prepare_key() advances. */
     work_charge(b, min_u64(BYTE_STEPS * text.size, WORK_TURN_STEPS / 2));
-    if (json_tree_parse(text, BATCH_VALUES_MAX, &request, &error) == ST_OK)
-        run_batch(command, &request);
-    else
+    if (json_tree_parse(text, BATCH_VALUES_MAX, &request, &error) != ST_OK)
         command_fail(command, EXIT_USAGE, "malformed definitions: %s", error.text);
+    else if (command->options.is_unbind && command->options.keeps_routes)
+        command_fail(command, EXIT_USAGE, KEY_CHANGE_BOTH_OPTIONS);
+    else
+        run_batch(command, &request);
     work_charge(b, excess_u64(BYTE_STEPS * text.size, WORK_TURN_STEPS / 2));
     json_tree_fini(&request);
 }

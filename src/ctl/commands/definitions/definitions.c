@@ -497,7 +497,7 @@ apply(struct run *r)
     for (enum stage stage = 0; stage < STAGE_COUNT; stage++)
         store(r, stage);
     run_pass(r, &r->live, false);
-    /* Takes over what depended on a key that has lost its permission. */
+    /* Takes over the schedules of changed keys, and restores the file's routes after --unbind. */
     for (size_t i = 0; i < r->file.count; i++)
         r->file.items[i].is_selected =
             r->has_changed_keys && definition_references(&r->file.items[i]).count > 0;

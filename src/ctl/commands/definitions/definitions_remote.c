@@ -55,7 +55,10 @@ request(struct definitions_remote *r,
         struct json_node *ret_reply)
 {
     const struct options *o = &r->options;
-    r->options.given[OPTION_FORCE] = o->is_forced && strcmp(verb, "batch") == 0;
+    bool is_batch = strcmp(verb, "batch") == 0;
+    r->options.given[OPTION_FORCE] = o->is_forced && is_batch;
+    r->options.given[OPTION_UNBIND] = o->is_unbind && is_batch;
+    r->options.given[OPTION_KEEP_ROUTES] = o->keeps_routes && is_batch;
     uint64_t until_ms = now_monotonic_ms() + o->reconnect_secs * 1000;
     for (bool is_first = true;; is_first = false) {
         ctl_silence(o, true);

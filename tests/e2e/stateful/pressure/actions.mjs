@@ -364,16 +364,15 @@ export const ACTIONS = {
     return repeat(4, (i) => tenant.admin("replay start", { subscription: `${topic}-${i}`, from: "1h ago" }));
   },
 
-  async "topic suspended"({ tenant, name, random, volume, width, repeat }) {
+  async "topic unbound"({ tenant, name, random, volume, width, repeat }) {
     const [topic, { operator }] = [name(`revoked${random.between(0, 1e6)}`), tenant.test];
     await tenant.admin("topic declare", { name: topic, settings: { "archive-max-bytes": 0 } });
     const { secret } = await operator.admin("key create", { name: topic, allow: `${topic}*:admin` });
     const declareAll = (client) =>
       repeat(width / 2, (i) => client.admin("subscription declare", { name: `${topic}-${i}`, topic }));
     await declareAll(new operator.constructor(tenant.test, { id: topic, secret }, random));
-    await operator.admin("key delete", { name: topic });
-    await repeat(4, () => tenant.sqs("SendMessage", topic, { MessageBody: text(Math.floor(volume / width / 2)) }));
-    return declareAll(tenant);
+    await operator.admin("key delete", { name: topic, unbind: true });
+    return repeat(4, () => tenant.sqs("SendMessage", topic, { MessageBody: text(Math.floor(volume / width / 2)) }));
   },
 
   // The subscriptions share each body, and must still do so after a restart.

@@ -65,7 +65,7 @@ export async function drain(nodes, operator, tenants, flows) {
   const beginToEmpty = async ({ name, state, dead_letter: dead }) => {
     // No other link can attach to the queue of an abandoned durable subscriber.
     if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
-    if (state === "paused" || state === "suspended") await attempt(operator.admin("subscription resume", { name }));
+    if (state === "paused") await attempt(operator.admin("subscription resume", { name }));
     if (dead > 0 && !forwarders.has(name))
       await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
     if (connection && (!links.get(name) || links.get(name).error))

@@ -469,7 +469,7 @@ END_TEST
 
 /* Imports a topic with three messages, and a subscription whose next message is the first. */
 static const struct subscription *
-import_subscription(struct subscription_position position, const char *grantor)
+import_subscription(struct subscription_position position, const char *creator)
 {
     begin(&topic, 3);
     put_position(&topic.frames, 1, PAST_MS);
@@ -486,7 +486,7 @@ import_subscription(struct subscription_position position, const char *grantor)
         .binding = {.queue = slice_from_text("demo"),
                     .id.b[UUID_SIZE - 1] = 1,
                     .position = position,
-                    .grantor = slice_from_text(grantor)},
+                    .creator = slice_from_text(creator)},
         .topic = {import_origin_ms(news), news->created_ms, 4, PAST_MS + 3, 0},
     };
     import_frame_put(&topic.frames, &frame);
@@ -532,39 +532,12 @@ START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
 }
 END_TEST
 
-/* The exported subscription was running, suspended, or at the end of a rewind. */
-START_TEST(an_imported_subscription_without_its_key_is_suspended)
+START_TEST(an_imported_subscription_runs_without_its_key)
 {
-    struct subscription_position position = {.is_paused = _i > 0,
-                                             .is_suspended = _i == 1,
-                                             .is_behind = true,
-                                             .rewind = {.is_set = _i == 2, .has_ended = _i == 2}};
-    const struct subscription *sub = import_subscription(position, "gone");
-    rewind_cancel(w->b, sub);
-    ck_assert(sub->fields.position.is_suspended);
-    world_commit(w);
-}
-END_TEST
-
-/* A suspension clears has_ended, so only a crafted stream has both. */
-START_TEST(a_suspended_subscription_whose_rewind_has_ended_is_rejected)
-{
-    struct import_frame frame = {
-        .type = IMPORT_BINDING,
-        .name = slice_from_text(TOPIC),
-        .sequence = 1,
-        .binding = {.queue = slice_from_text("demo"),
-                    .id.b[UUID_SIZE - 1] = 1,
-                    .position = {.is_paused = true,
-                                 .is_suspended = true,
-                                 .is_behind = true,
-                                 .rewind = {.is_set = true, .has_ended = _i == 1}}},
-        .topic = {PAST_MS, PAST_MS, 1, PAST_MS, 0},
-    };
-    begin(&queue, 0);
-    import_frame_put(&queue.frames, &frame);
-    ck_assert_uint_eq(send_frames(&queue), _i == 1 ? FAILURE_IMPORT_DATA : 0);
-    world_commit(w);
+    const struct subscription *sub =
+        import_subscription((struct subscription_position){.is_behind = true}, "gone");
+    ck_assert(slice_equal_text(sub->fields.creator, "gone"));
+    ck_assert_str_eq(news_consume(&n), "1 2 3");
 }
 END_TEST
 
@@ -988,8 +961,7 @@ suite_import(void)
     tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
     tcase_add_loop_test(tc, an_imported_rewind_keeps_the_lag, 0, 2);
     tcase_add_loop_test(tc, an_export_restarts_the_retention_of_what_a_rewind_repeats, 1, 3);
-    tcase_add_loop_test(tc, a_suspended_subscription_whose_rewind_has_ended_is_rejected, 0, 2);
-    tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0, 3);
+    tcase_add_test(tc, an_imported_subscription_runs_without_its_key);
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
     tcase_add_test(tc, an_archive_with_two_years_of_hourly_segments_is_imported);
     tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0, 3);

@@ -325,15 +325,15 @@ START_TEST(the_memory_of_all_metadata_is_bounded)
 }
 END_TEST
 
-/* An import can bring such a map. The attribute of a suspended grant has a longer name. */
-START_TEST(a_grant_can_be_suspended_in_the_largest_metadata)
+/* An import can bring such a map. The new creator has a longer id. */
+START_TEST(the_creator_can_change_in_the_largest_metadata)
 {
     static char text[METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES];
     struct bytes map = {0};
     memset(text, 'x', sizeof text);
-    metadata_put(&map,
-                 &(struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text(METADATA_GRANTOR),
-                                          slice_from_text("absent")});
+    metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
+                                                slice_from_text(METADATA_ROUTE_CREATOR),
+                                                slice_from_text("absent")});
     metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text("w"),
                                                 slice_of(text, METADATA_BYTES)});
     metadata_put(&map,
@@ -341,10 +341,12 @@ START_TEST(a_grant_can_be_suspended_in_the_largest_metadata)
                      METADATA_ATTRIBUTE, slice_from_text("x"),
                      slice_of(text, sizeof text - map.size - METADATA_ENTRY_HEADER_BYTES - 1)});
     (void)broker_metadata_store(w.b, world_queue(&w), slice_of(map.data, map.size));
-    broker_metadata_set_grant(w.b, world_queue(&w),
-                              (struct dead_grant){slice_from_text("absent"), true});
+    const struct slice creator = slice_from_text("a-longer-id");
+    broker_metadata_set_attribute(w.b, world_queue(&w), METADATA_ROUTE_CREATOR, creator);
     world_commit(&w);
-    ck_assert(metadata_dead_grant(metadata_slice(world_queue(&w)->metadata)).is_suspended);
+    ck_assert(slice_equal(
+        metadata_attribute(metadata_slice(world_queue(&w)->metadata), METADATA_ROUTE_CREATOR),
+        creator));
     bytes_fini(&map);
 }
 END_TEST
@@ -365,7 +367,7 @@ suite_metadata(void)
     tcase_add_test(tc, the_scope_key_deduplicates_within_each_message_key);
     tcase_add_test(tc, a_retry_is_recognized_after_the_scope_has_changed);
     tcase_add_test(tc, a_label_matches_a_sid_with_escapes);
-    tcase_add_test(tc, a_grant_can_be_suspended_in_the_largest_metadata);
+    tcase_add_test(tc, the_creator_can_change_in_the_largest_metadata);
     suite_add_tcase(suite, tc);
 
     tc = tcase_create("little_memory");

@@ -254,19 +254,30 @@ pause_binding(const char *topic, const char *queue, bool is_paused)
     broker_set_paused(w.b, subscription_find(named(topic), slice_from_text(queue)), is_paused);
 }
 
+static void
+remove_archive(const char *topic)
+{
+    const struct record_settings_set set = {1, {{SETTING_ARCHIVE_MAX_BYTES, 0}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(topic), &set, &batch), ST_OK);
+}
+
 /* Each round adds a copy: in a second retry queue, an overflow or an archive. */
 START_TEST(a_retry_loop_that_multiplies_stops_at_twice_the_quota)
 {
     begin(0, 0, KEY_MODE_NONE);
     tenant_set_key(&w, "app", QUOTA_BYTES);
-    if (_i == 2)
+    if (_i > 0)
         create_ordinary("x");
+    if (_i == 1)
+        remove_archive("topics/x");
     ck_assert_uint_eq(declare_as("app", routed_queue("work", "x", NULL)), 0);
     ck_assert_uint_eq(declare_as("app", expiring("a", "", "work", 0)), 0);
     ck_assert_uint_eq(declare_as("app", expiring("b", "", "work", 0)), 0);
     bind_fanout("x", "a");
     bind_fanout("x", "b");
-    pause_binding("topics/x", "b", _i > 0);
+    if (_i > 0)
+        pause_binding("topics/x", "b", true);
     ck_assert_uint_eq(tenant_send(&w, "app", "work", 60000, NULL), 0);
     for (unsigned round = 0; round < 150; round++) {
         while (waiting_first(named("work")) != NULL)
@@ -281,6 +292,8 @@ END_TEST
 START_TEST(a_retry_loop_that_multiplies_does_not_fill_the_disk)
 {
     begin(0, 0, KEY_MODE_NONE);
+    create_ordinary("x");
+    remove_archive("topics/x");
     declare(routed_queue("work", "x", NULL));
     declare(expiring("a", "", "work", 0));
     bind_fanout("x", "a");
@@ -335,7 +348,7 @@ START_TEST(a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender)
 }
 END_TEST
 
-/* Bit 0 of _i pauses the binding, and bit 1 selects an ordinary topic. */
+/* Cases 1 and 2 have an ordinary topic, whose binding case 2 pauses. */
 START_TEST(a_short_retention_behind_a_binding_blocks_no_dead_letter)
 {
     struct api_request *r = routed_queue("short", "", "demo");
@@ -343,7 +356,7 @@ START_TEST(a_short_retention_behind_a_binding_blocks_no_dead_letter)
     begin(0, 0, KEY_MODE_NONE);
     world_spec(&spec, "x");
     spec.settings[SETTING_DELAY_SECS] = 60;
-    if (_i >= 2)
+    if (_i > 0)
         ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
     declaration_set(r, SETTING_RETENTION_SECS, 60);
     declaration_set(r, SETTING_DELAY_SECS, 60);
@@ -351,11 +364,12 @@ START_TEST(a_short_retention_behind_a_binding_blocks_no_dead_letter)
     declare(expiring("q", "x", NULL, 0));
     bind_fanout("x", "demo");
     bind_fanout("x", "short");
-    pause_binding("topics/x", "short", _i % 2 == 1);
+    if (_i == 2)
+        pause_binding("topics/x", "short", true);
     send_to("", "q", 1);
     run_for(50, 10);
     ck_assert_uint_eq(demo()->counts.messages, 1);
-    ck_assert_uint_eq(named("short")->counts.messages, _i % 2 == 0);
+    ck_assert_uint_eq(named("short")->counts.messages, _i < 2);
 }
 END_TEST
 
@@ -380,34 +394,6 @@ START_TEST(a_delay_queue_at_its_quota_forwards_to_any_destination)
 }
 END_TEST
 
-START_TEST(a_paused_binding_holds_back_only_its_own_messages_and_their_queue_stays)
-{
-    struct api_request *r = expiring("delay", "x", NULL, 0);
-    struct binding_spec specs[] = {routed_binding("x", "x2", "held"),
-                                   routed_binding("x", "demo", "free")};
-    const struct slice expires = slice_from_text("1000");
-    begin(0, 0, KEY_MODE_NONE);
-    declaration_put(r, METADATA_EXPIRES_MS, &expires);
-    declare(r);
-    declare(routed_exchange("x", "direct", NULL));
-    bind_fanout("in", "delay");
-    bind_fanout("x2", "demo");
-    ck_assert(exchange_bind(w.b, &specs[0]) == 0 && exchange_bind(w.b, &specs[1]) == 0);
-    pause_binding("topics/x", "topics/x2", true);
-    send_to("in", "held", 2);
-    send_to("in", "free", 1);
-    run_for(100, 10);
-    ck_assert_uint_eq(demo()->counts.messages, 1);
-    if (_i == 1)
-        fail_over();
-    run_for(70000, 500);
-    pause_binding("topics/x", "topics/x2", false);
-    run_for(70000, 500);
-    consume_in_order(1, 2);
-    ck_assert_ptr_null(named("delay"));
-}
-END_TEST
-
 START_TEST(a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it)
 {
     struct queue_spec spec;
@@ -419,22 +405,6 @@ START_TEST(a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it)
     send_to("", "q", 1);
     run_for(50, 10);
     ck_assert_uint_eq(named("q")->counts.dead, 1);
-}
-END_TEST
-
-START_TEST(a_readable_subscriber_that_does_not_match_blocks_nothing)
-{
-    struct binding_spec spec = routed_binding("x", "demo", "another");
-    begin(0, 0, KEY_MODE_NONE);
-    set_key("app", "*:publish demo:consume");
-    create_ordinary("x");
-    ck_assert_uint_eq(declare_as("app", expiring("q", "x", NULL, 0)), 0);
-    create_queue(&w, "other");
-    bind_fanout("x", "other");
-    ck_assert_uint_eq(exchange_bind(w.b, &spec), 0);
-    send_to("", "q", 1);
-    run_for(50, 10);
-    ck_assert_uint_eq(named("other")->counts.messages, 1);
 }
 END_TEST
 
@@ -520,47 +490,37 @@ START_TEST(x_death_is_bounded_and_a_longer_cycle_of_expiries_ends)
 }
 END_TEST
 
-START_TEST(a_messages_own_key_reaches_only_the_queues_of_the_declaring_key)
+START_TEST(forwarding_by_a_messages_own_key_needs_the_permission_for_all_queues)
 {
-    begin(0, 0, KEY_MODE_NONE);
-    set_key("app", "app.*:publish,consume");
-    ck_assert_uint_eq(declare_as("app", routed_queue("app.q", "", "demo")), FAILURE_DENIED);
-    ck_assert_uint_eq(declare_as("app", routed_queue("app.q", "x", NULL)), FAILURE_DENIED);
-    ck_assert_uint_eq(declare_as("app", expiring("app.q", "", NULL, 0)), 0);
-    /* Neither an operator's declaration nor a change of settings lends its permissions. */
     struct record_settings_set set = {.count = 1, .items = {{SETTING_DEAD_LETTER_QUEUE, 0}}};
     uint64_t batch;
-    declare(expiring("app.q", "", NULL, 0));
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("app.q"), &set, &batch), ST_OK);
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("app", "app.*:publish,consume topics/own:publish");
+    ck_assert_uint_eq(declare_as("app", routed_queue("app.q", "", "demo")), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", routed_queue("app.q", "x", NULL)), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", expiring("app.q", "", NULL, 0)), FAILURE_DENIED);
+    set_key("app", "app.*:consume queues/*:publish");
+    ck_assert_uint_eq(declare_as("app", expiring("app.q", "", NULL, 0)), 0);
     set.items[0].value = demo()->number;
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("app.q"), &set, &batch), ST_CONFLICT);
-    create_queue(&w, "app.own");
     bind_fanout("x", "app.q");
     send_to("x", "demo", 1);
-    send_to("x", "app.own", 2);
     run_for(200, 10);
-    ck_assert_uint_eq(named("app.q")->counts.dead, 1);
-    ck_assert_uint_eq(named("app.own")->counts.messages, 1);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(a_revocation_suspends_until_the_permission_returns_or_another_key_declares)
+START_TEST(forwarding_continues_after_the_deletion_of_its_key)
 {
+    uint64_t batch;
     begin(0, 0, KEY_MODE_NONE);
-    set_key("old", "*:publish");
-    set_key("weak", "delay:publish");
-    ck_assert_uint_eq(declare_as("old", expiring("delay", "", "demo", 0)), 0);
-    set_key("old", "delay:publish");
+    set_key("old", "delay:consume demo:publish");
+    ck_assert_uint_eq(declare_as("old", expiring("delay", "", "demo", 1000)), 0);
     send_to("", "delay", 1);
+    ck_assert_int_eq(broker_delete_access(w.b, slice_from_text("old"), &batch), ST_OK);
+    world_commit(&w);
     fail_over();
-    ck_assert_uint_eq(declare_as("weak", expiring("delay", "", "demo", 0)), 0);
-    run_for(200, 10);
-    ck_assert(queue_dead_target_is_suspended(named("delay")));
-    ck_assert_uint_eq(demo()->counts.messages, 0);
-    set_key(_i == 0 ? "old" : "new", "*:publish");
-    if (_i == 1)
-        ck_assert_uint_eq(declare_as("new", expiring("delay", "", "demo", 0)), 0);
-    tick(1);
+    run_for(2000, 100);
     ck_assert_uint_eq(demo()->counts.messages, 1);
 }
 END_TEST
@@ -569,21 +529,11 @@ START_TEST(a_publisher_cannot_divert_the_messages_of_others_to_itself)
 {
     begin(0, 0, KEY_MODE_NONE);
     set_key("app", "*:publish demo:consume topics/own:consume");
-    if (_i == 1)
-        create_ordinary("x");
     ck_assert_uint_eq(declare_as("app", routed_queue("q", "", "demo")), FAILURE_DENIED);
-    ck_assert_uint_eq(declare_as("app", routed_queue("q", "own", NULL)), FAILURE_DENIED);
+    ck_assert_uint_eq(declare_as("app", routed_queue("q", "x", NULL)), FAILURE_DENIED);
     ck_assert_uint_eq(declare_as("app", routed_exchange("e", "direct", "own")), FAILURE_DENIED);
-    ck_assert_uint_eq(declare_as("app", expiring("q", "x", NULL, 0)), 0);
-    create_queue(&w, "other");
-    bind_fanout("x", "other");
-    send_to("", "q", 1);
-    run_for(50, 10);
-    ck_assert_uint_eq(named("other")->counts.messages, 1);
-    bind_fanout("x", "demo");
-    send_to("", "q", 2);
-    run_for(50, 10);
-    ck_assert_uint_eq(named("q")->counts.dead, 1);
+    declare(routed_queue("q", "x", NULL));
+    ck_assert_uint_eq(declare_as("app", routed_queue("q", "x", NULL)), 0);
 }
 END_TEST
 
@@ -858,16 +808,13 @@ suite_forward(void)
     tcase_add_test(c, a_retry_loop_that_multiplies_does_not_fill_the_disk);
     tcase_add_test(c, two_keys_cannot_evade_their_quotas_by_forwarding);
     tcase_add_loop_test(c, a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender, 0, 2);
-    tcase_add_loop_test(c, a_short_retention_behind_a_binding_blocks_no_dead_letter, 0, 4);
+    tcase_add_loop_test(c, a_short_retention_behind_a_binding_blocks_no_dead_letter, 0, 3);
     tcase_add_loop_test(c, a_delay_queue_at_its_quota_forwards_to_any_destination, 0, 2);
-    tcase_add_loop_test(c, a_paused_binding_holds_back_only_its_own_messages_and_their_queue_stays,
-                        0, 2);
     tcase_add_test(c, a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it);
-    tcase_add_test(c, a_readable_subscriber_that_does_not_match_blocks_nothing);
     tcase_add_loop_test(c, a_message_stays_only_if_it_would_lose_an_attribute, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
-    tcase_add_loop_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself, 0, 2);
+    tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
     tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
@@ -877,9 +824,8 @@ suite_forward(void)
     tcase_add_loop_test(c, a_ready_consumer_gets_a_burst_that_is_paged_out_before_its_dispatch, 0,
                         2);
     tcase_add_test(c, x_death_is_bounded_and_a_longer_cycle_of_expiries_ends);
-    tcase_add_test(c, a_messages_own_key_reaches_only_the_queues_of_the_declaring_key);
-    tcase_add_loop_test(
-        c, a_revocation_suspends_until_the_permission_returns_or_another_key_declares, 0, 2);
+    tcase_add_test(c, forwarding_by_a_messages_own_key_needs_the_permission_for_all_queues);
+    tcase_add_test(c, forwarding_continues_after_the_deletion_of_its_key);
     tcase_add_test(c, a_delay_queue_on_disk_is_read_once_and_forwarded_in_order);
     tcase_add_test(c, a_dead_letter_stays_if_its_successor_would_expire_during_a_delay);
     tcase_add_loop_test(c, a_dead_letter_enters_an_overflow_only_if_a_subscription_will_read_it, 0,

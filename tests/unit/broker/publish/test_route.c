@@ -1,6 +1,5 @@
 /* Tests publishes through exchanges, and the results of their sends. */
 #include "broker/admin/admin.h"
-#include "broker/admin/import_position.h"
 #include "broker/admin/metadata.h"
 #include "broker/api/declare.h"
 #include "broker/delivery/requeue.h"
@@ -321,30 +320,6 @@ START_TEST(only_the_copies_behind_a_delayed_exchange_are_delayed)
 }
 END_TEST
 
-START_TEST(a_paused_binding_catches_up_or_prevents_the_confirm)
-{
-    declare(Z, "fanout", NULL, NULL);
-    bind_to(X, "demo", "*");
-    bind_to(X, Z, "#");
-    bind_to(Z, "out", "");
-    set_paused(X, "demo", true);
-    set_paused(Z, "out", true);
-    add(X, "1");
-    add(X, "2.2");
-    ck_assert_str_eq(commit(), "OO");
-    ck_assert_uint_eq(last_code, FAILURE_PAUSED);
-    ck_assert_uint_eq(news_publish_to(&n, X, "", "k", 1), FAILURE_PAUSED);
-    ck_assert_str_eq(bodies("demo"), "");
-    set_paused(X, "demo", false);
-    set_paused(Z, "out", false);
-    add(X, "3");
-    ck_assert_str_eq(commit(), "S");
-    news_advance(&n, 5);
-    ck_assert_str_eq(bodies("demo"), "13");
-    ck_assert_str_eq(bodies("out"), "3");
-}
-END_TEST
-
 START_TEST(other_queues_add_little_work_and_copies_share_one_body)
 {
     char name[16];
@@ -413,8 +388,11 @@ START_TEST(the_copies_of_a_message_and_of_a_transaction_are_limited)
 
     /* Independent sends stop with their turn. Rejected copies count too, and keep the test fast. */
     const size_t accepted = WORK_TURN_STEPS / (WORK_VISIT_STEPS * (2 * LIMIT_ROUTE_QUEUES / 3)) + 1;
-    set_paused(X, Y, true);
-    set_paused(X, Z, true);
+    for (int i = 0; i <= LIMIT_ROUTE_QUEUES; i++) {
+        (void)snprintf(name, sizeof name, "q%04d", i);
+        if (i % 3 != 2)
+            news_set(&n, name, SETTING_MAX_LENGTH, 0);
+    }
     for (size_t i = 0; i < accepted + 2; i++)
         add(X, "j");
     uint64_t rejected = news_queue(&n, X)->totals.rejected[REJECTED_INVALID];
@@ -439,23 +417,6 @@ START_TEST(resident_copies_reserve_the_disk_space_for_their_page_out)
     ck_assert_uint_eq((free_bytes - disk_space_free_bytes(w->b, q)) / sizeof zeros, 1);
     w->b->pager.limits.budget_bytes = 1u << 20;
     ck_assert_uint_eq((free_bytes - disk_space_free_bytes(w->b, q)) / sizeof zeros, 2);
-}
-END_TEST
-
-START_TEST(a_paused_binding_matters_only_if_a_queue_depends_on_it)
-{
-    declare(Z, "topic", NULL, NULL);
-    bind_to(X, Z, "#");
-    bind_to(Z, "out", "*");
-    bind_to(X, "out", "1");
-    bind_to(X, "demo", "#");
-    set_paused(X, Z, true);
-    add(X, "1");
-    add(X, "2");
-    add(X, "3.3");
-    ck_assert_str_eq(commit(), "SOS");
-    ck_assert_str_eq(bodies("demo"), "123");
-    ck_assert_str_eq(bodies("out"), "1");
 }
 END_TEST
 
@@ -484,62 +445,11 @@ START_TEST(a_message_of_another_protocol_remembers_its_exchange)
 {
     declare(Z, "fanout", METADATA_ORIGINAL_NAME, "Shop:Paid");
     bind_to(Z, "demo", "");
-    set_paused(Z, "demo", _i == 1);
     ck_assert_uint_eq(news_publish_to(&n, Z, "", "k", 1), 0);
-    set_paused(Z, "demo", false);
-    news_advance(&n, 5);
     const struct message *m =
         CONTAINER_OF(tree_first(&world_queue(w)->waiting), struct message, in_waiting);
     ck_assert(slice_equal(envelope_of(m->body, &m->fields).topic, slice_from_text("Shop:Paid")));
     (void)news_check_snapshot(&n);
-}
-END_TEST
-
-START_TEST(a_catch_up_does_not_repeat_the_id_of_a_paged_out_message)
-{
-    declare(Z, "fanout", NULL, NULL);
-    bind_to(X, Z, "#");
-    bind_to(Z, "demo", "");
-    bind_to(X, "demo", "other");
-    set_paused(X, "demo", true);
-    add(X, "1");
-    ck_assert_str_eq(commit(), "S");
-    struct queue *q = world_queue(w);
-    struct uuid id = CONTAINER_OF(tree_first(&q->waiting), struct message, in_waiting)->id;
-    segments_page_out(w, q, 1, NULL);
-    bind_to(X, "demo", "1");
-    set_paused(X, "demo", false);
-    news_advance(&n, 5);
-    ck_assert_uint_eq(queue_lag(w->state, q), 0);
-    ck_assert(q->counts.paged == 0 || queue_message(q, &id) == NULL);
-}
-END_TEST
-
-START_TEST(a_catch_up_uses_the_bindings_at_the_time_of_each_publish)
-{
-    struct binding_spec first = routed_binding("x", "demo", "1");
-    declare(Z, "fanout", NULL, NULL);
-    bind_to(X, Z, "2");
-    bind_to(Z, "demo", "");
-    bind_to(X, "demo", "1");
-    bind_to(X, "out", "3");
-    set_paused(X, "demo", true);
-    set_paused(X, "out", true);
-    t->is_plain_publish = _i == 0;
-    add(X, "1");
-    add(X, "2");
-    add(X, "3");
-    ck_assert_str_eq(commit(), "SSS");
-    bind_to(X, "demo", "2");
-    bind_to(X, "demo", "3");
-    ck_assert_uint_eq(exchange_unbind(w->b, &first), 0);
-    world_commit(w);
-    world_fail_over(w);
-    set_paused(X, "demo", false);
-    set_paused(X, "out", false);
-    news_advance(&n, 5);
-    ck_assert_str_eq(bodies("demo"), "21");
-    ck_assert_str_eq(bodies("out"), "3");
 }
 END_TEST
 
@@ -553,7 +463,7 @@ pass_secs(int secs)
     }
 }
 
-/* Bit 0 of _i pauses the binding, bit 1 takes the delay from the queue, bit 2 selects an exchange,
+/* Bit 0 of _i pauses an ordinary topic's binding, bit 1 takes the delay from the queue, bit 2 selects an exchange,
  * and bit 3 pages the copy out. */
 START_TEST(the_retention_of_a_copy_starts_when_its_delay_ends)
 {
@@ -565,14 +475,16 @@ START_TEST(the_retention_of_a_copy_starts_when_its_delay_ends)
     bind_to(Z, "out", "1");
     news_set(&n, "demo", SETTING_RETENTION_SECS, 60);
     news_set(&n, "demo", SETTING_DELAY_SECS, _i & 2 ? 600 : 0);
-    set_paused(Z, "demo", _i & 1);
+    if ((_i & 5) == 1)
+        set_paused(Z, "demo", true);
     if ((_i & 6) == 4)
         amqp091_put_integer(&headers, "x-delay", 600000);
     add(Z, "1");
     t->sends[0].publish.fields.delay_secs = _i & 6 ? 0 : 600;
     ck_assert_str_eq(commit(), "S");
     ck_assert_str_eq(bodies("out"), "1");
-    set_paused(Z, "demo", false);
+    if ((_i & 5) == 1)
+        set_paused(Z, "demo", false);
     news_advance(&n, 5);
     if (_i & 8)
         segments_page_out(w, news_queue(&n, "demo"), 10, NULL);
@@ -726,46 +638,6 @@ START_TEST(a_delay_does_not_extend_the_time_to_live_of_a_copy)
 }
 END_TEST
 
-START_TEST(a_delay_queue_catches_up_although_the_overflow_has_used_up_its_quota)
-{
-    uint64_t count = 0;
-    struct api_request *r = routed_queue("delay", "", "demo");
-    declaration_set(r, SETTING_MESSAGE_TTL_MS, 0);
-    tenant_set_key(w, "app", 1u << 20);
-    tenant_act_as(w, "app");
-    ck_assert_uint_eq(declare_execute(w->b, r), 0);
-    rpc_free(&r->rpc);
-    bind_to(X, "delay", "#");
-    set_paused(X, "delay", true);
-    while (tenant_send(w, "app", X, 100000, NULL) == 0)
-        count++;
-    set_paused(X, "delay", false);
-    news_advance(&n, 50);
-    ck_assert_uint_eq(world_queue(w)->counts.messages, count);
-}
-END_TEST
-
-/* In case 1, the backup precedes the second message. In case 2, the binding had another slot. */
-START_TEST(an_imported_binding_reads_an_overflow_only_with_the_slot_that_it_had_there)
-{
-    const struct queue *x = news_queue(&n, X);
-    bind_to(X, "demo", "#");
-    set_paused(X, "demo", true);
-    add(X, "1");
-    add(X, "2");
-    ck_assert_str_eq(commit(), "SS");
-    const struct import_frame frame = {.binding.slot = _i == 2,
-                                       .topic = {.origin_ms = import_origin_ms(x),
-                                                 .created_ms = x->created_ms,
-                                                 .end_sequence = _i == 1 ? 2 : 3,
-                                                 .last_ms = x->topic->last_ms}};
-    struct subscription_position p =
-        import_position(news_subscription(&n, "demo"), true, &frame, 1);
-    ck_assert_uint_eq(p.cursor.sequence, _i == 0 ? 1 : 3);
-    ck_assert_uint_eq(p.missed, _i == 0 ? 0 : 2);
-}
-END_TEST
-
 START_TEST(a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one)
 {
     struct schedule_fields f = {
@@ -802,34 +674,6 @@ START_TEST(content_dedup_does_not_drop_the_retry_of_a_rejected_or_returned_messa
 }
 END_TEST
 
-/* The slots need two bytes of the bitmap. "demo" gets the slot of "a". */
-START_TEST(each_binding_reads_only_its_own_messages_from_an_overflow)
-{
-    struct binding_spec first = routed_binding("x", "a", "a");
-    for (char name[] = "a"; name[0] <= 'j'; name[0]++) {
-        create_queue(w, name);
-        bind_to(X, name, name);
-        set_paused(X, name, true);
-        add(X, name);
-    }
-    ck_assert_str_eq(commit(), "SSSSSSSSSS");
-    ck_assert_uint_eq(exchange_unbind(w->b, &first), 0);
-    bind_to(X, "demo", "#");
-    ck_assert_uint_eq(news_subscription(&n, "demo")->fields.slot, 0);
-    set_paused(X, "demo", true);
-    add(X, "z");
-    ck_assert_str_eq(commit(), "S");
-    set_paused(X, "demo", false);
-    for (char name[] = "b"; name[0] <= 'j'; name[0]++) {
-        bind_to(X, name, "#");
-        set_paused(X, name, false);
-        news_advance(&n, 5);
-        ck_assert_str_eq(bodies(name), name);
-    }
-    ck_assert_str_eq(bodies("demo"), "z");
-}
-END_TEST
-
 Suite *
 suite_route(void)
 {
@@ -845,18 +689,11 @@ suite_route(void)
     tcase_add_loop_test(c, a_failed_send_stops_the_later_ones_or_the_whole_transaction, 0, 4);
     tcase_add_loop_test(c, a_lack_of_memory_or_disk_rejects_all_copies, 0, 2);
     tcase_add_loop_test(c, only_the_copies_behind_a_delayed_exchange_are_delayed, 0, 3);
-    tcase_add_test(c, a_paused_binding_catches_up_or_prevents_the_confirm);
     tcase_add_test(c, other_queues_add_little_work_and_copies_share_one_body);
     tcase_add_test(c, expensive_bindings_reach_the_work_limit_and_then_the_rate_limit);
     tcase_add_test(c, the_copies_of_a_message_and_of_a_transaction_are_limited);
-    tcase_add_test(c, a_paused_binding_matters_only_if_a_queue_depends_on_it);
     tcase_add_test(c, a_transaction_with_too_much_routing_work_fails_for_good);
-    tcase_add_loop_test(c, a_message_of_another_protocol_remembers_its_exchange, 0, 2);
-    tcase_add_test(c, a_catch_up_does_not_repeat_the_id_of_a_paged_out_message);
-    tcase_add_loop_test(c, a_catch_up_uses_the_bindings_at_the_time_of_each_publish, 0, 2);
-    tcase_add_test(c, a_delay_queue_catches_up_although_the_overflow_has_used_up_its_quota);
-    tcase_add_loop_test(
-        c, an_imported_binding_reads_an_overflow_only_with_the_slot_that_it_had_there, 0, 3);
+    tcase_add_test(c, a_message_of_another_protocol_remembers_its_exchange);
     tcase_add_test(c, a_schedule_waits_for_a_routed_message_but_not_for_an_unroutable_one);
     tcase_add_loop_test(c, a_declared_overflow_does_not_hide_the_limit_of_an_operator, 0, 3);
     tcase_add_test(c, resident_copies_reserve_the_disk_space_for_their_page_out);
@@ -869,7 +706,6 @@ suite_route(void)
     tcase_add_test(c, a_rollback_restores_the_delay_of_a_copy);
     tcase_add_test(c, a_delayed_copy_does_not_keep_later_ones_from_expiring);
     tcase_add_loop_test(c, a_delay_does_not_extend_the_time_to_live_of_a_copy, 0, 2);
-    tcase_add_test(c, each_binding_reads_only_its_own_messages_from_an_overflow);
     suite_add_tcase(s, c);
     return s;
 }

@@ -182,23 +182,35 @@ START_TEST(segments_are_trimmed_only_after_their_subscriptions_have_received_the
 }
 END_TEST
 
+static char
+    revoked[96]; /* The queue of a paused JMS subscriber whose key may not read its topic. */
+
+static void
+create_revoked_topic(const char *name)
+{
+    uint64_t batch;
+    struct record_access key = {.id = slice_from_text("READER"),
+                                .secrets = {slice_from_text("secret")},
+                                .rules = slice_from_text("other:consume")};
+    create_topic(name, false);
+    ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
+    (void)snprintf(revoked, sizeof revoked, DURABLE_PREFIX "app.%08x-0000-0000-0000-000000000000",
+                   (unsigned)access_find(n.w.b->state, key.id)->fields.number);
+    ck_assert_uint_eq(link_create(n.w.b, slice_from_text(revoked), 0, news_queue(&n, name)), 0);
+    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, name), slice_from_text(revoked),
+                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
+                      0);
+    set_paused(revoked, true);
+}
+
 START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
 {
-    bool was_paused = _i == 1;
-    bool has_archive = _i < 2;
-    bool has_quota = _i >= 3;
-    uint64_t batch;
-    if (_i == 4) /* A turn examines only one topic, and "busy" is not the first. */
+    bool has_quota = _i > 0;
+    if (_i == 2) /* A turn examines only one topic, and "busy" is not the first. */
         n.w.b->work.limits[WORK_STORAGE].turn_steps = 3 * WORK_DECISION_STEPS;
-    create_topic("busy", true);
-    struct record_settings_set set = {1, {{SETTING_ARCHIVE_MAX_BYTES, 0}}};
-    if (!has_archive)
-        ck_assert_int_eq(
-            broker_set_settings(n.w.b, slice_from_text(news_queue(&n, "busy")->name), &set, &batch),
-            ST_OK);
-    set_paused("busy-paused", was_paused);
-    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text("GONE"),
-                       slice_from_text(""));
+    create_revoked_topic("busy");
+    if (has_quota)
+        news_set(&n, "busy", SETTING_ARCHIVE_MAX_BYTES, 0);
     tenant_set_key(&n.w, "WRITER", has_quota ? SPACE_BYTES / 2 : QUOTA_AUTO);
     for (int i = 0; i < 2 * SPACE_BYTES / BODY_BYTES; i++) {
         ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "busy", BODY_BYTES, NULL), 0);
@@ -209,27 +221,17 @@ START_TEST(a_revoked_subscription_misses_messages_instead_of_blocking_its_topic)
             ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
     }
     uint64_t trimmed = topic_seek(news_queue(&n, "busy")->topic, 0).sequence - 1;
-    ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
-    ck_assert_uint_gt(news_queue(&n, "busy-paused")->notified.missed_ms, 0);
-    topics_set_grantor(n.w.b, news_subscription(&n, "busy-paused"), slice_from_text(""),
-                       slice_from_text(""));
-    set_paused("busy-paused", false);
+    ck_assert_uint_eq(news_subscription(&n, revoked)->fields.position.missed, trimmed);
+    ck_assert_uint_gt(news_queue(&n, revoked)->notified.missed_ms, 0);
+    set_paused(revoked, false);
     assert_quiet_topic_works();
-    ck_assert_uint_eq(news_subscription(&n, "busy-paused")->fields.position.missed, trimmed);
+    ck_assert_uint_eq(news_subscription(&n, revoked)->fields.position.missed, trimmed);
 }
 END_TEST
 
-static void
-create_revoked_topic(void)
-{
-    create_topic("held", true);
-    topics_set_grantor(n.w.b, news_subscription(&n, "held-paused"), slice_from_text("GONE"),
-                       slice_from_text(""));
-}
-
 START_TEST(delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription)
 {
-    create_revoked_topic();
+    create_revoked_topic("held");
     create_topic("history", false);
     while (archive_bytes("held") < SPACE_BYTES / 5 * 3)
         ck_assert_uint_eq(publish("held"), 0);
@@ -242,7 +244,7 @@ END_TEST
 
 START_TEST(a_small_revoked_lag_survives_a_backlog_of_its_publisher)
 {
-    create_revoked_topic();
+    create_revoked_topic("held");
     news_set(&n, "held", SETTING_ARCHIVE_MAX_BYTES, 0);
     create_queue(&n.w, "jobs");
     tenant_set_key(&n.w, "WRITER", 50 * BODY_BYTES);
@@ -445,7 +447,7 @@ suite_disk_space(void)
     tcase_add_test(tc, a_small_topic_keeps_working_while_the_log_uses_the_margin);
     tcase_add_test(tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
     tcase_add_loop_test(tc, a_revoked_subscription_misses_messages_instead_of_blocking_its_topic, 0,
-                        5);
+                        3);
     tcase_add_test(tc, delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription);
     tcase_add_test(tc, a_small_revoked_lag_survives_a_backlog_of_its_publisher);
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
