@@ -184,9 +184,6 @@
 #define LIMIT_QUEUE_NAME_BYTES         120
 /* The maximum size of a queue name that is used as part of a host name. */
 #define LIMIT_HOST_LABEL_BYTES         63
-/* The maximum size of the unreplicated (durability 0) messages that a leader forwards
- * when it transfers leadership. */
-#define LIMIT_TRANSFER_BYTES           (64u << 20)
 /* How far the time in a message id may be ahead of the timestamp of the last committed
  * log entry. A new leader's ids start this far ahead, so they exceed every id that
  * clients have seen. */

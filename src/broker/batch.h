@@ -106,7 +106,6 @@ struct batches {
     /* The size of the logged replies (broker/reply_log.h) that are added to the open
      * batch when it closes. */
     size_t logged_reply_bytes;
-    struct bytes orphaned_replies; /* Unlogged replies without a client (broker/reply_log.h). */
     uint64_t committed_ms;         /* The timestamp of the last committed batch. */
     /* The next two fields are times of the monotonic clock, not cluster times. */
     /* Until when the open batch may stay open if it has only acks and nacks. */

@@ -186,6 +186,33 @@ broker_stop_leading(struct broker *b)
     b->is_leading = false;
 }
 
+/* Tells the gateways whether the end of this epoch would be a failure (gateway/retry_limit.c). */
+static void
+log_transfer(struct broker *b, bool is_transferring)
+{
+    assert(b->is_leading);
+    batch_begin(b, false);
+    b->state->is_transferring = is_transferring;
+    batch_add(b, NULL,
+              &(struct record){.type = RECORD_TRANSFER, .is_transferring = is_transferring});
+}
+
+uint64_t
+broker_begin_transfer(struct broker *b)
+{
+    log_transfer(b, true);
+    SUBSET_FOREACH (q, b->state, SUBSET_VOLATILE)
+        leader_queue_replicate_ledger(b, leader_queue_of(q),
+                                      q->counts.messages - q->counts.durable);
+    return state_count_volatile(b->state);
+}
+
+void
+broker_abort_transfer(struct broker *b)
+{
+    log_transfer(b, false);
+}
+
 /* Deletes the queue if it is unused, which frees lq. Otherwise removes its expired messages. */
 static void
 expire_queue_or_messages(struct broker *b, struct leader_queue *lq)
@@ -253,7 +280,6 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
      * snapshot would never begin, and all requests would wait for it. */
     if (!b->is_quiet)
         scheduler_run(b, fire_cb);
-    reply_log_tick(b);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
     if (b->disk.is_trim_due && !b->is_quiet) {

@@ -73,18 +73,13 @@ void broker_stop_leading(struct broker *b);
 /* Returns true between broker_lead() and broker_stop_leading(). */
 bool broker_is_leading(const struct broker *b);
 
-/* Prepares a planned leadership transfer. Durability-0 messages exist only in the
- * leader's memory, so this function writes them to the log for the next leader
- * (queue/state.h). Returns the number of messages that are left out because the total
- * would exceed LIMIT_TRANSFER_BYTES.
+/* Logs the start of a planned leadership transfer. Counts the durability-0 messages as lost in their
+ * queues' ledgers, because no record can follow the transfer, and returns their number.
  *
- * The broker must receive no events until broker_stop_leading() or
- * broker_abort_transfer(). */
+ * The broker must receive no events until broker_stop_leading() or broker_abort_transfer(). */
 uint64_t broker_begin_transfer(struct broker *b);
-/* Cancels a leadership transfer. This leader keeps its durability-0 messages, and adds
- * a record that makes the other nodes discard the copies from broker_begin_transfer().
- * Further replies and deliveries for durability-0 messages wait until that record is
- * committed. */
+/* Logs that the transfer has failed. This leader still has its durability-0 messages, which the
+ * ledgers count a second time when they are removed. */
 void broker_abort_transfer(struct broker *b);
 
 /* --- Events --- */

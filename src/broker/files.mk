@@ -8,7 +8,6 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/gateways.h \
 	src/broker/internal.h \
 	src/broker/leader_queue.c src/broker/leader_queue.h \
-	src/broker/leader_transfer.c \
 	src/broker/memory.c src/broker/memory.h \
 	src/broker/outbox.c src/broker/outbox.h \
 	src/broker/reads.c src/broker/reads.h \

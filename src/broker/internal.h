@@ -130,11 +130,6 @@ struct leader_queue {
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */
     struct uuid ttl_seen;
-    /* The progress of fence_step(), which writes the durability-0 messages of a moving
-     * queue to the log. fence_seen is the id of the last message examined, and
-     * fence_batch is the batch that contains the last record proposed. */
-    struct uuid fence_seen;
-    uint64_t fence_batch;
     /* The id of the last message that a receive with API_BROWSES examined. The next
      * such receive continues after it. */
     struct uuid browsed;
@@ -294,7 +289,6 @@ struct client {
     struct list_node in_listeners;
     uint64_t id;
     uint16_t origin;
-    bool has_published_volatile; /* True once it has published a durability-0 message. */
     bool has_lost_delivery;      /* See reattach_state.has_lost_delivery. */
     /* The offset in buffered_replies of the first reply that the client's gateway may
      * not have received yet. The bytes before it are obsolete. */

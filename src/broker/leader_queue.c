@@ -129,7 +129,6 @@ leader_queue_new(struct broker *b, struct queue *q)
     schedules_recheck(b, lq);
     catch_ups_begin(b, lq);
     stats_begin(b, lq);
-    fence_schedule(b, lq);
     if (q->counts.dead > 0 || queue_is_fenced(q))
         forward_all(b, lq);
     return lq;
@@ -392,13 +391,14 @@ leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_
 }
 
 void
-leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq)
+leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq, uint64_t lost)
 {
-    if (ledger_sum(lq->queue->volatile_ledger.removed) == 0)
+    if (ledger_sum(lq->queue->volatile_ledger.removed) + lost == 0)
         return;
     struct record record = {.type = RECORD_LEDGER_ADD,
                             .queue = lq->queue->number,
                             .ledger = ledger_take_volatile(lq->queue)};
+    record.ledger.removed[REMOVED_LOST] += lost;
     state_apply_record(b->state, &record, batch_begin(b, false));
     batch_add(b, NULL, &record);
 }

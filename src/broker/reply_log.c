@@ -22,13 +22,6 @@
  * the request, and the consumer of a presettled delivery. */
 #define DEFERRED_MAX_BYTES (BATCH_REPLIES_MAX_BYTES / 8 * 3)
 
-/* In batches.orphaned_replies, this header precedes the encoded replies of each client. */
-struct orphan_header {
-    uint64_t gateway;
-    uint64_t conn;
-    size_t size_bytes;
-};
-
 /* --- Origins --- */
 
 static struct origin *
@@ -134,7 +127,6 @@ reply_log_drop(struct broker *b)
     for (size_t i = 0; i < BROKER_ORIGINS; i++)
         free_origin(&b->origins[i]);
     b->batches.logged_reply_bytes = 0;
-    bytes_fini(&b->batches.orphaned_replies);
 }
 
 /* --- Requests --- */
@@ -226,76 +218,6 @@ defer_reply(struct broker *b, struct origin *o, struct client *c, struct rpc_msg
     add_logged_replies(b, o, c, NULL);
 }
 
-static void
-add_orphans(struct broker *b, uint64_t gateway, uint64_t conn, struct slice replies)
-{
-    struct orphan_header header = {gateway, conn, replies.size};
-    bytes_put(&b->batches.orphaned_replies, &header, sizeof header);
-    bytes_put(&b->batches.orphaned_replies, replies.data, replies.size);
-}
-
-void
-reply_log_orphan(struct broker *b, struct client *c, uint64_t gateway)
-{
-    if (gateway == 0 || !c->has_published_volatile || c->buffered_replies.size == 0)
-        return;
-    add_orphans(b, gateway, c->id,
-                slice_of(c->buffered_replies.data + c->buffered_from,
-                         c->buffered_replies.size - c->buffered_from));
-    clear_buffered(c);
-}
-
-/* Keeps the reply to an API request without records if it has sent, deleted or extended a
- * durability-0 message. A receive is retried instead, because no follower has its bodies. */
-static void
-defer_api_reply(struct broker *b, const struct origin *o, struct api_request *request)
-{
-    bool settles = request->operation == API_DELETE || request->operation == API_EXTEND;
-    if ((request->operation != API_SEND && !settles) || request->code != 0)
-        return;
-    for (unsigned i = 0; i < request->entries; i++) {
-        if (request->results[i].code != 0 ||
-            (!settles && request->send[i].publish.fields.durability > 0))
-            continue;
-        struct bytes reply = {0};
-        put_logged_reply(b, &reply, &request->rpc);
-        add_orphans(b, o->gateway, request->rpc.conn, slice_of(reply.data, reply.size));
-        bytes_fini(&reply);
-        return;
-    }
-}
-
-static void
-write_orphans(struct broker *b)
-{
-    struct bytes *orphans = &b->batches.orphaned_replies;
-    struct bytes items = {0};
-    struct orphan_header header;
-    reply_log_write(b); /* Earlier replies to the same clients must come first. */
-    for (size_t at = 0; at < orphans->size; at += sizeof header + header.size_bytes) {
-        uint64_t last_conn = ENCODED_NO_CLIENT;
-        memcpy(&header, orphans->data + at, sizeof header);
-        bytes_clear(&items);
-        encode_client(&items, &last_conn, header.conn);
-        bytes_put(&items, orphans->data + at + sizeof header, header.size_bytes);
-        batch_begin(b, false);
-        add_record(b, header.gateway, &items);
-    }
-    bytes_fini(&items);
-    bytes_fini(orphans);
-}
-
-void
-reply_log_tick(struct broker *b)
-{
-    if (b->batches.orphaned_replies.size < DEFERRED_MAX_BYTES || b->is_quiet)
-        return;
-    work_start(b, WORK_STORAGE, "orphaned-replies");
-    work_charge(b, b->batches.orphaned_replies.size / WORK_STEP_BYTES);
-    write_orphans(b);
-    work_stop(b);
-}
-
 void
 reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply)
 {
@@ -313,8 +235,6 @@ reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply)
         add_logged_replies(b, o, c, reply);
     else if (c != NULL && !is_long(r))
         defer_reply(b, o, c, reply);
-    else if (reply->kind == RPC_API_REQUEST)
-        defer_api_reply(b, o, CONTAINER_OF(reply, struct api_request, rpc));
 }
 
 void
@@ -366,19 +286,4 @@ reply_log_add_body_ref(struct broker *b,
             (uint16_t)(CONTAINER_OF(publish, const struct transaction_send, publish) -
                        CONTAINER_OF(rpc, const struct request, rpc)->transaction->sends);
     bytes_put(&batch_slot(s, s->open)->body_refs, &body_ref, sizeof body_ref);
-}
-
-void
-reply_log_write_buffered(struct broker *b)
-{
-    write_orphans(b);
-    ACTIVE_FOREACH (lq, b) {
-        LIST_FOREACH (node, &lq->clients) {
-            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-            if (c->buffered_replies.size == 0)
-                continue;
-            batch_begin(b, false);
-            add_logged_replies(b, find_origin(b, c->origin), c, NULL);
-        }
-    }
 }

@@ -19,10 +19,6 @@
  * Large read results are not buffered, so in that situation their client is
  * disconnected instead.
  *
- * A leadership transfer forwards the durability-0 messages, so it must log all of their
- * confirmations. Some have no client to be buffered with, because the client was removed or
- * the request was an API request. The broker keeps these orphaned replies in one buffer.
- *
  * Logged replies are encoded RPC messages (rpc/encoding.h) without message bodies. A
  * batch has one record of them for each gateway. */
 #ifndef HF_BROKER_REPLY_LOG_H
@@ -86,17 +82,6 @@ void reply_log_add_body_ref(struct broker *b,
                             uint32_t body_bytes);
 /* Writes the collected replies into the open batch, just before it closes. */
 void reply_log_write(struct broker *b);
-/* Takes over the buffered replies of a client that is about to be freed, if they may confirm a
- * durability-0 message. Does nothing if `gateway`, the id of its gateway, is 0. Adds no record, so
- * it may be called in the middle of any change. */
-void reply_log_orphan(struct broker *b, struct client *c, uint64_t gateway);
-/* Writes the orphaned replies to the log if their buffer has reached its size limit. */
-void reply_log_tick(struct broker *b);
-/* Writes to the log the replies that are buffered or orphaned because their
- * requests added no record. A leadership transfer needs this. It forwards the
- * durability-0 messages to the next leader, so the requests that published them must
- * not be retried. */
-void reply_log_write_buffered(struct broker *b);
 
 /* Writes the replies collected for the gateway with this origin number into the open
  * batch, and unregisters that gateway. */

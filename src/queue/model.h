@@ -425,9 +425,6 @@ struct slice message_job_id(const struct message *m);
 /* Returns the encoded envelope, borrowed from the message. It is empty unless this is a
  * topic message. */
 struct slice message_envelope(const struct message *m);
-/* Returns the fields of a PUBLISH record for the message. The slices borrow from the
- * message. */
-struct record_publish message_publish(const struct message *m);
 /* The fixed overhead that each message counts towards memory limits, in addition to the
  * size of its contents and its history. */
 #define MESSAGE_COST_BYTES 256

@@ -60,10 +60,6 @@ void message_redrive(
 /* Removes a message in any state, and counts it in its queue's ledger (queue/message/ledger.h). The
  * caller must not access m afterwards. */
 void message_remove(struct state *s, struct message *m, enum removal_reason reason);
-/* Replaces a durability-0 message with the waiting, durable message that `publish` describes, and
- * returns that message. It has the same blob. */
-struct message *
-message_make_durable(struct state *s, struct message *m, const struct record_publish *publish);
 /* Makes a waiting message ready at now_ms, with this order number. */
 void message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* Stores a consumer's failure reason with a message that has a history. If that failure has
@@ -176,6 +172,9 @@ void session_received(struct state *s, struct session *x);
  * and updates the counts of their sessions. The caller must update the broker's own
  * state. */
 void state_drop_volatile(struct state *s);
+
+/* Returns the number of durability-0 messages in all queues. */
+uint64_t state_count_volatile(const struct state *s);
 
 /* Works like state_drop_volatile() for one queue. */
 void queue_drop_volatile(struct state *s, struct queue *q);

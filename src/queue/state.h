@@ -13,12 +13,6 @@
  * Durability-0 messages use the same structures, but exist only on the leader.
  * Snapshots and state_digest() exclude them, and state_drop_volatile() removes them.
  *
- * A leadership transfer passes the durability-0 messages to the new leader through the
- * log. The old leader logs a PUBLISH record for each message, and also an ASSIGN or
- * LEASE record if the message is in flight. Every follower applies these records. The
- * follower that takes over keeps the messages (state_accept_transfer()). The others
- * drop them at the first record that is not part of the transfer.
- *
  * Waiting messages and dead letters can be paged out to files (queue/backlog/backlog.h). The state
  * then has only a manifest of those files, and I1 to I3 apply to the resident messages.
  *
@@ -209,11 +203,6 @@ struct state {
     /* The epoch_floor_ms of the last epoch that has begun without a planned transfer. Snapshots have
      * neither this field nor is_transferring. */
     uint64_t failover_epoch;
-    /* True if this follower has durability-0 messages from a leadership transfer. */
-    bool has_transferred;
-    /* True if this node wrote the next EPOCH record and is thus the new leader. It then
-     * keeps the durability-0 messages that the old leader transferred. */
-    bool is_transfer_target;
     /* True if a topic exists or once existed, so that entries may contain archive
      * data. */
     bool has_had_topic;
@@ -261,9 +250,6 @@ bool state_is_readable(const struct state *s);
  * this for changes that have no public operation: queues, credentials, settings, stats
  * history and EPOCH. timestamp_ms is the timestamp of the record's entry. */
 void state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms);
-/* Declares that this node wrote the next EPOCH record, so that it keeps the
- * durability-0 messages from a leadership transfer. */
-void state_accept_transfer(struct state *s);
 /* Advances s->applied past a log entry that contains no records for this state. Does
  * nothing if index is not above s->applied. */
 void state_skip(struct state *s, uint64_t index);

@@ -84,10 +84,6 @@ struct replica {
      * The node starts to serve clients when that entry is applied. */
     uint64_t epoch_index;
     uint64_t opened_index; /* The log's last index at startup. */
-    /* The index of the last log entry in which a departing leader passed its
-     * durability-0 messages to its successor. Such messages otherwise exist only in the
-     * leader's memory. */
-    uint64_t transferred_index;
     uint64_t lead_count;
     /* The number of the batch whose commit will prove that this node still leads, or 0
      * if there is none yet. A fenced leader, which doubts its leadership, sends no

@@ -177,12 +177,6 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         state_skip(r->state, entry->index);
         return;
     }
-    /* Adopt the durability-0 (memory-only) messages that the previous leader passed on
-     * in a leadership transfer, but only if they arrived after this process started.
-     * Messages from a transfer that was read from disk at startup are outdated. */
-    if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
-        r->transferred_index > r->opened_index)
-        state_accept_transfer(r->state);
     if (entry->index <= r->opened_index || r->state->timestamp_ms < r->restore.opened_ms)
         replica_report_replay(r, rlog_payload(entry).size);
     state_apply(r->state, entry->index, rlog_payload(entry));
@@ -194,8 +188,6 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     /* A small entry can be much work, for example if it copies messages to many queues. */
     if (work_turn_steps(r->broker) >= APPLY_STEPS)
         rlog_defer_apply(r->rlog);
-    if (r->state->has_transferred)
-        r->transferred_index = entry->index;
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index)
         begin_leading(r);
 }

@@ -107,8 +107,8 @@ uint64_t replica_time_lag_ms(const struct replica *r);
 /* Removes the lag of cluster time (replica/clock.h), although that can end durations early. Returns the size of the step in ms, which may be 0. The replica must be accepting requests. */
 uint64_t replica_step_time(struct replica *r);
 /* Starts a leadership transfer to the node `target`, or to the best peer if `target` is
- * 0. Durability-0 messages, which exist only in the leader's memory, are passed to the
- * new leader through the log. The broker accepts no requests until the transfer
+ * 0. Durability-0 messages, which exist only in the leader's memory, are lost if it
+ * succeeds. The broker accepts no requests until the transfer
  * completes or fails. Returns the errors of rlog_transfer(). */
 enum status replica_transfer_for(struct replica *r,
                                  enum leader_reason reason,
@@ -117,8 +117,7 @@ enum status replica_transfer_for(struct replica *r,
 /* Calls replica_transfer_for() with LEADER_OPERATOR. */
 enum status replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
 /* Returns true during a leadership transfer. The broker must then receive no
- * requests or ticks, because the messages that it is passing to the next leader must
- * not change. */
+ * requests or ticks, because the log accepts no entries. */
 bool replica_is_transferring(const struct replica *r);
 
 /* Reports that a peer link is up (cluster.h), and sends the initial frames to that

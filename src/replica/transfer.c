@@ -12,7 +12,7 @@ transfer_begin(
     enum status st = rlog_can_transfer(rlog, target);
     if (st != ST_OK)
         return st;
-    h->step = TRANSFER_FORWARDING;
+    h->step = TRANSFER_SUBMITTING;
     h->target = target;
     *ret_dropped = broker_begin_transfer(b);
     return ST_OK;
@@ -31,7 +31,7 @@ transfer_advance(
 {
     struct rlog_status status;
     assert(broker_is_leading(b));
-    if (h->step == TRANSFER_FORWARDING && is_submitted) {
+    if (h->step == TRANSFER_SUBMITTING && is_submitted) {
         if (rlog_transfer(rlog, h->target, now_ms) == ST_OK)
             h->step = TRANSFER_MOVING;
         else

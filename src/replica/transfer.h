@@ -1,15 +1,12 @@
-/* Runs a planned leadership transfer. In the step FORWARDING, the leader writes its
- * durability-0 messages, which exist only in its memory, to the log for the next
- * leader. In the step MOVING, Raft transfers the leadership.
+/* Runs a planned leadership transfer. In the step SUBMITTING, the leader submits its last batches
+ * to the log. In the step MOVING, Raft transfers the leadership.
  *
  *         begin             all is submitted           another node leads
- *   NONE ───────► FORWARDING ────────────────► MOVING ────────────────────► NONE
+ *   NONE ───────► SUBMITTING ────────────────► MOVING ────────────────────► NONE
  *    ▲                │ rejected                 │ failed
- *    └────────────────┴──────────────────────────┘ the broker keeps its messages
+ *    └────────────────┴──────────────────────────┘
  *
- * Invariant: no request or tick reaches the broker in FORWARDING or MOVING. The
- * messages that broker_begin_transfer() has written to the log therefore do not change
- * afterwards, and this leader produces no further output about them. */
+ * Invariant: no request or tick reaches the broker in SUBMITTING or MOVING. */
 #ifndef HF_REPLICA_TRANSFER_H
 #define HF_REPLICA_TRANSFER_H
 
@@ -18,7 +15,7 @@
 
 enum transfer_step {
     TRANSFER_NONE,
-    TRANSFER_FORWARDING,
+    TRANSFER_SUBMITTING,
     TRANSFER_MOVING,
 };
 
@@ -29,9 +26,8 @@ struct transfer {
     uint64_t target;
 };
 
-/* Starts a leadership transfer on a serving leader. The durability-0 (memory-only)
- * messages are passed to the next leader, up to LIMIT_TRANSFER_BYTES. ret_dropped
- * receives the number of messages that exceed that limit. Returns ST_AGAIN if a
+/* Starts a leadership transfer on a serving leader. ret_dropped receives the number of
+ * durability-0 messages, which are lost if the transfer succeeds. Returns ST_AGAIN if a
  * transfer is in progress, or the errors of rlog_can_transfer(). */
 enum status transfer_begin(struct transfer *h,
                            struct rlog *rlog,

@@ -8,8 +8,7 @@
  *
  * The decoded records are then made valid (records_fit.h) and applied to a leader and a
  * follower, with a NOOP ending each entry. Both states must satisfy the invariants of
- * queue/state.h and stay equal. A rollback must restore the previous state, messages
- * forwarded in a leadership transfer must not affect the replicated state, and a
+ * queue/state.h and stay equal. A rollback must restore the previous state, and a
  * snapshot must reproduce the final state. */
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -39,7 +38,6 @@ struct replicas {
     uint64_t timestamp_ms;
     uint64_t digest; /* The digest of both states before the entry. */
     /* True if the entry has an EPOCH record that makes the follower the leader. */
-    bool is_successor;
 };
 
 static void
@@ -158,31 +156,6 @@ check_state(const struct state *s, uint64_t digest)
     require(state_digest(s) == digest);
 }
 
-static bool
-has_volatile(const struct state *s)
-{
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->counts.messages != q->counts.durable)
-            return true;
-    }
-    return false;
-}
-
-/* Checks that forwarded durability-0 messages survive the next EPOCH record only on the
- * node that becomes the leader. */
-static void
-check_volatile(struct replicas *pair)
-{
-    struct state *s = pair->follower.state;
-    require(pair->is_successor || s->has_transferred || !has_volatile(s));
-    if (!s->has_transferred)
-        /* A deposed leader also drops its durability-0 messages. */
-        state_drop_volatile(s);
-    check_state(s, pair->digest);
-    pair->is_successor = false;
-}
-
 /* Rolls back the leader's changes of this entry, and then applies the encoded entry to
  * the leader and the follower. */
 static void
@@ -204,52 +177,6 @@ end_entry(struct replicas *pair)
     state_apply(pair->follower.state, pair->index, entry);
     check_state(pair->follower.state, digest);
     pair->digest = digest;
-    check_volatile(pair);
-}
-
-static bool
-is_volatile(const struct state *s, const struct uuid *id)
-{
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        const struct message *m = queue_message(q, id);
-        if (m != NULL && m->fields.durability == 0)
-            return true;
-    }
-    return false;
-}
-
-/* Returns true for the records of a leadership transfer, which are a PUBLISH of
- * durability 0 and its ASSIGN. */
-static bool
-is_forwarded(const struct replicas *pair, const struct record *record)
-{
-    struct record_message bent = record->message;
-    if (record->type == RECORD_PUBLISH)
-        return record->publish.fields.durability == 0;
-    if (record->type != RECORD_ASSIGN || !pair->follower.state->has_transferred)
-        return false;
-    fit_id(&bent.id);
-    return is_volatile(pair->follower.state, &bent.id);
-}
-
-/* Applies a record of a leadership transfer (a PUBLISH of durability 0 or its ASSIGN)
- * to the follower only, in a separate entry. The leader already has the message. */
-static void
-forward(struct replicas *pair, struct record *record)
-{
-    struct state *leader = pair->leader.state;
-    end_entry(pair);
-    begin_entry(pair);
-    if (fit_record(&pair->follower, record))
-        entry_add(&pair->entry, record);
-    struct slice entry = slice_of(pair->entry.data, pair->entry.size);
-    state_apply(pair->follower.state, pair->index, entry);
-    undo_log_mark(leader, pair->index, pair->timestamp_ms);
-    undo_log_commit(leader, pair->index);
-    pair->digest = state_digest(leader);
-    check_state(pair->follower.state, pair->digest);
-    begin_entry(pair);
 }
 
 static void
@@ -277,16 +204,10 @@ apply_record(struct replicas *pair, struct record *record)
     if (record->type == RECORD_NOOP) {
         end_entry(pair);
         begin_entry(pair);
-    } else if (is_forwarded(pair, record)) {
-        forward(pair, record);
     } else if (fit_record(&pair->leader, record)) {
         entry_add(&pair->entry, record);
         state_apply_record(pair->leader.state, record, pair->timestamp_ms);
         fuzz_has_accepted |= record->type == RECORD_ACK; /* This needs a delivered message. */
-        if (record->type == RECORD_EPOCH && record->leader % 2 == 1) {
-            state_accept_transfer(pair->follower.state);
-            pair->is_successor = true;
-        }
     }
 }
 

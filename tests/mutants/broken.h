@@ -194,8 +194,6 @@ enum broken {
     BROKEN_EXTENDED,
     BROKEN_TAKEN,
     BROKEN_MISSED,
-    BROKEN_PASSED,
-    BROKEN_STORED_SNOOZE,
 
     /* The mutants of transactions, which tests/sim/mutant/mutant.c describes. */
     BROKEN_OVERTAKING,

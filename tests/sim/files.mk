@@ -90,7 +90,7 @@ tests_sim_holdfast_sim_CPPFLAGS = $(AM_CPPFLAGS) \
 	-DLIMIT_BODY_REF_BYTES=128 -DLIMIT_CHANNEL_BYTES=4096u -DLIMIT_CHANNEL_FRAME_BYTES=512u
 tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_take_batch,--wrap=reply_id,--wrap=batch_barrier \
-	-Wl,--wrap=state_set_backup_status,--wrap=message_reschedule \
+	-Wl,--wrap=state_set_backup_status \
 	-Wl,--wrap=clock_tick,--wrap=cluster_clock_tick,--wrap=cluster_clock_lead \
 	-Wl,--wrap=undo_log_add,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=snapshot_loader_finish \
@@ -103,7 +103,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=topic_needed_from_except,--wrap=archiving_eviction \
 	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults,--wrap=subscription_edit \
 	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \
-	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write,--wrap=reply_log_write_buffered \
+	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach,--wrap=outbox_probe \
 	-Wl,--wrap=gateway_abandon_requests,--wrap=gateway_score_requests,--wrap=outbox_close_sender \
 	-Wl,--wrap=state_new,--wrap=overflow_archive_max_bytes \

@@ -9,6 +9,7 @@
 #include "base/version.h"
 #include "broker/admin/audit.h"
 #include "node/members.h"
+#include "queue/ops.h"
 #include "raft/members.h"
 
 #include <stdio.h>
@@ -220,6 +221,15 @@ handle_cluster_step_down(struct command *command)
         return;
     }
     log_event(LOG_INFO, "leader.step_down", "to=%llu cause=operator", (unsigned long long)to);
+    uint64_t dropped = state_count_volatile(replica_state(n->replica));
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "volatile_messages", dropped);
+    json_object_end(&w);
     bytes_put_text(&command->text, "leadership transfer started");
+    if (dropped > 0)
+        bytes_printf(&command->text, ": it loses %llu message%s of durability 0",
+                     (unsigned long long)dropped, plural(dropped));
     command_done(command);
 }

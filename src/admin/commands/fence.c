@@ -150,6 +150,11 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
     else if (obstacle.kind == OBSTACLE_MISSING_QUEUE)
         bytes_put_text(out, "one of its subscriptions names a queue that does not exist. Create "
                             "that queue, or remove the subscription (see 'subscription list')");
+    else if (obstacle.kind == OBSTACLE_VOLATILE)
+        bytes_printf(out,
+                     "the queue %s has messages of durability 0, which a move would lose. Stop their "
+                     "publishers or raise the durability, and wait until they are consumed",
+                     member);
     else if (obstacle.kind == OBSTACLE_BEHIND)
         bytes_printf(out,
                      "the subscription %s is behind the topic %s. Resume it if it is "
@@ -254,7 +259,7 @@ advance(struct command *command,
     if (error == NULL && !needs_plan)
         fence_members(s, &fence.move, group);
     if (error == NULL && fence.phase == FENCE_COMMITTED && !is_settled(group))
-        error = "some of its messages are not yet in the log";
+        error = "some of its sessions have not ended yet";
     enum status status =
         error == NULL && fence.phase == FENCE_MOVED ? broker_finish_move(b, group) : ST_OK;
     if (status != ST_OK)

@@ -14,6 +14,7 @@
 #include "base/text/quantity.h"
 #include "broker/admin/audit.h"
 #include "cluster/address.h"
+#include "queue/ops.h"
 #include "raft/change.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
@@ -101,6 +102,7 @@ handle_cluster_members(struct command *command)
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", n->config->node_id);
     json_put_u64(&w, "leader", s.log.leader);
+    json_put_u64(&w, "volatile_messages", state_count_volatile(replica_state(n->replica)));
     json_array_begin(&w, "members");
     for (uint32_t i = 0; i < members.count; i++)
         put_member(&w, n, &s.log, &members.members[i]);

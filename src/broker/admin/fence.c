@@ -1,6 +1,5 @@
 /* Implements broker/admin/fence.h. It determines which queues must move to another cluster
- * together and changes the phase of their move. It also ends the sessions of fenced queues
- * and writes their durability-0 messages to the log. */
+ * together and changes the phase of their move. It also ends the sessions of fenced queues. */
 #include "broker/admin/fence.h"
 
 #include "base/mem.h"
@@ -9,7 +8,6 @@
 #include "broker/api/api.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/client/client.h"
-#include "broker/delivery/delay.h"
 #include "broker/delivery/lease.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
@@ -27,8 +25,6 @@
 #define RANK_MAX          8
 #define PLAN_ROUNDS       32 /* Each follows forwarding one step backwards. */
 #define POSTPONE_MS       1000
-#define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
-#define STEP_RETRY_MS     10
 /* An upper bound on the size of the records and audit events that replace one moved queue or
  * topic with an empty placeholder. */
 #define REPLACEMENT_BYTES 6144
@@ -141,6 +137,8 @@ check_member(const struct queue *root, const struct queue *q)
     if (uuid_compare(&q->fence.move, &root->fence.move) != 0)
         return (struct fence_obstacle){
             q->fence.phase == FENCE_NONE ? OBSTACLE_ADDED : OBSTACLE_FENCED, q, NULL};
+    if (q->counts.messages > q->counts.durable)
+        return (struct fence_obstacle){OBSTACLE_VOLATILE, q, NULL};
     for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
         if (task_running(q, kind) != NULL)
             return (struct fence_obstacle){OBSTACLE_TASK, q, q};
@@ -327,7 +325,7 @@ evict(struct broker *b, struct leader_queue *lq)
         client_gone(b, c, c->delivered);
     }
     sessions_schedule(b, lq);
-    fence_schedule(b, lq);
+    leader_queue_replicate_ledger(b, lq, 0);
 }
 
 /* Resumes a queue after its move was aborted. Resets the time since the queue was last
@@ -424,76 +422,7 @@ fence_blocks_name(const struct state *s, struct slice name)
 bool
 fence_is_settled(const struct queue *q)
 {
-    return q->session_order.count == 0 && q->volatile_ledger.entered == 0;
-}
-
-void
-fence_schedule(struct broker *b, struct leader_queue *lq)
-{
-    if (lq->queue->fence.phase >= FENCE_CLOSED && !fence_is_settled(lq->queue))
-        timer_set(b, queue_timer(lq, TIMER_FENCE), b->clock.time_ms + STEP_RETRY_MS);
-}
-
-/* Replaces a waiting or leased durability-0 message with a waiting message of durability 1 that has
- * the same id and order number. */
-static void
-make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
-{
-    struct record record;
-    record.type = RECORD_PUBLISH;
-    record.queue = lq->queue->number;
-    record.publish = message_publish(m);
-    record.publish.fields.durability = 1;
-    struct record delays[3];
-    unsigned delay_count = delay_wait_record(m, &delays[0]);
-    delay_count += delay_retry_records(b, m, &delays[delay_count]);
-    delay_message_leaves(lq, m);
-    uint64_t timestamp_ms = batch_begin(b, false);
-    m = message_make_durable(b->state, m, &record.publish);
-    batch_add(b, lq, &record);
-    for (unsigned i = 0; i < delay_count; i++) {
-        state_apply_record(b->state, &delays[i], timestamp_ms);
-        batch_add(b, lq, &delays[i]);
-    }
-    delay_message_waits(b, lq, m);
-}
-
-/* Returns true if m may become durable, which gives it a history. If it may not, page-out frees the
- * memory of the messages that are already durable. */
-static bool
-has_memory_for_history(const struct broker *b, const struct message *m)
-{
-    return memory_available(b, MEMORY_PROGRESS, m->fields.account, NULL) >=
-           MESSAGE_HISTORY_MAX_BYTES;
-}
-
-void
-fence_step(struct broker *b, struct leader_queue *lq)
-{
-    const struct queue *q = lq->queue;
-    if (q->fence.phase >= FENCE_CLOSED && q->session_order.count == 0 && !b->is_full &&
-        !b->is_quiet && lq->fence_batch < b->batches.first) {
-        struct tree_node *next = message_ids_lower(&q->messages, &lq->fence_seen, true);
-        uint64_t bytes = 0;
-        for (int i = 0; next != NULL && i < LIMIT_BULK_MESSAGES && bytes < STEP_BYTES; i++) {
-            struct message *m = CONTAINER_OF(next, struct message, in_ids);
-            if (m->fields.durability == 0 && !has_memory_for_history(b, m))
-                break;
-            next = tree_next(next);
-            lq->fence_seen = m->id;
-            work_charge(b, WORK_VISIT_STEPS);
-            if (m->fields.durability > 0)
-                continue;
-            bytes += message_cost_bytes(m);
-            make_durable(b, lq, m);
-            lq->fence_batch = batch_open_number(b);
-        }
-        if (next == NULL)
-            lq->fence_seen = (struct uuid){{0}};
-    }
-    /* This record is small, so a full disk must not keep the queue from moving away. */
-    leader_queue_replicate_ledger(b, lq);
-    fence_schedule(b, lq);
+    return q->session_order.count == 0;
 }
 
 bool

@@ -13,8 +13,8 @@
  * - No task, bulk operation or admin command changes its messages.
  * - No queue or topic can begin to send dead letters or topic messages to it.
  *
- * After the fence has closed, the leader ends the queue's sessions and writes its durability-0
- * messages to the log. A backup that starts after that contains every message.
+ * After the fence has closed, the leader ends the queue's sessions. A backup that starts after that
+ * contains every message, because a queue with durability-0 messages cannot be closed.
  *
  * Core thread only. The functions that change the state require that this node leads. */
 #ifndef HF_BROKER_FENCE_H
@@ -46,6 +46,7 @@ enum fence_obstacle_kind {
     /* The queue `member` has not yet received all messages of the topic `other`. */
     OBSTACLE_BEHIND,
     OBSTACLE_MISSING_QUEUE, /* A subscription of the topic `member` has no queue. */
+    OBSTACLE_VOLATILE,      /* `member` has durability-0 messages, which no backup contains. */
     OBSTACLE_TASK,          /* A running task of `other` changes `member`. */
 };
 
@@ -69,8 +70,7 @@ void fence_members(const struct state *s, const struct uuid *move, struct fence_
 void broker_set_fence(struct broker *b,
                       const struct fence_group *group,
                       const struct queue_fence *fence);
-/* Returns true if the fenced queue q has no sessions and no durability-0 messages, so that a backup
- * contains all its messages. */
+/* Returns true if the fenced queue q has no sessions, so that its messages no longer change. */
 bool fence_is_settled(const struct queue *q);
 /* Deletes the members of the group, and creates an empty placeholder in the phase FENCE_MOVED
  * under each name. A placeholder keeps clients that still connect to this cluster from creating a
@@ -87,11 +87,6 @@ bool fence_blocks_name(const struct state *s, struct slice name);
  * FAILURE_MOVING makes the client reconnect, so that it follows a move. A restore gives
  * FAILURE_RESTORING, which leaves the client's other links working. */
 unsigned fence_check_attach(const struct queue *q) MUST_USE;
-/* Schedules fence_step() if the queue is closed for a move and fence_is_settled() is
- * still false. */
-void fence_schedule(struct broker *b, struct leader_queue *lq);
-/* Writes some of the queue's durability-0 messages to the log when TIMER_FENCE fires. */
-void fence_step(struct broker *b, struct leader_queue *lq);
 /* Postpones a timer that is due, if its handler would change the messages or producers of a
  * fenced queue. Returns true if the timer was postponed. */
 bool fence_postpones(struct broker *b, struct timer *timer);

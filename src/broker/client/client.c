@@ -239,7 +239,6 @@ client_free(struct broker *b, struct client *c)
     if (c->login != NULL)
         rpc_free(&c->login->rpc);
     tenant_put(b->state, c->tenant);
-    reply_log_orphan(b, c, origin_gateway(b, c->origin));
     bytes_fini(&c->buffered_replies);
     mem_free(c);
 }

@@ -103,8 +103,7 @@ mark_sent(struct broker *b, struct client *c, const struct reattach *a)
  * they are sent now.
  *
  * The delivery numbers (sent_seq) must increase along the unacked list (invariant B3 in
- * internal.h). Messages that were forwarded in a leadership transfer can be out of
- * order, so their numbers are reset to 0. */
+ * internal.h). A number that is out of order is reset to 0. */
 static void
 continue_emitting(struct broker *b, struct consumer *consumer)
 {
@@ -233,7 +232,6 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {
-    uint64_t gateway = origin_gateway(b, origin);
     reply_log_close_origin(b, origin);
     parked_forget(b, origin, NULL);
     connections_drop(b, &origin);
@@ -243,7 +241,6 @@ broker_close_origin(struct broker *b, uint16_t origin)
             struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
             if (c->origin != origin)
                 continue;
-            reply_log_orphan(b, c, gateway);
             client_gone(b, c, c->is_link ? c->delivered : c->frames_sent);
             dispatch_soon(b, lq);
         }

@@ -62,34 +62,6 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     lq->retrying -= message_own_deliveries(m) > 0;
 }
 
-bool
-delay_wait_record(const struct message *m, struct record *ret_record)
-{
-    uint64_t since_ms = max_u64(message_waiting_since_ms(m), m->fields.received_ms);
-    *ret_record = (struct record){.type = RECORD_RESCHEDULE,
-                                  .queue = m->queue->number,
-                                  .message = {.id = m->id, .ready_ms = since_ms}};
-    return since_ms != message_fields_ready_ms(&m->fields);
-}
-
-unsigned
-delay_retry_records(const struct broker *b, const struct message *m, struct record ret_records[2])
-{
-    if (m->state != MESSAGE_WAITING || m->ready_ms <= b->clock.time_ms ||
-        (m->delivery.lease == 0 && m->ready_ms == message_waiting_since_ms(m)))
-        return 0;
-    uint32_t lease = m->delivery.lease > 0 ? m->delivery.lease : 1;
-    ret_records[0] =
-        (struct record){.type = RECORD_LEASE,
-                        .queue = m->queue->number,
-                        .lease = {.id = m->id, .lease = lease, .until_ms = m->ready_ms}};
-    ret_records[1] = (struct record){
-        .type = RECORD_RETURN,
-        .queue = m->queue->number,
-        .back = {.id = m->id, .cause = RETURN_UNSEEN, .ready_ms = m->ready_ms, .order = m->order}};
-    return 2;
-}
-
 /* A scan covers the ready times up to the moment at which it started. Messages that
  * become due later belong to the next scan. */
 void

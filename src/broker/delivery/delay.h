@@ -32,14 +32,4 @@ void delays_begin(struct broker *b, struct leader_queue *lq);
 /* Removes all delay marks at the end of a leader epoch. */
 void delays_end(struct leader_queue *lq);
 
-/* Builds the record that restores message_waiting_since_ms() after the PUBLISH record of a
- * durability-0 message that is logged after all, so that message-ttl-ms ends at the same time.
- * Returns false if m does not need that record. */
-bool delay_wait_record(const struct message *m, struct record *ret_record);
-/* Builds the records that must follow those two if m is delayed after a failure or a
- * lease. They restore its ready time and lease number with a lease that does not count as a
- * delivery. Returns their number. */
-unsigned
-delay_retry_records(const struct broker *b, const struct message *m, struct record ret_records[2]);
-
 #endif

@@ -362,7 +362,7 @@ expiry_step(struct broker *b, struct leader_queue *lq)
     backlog_expiry_begin(b, lq);
     is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
     is_done = pending_jobs_sweep(b, lq) && is_done;
-    leader_queue_replicate_ledger(b, lq);
+    leader_queue_replicate_ledger(b, lq, 0);
     notifications_schedule(b, lq);
     if (!is_done) {
         timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms + 1);

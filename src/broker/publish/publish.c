@@ -541,8 +541,6 @@ store(struct broker *b, struct client *c, struct publish_fields *publish)
     result.outcome = (uint8_t)outcome_of(b, c->lq->queue, publish, &result.id);
     if (is_dropped(result.outcome))
         return duplicate_of(b, &result.id, result.outcome);
-    if (publish->fields.durability == 0)
-        c->has_published_volatile = true;
     if (result.outcome != PUBLISH_STORED)
         store_job(b, c, publish, &result);
     else

@@ -294,9 +294,7 @@ wait_until_settled(struct move *m)
         code = now_monotonic_ms() < until_ms
                    ? poll_status(m)
                    : ctl_fail(m->o, CTL_TIMEOUT,
-                              "the source cluster has not written the messages of "
-                              "durability 0 to its "
-                              "log: check its disk space and memory");
+                              "the source cluster has not ended the consumers' sessions: see 'holdfastctl problems'");
     return code;
 }
 

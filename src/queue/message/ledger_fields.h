@@ -15,7 +15,7 @@ enum removal_reason {
     /* It failed, and on-reject, on-exhausted or durability 0 ruled out a dead letter. */
     REMOVED_DISCARDED,
     REMOVED_MERGED, /* Another copy of the same message took its place. */
-    REMOVED_LOST,   /* No node had an intact copy. */
+    REMOVED_LOST,   /* No node had an intact copy, or it had durability 0 in a planned transfer. */
     /* With the reasons above, the message was neither processed nor passed on. */
     REMOVED_ACKED,
     REMOVED_MOVED, /* It entered another queue. */

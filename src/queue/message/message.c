@@ -236,7 +236,7 @@ message_remove(struct state *s, struct message *m, enum removal_reason reason)
     position.state = MESSAGE_NONE;
     position.consumer = NULL;
     position.removal = (uint8_t)reason;
-    /* A durability-0 message that a node drops may live on with the next leader. */
+    /* A leader that drops its durability-0 messages has stopped recording outcomes. */
     position.has_outcome = reason != REMOVED_LOST || m->fields.durability > 0;
     message_move(s, m, &position, NULL);
 }
@@ -249,17 +249,6 @@ message_unload(struct state *s, struct message *m)
     position.consumer = NULL;
     position.is_uncounted = true;
     message_move(s, m, &position, NULL);
-}
-
-struct message *
-message_make_durable(struct state *s, struct message *m, const struct record_publish *publish)
-{
-    struct queue *q = m->queue;
-    struct blob *body = blob_get(m->body);
-    assert(m->fields.durability == 0 && publish->fields.durability > 0);
-    message_unload(s, m);
-    q->volatile_ledger.entered--;
-    return queue_publish(s, q, publish, body);
 }
 
 void
@@ -304,8 +293,8 @@ queue_drop_volatile(struct state *s, struct queue *q)
         left--;
     }
     assert(q->counts.messages == q->counts.durable);
-    /* These counts must not reappear if this node leads later, because the messages may have been
-     * transferred to another leader. */
+    /* These counts must not reappear if this node leads later, because a planned transfer has
+     * already logged them. */
     q->volatile_ledger = (struct ledger){0};
 }
 
@@ -314,6 +303,15 @@ state_drop_volatile(struct state *s)
 {
     SUBSET_FOREACH (q, s, SUBSET_VOLATILE)
         queue_drop_volatile(s, q);
+}
+
+uint64_t
+state_count_volatile(const struct state *s)
+{
+    uint64_t count = 0;
+    SUBSET_FOREACH (q, s, SUBSET_VOLATILE)
+        count += q->counts.messages - q->counts.durable;
+    return count;
 }
 
 struct slice
@@ -346,19 +344,4 @@ message_envelope(const struct message *m)
 {
     return slice_of(m->body->data + m->body->size - m->fields.envelope_size,
                     m->fields.envelope_size);
-}
-
-struct record_publish
-message_publish(const struct message *m)
-{
-    return (struct record_publish){
-        .id = m->id,
-        .order = m->order,
-        .fields = m->fields,
-        .key = message_key(m),
-        .body = message_body(m),
-        .attributes = message_attributes(m),
-        .job = message_job_id(m),
-        .envelope = message_envelope(m),
-    };
 }

@@ -203,7 +203,6 @@ message_fields_set_rank(struct message_fields *f, uint8_t rank)
     f->priority = amqp_queue_priority(rank);
 }
 
-/* A second call changes nothing, because a leadership transfer publishes a message again. */
 void
 message_fields_cap_priority(struct message_fields *f, uint64_t max_priority)
 {

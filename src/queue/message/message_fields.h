@@ -187,8 +187,7 @@ struct archive_location {
 };
 
 /* The fields of a PUBLISH record. All slices are borrowed. A durability-0 message is
- * not replicated, so it has a PUBLISH record only when a leadership transfer passes it
- * to the next leader. */
+ * not replicated, so it has no record. */
 struct record_publish {
     struct uuid id;
     uint64_t order; /* A unique number that orders messages with the same ready time. */

@@ -68,10 +68,6 @@ apply_publish(struct state *s, struct queue *q, const struct record_publish *pub
             topic_record_damage(q->topic, publish);
         return;
     }
-    if (publish->fields.durability == 0) {
-        assert(s->undo_log == NULL && "a leader must not apply transferred durability-0 messages");
-        s->has_transferred = true;
-    }
     struct message *m = queue_publish(s, q, publish, message_blob_new(publish, false));
     if (!is_complete)
         mark_damaged_cb(s, m);
@@ -398,35 +394,6 @@ message_id_of(const struct record *record)
     return &record->reason.id;
 }
 
-/* Returns true if the record continues the leadership transfer in progress, in which
- * the old leader passes its unreplicated (durability-0) messages to the new one through
- * the log. That is the case if the record transfers another such message, or if it is
- * the EPOCH record with which this node takes over.
- *
- * Any other record means that the old leader continued or a different node took over,
- * so the transferred messages must be dropped. */
-static bool
-continues_transfer(const struct state *s, const struct record *record)
-{
-    if (record->type == RECORD_EPOCH)
-        return s->is_transfer_target;
-    if (record->type == RECORD_PUBLISH)
-        return record->publish.fields.durability == 0;
-    if (record->type != RECORD_ASSIGN && record->type != RECORD_LEASE &&
-        record->type != RECORD_RETURN && record->type != RECORD_RESCHEDULE)
-        return false;
-    const struct queue *q = state_queue(s, record->queue);
-    const struct uuid *id = message_id_of(record);
-    const struct message *m = q == NULL ? NULL : queue_message(q, id);
-    return m != NULL && m->fields.durability == 0;
-}
-
-void
-state_accept_transfer(struct state *s)
-{
-    s->is_transfer_target = true;
-}
-
 void
 state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms)
 {
@@ -434,10 +401,6 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         if (s->logged_replies_cb != NULL)
             s->logged_replies_cb(s->logged_replies_ctx, &record->logged_replies);
         return;
-    }
-    if (s->has_transferred && !continues_transfer(s, record)) {
-        state_drop_volatile(s);
-        s->has_transferred = false;
     }
     if (record->type == RECORD_NOOP)
         return;
@@ -449,7 +412,7 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         state_epoch(s, record->leader, timestamp_ms);
         if (!s->is_transferring)
             s->failover_epoch = s->epoch_floor_ms;
-        s->is_transferring = s->has_transferred = s->is_transfer_target = false;
+        s->is_transferring = false;
         return;
     }
     if (record->type == RECORD_TIME_LAG) {

@@ -76,7 +76,7 @@ bool
 record_publish_is_valid(const struct record_publish *publish)
 {
     const struct message_fields *f = &publish->fields;
-    return message_fields_are_valid(f) && is_number(publish->order) &&
+    return message_fields_are_valid(f) && f->durability > 0 && is_number(publish->order) &&
            f->body_size < LIMIT_ENTRY_BYTES && f->body_size == publish->body.size &&
            f->key_size == publish->key.size && f->attributes_size == publish->attributes.size &&
            f->job_size == publish->job.size && publish->dedup.size <= DEDUP_BYTES &&

@@ -16,7 +16,7 @@ const rhea = require("rhea");
 const BACKLOG = Number(process.argv[2] ?? 30000);
 const PADDING = "x".repeat(1000);
 const QUEUE = "orders";
-const PROTOCOLS = ["websocket", "volatile", "sqs", "amqp"];
+const PROTOCOLS = ["websocket", "sqs", "amqp"];
 const WAIT_MS = 120000;
 
 const cleanups = [];
@@ -229,7 +229,6 @@ async function amqpSend(body) {
 
 const publishers = [
   publishLoop("websocket", (body) => queue.publish(body)),
-  publishLoop("volatile", (body) => queue.publish(body, { durability: 0 })),
   publishLoop("sqs", (MessageBody) => sqs.sendMessage({ QueueUrl, MessageBody })),
   publishLoop("amqp", amqpSend),
 ];

@@ -140,14 +140,13 @@ test("a closed fence disconnects or rejects the clients of every protocol, also 
   const node = source.info.nodes[0];
   const key = source.info.access_key;
   const subscriber = await source.subscriber(1);
-  assert.equal((await (await source.publisher()).ask({ body: "volatile", durability: 0 })).status, "Success.");
+  assert.equal((await (await source.publisher()).ask({ body: "in flight" })).status, "Success.");
   await subscriber.message();
   const attached = await Connection.open(node.amqp);
   await attached.sender("demo");
   await fence("demo", "draining", "closed");
   await subscriber.closed;
   assert.match(await attached.ended(), /^amqp:connection:forced/);
-  await until(() => show(source, "demo").durable === 1);
   source.run("stop", "1");
   source.run("start", "1");
 
@@ -182,7 +181,7 @@ test("a closed fence disconnects or rejects the clients of every protocol, also 
 test("an abort reopens the queue with its messages, but is rejected after the commit", async () => {
   succeeds(move("queue", "demo", "--abort"));
   const subscriber = await source.subscriber(1);
-  assert.equal((await subscriber.message()).body, "volatile");
+  assert.equal((await subscriber.message()).body, "in flight");
   await subscriber.drop();
   await fence("other", "draining", "closed", "committed");
   fails(move("queue", "other", "--abort"), /cannot abort/);
@@ -214,7 +213,9 @@ test("a move continues the ledger and the outcomes, including durability 0, and 
   );
   source.ctl(1, "queue", "set", "counted", "retention-secs=3600");
   await add();
+  fails(move("queue", "counted"), /messages of durability 0, which a move would lose/);
   succeeds(ctl("msg", "purge", "--queue", "counted", "--yes"));
+  source.ctl(1, "queue", "set", "counted", "default-durability=2");
   await add();
   assert.match(ctl("queue", "show", "counted").stdout, /^removed without an ack: deleted 1, expired_undelivered 1$/m);
   const { ledger } = show(source, "counted");

@@ -493,42 +493,32 @@ describe("sessions", { concurrency: true }, () => {
       fixture.adminClient = undefined;
     });
 
-    it("sessions and messages of durability 0 survive a leadership transfer and a clean stop", async (fixture) => {
+    it("a leadership transfer and a clean stop keep sessions, and lose messages of durability 0", async (fixture) => {
       for (const how of ["step-down", "stop"]) {
         const leader = await cluster.waitLeader();
         const p = await fixture.publisher({}, at(leader));
-        const s = await fixture.subscriber(3, {}, how === "stop" ? { node: leader - 1 } : at(leader + 1));
-        const begin = Date.now();
-        const gone = await fixture.publish(p, "gone", { durability: 0 });
-        const held = await fixture.publish(p, "held", { durability: 0, publisherkey: "k" });
+        const s = await fixture.subscriber(1, {}, how === "stop" ? { node: leader - 1 } : at(leader + 1));
         const firm = await fixture.publish(p, "firm", { durability: 1 });
-        const before = await s.messages(3);
-        await fixture.ack(s, gone);
-        const memory = await fixture.publish(p, "next", { durability: 0 });
-        before.push(await s.message());
-        const waits = await fixture.publish(p, "waits", { durability: 0 });
-        const late = await fixture.publish(p, "late", { durability: 0, delay: 2 });
+        await s.message();
+        await fixture.publish(p, "lost", { durability: 0 });
+        const waits = await fixture.publish(p, "waits", { durability: 1 });
+        assert.equal(cluster.ctl(leader, "cluster", "members").volatile_messages, 1);
         if (how === "stop") await cluster.command("stop", String(leader));
-        else cluster.ctl(leader, "cluster", "step-down");
+        else {
+          assert.throws(() => cluster.ctl(leader, "cluster", "drill"), /would lose 1 message of durability 0/);
+          assert.equal(cluster.ctl(leader, "cluster", "step-down").volatile_messages, 1);
+        }
         await cluster.waitLeader(leader);
         fixture.adminClient = undefined;
         let r = s; // The subscriber stays connected unless its own node stops.
         if (how === "stop") {
           await s.closed;
           r = await until(() => fixture.resume(s.sessionid, { replay: true }, at(leader)), undefined, 100);
-          assert.deepEqual(
-            (await r.messages(3)).sort((x, y) => (x.id < y.id ? -1 : 1)),
-            before.slice(1).sort((x, y) => (x.id < y.id ? -1 : 1)),
-          );
+          assert.equal((await r.message()).id, firm);
         }
-        refused(await r.ask({ id: gone, ack: 1 }), 301);
-        refused(await r.ask({ id: held, ack: 0 }), 305);
-        await fixture.ack(r, held);
+        await fixture.ack(r, firm);
         assert.equal((await r.message()).id, waits);
-        await fixture.ack(r, memory);
-        assert.equal((await r.message()).id, late);
-        assert.ok(Date.now() - begin >= 1990);
-        for (const id of [firm, waits, late]) await fixture.ack(r, id);
+        await fixture.ack(r, waits);
         await fixture.logout(r);
         if (how === "stop") await cluster.command("start", String(leader));
       }

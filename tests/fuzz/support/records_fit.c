@@ -114,7 +114,7 @@ static bool
 fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
 {
     struct record_publish *p = &record->publish;
-    if (p->fields.durability == 0 || !fit_publish(q, p))
+    if (!fit_publish(q, p))
         return false;
     if (!fit_copies(fit->state, q->topic, p))
         return false;
@@ -225,10 +225,6 @@ fit_message(const struct state *s,
     const struct message *m = queue_message(q, &fields->id);
     if (m == NULL || !state_fits(type, m->state))
         return false;
-    if (m->fields.durability == 0 && type != RECORD_ASSIGN)
-        /* A follower has a durability-0 message only during a leadership transfer, and
-         * drops it before any other record applies. */
-        return false;
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         return fit_dead_order(s, q, &fields->dead_order);
     if (type != RECORD_ASSIGN)
@@ -252,7 +248,7 @@ fit_lease(const struct queue *q, enum record_type type, struct record_lease *fie
         fields->lease = m->delivery.lease + is_new;
     if (is_new)
         return m->state == MESSAGE_WAITING;
-    return m->fields.durability > 0 && m->delivery.lease > 0 &&
+    return m->delivery.lease > 0 &&
            (m->state == MESSAGE_WAITING || m->state == MESSAGE_LEASED);
 }
 
@@ -261,7 +257,7 @@ fit_reschedule(const struct queue *q, struct record_message *fields)
 {
     fit_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
-    return m != NULL && m->fields.durability > 0 && m->state == MESSAGE_WAITING;
+    return m != NULL && m->state == MESSAGE_WAITING;
 }
 
 static bool
@@ -269,7 +265,7 @@ fit_return(const struct state *s, const struct queue *q, struct record_return *f
 {
     fit_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
-    return m != NULL && m->fields.durability > 0 && m->deliveries > 0 &&
+    return m != NULL && m->deliveries > 0 &&
            (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED) &&
            fit_order(q, &fields->order) && fit_dead_order(s, q, &fields->dead_order);
 }

@@ -205,15 +205,11 @@ __wrap_message_lease(struct state *s,
         check_key_order(m, lease, now_ms);
     if (s->undo_log != NULL && mode == KEY_MODE_FAIR)
         check_fair(m, now_ms);
-    /* On a follower, the lease of a durability-0 message is not a delivery. It repeats an
-     * earlier lease for a leadership transfer. */
-    bool is_delivery = s->undo_log != NULL || m->fields.durability > 0;
-    if (is_delivery && !m->queue->is_dedicated)
+    if (!m->queue->is_dedicated)
         check_retention(m, now_ms);
     else if (s->undo_log != NULL)
         topics_check_delivery(world, m);
-    if (is_delivery)
-        dispatch_check_delivery(world, m);
+    dispatch_check_delivery(world, m);
     if (strcmp(m->queue->name, DEEP_QUEUE) == 0 && deep_message_of(m)->first_ready_ms == 0)
         deep_message_of(m)->first_ready_ms = m->ready_ms;
     __real_message_lease(s, m, lease, now_ms);

@@ -55,13 +55,6 @@ move_world_new(void)
     return mem_calloc(1, sizeof(struct move_world));
 }
 
-/* Returns true if the queue's messages have durability 0, so that a failover may lose them. */
-static bool
-is_volatile(const struct sim *s)
-{
-    return s->options.world % 15 == 7;
-}
-
 static uint32_t
 number_of(const struct blob *body)
 {
@@ -79,7 +72,7 @@ find(const struct state *state, const char *name)
 /* --- The operator --- */
 
 static void
-create(struct sim *s, struct sim_node *n)
+create(struct sim_node *n)
 {
     const struct queue *dead = find(replica_state(n->replica), DEAD_QUEUE);
     struct queue_spec spec = {.name = slice_from_text(dead == NULL ? DEAD_QUEUE : MOVE_QUEUE)};
@@ -88,7 +81,7 @@ create(struct sim *s, struct sim_node *n)
     if (dead != NULL) {
         spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead->number;
         spec.settings[SETTING_MAX_DELIVERIES] = 1;
-        spec.settings[SETTING_DEFAULT_DURABILITY] = is_volatile(s) ? 0 : 2;
+        spec.settings[SETTING_DEFAULT_DURABILITY] = 2;
     }
     (void)!broker_create_queue(replica_broker(n->replica), &spec, &batch);
 }
@@ -116,7 +109,7 @@ check_frozen(struct sim *s, const struct sim_node *n, const struct fence_group *
 {
     struct closing *closing = &s->move->closings[get_u32(group->members[0]->fence.target.b)];
     struct closing now = {digest_of(group, NULL), n->epoch};
-    if (closing->epoch == 0 || (is_volatile(s) && closing->epoch != n->epoch))
+    if (closing->epoch == 0)
         *closing = now;
     if (closing->digest != now.digest)
         sim_violation(s, "fence-frozen: the messages of a fenced queue have changed");
@@ -174,7 +167,7 @@ operator_wake(struct sim *s, struct sim_client *c)
         const struct queue *q = find(replica_state(n->replica), MOVE_QUEUE);
         c->is_gone = s->now_us >= c->leave_us && q != NULL && q->fence.phase == FENCE_MOVED;
         if (q == NULL)
-            create(s, n);
+            create(n);
         else
             operate(s, n, q);
         sim_node_wake(s, n);
@@ -260,7 +253,7 @@ move_finish(struct sim *s, const struct state *state)
         if (q == NULL || q->fence.phase != FENCE_MOVED || q->counts.messages > 0)
             sim_violation(s, "fence-moved: %s is not an empty placeholder", *name);
     }
-    for (uint32_t i = 0; i < w->sent && !is_volatile(s); i++)
+    for (uint32_t i = 0; i < w->sent; i++)
         if (w->is_confirmed[i] && !w->is_deleted[i] && !w->is_exported[i])
             sim_violation(s, "fence-export: the confirmed message %u has not moved", i);
 }

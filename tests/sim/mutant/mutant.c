@@ -591,17 +591,6 @@ static const struct mutant mutants[] = {
      .plan = "2000 transfer -, 2000/serving pause f1 250, 4000 transfer -, "
              "4000/serving pause f2 250, 6000 transfer -, 6000/serving pause f1 250, "
              "8000 transfer -, 8000/serving pause f2 250"},
-    {.name = "transfer-drops-replies",
-     .what = "a leadership transfer omits the replies for durability 0",
-     .broken = BROKEN_PASSED,
-     .plan = "1000 durable - 9000 0, 1000 slow - 9000 100, 2000 transfer -, 3000 "
-             "transfer -, "
-             "4000 transfer -, 5000 transfer -, 6000 transfer -, 7000 transfer -, "
-             "8000 transfer -, 9000 transfer -"},
-    {.name = "transfer-stores-snooze",
-     .what = "a leadership transfer stores a snooze in the message's delay",
-     .broken = BROKEN_STORED_SNOOZE,
-     .plan = "500 durable - 9000 0, " PLAN_TRANSFERS},
     /* The mutants of transactions. */
     {.name = "split-transaction",
      .what = "the sends and the acks of a transaction are in different log entries",

@@ -20,7 +20,6 @@ WRAPPED(broker_await_gateways);
 WRAPPED(reply_log_add);
 WRAPPED(reply_log_add_presettled);
 WRAPPED(reply_log_write);
-WRAPPED(reply_log_write_buffered);
 WRAPPED(reply_log_close_origin);
 WRAPPED(session_reattach);
 WRAPPED(outbox_probe);
@@ -190,13 +189,6 @@ __wrap_reply_log_write(struct broker *b)
 {
     if (!mutant_breaks(BROKEN_APART) || b->batches.open % 2 == 0)
         __real_reply_log_write(b);
-}
-
-void
-__wrap_reply_log_write_buffered(struct broker *b)
-{
-    if (!mutant_breaks(BROKEN_PASSED))
-        __real_reply_log_write_buffered(b);
 }
 
 void

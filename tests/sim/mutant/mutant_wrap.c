@@ -163,7 +163,14 @@ __wrap_message_move(struct state *s,
     if (is_run && mutant_breaks(BROKEN_TASK_RESET))
         position.deliveries = m->deliveries;
     if (is_run && mutant_breaks(BROKEN_BOTH)) {
-        struct record_publish copy = message_publish(m);
+        struct record_publish copy = {.id = m->id,
+                                      .order = m->order,
+                                      .fields = m->fields,
+                                      .key = message_key(m),
+                                      .body = message_body(m),
+                                      .attributes = message_attributes(m),
+                                      .job = message_job_id(m),
+                                      .envelope = message_envelope(m)};
         __real_message_move(s, m, &position, event);
         queue_publish(s, from, &copy, blob_get(m->body));
         return;
@@ -233,16 +240,6 @@ __wrap_queue_publish(struct state *s,
         index_move_message(m, &position);
     }
     return m;
-}
-
-WRAPPED(message_reschedule);
-
-void
-__wrap_message_reschedule(struct state *s, struct message *m, uint64_t ready_ms)
-{
-    __real_message_reschedule(s, m, ready_ms);
-    if (mutant_breaks(BROKEN_STORED_SNOOZE) && m->fields.durability == 0)
-        message_fields_raise_delay(&m->fields, (uint32_t)(ready_ms - m->fields.received_ms));
 }
 
 WRAPPED(waiting_ready);

@@ -147,78 +147,6 @@ START_TEST(a_subscriber_cannot_publish_in_a_batch)
 }
 END_TEST
 
-/* Submits all batches, and returns the number of their logged replies of this kind. */
-static unsigned
-count_logged(enum rpc_kind kind)
-{
-    const struct world_entry *e;
-    unsigned count = 0;
-    bool is_sync;
-    while ((e = world_submit(&w, &is_sync)) != NULL) {
-        struct entry_reader entry;
-        struct record_logged_replies replies;
-        ck_assert_int_eq(entry_open(&entry, slice_of(e->blob->data, e->blob->size)), ST_OK);
-        while (entry_next_logged_replies(&entry, &replies)) {
-            struct encoded_reader reader = encoded_reader_of(replies.items);
-            struct encoded_msg item;
-            while (encoded_next(&reader, &item))
-                count += replies.gateway == 77 && item.conn == PUBLISHER && item.kind == kind;
-        }
-    }
-    return count;
-}
-
-/* Without the reply, the gateway would publish the forwarded message again. */
-START_TEST(a_transfer_logs_the_confirmation_for_a_removed_publisher)
-{
-    world_send(&w, publishes(PUBLISHER, "0"));
-    if (_i == 0)
-        client_revoke(w.b, client_find(w.b, origin, PUBLISHER));
-    else if (_i == 1)
-        client_gone(w.b, client_find(w.b, origin, PUBLISHER), 0);
-    else
-        broker_close_origin(w.b, origin);
-    ck_assert_uint_eq(count_logged(RPC_BATCH), 0);
-    ck_assert_uint_eq(broker_begin_transfer(w.b), 0);
-    ck_assert_uint_eq(count_logged(RPC_BATCH), 1);
-}
-END_TEST
-
-START_TEST(volatile_api_sends_are_confirmed_in_the_log_at_a_transfer_or_when_they_are_many)
-{
-    unsigned count = _i == 0 ? 1 : 4000;
-    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
-    set_setting(&w, SETTING_MAX_MESSAGES, count);
-    for (unsigned i = 0; i < count; i++) {
-        struct api_request *request = demo_request(API_SEND, PUBLISHER, 1);
-        request->rpc.origin = origin;
-        fill_send(&request->send[0], "body");
-        broker_handle(w.b, &request->rpc);
-    }
-    world_tick(&w, 1);
-    ck_assert_uint_eq(count_logged(RPC_API_REQUEST), _i == 0 ? 0 : count);
-    ck_assert_uint_eq(broker_begin_transfer(w.b), 0);
-    ck_assert_uint_eq(count_logged(RPC_API_REQUEST), _i == 0 ? count : 0);
-}
-END_TEST
-
-/* A retry would fail, because the message or its receipt handle is gone. _i selects a delete. */
-START_TEST(a_transfer_logs_the_reply_that_settles_a_volatile_message)
-{
-    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
-    send_text(&w, "body", 0);
-    struct api_request *request = demo_request(_i ? API_DELETE : API_EXTEND, PUBLISHER, 1);
-    request->handles[0] = receive(&w);
-    request->handle_secs[0] = 30;
-    request->flags = _i ? 0 : API_RENEWS;
-    request->rpc.origin = origin;
-    broker_handle(w.b, &request->rpc);
-    ck_assert_uint_eq(count_logged(RPC_API_REQUEST), 0);
-    ck_assert_uint_eq(broker_begin_transfer(w.b), 0);
-    ck_assert_uint_eq(count_logged(RPC_API_REQUEST), 1);
-}
-END_TEST
-
 Suite *
 suite_client_batch(void)
 {
@@ -229,10 +157,6 @@ suite_client_batch(void)
     tcase_add_test(c, each_rejected_publish_has_its_own_code_and_is_counted);
     tcase_add_test(c, acks_free_capacity_and_fail_for_messages_that_are_not_in_flight);
     tcase_add_test(c, a_subscriber_cannot_publish_in_a_batch);
-    tcase_add_loop_test(c, a_transfer_logs_the_confirmation_for_a_removed_publisher, 0, 3);
-    tcase_add_loop_test(
-        c, volatile_api_sends_are_confirmed_in_the_log_at_a_transfer_or_when_they_are_many, 0, 2);
-    tcase_add_loop_test(c, a_transfer_logs_the_reply_that_settles_a_volatile_message, 0, 2);
     suite_add_tcase(s, c);
     return s;
 }

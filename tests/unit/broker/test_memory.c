@@ -698,30 +698,6 @@ START_TEST(sessions_without_messages_are_saved_only_within_their_pool)
 }
 END_TEST
 
-/* A move makes the messages durable, so that each of them needs memory for a history. If _i is 1,
- * paging is off, and the move has to wait for a larger budget. */
-START_TEST(a_full_queue_of_durability_0_moves_within_the_budget)
-{
-    struct fence_group group;
-    unsigned count = 0;
-    begin_with(BUDGET_BYTES / 4, _i == 0 ? RESIDENT_BYTES : 0);
-    set_setting(w, SETTING_DEFAULT_DURABILITY, 0);
-    while (tenant_send(w, "FLOOD", "demo", 100, NULL) == 0)
-        count++;
-    const struct queue *q = world_queue(w);
-    ck_assert_int_eq(fence_plan(w->state, q, &group).kind, OBSTACLE_NONE);
-    for (uint8_t phase = FENCE_DRAINING; phase <= FENCE_CLOSED; phase++)
-        broker_set_fence(w->b, &group, &(struct queue_fence){.phase = phase, .move.b = {1}});
-    for (unsigned i = 0; i < 1000 && !fence_is_settled(q); i++) {
-        if (_i == 1 && i == 100)
-            memory_init(&w->b->memory, BUDGET_BYTES);
-        tick(10);
-    }
-    ck_assert(fence_is_settled(q));
-    ck_assert_uint_eq(q->counts.durable, count);
-}
-END_TEST
-
 Suite *
 suite_memory(void)
 {
@@ -751,7 +727,6 @@ suite_memory(void)
     tcase_add_test(tc, dead_letters_do_not_stop_a_catch_up_at_its_quota);
     tcase_add_test(tc, page_in_continues_when_the_refused_message_is_deleted);
     tcase_add_test(tc, a_catch_up_continues_when_its_filter_skips_the_refused_message);
-    tcase_add_loop_test(tc, a_full_queue_of_durability_0_moves_within_the_budget, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

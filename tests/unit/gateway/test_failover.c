@@ -481,26 +481,6 @@ START_TEST(the_clients_of_a_partitioned_leader_stay_connected)
 }
 END_TEST
 
-START_TEST(a_leadership_transfer_keeps_one_copy_of_a_durability_0_message)
-{
-    rig_log_in(HOME, 1, ROLE_PUBLISHER);
-    rig_log_in(OLD, 2, ROLE_SUBSCRIBER);
-    lose_replies();
-    struct request *r = rig_message(1, "a");
-    r->publish.fields.durability = 0;
-    rig_send(HOME, r);
-    expect_reported(OLD, "2:got(a)");
-    /* The transfer starts before a heartbeat can reveal that HOME missed a frame. */
-    rig->loses[OLD][HOME] = LOSES_NOTHING;
-    transfer_leadership(NEXT);
-    expect_reported(HOME, "1:ok");
-    ck_assert_uint_eq(rig_status(HOME)->recovered_total, 1);
-    rig_send(OLD, rig_settle(2, rig->delivered, OUTCOME_ACK));
-    expect_reported(OLD, "2:ok");
-    ck_assert_uint_eq(rig_queue(NEXT)->counts.messages, 0);
-}
-END_TEST
-
 /* The delivery waits until all nodes have applied an earlier queue creation. Because
  * the link is presettled, every node has already removed the message from its state by
  * then. */
@@ -621,7 +601,6 @@ failover_suite(void)
         a_listener_gets_a_missed_notification,
         a_client_whose_command_may_have_run_is_closed,
         the_clients_of_a_partitioned_leader_stay_connected,
-        a_leadership_transfer_keeps_one_copy_of_a_durability_0_message,
         a_presettled_link_of_the_old_leader_gets_its_pending_delivery,
     };
     Suite *s = suite_create("failover");

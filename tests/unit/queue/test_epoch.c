@@ -140,68 +140,6 @@ START_TEST(the_previous_id_of_a_session_survives_an_epoch)
 }
 END_TEST
 
-/* Commits the entry of a leadership transfer, with two messages of durability 0, one of
- * which is in flight. */
-static void
-transfer_volatile(struct session *x)
-{
-    for (int i = 0; i < 2; i++) {
-        struct record record = {.type = RECORD_PUBLISH, .queue = q->number};
-        record.publish.id = rig_id(&rig);
-        record.publish.order = q->next_order + (uint64_t)i;
-        record.publish.fields = message_fields_default();
-        record.publish.fields.received_ms = rig.now_ms;
-        record.publish.fields.durability = 0;
-        record_publish_set_body(&record.publish, slice_of(NULL, 0), slice_from_text("x"));
-        rig_log(&rig, &record);
-        if (i == 1)
-            continue;
-        struct record assign = {.type = RECORD_ASSIGN, .queue = q->number};
-        assign.message.id = record.publish.id;
-        assign.message.session = x->number;
-        rig_log(&rig, &assign);
-    }
-    rig_end(&rig);
-    rig_commit(&rig, rig.in_flight_count);
-    rig_begin(&rig);
-}
-
-START_TEST(transferred_messages_survive_the_epoch_only_on_the_new_leader)
-{
-    static const bool is_new_leader[] = {true, false};
-    transfer_volatile(session_with(1));
-    const struct queue *other = state_queue(rig.b, q->number);
-    ck_assert_uint_eq(other->counts.messages, 3);
-    ck_assert_uint_eq(other->counts.in_flight, 2);
-    ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
-    if (is_new_leader[_i])
-        state_accept_transfer(rig.b);
-    epoch(2);
-    ck_assert_uint_eq(other->counts.messages, is_new_leader[_i] ? 3 : 1);
-    ck_assert_uint_eq(other->counts.in_flight, is_new_leader[_i] ? 2 : 1);
-    epoch(3); /* Only the leader may keep the messages now. */
-    state_drop_volatile(rig.b);
-}
-END_TEST
-
-START_TEST(any_other_record_drops_transferred_messages)
-{
-    struct session *x = session_with(1);
-    transfer_volatile(x);
-    const struct queue *other = state_queue(rig.b, q->number);
-    ck_assert_uint_eq(other->counts.messages, 3);
-    struct record record = {.type = RECORD_NOOP};
-    rig_log(&rig, &record);
-    rig_end(&rig);
-    rig_commit(&rig, rig.in_flight_count);
-    rig_begin(&rig);
-    ck_assert_uint_eq(other->counts.messages, 1);
-    state_accept_transfer(rig.b);
-    epoch(2);
-    ck_assert_uint_eq(other->counts.messages, 1);
-}
-END_TEST
-
 START_TEST(an_epoch_can_be_rolled_back)
 {
     session_with(1);
@@ -232,8 +170,6 @@ suite_epoch(void)
     tcase_add_test(tc, the_leaders_messages_of_durability_0_stay_in_flight);
     tcase_add_test(tc, the_timeout_of_a_saved_session_restarts);
     tcase_add_test(tc, the_previous_id_of_a_session_survives_an_epoch);
-    tcase_add_loop_test(tc, transferred_messages_survive_the_epoch_only_on_the_new_leader, 0, 2);
-    tcase_add_test(tc, any_other_record_drops_transferred_messages);
     tcase_add_test(tc, an_epoch_can_be_rolled_back);
     suite_add_tcase(suite, tc);
     return suite;

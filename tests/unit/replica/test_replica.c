@@ -9,6 +9,7 @@
 #include "broker/admin/audit.h"
 #include "broker/topic/exchanges.h"
 #include "broker/work.h"
+#include "queue/message/ledger.h"
 #include "queue/events.h"
 #include "raft/members.h"
 #include "raft/wire.h"
@@ -399,7 +400,7 @@ START_TEST(the_lag_from_a_slow_clock_survives_failovers_and_restarts)
 }
 END_TEST
 
-START_TEST(durability_0_messages_move_with_a_leadership_transfer)
+START_TEST(a_leadership_transfer_loses_and_counts_the_durability_0_messages)
 {
     struct three t;
     three_start(&t);
@@ -410,14 +411,20 @@ START_TEST(durability_0_messages_move_with_a_leadership_transfer)
     ck_assert_int_eq(replica_transfer(old->replica, 0, t.now_ms), ST_AGAIN);
     three_run(&t, 500);
     ck_assert_ptr_eq(three_leader(&t), next);
-    for (int i = 0; i < NODES; i++)
-        ck_assert_uint_eq(messages_at(&t.nodes[i]), &t.nodes[i] == next);
+    ck_assert_pstr_eq(strchr(old->dropped_fields, ' '), " messages=1");
+    for (int i = 0; i < NODES; i++) {
+        const struct queue *q =
+            state_queue_by_name(replica_state(t.nodes[i].replica), slice_from_text("q"));
+        ck_assert_uint_eq(q->counts.messages, 0);
+        ck_assert_uint_eq(ledger_removed(q, REMOVED_LOST), 1);
+        ck_assert(ledger_is_balanced(q));
+    }
     three_end(&t);
 }
 END_TEST
 
 /* The transfer never reaches its target, so the old leader continues. */
-START_TEST(followers_drop_the_messages_of_a_failed_transfer)
+START_TEST(a_failed_transfer_keeps_the_durability_0_messages)
 {
     struct three t;
     three_start(&t);
@@ -426,55 +433,11 @@ START_TEST(followers_drop_the_messages_of_a_failed_transfer)
     t.drops_timeout_now = true;
     ck_assert_int_eq(replica_transfer(leader->replica, other->id, t.now_ms), ST_OK);
     three_run(&t, 200);
-    ck_assert_uint_eq(messages_at(other), 1);
+    ck_assert_uint_eq(messages_at(other), 0);
     three_run(&t, 5000);
     ck_assert(leader->is_serving && replica_accepts_requests(leader->replica));
     ck_assert_uint_eq(messages_at(leader), 1);
     ck_assert_uint_eq(messages_at(other), 0);
-    three_end(&t);
-}
-END_TEST
-
-/* If all nodes stop during the transfer, the message is lost, as documented for
- * durability 0. */
-START_TEST(transferred_messages_are_not_recovered_from_disk)
-{
-    struct three t;
-    three_start(&t);
-    struct three_node *leader = leader_with_message(&t);
-    struct three_node *other = &t.nodes[leader->id % NODES];
-    t.drops_timeout_now = true;
-    ck_assert_int_eq(replica_transfer(leader->replica, other->id, t.now_ms), ST_OK);
-    three_run(&t, 200);
-    ck_assert_uint_eq(messages_at(other), 1);
-    t.only_candidate = other->id;
-    if (_i == 1)
-        for (int i = 0; i < NODES; i++)
-            three_node_reopen(&t.nodes[i]);
-    else
-        three_node_reopen(leader);
-    three_run(&t, 5000);
-    ck_assert_ptr_eq(three_leader(&t), other);
-    ck_assert_uint_eq(messages_at(other), _i == 1 ? 0 : 1);
-    three_end(&t);
-}
-END_TEST
-
-START_TEST(a_transfer_logs_the_number_of_dropped_messages)
-{
-    struct three t;
-    three_start(&t);
-    struct three_node *old = leader_with_message(&t);
-    struct state *s = replica_state(old->replica);
-    struct record_publish publish = {
-        .id = uuid7_make(WALL_MS, 1, 3), .order = 1, .fields = message_fields_default()};
-    publish.fields.received_ms = s->timestamp_ms;
-    publish.fields.durability = 0;
-    publish.fields.body_size = LIMIT_TRANSFER_BYTES;
-    queue_publish(s, state_queue_by_name(s, slice_from_text("q")), &publish,
-                  blob_new(LIMIT_TRANSFER_BYTES));
-    ck_assert_int_eq(replica_transfer(old->replica, old->id % NODES + 1, t.now_ms), ST_OK);
-    ck_assert_pstr_eq(strchr(old->dropped_fields, ' '), " messages=1");
     three_end(&t);
 }
 END_TEST
@@ -605,12 +568,10 @@ replica_suite(void)
     tcase_add_loop_test(t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0,
                         4);
     tcase_add_loop_test(t, a_cut_off_leader_is_fenced_first_and_replaced_within_250_ms, 0, 4);
-    tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
+    tcase_add_test(t, a_leadership_transfer_loses_and_counts_the_durability_0_messages);
     tcase_add_loop_test(t, a_new_leader_reports_the_reason_for_the_change, 0, 2);
     tcase_add_loop_test(t, a_stalled_leader_announces_its_reason, 0, 2);
-    tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
-    tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
-    tcase_add_test(t, a_transfer_logs_the_number_of_dropped_messages);
+    tcase_add_test(t, a_failed_transfer_keeps_the_durability_0_messages);
     tcase_add_test(t, small_entries_with_much_work_are_replayed_in_several_iterations);
     suite_add_tcase(s, t);
     return s;

@@ -282,6 +282,20 @@ measure(struct drill *d)
     return code;
 }
 
+static bool
+may_lose_volatile(const struct drill *d)
+{
+    char question[128];
+    uint64_t count = d->cluster.volatile_messages;
+    size_t voters = 0;
+    for (size_t i = 0; i < d->cluster.count; i++)
+        voters += d->cluster.nodes[i].is_voter;
+    (void)snprintf(question, sizeof question,
+                   "The drill would lose %" PRIu64 " message%s of durability 0. Continue?", count,
+                   plural(count));
+    return count == 0 || voters < 2 || d->o->is_watch || ctl_confirm(d->o, question);
+}
+
 enum ctl_exit
 ctl_cluster_drill(const struct options *o, int argc, char **argv)
 {
@@ -294,6 +308,8 @@ ctl_cluster_drill(const struct options *o, int argc, char **argv)
     enum ctl_exit code = o->is_watch ? CTL_DONE : drill_check_health(&d.cluster);
     if (code == CTL_DONE)
         code = drill_find_nodes(&d.cluster);
+    if (code == CTL_DONE && !may_lose_volatile(&d))
+        code = CTL_USAGE;
     interrupt_catch();
     if (code == CTL_DONE)
         code = drill_create_queue(&d.cluster, o->timeout_secs + (o->is_watch ? watch_secs(o) : 0));

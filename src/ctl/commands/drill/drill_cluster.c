@@ -215,6 +215,7 @@ drill_find_nodes(struct drill_cluster *c)
     if (code != CTL_DONE)
         return code;
     c->first_leader = reply_u64(&c->fields, "leader");
+    c->volatile_messages = reply_u64(&c->fields, "volatile_messages");
     if (c->first_leader == 0)
         return ctl_fail(&c->o, CTL_NO_LEADER, "there is no leader: see 'holdfastctl problems'");
     struct slice rest = reply_array(&c->fields, "members");

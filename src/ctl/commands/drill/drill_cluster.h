@@ -26,6 +26,7 @@ struct drill_cluster {
     struct drill_node nodes[LIMIT_PEERS]; /* The members that responded at the start. */
     size_t count;
     uint64_t first_leader;
+    uint64_t volatile_messages; /* The first leader's messages of durability 0. */
     /* True if the hosts come from the user's URLs, so that the user's CA verifies them. Otherwise,
      * they come from the cluster and must present the certificates that it has reported. */
     bool has_named_hosts;

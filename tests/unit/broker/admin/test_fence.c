@@ -82,10 +82,11 @@ START_TEST(a_dead_letter_queue_of_another_move_is_reported_as_fenced)
 }
 END_TEST
 
-START_TEST(a_drained_queue_of_durability_0_can_leave_a_full_disk)
+START_TEST(a_queue_of_durability_0_moves_only_when_drained_even_from_a_full_disk)
 {
     set_setting(w, SETTING_DEFAULT_DURABILITY, 0);
     send_text(w, "x", 0);
+    ck_assert_int_eq(plan("demo").kind, OBSTACLE_VOLATILE);
     rpc_free(&execute(w, demo_request(API_PURGE, 1, 0))->rpc);
     broker_set_disk_space(w->b, false);
     ck_assert_int_eq(plan("demo").kind, OBSTACLE_NONE);
@@ -184,7 +185,7 @@ suite_fence(void)
     tcase_add_loop_test(
         tc, a_dead_letter_queue_that_was_attached_while_draining_is_reported_as_added, 0, 2);
     tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_fenced, 0, 2);
-    tcase_add_test(tc, a_drained_queue_of_durability_0_can_leave_a_full_disk);
+    tcase_add_test(tc, a_queue_of_durability_0_moves_only_when_drained_even_from_a_full_disk);
     tcase_add_test(tc, the_largest_group_moves_and_a_larger_one_is_rejected);
     tcase_add_test(tc, a_message_in_a_closed_queue_can_be_read_but_not_removed);
     tcase_add_test(tc, closing_a_queue_ends_its_running_purge);

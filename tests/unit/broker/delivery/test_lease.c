@@ -392,26 +392,6 @@ START_TEST(a_handle_stays_valid_after_a_failover)
 }
 END_TEST
 
-/* One message is leased. The other is waiting again, and its old handle must remain
- * invalid. */
-START_TEST(leases_of_durability_0_survive_a_leadership_transfer)
-{
-    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
-    send_text(&w, "one", 0);
-    struct api_receipt_handle old = receive(&w);
-    send_text(&w, "two", 0);
-    struct api_receipt_handle leased = receive(&w);
-    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &old, 0, 0), 0);
-    world_transfer_leadership(&w);
-    world_tick(&w, 1);
-    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
-    ck_assert_uint_eq(receive(&w).lease, old.lease + 1);
-    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &old, 0, API_ACCEPTS_OVERDUE),
-                      FAILURE_NO_LEASE);
-    ck_assert_uint_eq(delete_message(&w, &leased), 0);
-}
-END_TEST
-
 START_TEST(sessions_and_long_polls_are_served_round_robin)
 {
     subscribe(&w, 20);
@@ -521,27 +501,6 @@ START_TEST(a_consumer_logout_counts_a_delivery_but_dead_letters_nothing)
 }
 END_TEST
 
-START_TEST(a_transfer_keeps_the_consumer_of_a_formerly_leased_message)
-{
-    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
-    set_setting(&w, SETTING_MAX_DELIVERIES, 3);
-    send_text(&w, "one", 0);
-    struct api_receipt_handle old = receive(&w);
-    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &old, 0, 0), 0);
-    subscribe(&w, 20);
-    world_commit(&w);
-    world_drain(&w);
-    uint64_t session = queue_message(world_queue(&w), &old.id)->consumer->number;
-    world_transfer_leadership(&w);
-    world_tick(&w, 1);
-    const struct message *m = queue_message(world_queue(&w), &old.id);
-    ck_assert_int_eq(m->state, MESSAGE_UNACKED);
-    ck_assert_uint_eq(m->consumer->number, session);
-    ck_assert_uint_eq(m->deliveries, 1);
-    ck_assert_uint_gt(m->delivery.lease, old.lease);
-}
-END_TEST
-
 Suite *
 suite_lease(void)
 {
@@ -568,14 +527,12 @@ suite_lease(void)
     tcase_add_test(tc, the_retry_delay_doubles_up_to_its_maximum);
     tcase_add_test(tc, the_retry_backoff_restarts_in_the_dead_letter_queue);
     tcase_add_test(tc, a_handle_stays_valid_after_a_failover);
-    tcase_add_test(tc, leases_of_durability_0_survive_a_leadership_transfer);
     tcase_add_test(tc, sessions_and_long_polls_are_served_round_robin);
     tcase_add_test(tc, simultaneous_leases_expire_over_several_ticks);
     tcase_add_test(tc, all_queues_share_the_lease_expiry_limit_of_a_tick);
     tcase_add_test(tc, a_purge_deletes_everything_except_dead_letters);
     tcase_add_test(tc, an_oversized_message_fails_alone_or_fails_an_atomic_batch);
     tcase_add_test(tc, a_consumer_logout_counts_a_delivery_but_dead_letters_nothing);
-    tcase_add_test(tc, a_transfer_keeps_the_consumer_of_a_formerly_leased_message);
     suite_add_tcase(suite, tc);
     return suite;
 }

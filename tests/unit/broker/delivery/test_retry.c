@@ -219,22 +219,6 @@ START_TEST(a_promotion_by_id_is_independent_of_tasks)
 }
 END_TEST
 
-START_TEST(a_leadership_transfer_keeps_the_promotion_and_snooze_of_durability_0)
-{
-    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
-    struct uuid id = send_text(&w, "job", 600);
-    ck_assert_uint_eq(message(&id)->fields.durability, 0);
-    start_promotion(0);
-    ck_assert_uint_eq(finish_promotion(), 1);
-    world_transfer_leadership(&w);
-    subscribe(&w, WORKER);
-    commit();
-    snooze(&id, 600000);
-    world_transfer_leadership(&w);
-    ck_assert(is_delayed(&id));
-}
-END_TEST
-
 START_TEST(requeue_and_unseen_are_not_retries)
 {
     set_setting(&w, SETTING_MAX_FAILURES, 2);
@@ -691,7 +675,6 @@ suite_retry(void)
     tcase_add_test(tc, a_promotion_keeps_the_used_attempts);
     tcase_add_test(tc, a_promotion_ends_each_delay_once_across_a_failover);
     tcase_add_test(tc, a_promotion_by_id_is_independent_of_tasks);
-    tcase_add_test(tc, a_leadership_transfer_keeps_the_promotion_and_snooze_of_durability_0);
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
     tcase_add_test(tc, max_failures_counts_across_a_failover);
     tcase_add_test(tc, max_deliveries_replaces_max_failures);

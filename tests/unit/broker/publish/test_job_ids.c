@@ -742,44 +742,6 @@ START_TEST(a_job_can_have_a_deduplication_id)
 END_TEST
 
 static void
-publish_volatile(void)
-{
-    struct request *r = world_request(RPC_PUBLISH, PUBLISHER);
-    r->publish.fields = message_fields_default();
-    r->publish.fields.durability = 0;
-    struct publish_parts parts = {.body = slice_from_text("0 "), .key = slice_from_text("a")};
-    ck_assert(publish_set_parts(&r->publish, &parts));
-    world_send(&w, r);
-}
-
-START_TEST(a_volatile_message_whose_snooze_has_ended_does_not_expire_in_a_transfer)
-{
-    set_setting(&w, SETTING_MESSAGE_TTL_MS, 30000);
-    publish_volatile();
-    snooze_for_a_minute(waiting_first(demo())->id);
-    run_for(61000, 1000);
-    ck_assert_uint_eq(demo()->counts.messages, 1);
-    world_transfer_leadership(&w);
-    ck_assert_uint_eq(consume(1).count, 1);
-}
-END_TEST
-
-START_TEST(a_move_keeps_the_retry_delay_of_a_volatile_message)
-{
-    struct fence_group group = {.count = 1, .members = {demo()}};
-    publish_volatile();
-    set_setting(&w, SETTING_RETRY_DELAY_SECS, 60);
-    (void)receive(&w);
-    tick(10000);
-    uint64_t ready_ms = waiting_first(demo())->ready_ms;
-    broker_set_fence(w.b, &group, &(struct queue_fence){.phase = FENCE_CLOSED, .move = {{1}}});
-    run_for(100, 10);
-    ck_assert_uint_eq(demo()->counts.durable, 1);
-    ck_assert_uint_eq(waiting_first(demo())->ready_ms, ready_ms);
-}
-END_TEST
-
-static void
 fail_next(void)
 {
     settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
@@ -791,78 +753,6 @@ run_bulk(struct bulk bulk)
     struct bulk_result result;
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result), ST_OK);
 }
-
-/* Bit 0 of _i adds a snooze, bit 1 lets the retry delay end, and bit 2 selects a move. */
-START_TEST(a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_message)
-{
-    struct fence_group group = {.count = 1, .members = {demo()}};
-    set_setting(&w, SETTING_MESSAGE_TTL_MS, 30000);
-    publish_volatile();
-    struct uuid id = waiting_first(demo())->id;
-    if (_i & 1) {
-        snooze_for_a_minute(id);
-        tick(61000);
-    }
-    subscribe(&w, 9);
-    (void)requeue_released(w.b, queue_message(demo(), &id), RETURN_RETRY, in_ms(10000));
-    world_send(&w, world_request(RPC_LOGOUT, 9));
-    tick(_i & 2 ? 11000 : 1000);
-    uint64_t ready_ms = waiting_first(demo())->ready_ms;
-    uint64_t end_ms = message_ttl_end_ms(waiting_first(demo()));
-    struct message_fields fields = waiting_first(demo())->fields;
-    fields.durability = _i & 4 ? 1 : 0;
-    if (_i & 4)
-        broker_set_fence(w.b, &group, &(struct queue_fence){.phase = FENCE_CLOSED, .move = {{1}}});
-    else
-        world_transfer_leadership(&w);
-    run_for(100, 10);
-    ck_assert_uint_eq(demo()->counts.durable, _i & 4 ? 1 : 0);
-    ck_assert_mem_eq(&waiting_first(demo())->fields, &fields, sizeof fields);
-    ck_assert_uint_eq(message_ttl_end_ms(waiting_first(demo())), end_ms);
-    ck_assert_uint_eq(max_u64(waiting_first(demo())->ready_ms, in_ms(0)),
-                      max_u64(ready_ms, in_ms(0)));
-    if (_i < 4) {
-        tick(10000);
-        ck_assert_uint_eq(consume(1).count, 1);
-    }
-}
-END_TEST
-
-/* Bit 0 of _i selects a snooze instead of a retry delay, and bit 1 an ordered queue. */
-START_TEST(a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased)
-{
-    set_setting(&w, SETTING_KEY_MODE, _i & 2 ? KEY_MODE_ORDERED : KEY_MODE_NONE);
-    set_setting(&w, SETTING_RETRY_DELAY_SECS, _i & 1 ? 0 : 60);
-    publish_volatile();
-    (void)receive(&w);
-    tick(10000);
-    if (_i & 1)
-        snooze_for_a_minute(waiting_first(demo())->id);
-    uint64_t ready_ms = waiting_first(demo())->ready_ms;
-    uint32_t lease = waiting_first(demo())->delivery.lease;
-    ck_assert_uint_gt(ready_ms, in_ms(1000));
-    world_transfer_leadership(&w);
-    run_for(100, 10);
-    ck_assert_uint_eq(waiting_first(demo())->ready_ms, ready_ms);
-    ck_assert_uint_eq(waiting_first(demo())->delivery.lease, lease);
-    ck_assert_uint_eq(waiting_first(demo())->deliveries, 1);
-    ck_assert_uint_eq(waiting_first(demo())->fields.delay_secs, 0);
-    tick(70000);
-    ck_assert_uint_eq(consume(1).count, 1);
-}
-END_TEST
-
-/* The gateway retries a receive whose reply it has not got. */
-START_TEST(a_volatile_message_returns_if_a_transfer_has_lost_the_reply_to_its_receive)
-{
-    publish_volatile();
-    (void)receive(&w);
-    world_transfer_leadership(&w);
-    ck_assert_uint_eq(receive(&w).lease, 0);
-    tick(11000);
-    ck_assert_uint_eq(receive(&w).lease, 2);
-}
-END_TEST
 
 static void
 move_all(const char *from, const char *to)
@@ -984,14 +874,8 @@ suite_job_ids(void)
     tcase_add_loop_test(tc, message_ttl_counts_from_a_promotion_despite_retries, 0, 2);
     tcase_add_test(tc, the_size_bound_of_a_stored_message_covers_every_optional_field);
     tcase_add_test(tc, a_job_can_have_a_deduplication_id);
-    tcase_add_test(tc, a_volatile_message_whose_snooze_has_ended_does_not_expire_in_a_transfer);
-    tcase_add_test(tc, a_move_keeps_the_retry_delay_of_a_volatile_message);
-    tcase_add_loop_test(tc, a_transfer_or_move_keeps_the_message_ttl_of_a_retried_volatile_message,
-                        0, 8);
     tcase_add_loop_test(
         tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
-    tcase_add_loop_test(tc, a_transfer_keeps_the_delay_of_a_volatile_message_that_was_leased, 0, 4);
-    tcase_add_test(tc, a_volatile_message_returns_if_a_transfer_has_lost_the_reply_to_its_receive);
     tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
     tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
     suite_add_tcase(suite, tc);

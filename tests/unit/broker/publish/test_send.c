@@ -355,7 +355,7 @@ suite_send(void)
     Suite *suite = suite_create("send");
     TCase *tc = tcase_create("send");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, attributes_survive_a_leadership_transfer, 0, 3);
+    tcase_add_loop_test(tc, attributes_survive_a_leadership_transfer, 1, 3);
     tcase_add_test(tc, invalid_fields_are_rejected);
     tcase_add_test(tc, a_duplicate_send_returns_the_first_id);
     tcase_add_test(tc, a_dedup_id_can_be_reused_after_the_window);

@@ -151,7 +151,6 @@ world_fail_over(struct world *w)
     w->other = old;
     connect_files(w);
     broker_set_state(w->b, w->state);
-    state_accept_transfer(w->state);
     world_lead(w);
 }
 

@@ -79,8 +79,7 @@ void world_stop(struct world *w);
 /* Makes the follower the leader. */
 void world_fail_over(struct world *w);
 
-/* Makes the follower the leader in a planned transfer, which also moves the messages of
- * durability 0. */
+/* Makes the follower the leader in a planned transfer. */
 void world_transfer_leadership(struct world *w);
 
 /* Advances all clocks by ms and runs one broker tick. */
