@@ -37,7 +37,6 @@ struct replicas {
     uint64_t index;
     uint64_t timestamp_ms;
     uint64_t digest; /* The digest of both states before the entry. */
-    /* True if the entry has an EPOCH record that makes the follower the leader. */
 };
 
 static void

@@ -226,6 +226,7 @@ enum broken {
     /* The mutants of tests/sim/checker/checker_dispatch.c. */
     BROKEN_QUEUE_PAUSE,
     BROKEN_ACK_TIMEOUT,
+    BROKEN_HUNG_ACTIVE,
     BROKEN_LINK_KEPT,
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,

@@ -69,6 +69,7 @@ struct sim_conn {
     /* True if a leader has dropped the gateway through which the connection's node
      * forwards its clients' requests. */
     bool was_dropped;
+    bool has_hung;    /* True if a message has timed out at it in a single-active queue. */
     bool was_ended;   /* True if an operator has ended the connection's consumer. */
     bool is_from_log; /* True if the output being checked was recovered from the log. */
 };

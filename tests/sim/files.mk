@@ -113,7 +113,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
 	-Wl,--wrap=broker_close_origin,--wrap=fence_postpones,--wrap=api_handle \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
-	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=standby_add_options \
+	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=standby_add_options,--wrap=standby_has_successor \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=connection_set_chain,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before,--wrap=expiry_drop,--wrap=trim_spares \
 	-Wl,--wrap=admin_revoke,--wrap=pager_drop_segments \

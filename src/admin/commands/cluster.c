@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/text/plural.h"
 #include "base/version.h"
 #include "broker/admin/audit.h"
 #include "node/members.h"

@@ -3,10 +3,13 @@
 #include "broker/delivery/ack_timeout.h"
 
 #include "broker/admin/admin.h"
+#include "broker/client/client.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
+#include "broker/outbox.h"
 #include "queue/message/message_history.h"
 
 /* The minimum time between two scans of a queue's sessions. */
@@ -129,8 +132,16 @@ time_out(struct broker *b, struct consumer *consumer, struct message *m)
     work_charge(b, WORK_DECISION_STEPS);
 }
 
-/* Handles the consumer's overdue messages. Returns the deadline of the first remaining one, or
- * UINT64_MAX if it has none. */
+static void
+give_way(struct broker *b, struct client *c)
+{
+    outbox_close(b, c, END_LOST, batch_barrier(b));
+    c->is_timed_out = true; /* The session must not wait for a resume. */
+    client_gone(b, c, c->delivered);
+}
+
+/* Handles the consumer's overdue messages, which can free the consumer. Returns the deadline of the
+ * first remaining message, or UINT64_MAX if there is none. */
 static uint64_t
 expire_consumer(struct broker *b, struct consumer *consumer)
 {
@@ -142,6 +153,10 @@ expire_consumer(struct broker *b, struct consumer *consumer)
             return deadline_ms;
         time_out(b, consumer, m);
         consumer_update(b, consumer);
+        if (consumer->stalls > 0 && consumer->client != NULL && standby_has_successor(b, consumer)) {
+            give_way(b, consumer->client);
+            break;
+        }
     }
     return UINT64_MAX;
 }
@@ -151,9 +166,11 @@ ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t next_ms = UINT64_MAX;
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n))
-        next_ms = min_u64(next_ms, expire_consumer(b, consumer_of(CONTAINER_OF(n, struct session,
-                                                                               in_session_order))));
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;) {
+        struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        n = tree_next(n);
+        next_ms = min_u64(next_ms, expire_consumer(b, consumer));
+    }
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     if (next_ms > now_ms && next_ms < now_ms + SCAN_INTERVAL_MS)
         next_ms = now_ms + SCAN_INTERVAL_MS;

@@ -71,6 +71,18 @@ standby_admit(struct broker *b, const struct leader_queue *lq, uint16_t options)
                                                                        : 0;
 }
 
+bool
+standby_has_successor(struct broker *b, const struct consumer *consumer)
+{
+    if (consumer != consumer->lq->oldest_consumer)
+        return false;
+    const struct consumer *next = consumer;
+    while ((next = next_consumer(b, next)) != NULL && next->is_standby)
+        if (next->client != NULL && !next->client->is_unresponsive)
+            return true;
+    return false;
+}
+
 void
 standby_add(struct consumer *consumer)
 {

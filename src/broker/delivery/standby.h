@@ -11,6 +11,7 @@
 #ifndef HF_BROKER_STANDBY_H
 #define HF_BROKER_STANDBY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct broker;
@@ -28,6 +29,8 @@ const char *standby_describe(const struct session *x, uint64_t *ret_prefetch);
 /* Returns FAILURE_EXCLUSIVE_CONSUMER if a new consuming link with these options conflicts with a
  * connected consumer or with dispatch=single-active, and otherwise 0. */
 unsigned standby_admit(struct broker *b, const struct leader_queue *lq, uint16_t options);
+/* Returns true if another consumer is on standby for this one, and could take over now. */
+bool standby_has_successor(struct broker *b, const struct consumer *consumer);
 /* Adds a new consumer, which must be younger than the others. */
 void standby_add(struct consumer *consumer);
 /* Adds link options to the consumer, and updates the queue's other consumers. The caller must

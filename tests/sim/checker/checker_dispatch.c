@@ -3,6 +3,7 @@
  *
  *   queue-paused    No record delivers a message of a paused queue.
  *   ack-timeout     No message times out early, and none stays in flight long after its timeout.
+ *   gives-way       A single active consumer that stalls is disconnected if another one is waiting.
  *   shared-loss     The end of a link that has received several messages dead-letters none.
  *   node-loss       The loss of a node is not a failed delivery for any of its links.
  *   outage          During an outage, a default limit dead-letters no message that backs off.
@@ -15,6 +16,7 @@
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
 #include "broker/gateways.h"
+#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "queue/message/message_history.h"
 #include "tests/sim/client/client.h"
@@ -69,7 +71,7 @@ dispatch_operate(struct sim *s)
     if (n == NULL || !replica_accepts_commands(n->replica))
         return;
     const struct queue *q = state_queue_by_name(replica_state(n->replica), name);
-    enum dispatch_mode mode = windows_are_simulated(s) && s->options.world % 9 == 3
+    enum dispatch_mode mode = s->options.world % 9 == 3 || s->options.world % 9 == 4
                                   ? DISPATCH_SINGLE_ACTIVE
                                   : DISPATCH_ROUND_ROBIN;
     struct record_settings_set set = {
@@ -118,6 +120,10 @@ dispatch_check_return(struct sim *s,
         return;
     if (m->queue->state->leader != NULL)
         links_timed_out(s, &m->id);
+    const struct client *holder = m->queue->state->leader == NULL ? NULL : consumer_of(m->consumer)->client;
+    struct sim_conn *conn = holder == NULL ? NULL : sim_conn_find(s, holder->id);
+    if (conn != NULL && m->queue->settings[SETTING_DISPATCH] == DISPATCH_SINGLE_ACTIVE)
+        conn->has_hung = true;
     uint64_t since_ms =
         m->history == NULL ? m->delivery.first_ms : m->history->events[m->history->count - 1].at_ms;
     if (now_ms < since_ms + 1000 * ACK_TIMEOUT_SECS)
@@ -197,7 +203,29 @@ __wrap_retry_message(struct broker *b, struct message *m, const struct settle_fi
     return batch;
 }
 
+static void
+check_gives_way(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct consumer *active = lq->oldest_consumer;
+    if (active == NULL || active->client == NULL || active->stalls == 0 ||
+        active->timed_out_ms != b->clock.time_ms)
+        return;
+    for (struct tree_node *n = &active->session->in_session_order; n != NULL; n = tree_next(n)) {
+        const struct consumer *c = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        if (c->is_standby && c->client != NULL && !c->client->is_unresponsive)
+            sim_violation(checker_world(), "gives-way: a stalled consumer stays active");
+    }
+}
+
 /* --- Mutants --- */
+
+WRAPPED(standby_has_successor);
+
+bool
+__wrap_standby_has_successor(struct broker *b, const struct consumer *consumer)
+{
+    return !mutant_breaks(BROKEN_HUNG_ACTIVE) && __real_standby_has_successor(b, consumer);
+}
 
 WRAPPED(dispatch);
 WRAPPED(ack_timeouts_expire);
@@ -219,6 +247,7 @@ __wrap_ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
     *secs += mutant_breaks(BROKEN_ACK_TIMEOUT);
     __real_ack_timeouts_expire(b, lq);
     *secs -= mutant_breaks(BROKEN_ACK_TIMEOUT);
+    check_gives_way(b, lq);
 }
 
 uint64_t

@@ -194,6 +194,8 @@ failover_closed_by_leader(struct sim *s, const struct sim_conn *c, enum end_reas
     /* The previous leader may have failed before it could report the real reason. */
     if (is_attached && (is_requested(s, c, END_OPERATOR) || is_requested(s, c, END_TAKEN_OVER)))
         return;
+    if (c->has_hung)
+        return;
     if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER && s->epochs[c->epoch].has_copied)
         return;
     if (is_attached && has_session &&

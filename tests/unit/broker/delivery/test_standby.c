@@ -266,6 +266,25 @@ START_TEST(only_the_oldest_consumer_is_active_under_every_leader)
 }
 END_TEST
 
+/* If _i is 1, the second consumer arrives after the first timeout. */
+START_TEST(a_hung_active_consumer_gives_way_to_the_standby)
+{
+    set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
+    attach(1, 0, 2);
+    ck_assert_str_eq(output(), "1:0 1:1");
+    if (_i == 1) {
+        run_for(2000, 100);
+        ck_assert_str_eq(output(), "1:0r");
+    }
+    attach(2, 0, 2);
+    ck_assert_str_eq(output(), "");
+    run_for(2000, 100);
+    ck_assert_str_eq(output(), "2:0r 2:1r");
+    ck_assert_uint_eq(demo()->session_order.count, 1);
+}
+END_TEST
+
 START_TEST(a_transaction_never_skips_the_ack_of_a_missing_consumer)
 {
     attach(1, 0, 1);
@@ -295,6 +314,7 @@ suite_standby(void)
     tcase_add_test(tc, an_exclusive_consumer_conflicts_only_with_consumers);
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
+    tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_the_standby, 0, 2);
     tcase_add_loop_test(tc, a_transaction_never_skips_the_ack_of_a_missing_consumer, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
