@@ -106,7 +106,7 @@ struct batches {
     /* The size of the logged replies (broker/reply_log.h) that are added to the open
      * batch when it closes. */
     size_t logged_reply_bytes;
-    uint64_t committed_ms;         /* The timestamp of the last committed batch. */
+    uint64_t committed_ms; /* The timestamp of the last committed batch. */
     /* The next two fields are times of the monotonic clock, not cluster times. */
     /* Until when the open batch may stay open if it has only acks and nacks. */
     uint64_t hold_until_ms;

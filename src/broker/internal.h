@@ -289,7 +289,7 @@ struct client {
     struct list_node in_listeners;
     uint64_t id;
     uint16_t origin;
-    bool has_lost_delivery;      /* See reattach_state.has_lost_delivery. */
+    bool has_lost_delivery; /* See reattach_state.has_lost_delivery. */
     /* The offset in buffered_replies of the first reply that the client's gateway may
      * not have received yet. The bytes before it are obsolete. */
     uint32_t buffered_from;

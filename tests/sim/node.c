@@ -491,7 +491,8 @@ take_frame(struct sim *s, struct sim_node *n, const struct sim_frame *f)
     bool is_dead = !from->is_alive || from->incarnation != f->from_incarnation;
     if (sim_is_cut(s, f->from, n->id) || (is_dead && !n->sees[f->from]))
         return;
-    if (f->is_duplicate && f->kind != GATEWAY_FRAME && sim_leader(s) == NULL)
+    if (f->is_duplicate && f->kind != GATEWAY_FRAME && f->from == n->epoch_leader &&
+        sim_leader(s) == NULL)
         s->fault_us = s->now_us; /* The duplicate can make a failed leader seem alive. */
     if (f->kind == GATEWAY_FRAME)
         unresponsive_record_frame(s, f->from, n->id);

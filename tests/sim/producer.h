@@ -14,7 +14,8 @@ struct producer_client {
     /* True if a login was abandoned. It may still reach the leader, which then closes the
      * client's current connection. */
     bool has_abandoned_login;
-    struct uuid id; /* Zero before the first login reply. */
+    struct uuid id;    /* Zero before the first login reply. */
+    uint64_t login_us; /* When the connection of the last successful login was opened. */
     /* The publishes after replied_seq up to last_seq have no reply yet. */
     uint64_t replied_seq;
     uint64_t last_seq;

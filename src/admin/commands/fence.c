@@ -151,10 +151,11 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
         bytes_put_text(out, "one of its subscriptions names a queue that does not exist. Create "
                             "that queue, or remove the subscription (see 'subscription list')");
     else if (obstacle.kind == OBSTACLE_VOLATILE)
-        bytes_printf(out,
-                     "the queue %s has messages of durability 0, which a move would lose. Stop their "
-                     "publishers or raise the durability, and wait until they are consumed",
-                     member);
+        bytes_printf(
+            out,
+            "the queue %s has messages of durability 0, which a move would lose. Stop their "
+            "publishers or raise the durability, and wait until they are consumed",
+            member);
     else if (obstacle.kind == OBSTACLE_BEHIND)
         bytes_printf(out,
                      "the subscription %s is behind the topic %s. Resume it if it is "

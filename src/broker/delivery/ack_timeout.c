@@ -153,7 +153,8 @@ expire_consumer(struct broker *b, struct consumer *consumer)
             return deadline_ms;
         time_out(b, consumer, m);
         consumer_update(b, consumer);
-        if (consumer->stalls > 0 && consumer->client != NULL && standby_has_successor(b, consumer)) {
+        if (consumer->stalls > 0 && consumer->client != NULL &&
+            standby_has_successor(b, consumer)) {
             give_way(b, consumer->client);
             break;
         }

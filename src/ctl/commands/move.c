@@ -294,7 +294,8 @@ wait_until_settled(struct move *m)
         code = now_monotonic_ms() < until_ms
                    ? poll_status(m)
                    : ctl_fail(m->o, CTL_TIMEOUT,
-                              "the source cluster has not ended the consumers' sessions: see 'holdfastctl problems'");
+                              "the source cluster has not ended the consumers' sessions: see "
+                              "'holdfastctl problems'");
     return code;
 }
 

@@ -248,8 +248,7 @@ fit_lease(const struct queue *q, enum record_type type, struct record_lease *fie
         fields->lease = m->delivery.lease + is_new;
     if (is_new)
         return m->state == MESSAGE_WAITING;
-    return m->delivery.lease > 0 &&
-           (m->state == MESSAGE_WAITING || m->state == MESSAGE_LEASED);
+    return m->delivery.lease > 0 && (m->state == MESSAGE_WAITING || m->state == MESSAGE_LEASED);
 }
 
 static bool

@@ -15,8 +15,8 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
-#include "broker/gateways.h"
 #include "broker/delivery/standby.h"
+#include "broker/gateways.h"
 #include "broker/internal.h"
 #include "queue/message/message_history.h"
 #include "tests/sim/client/client.h"
@@ -120,7 +120,8 @@ dispatch_check_return(struct sim *s,
         return;
     if (m->queue->state->leader != NULL)
         links_timed_out(s, &m->id);
-    const struct client *holder = m->queue->state->leader == NULL ? NULL : consumer_of(m->consumer)->client;
+    const struct client *holder =
+        m->queue->state->leader == NULL ? NULL : consumer_of(m->consumer)->client;
     struct sim_conn *conn = holder == NULL ? NULL : sim_conn_find(s, holder->id);
     if (conn != NULL && m->queue->settings[SETTING_DISPATCH] == DISPATCH_SINGLE_ACTIVE)
         conn->has_hung = true;

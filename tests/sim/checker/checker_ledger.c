@@ -18,7 +18,8 @@ sim_check_ledgers(struct sim *s, const struct sim_node *n)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (!ledger_is_balanced(q))
             sim_violation(s, "ledger: the queue %s is not balanced on n%u", q->name, n->id);
-        if (q->counts.messages != q->counts.durable && !broker_is_leading(replica_broker(n->replica)))
+        if (q->counts.messages != q->counts.durable &&
+            !broker_is_leading(replica_broker(n->replica)))
             sim_violation(s, "ledger: the follower n%u has a message of durability 0", n->id);
     }
 }

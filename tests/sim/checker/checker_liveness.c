@@ -66,6 +66,17 @@ is_connected(const struct sim *s, uint32_t set)
     return true;
 }
 
+/* Each reordered chunk stalls a snapshot transfer for half an election timeout. */
+static bool
+is_sending_snapshot(const struct sim *s)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        for (uint32_t j = 0; s->nodes[i].replica != NULL && j < RLOG_PEERS_MAX; j++)
+            if (replica_rlog(s->nodes[i].replica)->peers[j].out.is_active)
+                return true;
+    return false;
+}
+
 /* Returns the union of all healthy majorities. Sets *ret_is_complete if all members are working and
  * connected, even if some are recovering. */
 static uint32_t
@@ -76,7 +87,8 @@ find_majorities(const struct sim *s, bool *ret_is_complete)
     uint32_t crashed = 0;
     uint32_t found = 0;
     *ret_is_complete = false;
-    if (sim_fault_rate(s, FAULT_LOSS) > 0 || sim_fault_rate(s, FAULT_SHUFFLE) > 0 ||
+    if (sim_fault_rate(s, FAULT_LOSS) > 0 ||
+        (sim_fault_rate(s, FAULT_SHUFFLE) > 0 && is_sending_snapshot(s)) ||
         sim_fault_rate(s, FAULT_SLOW) > 5 || !sim_operator_is_idle(s))
         return 0;
     for (uint32_t i = 1; i <= s->node_count; i++) {

@@ -53,7 +53,8 @@ bool
 producer_may_be_new(struct sim *s, const struct sim_client *c)
 {
     /* A login evicts an idle producer if there is no memory for another. */
-    bool may_be_evicted = s->producers_short_us != 0;
+    bool may_be_evicted =
+        s->producers_short_us != 0 && s->producers_short_us >= c->producer.login_us;
     return c->producer.is_used &&
            (uuid_is_zero(&c->producer.id) || may_have_expired(s) || may_be_evicted);
 }
@@ -72,6 +73,7 @@ producer_reply(struct sim *s, struct sim_client *c, const struct op *op, const s
         p->id = r->reply.id;
         p->replied_seq = p->last_seq;
     }
+    p->login_us = c->conn->opened_us;
     for (uint64_t seq = p->replied_seq + 1; seq <= p->last_seq; seq++)
         retry(s, c, seq);
     batches_flush(s, c);
