@@ -91,21 +91,28 @@ position_invalidate_handle(struct message_position *position)
     if (position->delivery.lease > 0)
         position->delivery.lease = lease_number_after(position->delivery.lease);
 }
-/* Restarts the message's retention period and time to live at now_ms. */
-static inline void
-position_renew(struct message_position *position, const struct message_fields *f, uint64_t now_ms)
+/* Converts a time to the form of delivery_info.postponed_secs. */
+static inline uint32_t
+clock_secs(const struct message_fields *f, uint64_t at_ms)
 {
-    if (now_ms > f->received_ms)
-        position->delivery.renewed_secs = (uint32_t)((now_ms - f->received_ms + 999) / 1000);
-    if (position->delivery.postponed_secs != 0)
-        position->delivery.postponed_secs = position->delivery.renewed_secs;
+    return (uint32_t)clamp_u64((excess_u64(at_ms, f->received_ms) + 999) / 1000, 1, UINT32_MAX);
 }
-/* Makes the message's wait, which message-ttl-ms limits, begin at position->ready_ms. */
+/* Sets the due time, from which the retention period and message-ttl-ms count. A time to live
+ * continues, or starts no later than that time. */
 static inline void
-position_postpone(struct message_position *position, const struct message_fields *f)
+position_postpone(struct message_position *position,
+                  const struct message_fields *f,
+                  uint64_t due_ms)
 {
-    uint64_t secs = (excess_u64(position->ready_ms, f->received_ms) + 999) / 1000;
-    position->delivery.postponed_secs = (uint32_t)clamp_u64(secs, 1, UINT32_MAX);
+    struct delivery_info *d = &position->delivery;
+    d->postponed_secs = clock_secs(f, due_ms);
+    d->renewed_secs = (uint32_t)min_u64(d->renewed_secs, d->postponed_secs);
+}
+/* Works like position_postpone(), but also restarts the time to live. */
+static inline void
+position_renew(struct message_position *position, const struct message_fields *f, uint64_t due_ms)
+{
+    position->delivery.renewed_secs = position->delivery.postponed_secs = clock_secs(f, due_ms);
 }
 /* Sets *max to id if id is higher. */
 static inline void

@@ -42,18 +42,16 @@ struct delivery_info {
     /* The number of the message's last lease, or 0. The message id and this number form
      * the receipt handle with which an SQS or SMQ consumer identifies the delivery. */
     uint32_t lease;
-    /* The ready time that the last snooze, rescheduling, promotion or redrive has set, in seconds
-     * (rounded up) after the message was accepted, or 0. See message_waiting_since_ms(). */
+    /* The due time that has replaced the end of the publish delay, in seconds (rounded up) after
+     * the message was accepted, or 0. See message_due_ms(). */
     uint32_t postponed_secs;
     /* The number of the queue that dead-lettered the message, or 0. */
     uint64_t source_queue;
     /* The message's delivery count at the time when it was dead-lettered out of
      * source_queue. */
     uint32_t deliveries_before;
-    /* When the message's retention period last restarted, in seconds (rounded up) after
-     * the message was accepted. 0 if it never restarted. It restarts when the message
-     * is redriven, is replayed or moves to the dead-letter queue of a dedicated or
-     * ordered queue. */
+    /* The due time of the last dead-lettering into a queue, redrive, move or replay, in the same
+     * form as postponed_secs, or 0. */
     uint32_t renewed_secs;
     /* The number of failed deliveries that count towards max-failures, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
@@ -547,22 +545,81 @@ message_is_exhausted(const struct message *m)
            !queue_is_limit_suspended(m->queue);
 }
 
-/* Returns the time at which the message was accepted or last renewed (see renewed_secs). Its time
- * to live counts from then. */
+/* --- Clocks. MESSAGE CLOCKS in holdfastctl(8) has the table that these functions implement. --- */
+
+#define CLOCK_STOPPED UINT64_MAX
+
+/* The times that determine when a message expires, or bounds on them for a set of messages. Each
+ * can be CLOCK_STOPPED. */
+struct message_clocks {
+    uint64_t retained_ms; /* The start of the retention period. */
+    uint64_t waiting_ms;  /* The start of the wait that message-ttl-ms limits. */
+    uint64_t ttl_end_ms;  /* The end of the message's own time to live. */
+};
+
+/* Returns the first time at which a message of q with these clocks has expired, or UINT64_MAX.
+ * is_dead is true for a dead letter that is still in q. */
+static inline uint64_t
+queue_deadline_ms(const struct queue *q, bool is_dead, struct message_clocks clocks)
+{
+    uint64_t keep_secs = q->settings[is_dead ? SETTING_DLQ_RETENTION_SECS : SETTING_RETENTION_SECS];
+    uint64_t wait_ms = q->settings[SETTING_MESSAGE_TTL_MS];
+    uint64_t end_ms = clocks.ttl_end_ms;
+    if (keep_secs != 0 && clocks.retained_ms != CLOCK_STOPPED)
+        end_ms = min_u64(end_ms, clocks.retained_ms + 1000 * keep_secs + 1);
+    if (wait_ms != SETTING_NO_LIMIT && clocks.waiting_ms != CLOCK_STOPPED)
+        end_ms = min_u64(end_ms, clocks.waiting_ms + wait_ms);
+    return end_ms;
+}
+
+/* Works like queue_deadline_ms() for a retention period alone. */
+static inline uint64_t
+queue_retention_end_ms(const struct queue *q, bool is_dead, uint64_t since_ms)
+{
+    return queue_deadline_ms(q, is_dead,
+                             (struct message_clocks){since_ms, CLOCK_STOPPED, CLOCK_STOPPED});
+}
+
+/* Works like queue_deadline_ms() for message-ttl-ms alone. */
+static inline uint64_t
+queue_ttl_end_ms(const struct queue *q, uint64_t since_ms)
+{
+    return queue_deadline_ms(q, false,
+                             (struct message_clocks){CLOCK_STOPPED, since_ms, CLOCK_STOPPED});
+}
+
+/* Returns the message's due time. Unlike ready_ms, it does not change at a retry. */
+static inline uint64_t
+message_due_ms(const struct message *m)
+{
+    return m->delivery.postponed_secs == 0
+               ? message_fields_ready_ms(&m->fields)
+               : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
+}
+
+/* Returns the start of a time to live of the kind TTL_TOTAL. */
 static inline uint64_t
 message_renewed_ms(const struct message *m)
 {
     return m->fields.received_ms + (uint64_t)1000 * m->delivery.renewed_secs;
 }
 
-/* Returns the time at which the message's retention period starts. For a copy from a topic, that is
- * not before the end of its delay, so a topic need not check the retention of its queues. */
+/* Returns the start of the retention period. That is the due time, except after a direct publish,
+ * because SQS and SMQ count from the send. */
 static inline uint64_t
 message_retained_since_ms(const struct message *m)
 {
-    return m->fields.envelope_size == 0
-               ? message_renewed_ms(m)
-               : max_u64(message_renewed_ms(m), message_fields_ready_ms(&m->fields));
+    if (m->state == MESSAGE_DEAD)
+        return m->dead_ms;
+    return m->fields.envelope_size == 0 && m->delivery.postponed_secs == 0 ? m->fields.received_ms
+                                                                           : message_due_ms(m);
+}
+
+/* Returns the start of a waiting message's wait, which is never after its ready time. */
+static inline uint64_t
+message_waiting_since_ms(const struct message *m)
+{
+    return min_u64(max_u64(message_due_ms(m), message_renewed_ms(m)), m->ready_ms);
 }
 
 /* Returns true if the message has a time to live and is not in a dead-letter queue. */
@@ -572,61 +629,45 @@ message_has_ttl(const struct message *m)
     return m->fields.ttl_ms != 0 && m->delivery.source_queue == 0;
 }
 
-/* Returns when a waiting message first became ready in its queue, which is never after its ready
- * time. A snooze or rescheduling starts a new wait. A dead-letter queue knows only the ready time. */
-static inline uint64_t
-message_waiting_since_ms(const struct message *m)
-{
-    uint64_t since_ms = m->delivery.postponed_secs == 0
-                            ? max_u64(message_renewed_ms(m), message_fields_ready_ms(&m->fields))
-                            : m->fields.received_ms + (uint64_t)1000 * m->delivery.postponed_secs;
-    return m->delivery.first_ms == 0 || m->delivery.source_queue != 0
-               ? m->ready_ms
-               : min_u64(since_ms, m->ready_ms);
-}
-
-/* Returns when the message's own time to live ends in its current state, or UINT64_MAX. */
+/* Returns when the message's own time to live ends in its current state, or CLOCK_STOPPED. */
 static inline uint64_t
 message_own_ttl_end_ms(const struct message *m)
 {
     if (!message_has_ttl(m) || m->state == MESSAGE_DEAD)
-        return UINT64_MAX;
+        return CLOCK_STOPPED;
     if (m->fields.ttl_kind == TTL_TOTAL)
         return message_renewed_ms(m) + m->fields.ttl_ms;
     return m->state == MESSAGE_WAITING
                ? message_waiting_since_ms(m) + message_fields_ttl_ms(&m->fields)
-               : UINT64_MAX;
+               : CLOCK_STOPPED;
 }
 
-/* Returns when message-ttl-ms ends for a message that waits since since_ms, or UINT64_MAX. */
-static inline uint64_t
-queue_ttl_end_ms(const struct queue *q, uint64_t since_ms)
+static inline struct message_clocks
+message_clocks(const struct message *m)
 {
-    uint64_t ttl_ms = q->settings[SETTING_MESSAGE_TTL_MS];
-    return ttl_ms == SETTING_NO_LIMIT ? UINT64_MAX : since_ms + ttl_ms;
+    return (struct message_clocks){
+        .retained_ms = message_retained_since_ms(m),
+        .waiting_ms = m->state == MESSAGE_WAITING ? message_waiting_since_ms(m) : CLOCK_STOPPED,
+        .ttl_end_ms = message_own_ttl_end_ms(m),
+    };
 }
 
-/* Works like message_own_ttl_end_ms(), but also applies the queue's message-ttl-ms. */
+/* Returns when the message's own time to live or message-ttl-ms ends, or UINT64_MAX. */
 static inline uint64_t
 message_ttl_end_ms(const struct message *m)
 {
-    uint64_t end_ms = message_own_ttl_end_ms(m);
-    if (m->queue->settings[SETTING_MESSAGE_TTL_MS] == SETTING_NO_LIMIT ||
-        m->state != MESSAGE_WAITING)
-        return end_ms;
-    return min_u64(end_ms, queue_ttl_end_ms(m->queue, message_waiting_since_ms(m)));
+    struct message_clocks clocks = message_clocks(m);
+    clocks.retained_ms = CLOCK_STOPPED;
+    return queue_deadline_ms(m->queue, false, clocks);
 }
 
-/* Returns true if the queue's retention period or the message's time to live has
- * elapsed. A redrive restarts both. Always returns false for MESSAGE_DEAD, and ignores
- * the time to live of a message in a dead-letter queue. */
+/* Returns true if the retention period or a time to live has ended. Returns false for
+ * MESSAGE_DEAD, which can be redriven until it is deleted. */
 static inline bool
 message_is_expired(const struct message *m, uint64_t now_ms)
 {
-    uint64_t since_ms = message_retained_since_ms(m);
-    uint64_t keep_ms = 1000 * m->queue->settings[SETTING_RETENTION_SECS];
-    return ((keep_ms != 0 && since_ms + keep_ms < now_ms) || message_ttl_end_ms(m) <= now_ms) &&
-           m->state != MESSAGE_DEAD;
+    return m->state != MESSAGE_DEAD &&
+           queue_deadline_ms(m->queue, false, message_clocks(m)) <= now_ms;
 }
 
 #endif

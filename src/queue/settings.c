@@ -176,8 +176,8 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_RETENTION_SECS] = {"retention-secs", 1, SETTING_GROUP_RETENTION, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
-        "The time after publishing at which a message is deleted. For a message from "
-        "a topic, it counts from the end of the delay. 0 means never."},
+        "How long a message is kept. MESSAGE CLOCKS in holdfastctl(8) states when this time "
+        "starts. 0 means no limit."},
     [SETTING_DLQ_RETENTION_SECS] = {"dlq-retention-secs", 1, SETTING_GROUP_RETENTION, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
@@ -282,7 +282,7 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MESSAGE_TTL_MS] = {"message-ttl-ms", 1, SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
-        "How long after it first became ready a message expires. A message in flight expires "
+        "How long after its due time a message expires. A message in flight expires "
         "only if it is requeued. With 0, only a waiting consumer can receive a message."},
     [SETTING_MAX_LENGTH] = {"max-length", 1, SETTING_GROUP_LIMITS, false,
         OF_PLAIN_QUEUES, IN_ALL,

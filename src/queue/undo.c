@@ -316,7 +316,6 @@ undo_one(struct state *s, const struct undo_record *undo)
             message_uncount(undo);
         if (undo->message.has_outcome)
             outcomes_undo_add(undo->message.old.queue);
-        undo->message.message->fields.delay_secs = undo->message.old_delay_secs;
         undo_message(s, undo->message.message, &undo->message.old);
         break;
     case UNDO_LEDGER:

@@ -78,7 +78,6 @@ struct undo_record {
             bool is_counted; /* True if the change is counted in a ledger. */
             bool has_outcome;
             uint8_t removal; /* If the message left a queue, an enum removal_reason. */
-            uint32_t old_delay_secs;
         } message;
         struct {
             struct session *session;

@@ -50,6 +50,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_queues.c \
 	tests/unit/broker/delivery/test_receive.c \
 	tests/unit/broker/test_replay.c \
+	tests/unit/broker/delivery/test_deadlines.c \
 	tests/unit/broker/delivery/test_dispatch.c \
 	tests/unit/broker/delivery/test_retry.c \
 	tests/unit/broker/jobs/test_schedules.c \

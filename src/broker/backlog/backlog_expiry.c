@@ -37,13 +37,12 @@ struct backlog_expiry {
 static uint64_t
 expires_ms(const struct queue *q, const struct backlog_segment *g, struct expiry_times times)
 {
-    uint64_t keep_ms =
-        1000 * q->settings[g->stream.kind == BACKLOG_DEAD ? SETTING_DLQ_RETENTION_SECS
-                                                          : SETTING_RETENTION_SECS];
     /* Such a queue expires its messages in order, and must not drop them (broker/delivery/trim.h). */
     if (times.ttl_end_ms != UINT64_MAX && queue_forwards(q))
         times.ttl_end_ms = UINT64_MAX;
-    return min_u64(keep_ms == 0 ? UINT64_MAX : times.retained_ms + keep_ms + 1, times.ttl_end_ms);
+    return queue_deadline_ms(
+        q, g->stream.kind == BACKLOG_DEAD,
+        (struct message_clocks){times.retained_ms, CLOCK_STOPPED, times.ttl_end_ms});
 }
 
 /* Returns true if a message in the segment g has expired at now_ms, given the start of
@@ -80,10 +79,7 @@ backlog_expiry_deadline_ms(const struct queue *q)
 static struct expiry_times
 times_of(const struct message *m)
 {
-    uint64_t since_ms = message_retained_since_ms(m);
-    if (m->state == MESSAGE_DEAD)
-        return (struct expiry_times){m->dead_ms, UINT64_MAX};
-    return (struct expiry_times){since_ms, message_own_ttl_end_ms(m)};
+    return (struct expiry_times){message_retained_since_ms(m), message_own_ttl_end_ms(m)};
 }
 
 /* Returns the first segment with an id above `after` that may contain an expired
@@ -208,13 +204,12 @@ static void
 remove_expired(struct broker *b, struct leader_queue *lq, const struct bytes *ids)
 {
     const struct queue *q = lq->queue;
-    uint64_t keep_dead_ms = 1000 * q->settings[SETTING_DLQ_RETENTION_SECS];
     for (size_t at = 0; at < ids->size; at += sizeof(struct uuid)) {
         struct message *m = queue_message(q, (const struct uuid *)(ids->data + at));
         if (m != NULL && message_is_expired(m, b->clock.time_ms))
             expiry_remove(b, lq, m);
-        else if (m != NULL && m->state == MESSAGE_DEAD && keep_dead_ms != 0 &&
-                 m->dead_ms + keep_dead_ms < b->clock.time_ms)
+        else if (m != NULL && m->state == MESSAGE_DEAD &&
+                 queue_retention_end_ms(q, true, m->dead_ms) <= b->clock.time_ms)
             (void)admin_revoke(b, lq, m, REMOVED_EXPIRED);
     }
 }

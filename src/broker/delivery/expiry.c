@@ -78,17 +78,17 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
     return keep_ms == 0 || keep_ms >= b->clock.time_ms ? 0 : b->clock.time_ms - keep_ms;
 }
 
-/* Returns true if the message at the tree node n, which may be NULL, is past its
- * retention and can be removed as part of an id range.
+/* Returns true if the message at the tree node n, which may be NULL, is past its retention.
  *
- * Ids follow the order of acceptance, so the expired messages come first and one record
- * can remove them all. That range ends at a message whose retention was restarted by a
- * redrive, or at a delayed copy that has not expired. The later messages expire individually. */
+ * Ids follow the order of acceptance, so the expired messages normally come first and one record
+ * can remove them all. That range ends at a message whose retention has started later. The expired
+ * messages behind it are removed individually. */
 static bool
-is_for_bulk(const struct tree_node *n, uint64_t old_ms)
+is_past_retention(const struct broker *b, const struct tree_node *n)
 {
     const struct message *m = n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
-    return m != NULL && message_retained_since_ms(m) < old_ms && m->delivery.renewed_secs == 0;
+    return m != NULL && queue_retention_end_ms(m->queue, false, message_retained_since_ms(m)) <=
+                            b->clock.time_ms;
 }
 
 bool
@@ -96,7 +96,7 @@ expiry_is_due(const struct broker *b, const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     return q->settings[SETTING_RETENTION_SECS] != 0 &&
-           is_for_bulk(tree_first(&q->messages), before_ms(b, q, SETTING_RETENTION_SECS));
+           is_past_retention(b, tree_first(&q->messages));
 }
 
 void
@@ -123,10 +123,9 @@ expire_alive(struct broker *b, struct leader_queue *lq)
 {
     if (!expiry_is_due(b, lq))
         return true;
-    uint64_t old_ms = before_ms(b, lq->queue, SETTING_RETENTION_SECS);
     struct bulk bulk = {.states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT};
     const struct tree_node *n = tree_first(&lq->queue->messages);
-    for (; bulk.max < LIMIT_BULK_MESSAGES && is_for_bulk(n, old_ms); n = tree_next(n))
+    for (; bulk.max < LIMIT_BULK_MESSAGES && is_past_retention(b, n); n = tree_next(n))
         bulk.max++;
     expire(b, lq, &bulk);
     return !expiry_is_due(b, lq);
@@ -276,19 +275,20 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     struct tree_node *next = message_ids_lower(&q->messages, &lq->ttl_seen, true);
-    uint64_t old_ms = expiry_is_due(b, lq) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
+    bool awaits_bulk = expiry_is_due(b, lq);
     bool scans_ttl = needs_ttl_scan(q);
     for (bool is_first = true; next != NULL; is_first = false) {
         if (!is_first && !work_may_continue(b))
             return false;
         work_charge(b, WORK_VISIT_STEPS);
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        if (!scans_ttl && m->fields.received_ms >= old_ms)
+        if (!scans_ttl && (awaits_bulk || queue_retention_end_ms(q, false, m->fields.received_ms) >
+                                              b->clock.time_ms))
             break;
         next = tree_next(next);
         lq->ttl_seen = m->id;
         if (scans_ttl ? message_is_expired(m, b->clock.time_ms) && !trim_spares(m)
-                      : message_retained_since_ms(m) < old_ms)
+                      : is_past_retention(b, &m->in_ids))
             expiry_remove(b, lq, m);
     }
     lq->ttl_seen = (struct uuid){{0}};
@@ -374,13 +374,6 @@ expiry_step(struct broker *b, struct leader_queue *lq)
 
 /* --- Idle queues --- */
 
-/* Returns the end of a period that a setting limits, or UINT64_MAX if the setting is 0. */
-static uint64_t
-end_ms(const struct queue *q, enum setting_id limit, uint64_t since_ms)
-{
-    return q->settings[limit] == 0 ? UINT64_MAX : since_ms + 1000 * q->settings[limit];
-}
-
 static uint64_t
 archive_deadline_ms(const struct queue *q)
 {
@@ -401,7 +394,7 @@ unused_deadline_ms(const struct leader_queue *lq)
     /* Subscriptions and their lag can change while the queue is idle. */
     if (q->topic != NULL || q->subscription_count > 0)
         return 0;
-    return end_ms(q, SETTING_DELETE_UNUSED_SECS, lq->used_ms);
+    return lq->used_ms + 1000 * q->settings[SETTING_DELETE_UNUSED_SECS];
 }
 
 /* Returns a time before which an expiry step would find nothing to do, or UINT64_MAX. */
@@ -416,11 +409,11 @@ deadline_ms(const struct leader_queue *lq)
     uint64_t at_ms = min_u64(archive_deadline_ms(q), unused_deadline_ms(lq));
     if (q->messages.count > 0) {
         const struct message *m = CONTAINER_OF(tree_first(&q->messages), struct message, in_ids);
-        at_ms = min_u64(at_ms, end_ms(q, SETTING_RETENTION_SECS, m->fields.received_ms));
+        at_ms = min_u64(at_ms, queue_retention_end_ms(q, false, m->fields.received_ms));
     }
     if (q->dead.count > 0) {
         const struct message *m = CONTAINER_OF(tree_first(&q->dead), struct message, in_ids);
-        at_ms = min_u64(at_ms, end_ms(q, SETTING_DLQ_RETENTION_SECS, uuid7_ms(&m->id)));
+        at_ms = min_u64(at_ms, queue_retention_end_ms(q, true, uuid7_ms(&m->id)));
     }
     return min_u64(at_ms, backlog_expiry_deadline_ms(q));
 }

@@ -87,9 +87,8 @@ pending_job_delete(struct broker *b,
 static unsigned
 check_lifetime(const struct message *m, struct job_change *change)
 {
-    return publish_check_lifetime(excess_u64(change->at_ms, message_retained_since_ms(m)),
-                                  m->queue->settings[SETTING_RETENTION_SECS], m->fields.ttl_ms,
-                                  &change->late);
+    return publish_check_lifetime(excess_u64(change->at_ms, message_renewed_ms(m)), 0,
+                                  message_has_ttl(m) ? m->fields.ttl_ms : 0, &change->late);
 }
 
 static void

@@ -269,7 +269,8 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
     enum successor_verdict verdict = SUCCESSOR_WAITS;
     /* Ordinary topics ignore excludes_cb, so their cycles end here. A redrive is no cycle. */
     if (!amqp091_put_death(&headers, &old, &death, &survey.trail) ||
-        (m->delivery.renewed_secs == 0 && is_on_trail(&survey.trail, 1, q)))
+        ((m->delivery.renewed_secs == 0 || m->delivery.source_queue != 0) &&
+         is_on_trail(&survey.trail, 1, q)))
         verdict = SUCCESSOR_UNROUTABLE;
     else
         verdict = build(m, &address, slice_of(headers.data, headers.size), &ret->publish);

@@ -503,12 +503,12 @@ retained_from(const struct broker *b, const struct topic *t, uint32_t delay_secs
         const struct subscription *sub = t->subscriptions[i];
         if (!sub->fields.position.is_behind || sub->queue == NULL)
             continue;
-        uint64_t keep_ms = 1000 * sub->queue->settings[SETTING_RETENTION_SECS];
-        if (keep_ms == 0 && name_is_subscriber(sub->fields.queue))
-            continue;
         uint64_t delay_ms = 1000 * max_u64(delay_secs, sub->queue->settings[SETTING_DELAY_SECS]);
-        struct cursor oldest =
-            topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, delay_ms + keep_ms));
+        /* The age at which a copy expires is the deadline of one that was published at time 0. */
+        uint64_t age_ms = queue_retention_end_ms(sub->queue, false, delay_ms);
+        if (age_ms == UINT64_MAX && name_is_subscriber(sub->fields.queue))
+            continue;
+        struct cursor oldest = topic_seek(t, excess_u64(b->clock.time_ms + 1, age_ms));
         from = min_u64(from, max_u64(oldest.position, sub->fields.position.cursor.position));
     }
     return from;

@@ -230,7 +230,6 @@ widen(uint64_t *min, uint64_t *max, uint64_t value)
 static void
 describe_appended(struct backlog_segment *g, const struct message *m, size_t stored_bytes)
 {
-    uint64_t since_ms = message_retained_since_ms(m);
     if (g->count == 0) {
         g->front = (struct backlog_front){0, 0, m->ready_ms, m->order, m->id};
         g->min_id = g->max_id = m->id;
@@ -243,8 +242,7 @@ describe_appended(struct backlog_segment *g, const struct message *m, size_t sto
         if (uuid_compare(&m->id, &g->min_id) < 0)
             g->min_id = m->id;
     }
-    widen(&g->min_retained_ms, &g->max_retained_ms,
-          m->state == MESSAGE_DEAD ? m->dead_ms : since_ms);
+    widen(&g->min_retained_ms, &g->max_retained_ms, message_retained_since_ms(m));
     widen(&g->min_ttl_end_ms, &g->max_ttl_end_ms, message_own_ttl_end_ms(m));
     g->has_wait_ttl = g->has_wait_ttl || m->fields.ttl_kind != TTL_TOTAL;
     g->last_ready_ms = m->ready_ms;

@@ -112,18 +112,15 @@ job_index_count_stale(const struct queue *q)
 static struct job_lifetime
 lifetime_of(const struct job_entry *job)
 {
-    return job->has_lifetime ? job->lifetime[0]
-                             : (struct job_lifetime){uuid7_ms(&job->id), job->ready_ms, 0, 0};
+    return job->has_lifetime
+               ? job->lifetime[0]
+               : (struct job_lifetime){{uuid7_ms(&job->id), job->ready_ms, CLOCK_STOPPED}, 0, 0};
 }
 
 bool
 job_index_is_expired(const struct queue *q, const struct job_entry *job, uint64_t now_ms)
 {
-    const struct job_lifetime lifetime = lifetime_of(job);
-    uint64_t keep_ms = 1000 * q->settings[SETTING_RETENTION_SECS];
-    return (keep_ms != 0 && lifetime.retained_ms + keep_ms < now_ms) ||
-           queue_ttl_end_ms(q, lifetime.waiting_ms) <= now_ms ||
-           (lifetime.ttl_ms != 0 && lifetime.retained_ms + lifetime.ttl_ms <= now_ms);
+    return queue_deadline_ms(q, false, lifetime_of(job).clocks) <= now_ms;
 }
 
 uint64_t
@@ -265,8 +262,7 @@ job_index_page_out(struct state *s,
                    uint32_t stored_bytes)
 {
     const struct backlog_counts counts = backlog_counts_of(m, stored_bytes);
-    const struct job_lifetime lifetime = {message_retained_since_ms(m), message_waiting_since_ms(m),
-                                          m->fields.ttl_ms, m->history_bytes};
+    const struct job_lifetime lifetime = {message_clocks(m), m->fields.ttl_ms, m->history_bytes};
     const struct job_entry job = {
         .id = m->id,
         .segment = segment,
@@ -274,7 +270,7 @@ job_index_page_out(struct state *s,
         .attempts = min_u64(message_own_deliveries(m), ATTEMPTS_MASK) & ATTEMPTS_MASK,
         .ready_ms = m->ready_ms & READY_MASK,
         .has_lifetime = lifetime.ttl_ms != 0 || m->history_bytes != 0 ||
-                        lifetime.retained_ms != uuid7_ms(&m->id),
+                        lifetime.clocks.retained_ms != uuid7_ms(&m->id),
         .has_handle = counts.with_handle != 0,
         .was_delivered = counts.delivered != 0,
         .stored_bytes = counts.stored_bytes & BYTES_MASK,
@@ -424,8 +420,9 @@ digest_job(const struct queue *q, const struct job_entry *job)
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, q->number), &job->id);
     h = digest_mix(digest_mix(h, job->segment), pack_account(job));
     h = digest_mix(digest_mix(h, pack_time(job)), pack_place(job));
-    h = digest_mix(h, lifetime_of(job).waiting_ms);
-    h = digest_mix(digest_mix(h, lifetime_of(job).retained_ms),
+    const struct message_clocks clocks = lifetime_of(job).clocks;
+    h = digest_mix(digest_mix(h, clocks.waiting_ms), clocks.ttl_end_ms);
+    h = digest_mix(digest_mix(h, clocks.retained_ms),
                    (uint64_t)lifetime_of(job).history_bytes << 32 | lifetime_of(job).ttl_ms);
     return digest_mix_bytes(h, slice_of(job->hash, JOB_HASH_BYTES));
 }
@@ -441,8 +438,9 @@ snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entr
     bytes_put_u64(out, pack_time(job));
     bytes_put_u64(out, pack_place(job));
     if (job->has_lifetime) {
-        bytes_put_u64(out, job->lifetime[0].retained_ms);
-        bytes_put_u64(out, job->lifetime[0].waiting_ms);
+        bytes_put_u64(out, job->lifetime[0].clocks.retained_ms);
+        bytes_put_u64(out, job->lifetime[0].clocks.waiting_ms);
+        bytes_put_u64(out, job->lifetime[0].clocks.ttl_end_ms);
         bytes_put_u32(out, job->lifetime[0].ttl_ms);
         bytes_put_u32(out, job->lifetime[0].history_bytes);
     }
@@ -471,10 +469,11 @@ snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
     job.number = number & NUMBER_MASK;
     job.memory_bytes = place >> 23 & BYTES_MASK;
     job.stored_bytes = place & BYTES_MASK;
-    struct job_lifetime lifetime = {0};
+    struct job_lifetime lifetime = {.ttl_ms = 0};
     if (job.has_lifetime) {
-        lifetime.retained_ms = read_u64(r);
-        lifetime.waiting_ms = read_u64(r);
+        lifetime.clocks.retained_ms = read_u64(r);
+        lifetime.clocks.waiting_ms = read_u64(r);
+        lifetime.clocks.ttl_end_ms = read_u64(r);
         lifetime.ttl_ms = read_u32(r);
         lifetime.history_bytes = read_u32(r);
     }

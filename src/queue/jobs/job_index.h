@@ -28,9 +28,8 @@ struct undo_record;
 
 /* What determines when a message expires, and the size of its history. */
 struct job_lifetime {
-    uint64_t retained_ms; /* See message_retained_since_ms(). */
-    uint64_t waiting_ms;  /* See message_waiting_since_ms(). */
-    uint32_t ttl_ms;
+    struct message_clocks clocks;
+    uint32_t ttl_ms; /* For the counters. It need not apply, unlike clocks.ttl_end_ms. */
     uint32_t history_bytes;
 };
 

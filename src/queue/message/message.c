@@ -71,7 +71,7 @@ queue_replay(struct state *s,
     uint64_t ready_ms = message_fields_ready_ms(&m->fields);
     struct message_position position =
         message_waiting_position(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
-    position_renew(&position, &m->fields, now_ms);
+    position_renew(&position, &m->fields, position.ready_ms);
     /* A consumer may still have a receipt handle (message id and lease number) for an
      * earlier copy of this message. So that the old handle does not match the replayed
      * copy, its lease numbers start at one of 2^30 values, chosen by hashing its order
@@ -163,7 +163,7 @@ message_reschedule(struct state *s, struct message *m, uint64_t ready_ms)
     assert(m->state == MESSAGE_WAITING && "only a waiting message can be rescheduled");
     struct message_position position = message_position(m);
     position.ready_ms = ready_ms;
-    position_postpone(&position, &m->fields);
+    position_postpone(&position, &m->fields, ready_ms);
     message_move(s, m, &position, NULL);
 }
 
@@ -187,8 +187,7 @@ message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now
     struct message_position position = message_position(m);
     position.order = order;
     position.ready_ms = now_ms;
-    if (message_waiting_since_ms(m) > now_ms)
-        position_postpone(&position, &m->fields);
+    position_postpone(&position, &m->fields, now_ms);
     struct msg_history_event event = {now_ms, 0, MSG_HISTORY_PROMOTED};
     message_move(s, m, &position, &event);
 }
@@ -210,9 +209,6 @@ message_redrive(
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.node_losses = 0;
     position_renew(&position, &m->fields, ready_ms);
-    /* The new wait replaces a delay that has not ended. */
-    if (message_fields_ready_ms(&m->fields) > ready_ms)
-        position_postpone(&position, &m->fields);
     if (to != m->queue) {
         position.queue = to;
         position.has_outcome = true;

@@ -72,21 +72,6 @@ message_uncount(const struct undo_record *undo)
         undo->message.message->queue->ledger.entered--;
 }
 
-/* Keeps message_retained_since_ms() from lying after the ready time, apart from rounding. It can
- * be the end of a copy's delay, or the time at which a moved message was due. */
-static void
-advance_retention(struct message *m)
-{
-    struct message_fields *f = &m->fields;
-    uint64_t ready_ms = excess_u64(m->ready_ms, f->received_ms);
-    uint64_t delay_secs = (excess_u64(ready_ms, f->delay_rest_ms) + 999) / 1000;
-    /* renewed_secs stays above 0, because it also shows that the message has moved. */
-    uint64_t renewed_secs = max_u64((ready_ms + 999) / 1000, 1);
-    if (f->envelope_size > 0)
-        f->delay_secs = (uint32_t)min_u64(f->delay_secs, delay_secs);
-    m->delivery.renewed_secs = (uint32_t)min_u64(m->delivery.renewed_secs, renewed_secs);
-}
-
 void
 message_move(struct state *s,
              struct message *m,
@@ -107,7 +92,6 @@ message_move(struct state *s,
     if (undo != NULL) {
         undo->message.message = m;
         undo->message.old = message_position(m);
-        undo->message.old_delay_secs = m->fields.delay_secs;
         undo->message.is_gone = to->state == MESSAGE_NONE;
     }
     if ((m->state == MESSAGE_NONE || to->state == MESSAGE_NONE || to->queue != m->queue) &&
@@ -115,10 +99,7 @@ message_move(struct state *s,
         count(s, m, to, undo);
     if (to->has_outcome)
         add_outcome(s, m, to, undo);
-    bool is_earlier = m->state != MESSAGE_NONE && to->ready_ms < m->ready_ms;
     index_move_message(m, to);
-    if (is_earlier)
-        advance_retention(m);
     if (to->state == MESSAGE_NONE && undo == NULL)
         message_free(s, m);
 }

@@ -9,8 +9,7 @@
 
 /* Sets the message's state and other mutable fields to those in `to`. Adds `event` to
  * its history unless it is NULL. After a move to MESSAGE_NONE, the caller must not
- * access m. An earlier ready time also advances a retention period that has yet to start
- * (decision 235). */
+ * access m. */
 void message_move(struct state *s,
                   struct message *m,
                   const struct message_position *to,

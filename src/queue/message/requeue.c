@@ -254,7 +254,7 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
         position.delivery.retries++;
     count_loss(&position.delivery, how);
     if (how->kind == MSG_HISTORY_SNOOZED)
-        position_postpone(&position, &m->fields);
+        position_postpone(&position, &m->fields, ready_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       was_blocked ? MSG_HISTORY_BLOCKED : how->kind};
     message_move(s, m, &position, &event);
@@ -327,10 +327,12 @@ message_dead_letter(struct state *s,
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.node_losses = 0;
-    /* The dead letter of a dedicated or ordered (FIFO) queue starts a new retention period. For
-     * other queues the period continues, as in SQS. */
-    if (queue_owns_dlq(q) || keys_keep_order(q))
-        position_renew(&position, &m->fields, how->now_ms);
+    /* SQS specifies that the retention period of a standard message continues. */
+    bool continues = q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
+                     !keys_keep_order(q) && !queue_owns_dlq(q);
+    position_renew(&position, &m->fields, how->now_ms);
+    if (continues && message_due_ms(m) < how->now_ms)
+        position.delivery.postponed_secs = clock_secs(&m->fields, message_due_ms(m));
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};
     message_move(s, m, &position, &event);

@@ -291,7 +291,8 @@ subscription_put_copy(struct bytes *out,
                                              sub->fields.position.rewind.origin.sequence;
     message_fields_cap_priority(&copy.fields, sub->queue->settings[SETTING_MAX_PRIORITY]);
     if (copy.fields.is_replayed)
-        position_renew(&position, &copy.fields, now_ms);
+        position_renew(&position, &copy.fields,
+                       max_u64(message_fields_ready_ms(&copy.fields), now_ms));
     struct message m = {
         .queue = sub->queue,
         .id = copy.id,

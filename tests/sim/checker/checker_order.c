@@ -144,9 +144,9 @@ check_fair(const struct message *m, uint64_t now_ms)
                           count_leased(m), count_leased(other));
 }
 
-/* Retention and the time to live start when the message is accepted, or at most a second
- * after its last redrive. If a full history has dropped that event, the first event after the gap
- * bounds its time. */
+/* Retention and the time to live start when the message is accepted, or at most a second after its
+ * last redrive. A promotion restarts only the retention. If a full history has dropped such an
+ * event, the first event after the gap bounds its time. */
 static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
@@ -156,15 +156,19 @@ check_retention(const struct message *m, uint64_t now_ms)
         return; /* These queues have no retention. */
     uint64_t keep_ms =
         1000 * (is_deep ? world->deep->retention_secs : pull_world(world).retention_secs);
-    if (m->fields.ttl_ms != 0 && (keep_ms == 0 || m->fields.ttl_ms < keep_ms))
-        keep_ms = m->fields.ttl_ms;
     if (is_deep && world->deep->ttl_ms != 0 && now_ms >= m->ready_ms + world->deep->ttl_ms)
         sim_violation(world, "not-late: a message is delivered after message-ttl-ms");
-    uint64_t since_ms = m->fields.received_ms;
-    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
-        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN ||
-            (i == MSG_HISTORY_FIRST && m->history->dropped > 0 && m->delivery.renewed_secs > 0))
-            since_ms = m->history->events[i].at_ms + 1000;
+    uint64_t since_ms = m->fields.received_ms, ttl_since_ms = since_ms;
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++) {
+        const struct msg_history_event *e = &m->history->events[i];
+        bool follows_gap = i == MSG_HISTORY_FIRST && m->history->dropped > 0;
+        if (e->kind == MSG_HISTORY_REDRIVEN || (follows_gap && m->delivery.renewed_secs > 0))
+            since_ms = ttl_since_ms = e->at_ms + 1000;
+        if (e->kind == MSG_HISTORY_PROMOTED || (follows_gap && m->delivery.postponed_secs > 0))
+            since_ms = e->at_ms + 1000;
+    }
+    if (m->fields.ttl_ms != 0 && now_ms > ttl_since_ms + m->fields.ttl_ms)
+        sim_violation(world, "not-late: a message is delivered after its time to live");
     if (keep_ms != 0 && now_ms > since_ms + keep_ms)
         sim_violation(world, "not-late: a message is delivered %llu ms after its retention ended",
                       (unsigned long long)(now_ms - since_ms - keep_ms));

@@ -44,6 +44,7 @@ main(void)
     srunner_add_suite(runner, suite_throttle());
     srunner_add_suite(runner, suite_standby());
     srunner_add_suite(runner, suite_trim());
+    srunner_add_suite(runner, suite_deadlines());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_nodes());
     srunner_add_suite(runner, suite_declare());

@@ -23,6 +23,7 @@ Suite *suite_forward(void);
 Suite *suite_throttle(void);
 Suite *suite_standby(void);
 Suite *suite_trim(void);
+Suite *suite_deadlines(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
 Suite *suite_declare(void);

@@ -2,8 +2,6 @@
  * that manage moves. */
 #include "broker/admin/task.h"
 
-#include "broker/jobs/pending.h"
-#include "queue/jobs/job_index.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
@@ -177,65 +175,6 @@ START_TEST(a_move_keeps_delays_and_counts_what_remains)
     ck_assert_uint_ge(message_retained_since_ms(m), due_ms);
     ck_assert_uint_eq(newest(&w, "demo")->remaining[REMAINING_IN_FLIGHT], 1);
     ck_assert_uint_eq(newest(&w, "demo")->remaining[REMAINING_WAITING], 1);
-    fixture_end(&w);
-}
-END_TEST
-
-/* Reschedules a job of "short", and returns 0 or an error code. */
-static unsigned
-reschedule(struct world *w, struct slice job_id, uint64_t delay_ms)
-{
-    struct job_change c = {.job_id = job_id, .at_ms = broker_cluster_time_ms(w->b) + delay_ms};
-    ck_assert_int_eq(pending_job_change(w->b, named(w, "short"), &c), ST_OK);
-    world_commit(w);
-    return c.code;
-}
-
-/* _i pages the job out. */
-START_TEST(the_retention_of_a_moved_job_follows_only_an_earlier_due_time)
-{
-    struct world w;
-    struct queue_spec spec;
-    uint8_t stored[JOB_STORED_BYTES];
-    struct slice id = job_id_store(slice_from_text("job"), stored);
-    struct api_request *send = demo_request(API_SEND, 1, 1);
-    begin(&w, TASK_REDRIVE, 0);
-    send->send[0].publish.fields.type = BODY_TEXT;
-    send->send[0].publish.fields.delay_secs = 900;
-    send->send[0].publish.uses_default_delay = false;
-    ck_assert(publish_set_parts(&send->send[0].publish,
-                                &(struct publish_parts){.body = slice_from_text("x"), .job = id}));
-    ck_assert_uint_eq(execute(&w, send)->results[0].code, 0);
-    rpc_free(&send->rpc);
-    world_spec(&spec, "short");
-    spec.settings[SETTING_RETENTION_SECS] = 10;
-    world_create(&w, &spec);
-    ck_assert_uint_eq(move_demo(&w, "short"), 0);
-    advance(&w, 1, 1);
-    ck_assert_uint_eq(reschedule(&w, id, 20000), 0);
-    ck_assert_uint_eq(reschedule(&w, id, 28000), 0);
-    ck_assert_uint_eq(reschedule(&w, id, 32000), FAILURE_DELAY_RETENTION);
-    if (_i)
-        segments_page_out(&w, named(&w, "short"), 10, NULL);
-    advance(&w, 1, 29000);
-    ck_assert_int_eq(pending_job_find(w.b, named(&w, "short"), id.data).state, JOB_WAITING);
-    advance(&w, 1, 3000);
-    ck_assert_int_eq(pending_job_find(w.b, named(&w, "short"), id.data).state, JOB_ABSENT);
-    fixture_end(&w);
-}
-END_TEST
-
-START_TEST(only_an_ordered_queue_restarts_the_retention_of_a_dead_letter)
-{
-    struct world w;
-    begin(&w, TASK_MOVE, 0);
-    if (_i == 1)
-        set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
-    struct uuid id = send_text(&w, "poison", 0);
-    advance(&w, 1, 60000);
-    dead_letter_next(&w);
-    ck_assert_uint_eq(queue_message(named(&w, "dlq"), &id)->delivery.renewed_secs,
-                      _i == 1 ? 60 : 0);
     fixture_end(&w);
 }
 END_TEST
@@ -442,8 +381,6 @@ suite_tasks(void)
                         TASK_MOVE + 1);
     tcase_add_test(tc, a_step_waits_for_the_commit_of_the_previous_step);
     tcase_add_test(tc, a_move_keeps_delays_and_counts_what_remains);
-    tcase_add_loop_test(tc, the_retention_of_a_moved_job_follows_only_an_earlier_due_time, 0, 2);
-    tcase_add_loop_test(tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
     tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
     tcase_add_test(tc, a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters);
     tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);

@@ -283,9 +283,7 @@ START_TEST(a_job_cannot_be_due_after_its_expiry)
     set_setting(&w, SETTING_RETENTION_SECS, 2);
     ck_assert_uint_eq(publish_job(1, 1, in_ms(2000), false), FAILURE_DELAY_RETENTION);
     ck_assert_uint_eq(publish_job(1, 1, in_ms(1999), false), PUBLISH_JOB_CREATED);
-    tick(1000);
-    ck_assert_uint_eq(change(1, in_ms(1000), ""), FAILURE_DELAY_RETENTION);
-    tick(1001);
+    tick(2001);
     ck_assert_uint_eq(publish_job(1, 2, 0, false), PUBLISH_JOB_CREATED);
     ck_assert_uint_eq(demo()->counts.messages, 1);
 }

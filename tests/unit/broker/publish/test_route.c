@@ -2,7 +2,6 @@
 #include "broker/admin/admin.h"
 #include "broker/admin/metadata.h"
 #include "broker/api/declare.h"
-#include "broker/delivery/requeue.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/topic/exchanges.h"
@@ -568,36 +567,6 @@ START_TEST(the_retention_of_a_copy_starts_when_it_becomes_ready_early)
 }
 END_TEST
 
-/* _i selects a snooze instead of a retry. */
-START_TEST(a_retry_or_snooze_does_not_extend_the_retention_of_a_promoted_copy)
-{
-    delay_a_copy();
-    run_task("demo", TASK_PROMOTE);
-    pass_secs(40);
-    struct api_receipt_handle handle = receive(w);
-    if (_i)
-        (void)requeue_snoozed(w->b, first_message("demo"), 600000);
-    else
-        ck_assert_uint_eq(settle_by_handle(w, API_EXTEND, &handle, 0, 0), 0);
-    pass_secs(40);
-    ck_assert_uint_eq(news_queue(&n, "demo")->counts.messages, 0);
-}
-END_TEST
-
-START_TEST(a_rollback_restores_the_delay_of_a_copy)
-{
-    delay_a_copy();
-    news_set(&n, "demo", SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "out")->number);
-    world_commit(w);
-    dead_letter_first();
-    world_stop(w);
-    world_lead(w);
-    pass_secs(100);
-    ck_assert_str_eq(bodies("demo"), "1");
-    ck_assert_pstr_eq(world_check(w), NULL);
-}
-END_TEST
-
 START_TEST(a_delayed_copy_does_not_keep_later_ones_from_expiring)
 {
     declare(Z, ROUTING_DELAYED_NAME, METADATA_DELAYED_TYPE, "fanout");
@@ -701,9 +670,6 @@ suite_route(void)
                         0, 2);
     tcase_add_loop_test(c, the_retention_of_a_copy_starts_when_its_delay_ends, 0, 16);
     tcase_add_loop_test(c, the_retention_of_a_copy_starts_when_it_becomes_ready_early, 0, 12);
-    tcase_add_loop_test(c, a_retry_or_snooze_does_not_extend_the_retention_of_a_promoted_copy, 0,
-                        2);
-    tcase_add_test(c, a_rollback_restores_the_delay_of_a_copy);
     tcase_add_test(c, a_delayed_copy_does_not_keep_later_ones_from_expiring);
     tcase_add_loop_test(c, a_delay_does_not_extend_the_time_to_live_of_a_copy, 0, 2);
     suite_add_tcase(s, c);
