@@ -1,7 +1,7 @@
 // The settings of a queue. The most important settings are always shown, and the others on request.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { button, field, form, localButton, section, selectField } from "./parts.js";
+import { button, confirmAction, field, form, localButton, section, selectField } from "./parts.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 /** The settings that are always shown. The server supplies the explanation of every setting. */
@@ -29,9 +29,20 @@ function valueField({ text, range, words, max_is_unlimited }) {
 function openSettingDialog(queue, setting) {
   const { name } = setting;
   async function save({ value = "" }) {
-    await runCommand("queue/set", { name: queue, settings: { [name]: value } });
+    const request = { name: queue, settings: { [name]: value } };
+    async function work() {
+      await runCommand("queue/set", request);
+      return `${name} is now ${value || "none"}. It was ${shown(setting)}.`;
+    }
+    const { warning } = await runCommand("queue/set", { ...request, "dry-run": true });
+    if (warning) {
+      const title = `Set ${name} of ${queue} to ${value}?`;
+      confirmAction({ title, text: `Warning: ${warning}.`, verb: "Change the setting", work });
+      return;
+    }
+    const outcome = await work();
     closeDialog();
-    showToast(`${name} is now ${value || "none"}. It was ${shown(setting)}.`);
+    showToast(outcome);
   }
   openDialog({
     title: `Change ${name} of ${queue}`,

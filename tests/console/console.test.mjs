@@ -403,6 +403,15 @@ describe("the console", () => {
     await tab.fill({ Value: "1h" });
     await tab.answer("Save");
     assert.equal(first.show().settings["ack-timeout-secs"], 3600);
+
+    await tab.click(/^Show all/);
+    await tab.click("Change retention-secs, now 0");
+    await tab.fill({ Value: "1h" });
+    await tab.dialog.getByRole("button", { name: "Save", exact: true }).click();
+    await tab.dialog.getByText("may delete pending messages").waitFor();
+    assert.equal(first.show().settings["retention-secs"], 0);
+    await tab.answer("Change the setting");
+    assert.equal(first.show().settings["retention-secs"], 3600);
   });
 
   it("counts a replay before it starts, shows its task, and stops it", async () => {

@@ -1,7 +1,7 @@
 /* Implements the set commands for queues, topics and subscriptions. They can also
- * change settings that are read-only in the base protocol. Lowering a limit never
- * removes existing messages or connections. The reply explains the effect if a limit is
- * already exceeded. */
+ * change settings that are read-only in the base protocol. The reply explains the effect if a
+ * limit is already exceeded, and warns if the change may delete messages. holdfastctl and the
+ * console get that warning from a dry run, and then ask for confirmation. */
 #include "admin/commands/settings.h"
 
 #include "admin/authz.h"
@@ -13,9 +13,11 @@
 #include "base/text/rate.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
+#include "broker/delivery/dead_letters.h"
 #include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
 #include "node/parts.h"
+#include "queue/message/requeue.h"
 #include "queue/name_defaults.h"
 #include "rpc/error.h"
 
@@ -273,19 +275,102 @@ command_delay_note(const uint64_t *values)
            "with this delay are rejected or expire undelivered until you change one of them";
 }
 
-/* Appends a note if the queue's messages will expire during its delay-secs. */
-static void
-put_delay_note(struct bytes *out, const struct queue *q, const struct record_settings_set *set)
+/* Returns true if `values` lowers a setting for which 0 sets no limit. */
+static bool
+is_tightened(const struct queue *q, const uint64_t *values, enum setting_id id)
+{
+    return values[id] != 0 && values[id] != SETTING_NO_LIMIT &&
+           (q->settings[id] == 0 || values[id] < q->settings[id]);
+}
+
+static bool
+deletes_exhausted(const struct queue *q)
+{
+    return queue_dead_route(q, DEAD_ATTEMPTS).form == DEAD_IS_DELETED;
+}
+
+static bool
+starts_dropping(const struct queue *q, const uint64_t *values, uint64_t lag)
+{
+    const struct queue_counts *c = &q->counts;
+    uint64_t length = values[SETTING_MAX_LENGTH], bytes = values[SETTING_MAX_LENGTH_BYTES];
+    bool is_new = q->settings[SETTING_ON_OVERFLOW] != ON_OVERFLOW_DROP_HEAD;
+    /* The sizes of the messages in flight and in a lag are not counted anywhere. */
+    bool exceeds_bytes =
+        bytes != SETTING_NO_LIMIT && (c->waiting_bytes > bytes || c->in_flight + lag > 0);
+    return values[SETTING_ON_OVERFLOW] == ON_OVERFLOW_DROP_HEAD &&
+           (((is_new || length < q->settings[SETTING_MAX_LENGTH]) &&
+             c->messages - c->dead + lag > length) ||
+            ((is_new || bytes < q->settings[SETTING_MAX_LENGTH_BYTES]) && exceeds_bytes));
+}
+
+static const char *
+archive_warning(const struct queue *q, const uint64_t *values)
+{
+    uint64_t bytes = topic_archive_bytes(q->topic);
+    uint64_t max_bytes = values[SETTING_ARCHIVE_MAX_BYTES];
+    if (max_bytes < q->settings[SETTING_ARCHIVE_MAX_BYTES] && max_bytes < bytes)
+        return "the lower archive-max-bytes deletes archived messages, including those that a "
+               "subscription has yet to receive";
+    return bytes > 0 && is_tightened(q, values, SETTING_ARCHIVE_DAYS)
+               ? "the lower archive-days may delete archived messages"
+               : NULL;
+}
+
+const char *
+command_deletion_warning(const struct state *s, const struct queue *q, const uint64_t *values)
+{
+    if (q->topic != NULL)
+        return archive_warning(q, values);
+    if (dead_letters_count(s, q) > 0 && is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
+        return "the shorter dlq-retention-secs may delete existing dead letters";
+    uint64_t lag = queue_lag(s, q);
+    if (q->counts.messages - q->counts.dead + lag == 0)
+        return NULL;
+    if (is_tightened(q, values, SETTING_RETENTION_SECS))
+        return "the shorter retention-secs may delete pending messages";
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS])
+        return "the shorter message-ttl-ms may remove pending messages";
+    if (starts_dropping(q, values, lag))
+        return "with on-overflow=drop-head, the length limit may remove pending messages";
+    struct queue changed = *q;
+    changed.settings = values;
+    if (deletes_exhausted(&changed) &&
+        (!deletes_exhausted(q) || is_tightened(q, values, SETTING_MAX_DELIVERIES)))
+        return "pending messages that reach the delivery limit will be deleted";
+    return NULL;
+}
+
+const char *
+command_filter_warning(const struct subscription *sub, const struct subscription_options *options)
+{
+    const struct subscription_options *old = &sub->fields.options;
+    return subscription_lag(sub) > 0 && options->language != FILTER_NONE &&
+                   (options->language != old->language ||
+                    !slice_equal(options->filter, old->filter))
+               ? "the new filter may skip messages that the subscription has yet to receive"
+               : NULL;
+}
+
+/* Appends a note if the queue's messages will expire during its delay-secs. Returns the result of
+ * command_deletion_warning(). */
+static const char *
+check_effects(struct bytes *notes,
+              const struct state *s,
+              const struct queue *q,
+              const struct record_settings_set *set)
 {
     uint64_t values[SETTING_COUNT];
-    if (!has_setting(set, SETTING_DELAY_SECS) && !has_setting(set, SETTING_RETENTION_SECS))
-        return;
+    if (set->count == 0)
+        return NULL;
     memcpy(values, q->settings, sizeof values);
     for (uint32_t i = 0; i < set->count; i++)
         values[set->items[i].id] = set->items[i].value;
     const char *note = command_delay_note(values);
-    if (note != NULL)
-        bytes_printf(out, "\n%s", note);
+    if (note != NULL &&
+        (has_setting(set, SETTING_DELAY_SECS) || has_setting(set, SETTING_RETENTION_SECS)))
+        bytes_printf(notes, "\n%s", note);
+    return command_deletion_warning(s, q, values);
 }
 
 /* The subscription that a set command changes, and its new options. `sub` is NULL if
@@ -353,9 +438,17 @@ describe(struct command *command,
     if (has_setting(set, SETTING_MAX_FAILURES) && !has_setting(set, SETTING_MAX_DELIVERIES) &&
         q->settings[SETTING_MAX_DELIVERIES] > 0)
         bytes_put_text(&notes, "\nmax-failures has no effect until you set max-deliveries=0");
-    put_delay_note(&notes, q, set);
+    const char *warning = check_effects(&notes, s, q, set);
+    if (warning == NULL && change->sub != NULL)
+        warning = command_filter_warning(change->sub, &change->options);
     if (notes.size > 0)
         json_put_text(&w, "note", slice_of(notes.data + 1, notes.size - 1));
+    if (warning != NULL) {
+        json_put_string(&w, "warning", warning);
+        bytes_printf(&notes, "\nwarning: %s", warning);
+    }
+    if (command->options.is_dry_run)
+        bytes_put_text(&notes, "\ndry run: nothing was changed");
     json_object_end(&w);
     bytes_put(&command->text, notes.data, notes.size);
     bytes_fini(&notes);
@@ -394,6 +487,10 @@ apply(struct command *command,
     struct broker *b = replica_broker(command->node->replica);
     uint64_t batch = 0;
     describe(command, q, set, change);
+    if (command->options.is_dry_run) {
+        command_reply(command);
+        return;
+    }
     enum status st =
         set->count == 0 ? ST_OK : broker_set_settings(b, slice_from_text(q->name), set, &batch);
     unsigned code = st == ST_OK && change->sub != NULL

@@ -107,6 +107,12 @@ ctl_reply_line(const struct options *o, struct slice json, struct slice text)
 }
 
 bool
+ctl_can_ask(const struct options *o)
+{
+    return !o->is_sure && isatty(STDIN_FILENO) != 0;
+}
+
+bool
 ctl_confirm(const struct options *o, const char *question)
 {
     char line[16];

@@ -91,6 +91,8 @@ void ctl_reply_line(const struct options *o, struct slice json, struct slice tex
 /* Returns true if --yes was given or the user confirms the question on the terminal.
  * Otherwise prints an error and returns false. */
 bool ctl_confirm(const struct options *o, const char *question);
+/* Returns true if ctl_confirm() would ask on a terminal. */
+bool ctl_can_ask(const struct options *o);
 
 /* Completes the --json output if the command wrote no document. Prints
  * {"error":...,"exit":N} after a failure, or {} after the success of a command that is

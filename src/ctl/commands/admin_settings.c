@@ -1,13 +1,18 @@
-/* Implements queue show and queue set over WebSocket. queue set uses the getcfg and setcfg
+/* Implements the confirmation of the set commands, and queue show and queue set over WebSocket.
+ *
+ * Over WebSocket, queue set uses the getcfg and setcfg
  * requests of the base protocol, so the server allows exactly what it allows for those requests.
  * queue show prints the server's own output, and adds the settings that queue set can change. */
+#include "base/mem.h"
 #include "base/text/nearest.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/login.h"
+#include "ctl/transport/socket.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define GETCFG          "{\"cmd\":\"getcfg\"}"
@@ -221,7 +226,11 @@ change_settings(struct admin *a, int argc, char **argv)
     json_put_string(&w, "cmd", "setcfg");
     put_new_values(&w, argc, argv);
     json_object_end(&w);
-    enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
+    enum ctl_exit code = CTL_DONE;
+    if (a->options->is_dry_run)
+        bytes_put_text(&text, "\ndry run: nothing was changed");
+    else
+        code = admin_send_request(a, slice_of(request.data, request.size));
     if (code == CTL_DONE)
         ctl_reply(a->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&request);
@@ -245,5 +254,48 @@ ctl_queue_set(const struct options *o, int argc, char **argv)
     if (code == CTL_DONE)
         code = change_settings(&a, argc, argv);
     admin_end(&a);
+    return code;
+}
+
+/* Asks for confirmation if a dry run of the command has a warning. */
+static enum ctl_exit
+confirm_deletion(const struct options *o, int count, const char *const *words)
+{
+    struct options dry = *o;
+    struct control_reply reply;
+    struct json_object parsed;
+    char question[512];
+    dry.is_dry_run = dry.given[OPTION_DRY_RUN] = true;
+    enum ctl_exit code = control_request(&dry, count, words, &reply);
+    if (code != CTL_DONE)
+        return code;
+    json_object_init(&parsed);
+    if (reply.exit != CTL_DONE) {
+        code = control_print(o, &reply);
+    } else if (json_parse(&parsed, slice_of(reply.json.data, reply.json.size)) == JSON_IS_OBJECT) {
+        struct slice warning = reply_text(&parsed, "warning");
+        (void)snprintf(question, sizeof question, "Warning: %.*s. Change the %s %s?",
+                       (int)warning.size, warning.size > 0 ? (const char *)warning.data : "",
+                       words[0], words[2]);
+        if (warning.size > 0 && !ctl_confirm(o, question))
+            code = CTL_USAGE;
+    }
+    json_object_fini(&parsed);
+    control_reply_fini(&reply);
+    return code;
+}
+
+enum ctl_exit
+ctl_set(const struct options *o, int argc, char **argv)
+{
+    const char **words = mem_calloc((size_t)argc + 2, sizeof *words);
+    words[0] = o->state->command->noun;
+    words[1] = o->state->command->verb;
+    memcpy(words + 2, argv, (size_t)argc * sizeof *argv);
+    enum ctl_exit code =
+        ctl_can_ask(o) && !o->is_dry_run ? confirm_deletion(o, argc + 2, words) : CTL_DONE;
+    if (code == CTL_DONE)
+        code = ctl_control(o, argc + 2, words);
+    mem_free(words);
     return code;
 }

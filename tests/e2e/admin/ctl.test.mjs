@@ -830,6 +830,55 @@ test("a destructive command asks for confirmation on a terminal", { skip: !canSc
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, EXIT.notFound);
 });
 
+test("a change of settings that may delete messages asks only on a terminal", { skip: !canScript }, async () => {
+  const run = (line) => {
+    const r = ctl([...line.split(" "), ...node()]);
+    assert.equal(r.status, 0, r.stderr);
+    return r.stdout;
+  };
+  const ask = (line, steps) => onTerminal([...line.split(" "), ...node()], 200, steps);
+  const retention = () => JSON.parse(run("queue show asked --json")).settings["retention-secs"];
+  run("topic create asking");
+  run("subscription create asked.sub --topic asking");
+  run("queue create asked");
+  assert.equal((await ask("queue set asked retention-secs=3d", [])).status, 0, "an empty queue loses nothing");
+  run("subscription bind asked --topic asking");
+  run("schedule declare tick --topic asking --every 1s --body x");
+  await until(() => JSON.parse(run("queue show asked --json")).messages > 1);
+  run("schedule delete tick --topic asking");
+
+  const file = join(home, "asked.json");
+  writeFileSync(file, JSON.stringify({ queues: { asked: { settings: { "retention-secs": "1h" } } } }));
+  for (const line of [
+    "queue set asked retention-secs=1h",
+    "queue set asked message-ttl-ms=5",
+    "queue set asked max-length=1 on-overflow=drop-head",
+    "queue set asked on-exhausted=discard",
+    "subscription set asked.sub retention-secs=1h",
+    "topic set asking archive-max-bytes=0",
+    `definitions apply ${file}`,
+  ])
+    assert.equal((await ask(line, [["[y/N]", "n\n"]])).status, EXIT.usage, line);
+  assert.match(run("queue set asked retention-secs=1h --dry-run"), /may delete pending messages/);
+  assert.equal(retention(), 3 * 86400);
+
+  for (const change of [
+    "retention-secs=4d",
+    "max-length=1",
+    "max-length=1000 on-overflow=drop-head",
+    "retention-secs=2d --yes",
+  ])
+    assert.equal((await ask(`queue set asked ${change}`, [])).status, 0, change);
+  assert.equal((await ask("queue set asked retention-secs=1d", [["[y/N]", "y\n"]])).status, 0);
+  assert.equal(retention(), 86400);
+  assert.match(run("queue set asked retention-secs=2h"), /warning: the shorter retention-secs/);
+  assert.match(run("audit asked --json"), /"retention-secs": ?7200/);
+  run(`definitions apply ${file}`);
+  assert.equal(retention(), 3600);
+  for (const line of ["queue delete asked", "subscription delete asked.sub", "topic delete asking"])
+    run(`${line} --yes`);
+});
+
 test("the purge prompt names the queue and the number of messages", { skip: !canScript }, async () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["dlq", "purge", "--yes", ...node()]);

@@ -380,6 +380,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
             add_setting(&plan->changes, id, wanted[id]);
         }
     }
+    if (q != NULL)
+        item->warning = command_deletion_warning(item->state, q, wanted);
     return true;
 }
 

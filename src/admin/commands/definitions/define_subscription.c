@@ -1,6 +1,7 @@
 /* The section "subscriptions". The parent of an item is the topic, and its name is the queue. A
  * change keeps the subscription's position and its pause. */
 #include "admin/commands/definitions/item.h"
+#include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
 #include "broker/admin/operate.h"
 #include "broker/topic/topics.h"
@@ -159,6 +160,7 @@ define_cb(struct item *item)
                    command_read_subscription_options(item->command, &options, &filter);
     if (is_done) {
         compare(item, old, &options);
+        item->warning = old != NULL ? command_filter_warning(old, &options) : NULL;
         is_done = !item->is_changed || change(item, old, &options);
     }
     bytes_fini(&filter);

@@ -44,6 +44,7 @@ struct item {
     const char *path[2];
     struct json_writer *w; /* Writes to the open array of the item's changes. */
     struct bytes note;     /* A text for the operator, or empty. */
+    const char *warning;   /* A static text if the change may delete messages, or NULL. */
     struct bytes id;       /* The name of a binding's row. */
     struct bytes ignored;  /* Says which arguments of a foreign item have no effect. */
     bool is_new;

@@ -78,6 +78,8 @@ item_done_cb(void *ctx, struct command *command)
     }
     if (item->note.size > 0)
         json_put_text(w, "note", slice_of(item->note.data, item->note.size));
+    if (item->warning != NULL)
+        json_put_string(w, "warning", item->warning);
     if (item->id.size > 0)
         json_put_text(w, "id", slice_of(item->id.data, item->id.size));
     if (item->ignored.size > 0)

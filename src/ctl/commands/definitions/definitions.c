@@ -31,6 +31,7 @@ struct run {
     struct definitions live; /* The outline of the cluster. The selected objects are deleted. */
     bool has_operator;       /* True if the file leaves a usable key with admin on all names. */
     bool has_changed_keys;
+    bool may_delete;    /* True if a change may delete messages. */
     enum ctl_exit code; /* The exit code of the first error. */
     size_t error_count;
     size_t change_count;
@@ -318,6 +319,11 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     if (pass->is_dry_run && json_tree_has(result, "note"))
         ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
                  json_tree_get(result, "note")->text);
+    if (pass->is_dry_run && json_tree_has(result, "warning")) {
+        r->may_delete = true;
+        ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
+                 json_tree_get(result, "warning")->text);
+    }
     r->has_operator |= is_true(result, "operator");
     if (!json_tree_has(result, "action"))
         return true;
@@ -523,6 +529,9 @@ diff_or_apply(const struct options *o, const char *path, bool is_diff)
     }
     read_file(&r);
     check(&r);
+    if (!is_diff && r.code == CTL_DONE && r.may_delete && ctl_can_ask(o) &&
+        !ctl_confirm(o, "Apply changes that may delete messages?"))
+        r.code = CTL_USAGE;
     if (!is_diff && r.code == CTL_DONE)
         apply(&r);
     else if (!is_diff)
