@@ -91,7 +91,7 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
 static const char *
 check_clients(const struct leader_queue *lq)
 {
-    uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT] = {{0}};
+    uint32_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT] = {{0}};
     uint64_t tasks = 0;
     uint64_t copies = 0;
     LIST_FOREACH (node, &lq->clients) {

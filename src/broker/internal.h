@@ -70,10 +70,13 @@ struct leader_queue {
     struct queue *queue;
     struct list_node in_active; /* The node in leader_queues.active. Not linked if idle. */
     uint64_t lead_count;        /* state.lead_count when the queue was started. */
-    uint64_t expiry_ms;     /* The time of a periodic expiry step, which fixes the later ones. */
-    uint64_t skipped_ms;    /* leader_queues.skipped_ms when the queue became idle. */
-    bool had_messages;      /* True if the queue had messages when it became idle. */
-    uint32_t passive_links; /* The sessions that do not count as consumers. */
+    uint64_t expiry_ms;  /* The time of a periodic expiry step, which fixes the later ones. */
+    uint64_t skipped_ms; /* leader_queues.skipped_ms when the queue became idle. */
+    bool had_messages;   /* True if the queue had messages when it became idle. */
+    /* The size in MiB, rounded up, of the messages beyond a length limit that trimming has yet to
+     * drop. Those that stay for a congested consumer do not count. */
+    uint16_t surplus_mib;
+    uint32_t passive_links;           /* The sessions that do not count as consumers. */
     struct consumer *oldest_consumer; /* See broker/delivery/standby.h. May be NULL. */
     struct list clients;              /* All clients of this queue, in any phase. */
     struct list client_shares;        /* See broker/tenant/client_share.h. */
@@ -87,6 +90,9 @@ struct leader_queue {
     struct searches *searches; /* NULL until the queue has a selective consumer. */
     struct throttle *throttle; /* The token buckets (broker/delivery/throttle.h), or NULL. */
     struct list draining;      /* AMQP links with a drain in progress. */
+    /* The consumers that have prefetch left, but whose connections have yet to send earlier
+     * deliveries. They are sorted by consumer.congested_ms. */
+    struct list congested;
     /* The counter for round-robin dispatch. To move a consumer behind the others, the
      * broker increments the counter and copies it to consumer.round_robin_seq. */
     uint64_t round_robin_seq;
@@ -108,14 +114,13 @@ struct leader_queue {
     struct attempts *attempts;
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;
-    uint64_t poll_count; /* The polls in `polls`, `paused_polls` and pager.polls. */
+    uint32_t tasks;      /* The number of logged-in clients, which max-tasks limits. */
+    uint32_t poll_count; /* The polls in `polls`, `paused_polls` and pager.polls. */
     /* If set, the next message goes to a long poll, if there is one, and not to a
      * consumer. */
     bool prefers_polls;
     /* True if a copy-mode message was published since this node became the leader. */
     bool has_copied;
-    /* True while messages beyond a length limit remain to be dropped (broker/delivery/trim.h). */
-    bool has_surplus;
     /* True if a skipped dead letter may wait for a throttled filter (broker/delivery/forward.h). */
     bool awaits_binding;
     uint32_t unresponsive; /* The number of clients with is_unresponsive. */
@@ -167,8 +172,7 @@ struct leader_queue {
     const struct queue *dlq;
     uint64_t dlq_version;
     struct pager_queue pager;
-    uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
-    uint64_t tasks; /* The number of logged-in clients, which max-tasks limits. */
+    uint32_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
     /* The unsent bytes of presettled (at-most-once) deliveries to all of the queue's
      * clients. They count towards the queue's memory limit. */
     uint64_t presettled_bytes;
@@ -230,6 +234,9 @@ struct consumer {
     const struct consumer_policy *policy;
     struct tree_node in_ready;
     struct tree_node in_saved;
+    struct list_node in_congested;
+    /* The monotonic time at which the congestion began, or the connection last sent something. */
+    uint64_t congested_ms;
     /* The identity of the current or last client. It is empty if no client has connected to
      * the session under this leader. */
     struct client_identity identity;

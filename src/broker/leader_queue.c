@@ -102,6 +102,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     list_init(&lq->polls);
     list_init(&lq->paused_polls);
     list_init(&lq->draining);
+    list_init(&lq->congested);
     lq->used_ms = b->clock.time_ms;
     tree_init(&lq->ready_consumers, compare_ready);
     tree_init(&lq->saved, compare_saved);

@@ -265,6 +265,7 @@ enum broken {
 
     /* The mutants of tests/sim/checker/checker_order.c. */
     BROKEN_DROP_HEAD,
+    BROKEN_TRIM_FIRST,
     BROKEN_QUEUE_TTL,
 
     /* The mutants of tests/sim/client/client_move.c. */

@@ -26,7 +26,7 @@ leader_queue_live(const struct broker *b,
                   uint64_t columns[STATS_COLUMNS])
 {
     const struct queue_counts *counts = &lq->queue->counts;
-    const uint64_t *logged_in = lq->logged_in[QUEUE_DISTRIBUTE];
+    const uint32_t *logged_in = lq->logged_in[QUEUE_DISTRIBUTE];
     columns[STATS_MESSAGES] = counts->messages;
     columns[STATS_PUBLISHERS] = logged_in[ROLE_PUBLISHER];
     columns[STATS_SUBSCRIBERS] = excess_u64(logged_in[ROLE_SUBSCRIBER], lq->passive_links);

@@ -118,6 +118,8 @@ drop_expired(struct broker *b, struct leader_queue *lq)
 void
 backlog_expiry_begin(struct broker *b, struct leader_queue *lq)
 {
+    if (trim_is_offering(b, lq))
+        return;
     work_charge(b, WORK_VISIT_STEPS * lq->queue->segments.count);
     drop_expired(b, lq);
     if (lq->backlog_expiry != NULL || next_due(lq->queue, 0, b->clock.time_ms) == NULL)

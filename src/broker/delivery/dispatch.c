@@ -194,6 +194,17 @@ end_drain(struct broker *b, struct consumer *consumer, unsigned code)
     list_remove(&consumer->in_draining);
 }
 
+static void
+set_congested(const struct broker *b, struct consumer *consumer, bool is_congested)
+{
+    if (is_congested) {
+        consumer->congested_ms = b->clock.mono_ms;
+        list_push_back(&consumer->lq->congested, &consumer->in_congested);
+    } else {
+        list_remove(&consumer->in_congested);
+    }
+}
+
 void
 consumer_update(struct broker *b, struct consumer *consumer)
 {
@@ -204,6 +215,10 @@ consumer_update(struct broker *b, struct consumer *consumer)
     if (list_is_linked(&consumer->in_draining) && !wants_more(consumer))
         end_drain(b, consumer, 0);
     bool has_capacity = consumer_is_ready(consumer);
+    bool is_congested = !has_capacity && consumer->client != NULL &&
+                        !consumer->client->is_unresponsive && wants_more(consumer);
+    if (is_congested != list_is_linked(&consumer->in_congested))
+        set_congested(b, consumer, is_congested);
     if (consumer->selective != NULL) {
         selective_update(b, consumer, has_capacity);
         return;
@@ -555,7 +570,7 @@ dispatch(struct broker *b, struct leader_queue *lq)
         expiry_hurry(b, lq);
         return;
     }
-    bool is_complete = (lq->has_surplus && !trim_step(b, lq)) || deliver_all(b, lq);
+    bool is_complete = deliver_all(b, lq);
     if (lq->queue->counts.paged > 0)
         page_in_on_demand(b, lq);
     if (list_is_linked(&lq->in_dirty))
@@ -597,13 +612,14 @@ dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
 {
     return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
            timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || expiry_is_due(b, lq) ||
-           lq->has_surplus || !throttle_allows(lq);
+           !throttle_allows(lq);
 }
 
 void
 client_progress(struct broker *b, struct client *c, const struct signal *signal)
 {
-    if (signal->bytes_sent > c->sent)
+    bool has_read = signal->bytes_sent > c->sent;
+    if (has_read)
         c->sent = signal->bytes_sent;
     if (signal->frames_sent > c->frames_sent)
         c->frames_sent = signal->frames_sent;
@@ -611,6 +627,8 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
         browser_step(b, c);
     if (c->consumer == NULL)
         return;
+    if (has_read && list_is_linked(&c->consumer->in_congested))
+        list_remove(&c->consumer->in_congested); /* consumer_update() renews congested_ms. */
     client_set_unresponsive(c, signal->is_unresponsive);
     if (c->consumer->is_presettled)
         client_set_presettled_bytes(b, c, unsent_bytes(c));

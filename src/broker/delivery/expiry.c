@@ -249,8 +249,6 @@ BATCH_ASSERT_BOUNDED(WORK_TURN_STEPS / REMOVAL_STEPS + 1, 0);
 struct message *
 expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
 {
-    if (lq->has_surplus && !trim_step(b, lq))
-        return NULL;
     do {
         struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
         if (m == NULL || !expiry_is_undeliverable(m, b->clock.time_ms))

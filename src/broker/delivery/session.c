@@ -245,6 +245,8 @@ consumer_leave(struct broker *b, struct consumer *consumer)
         selective_update(b, consumer, false);
     if (list_is_linked(&consumer->in_draining))
         list_remove(&consumer->in_draining);
+    if (list_is_linked(&consumer->in_congested))
+        list_remove(&consumer->in_congested);
     consumer->next_emit = NULL;
     consumer->is_replay = false;
     consumer->stalls = 0;

@@ -1,5 +1,6 @@
 /* Trims a queue in passes. A pass first expires the head of each priority, and then drops the
- * surplus. It stops at a paged-out message, and marks that message's segment for the pager. */
+ * surplus. At a paged-out message, it deletes the whole segment if it can, and otherwise marks the
+ * segment for the pager and stops. */
 #include "broker/delivery/trim.h"
 
 #include "broker/admin/audit.h"
@@ -13,6 +14,8 @@
 /* A change of the queue is examined after this time, so that a busy queue needs few passes. */
 #define CHECK_MS       20
 #define UNREADABLE_MS  1000
+/* A congested consumer counts as reading for this long after its connection has sent something. */
+#define READING_MS     5000
 /* Expiry waits while this many of its dead letters are being forwarded. */
 #define FORWARDING_MAX 64
 
@@ -22,6 +25,7 @@ struct pass {
     struct queue *q;
     uint64_t now_ms;
     uint64_t next_ms; /* The time for the next pass, or UINT64_MAX. */
+    bool has_spared;  /* True if a head has not expired because of trim_spares(). */
     /* The segment with the first paged-out message of each priority, or NULL. Index 0 is for the
      * segments of an `ordered` queue, which mix the priorities. */
     struct backlog_segment *fronts[MESSAGE_PRIORITIES + 1];
@@ -109,6 +113,45 @@ trim_check_length(const struct broker *b, const struct leader_queue *lq, uint64_
     return added.messages > left.messages || added.bytes > left.bytes ? FAILURE_LENGTH_LIMIT : 0;
 }
 
+/* Returns an estimate of the memory that the messages beyond the length limits would use. */
+static uint64_t
+surplus_bytes(const struct queue *q, struct queue_length ready)
+{
+    return max_u64(excess_u64(ready.bytes, q->settings[SETTING_MAX_LENGTH_BYTES]),
+                   excess_u64(ready.messages, q->settings[SETTING_MAX_LENGTH]) *
+                       pager_average_bytes(q));
+}
+
+/* --- Consumers that have prefetch left --- */
+
+static bool
+has_reading_consumer(const struct broker *b, const struct leader_queue *lq)
+{
+    return !list_is_empty(&lq->congested) &&
+           CONTAINER_OF(lq->congested.head.prev, struct consumer, in_congested)->congested_ms +
+                   READING_MS >
+               b->clock.mono_ms;
+}
+
+/* Returns true if a consumer or receive request waits for a message that the queue has. The message
+ * may be paged out, or a removal may just have unblocked it. */
+static bool
+has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
+{
+    return (leader_queue_accepts_any(lq) || !list_is_empty(&lq->pager.polls)) &&
+           (page_in_is_expected(b, lq) || waiting_ready(lq->queue, b->clock.time_ms) != NULL);
+}
+
+/* Returns true if messages of size_bytes must stay for a consumer that is about to take them. They
+ * may use as much memory as if they were in flight. */
+static bool
+awaits_consumer(const struct broker *b, const struct leader_queue *lq, uint64_t size_bytes)
+{
+    return (has_reading_consumer(b, lq) || has_waiting_consumer(b, lq)) &&
+           queue_delivers(lq->queue) && throttle_allows(lq) && !memory_is_short(b) &&
+           size_bytes <= memory_queue_max_bytes(b, lq->queue) / 2;
+}
+
 /* --- Passes --- */
 
 static void
@@ -156,15 +199,6 @@ await_page_in(struct pass *p, struct backlog_segment *g)
     return !g->leader.is_unreadable;
 }
 
-/* A burst can be paged out before its dispatch. Its messages must not be trimmed while a consumer
- * is ready for them. */
-static bool
-consumer_awaits_page_in(const struct broker *b, const struct leader_queue *lq)
-{
-    return lq->queue->counts.paged > 0 && leader_queue_has_demand(lq) &&
-           leader_queue_accepts_any(lq) && throttle_allows(lq) && page_in_is_expected(b, lq);
-}
-
 /* Returns the earliest time at which a pass may have to expire the first message of g. */
 static uint64_t
 front_end_ms(const struct queue *q, const struct backlog_segment *g)
@@ -187,7 +221,8 @@ expire_front(struct pass *p, struct backlog_segment *g)
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
     } else if (forwards || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||
-               (at_ms == g->front.ready_ms && consumer_awaits_page_in(p->b, p->lq))) {
+               (at_ms == g->front.ready_ms &&
+                awaits_consumer(p->b, p->lq, p->q->counts.memory_bytes))) {
         (void)await_page_in(p, g);
     } else if (may_remove(p)) {
         p->fronts[g->stream.priority] = NULL;
@@ -222,7 +257,8 @@ expire_heads(struct pass *p)
         uint8_t priority = m->fields.priority;
         bool is_head = !is_behind_front(p, m);
         uint64_t end_ms = message_ttl_end_ms(m);
-        if (is_head && end_ms <= p->now_ms && !trim_spares(m) && !awaits_forwarding(p->q) &&
+        bool is_spared = end_ms <= p->now_ms && trim_spares(m);
+        if (is_head && end_ms <= p->now_ms && !is_spared && !awaits_forwarding(p->q) &&
             may_remove(p)) {
             next = waiting_next(m);
             expiry_remove(p->b, p->lq, m);
@@ -230,7 +266,8 @@ expire_heads(struct pass *p)
         }
         if (is_head) {
             resident |= 1u | 1u << priority;
-            repeat_at(p, end_ms);
+            p->has_spared |= is_spared;
+            repeat_at(p, is_spared ? p->now_ms + CHECK_MS : end_ms);
         }
         next = waiting_first_of(p->q, priority + 1);
     }
@@ -239,27 +276,84 @@ expire_heads(struct pass *p)
             expire_front(p, p->fronts[i]);
 }
 
+/* Returns the resident message of an `ordered` queue that has been ready longest, or NULL. Such a
+ * queue ignores priorities. A search in delivery order would have to skip all delayed messages. */
+static struct message *
+longest_ready(const struct pass *p)
+{
+    struct message *first = NULL;
+    for (struct message *m = waiting_first(p->q); m != NULL;
+         m = waiting_first_of(p->q, m->fields.priority + 1))
+        if (first == NULL || waiting_place_precedes(waiting_place_of(m), waiting_place_of(first)))
+            first = m;
+    return first != NULL && first->ready_ms <= p->now_ms ? first : NULL;
+}
+
+static struct message *
+first_resident(const struct pass *p)
+{
+    return keys_keep_order(p->q) ? longest_ready(p) : waiting_due(p->q, NULL, p->now_ms);
+}
+
+/* Returns true if a message with this priority and place is dropped after the one at `place` in g. */
+static bool
+follows(const struct pass *p,
+        const struct backlog_segment *g,
+        struct waiting_place place,
+        uint8_t priority,
+        struct waiting_place other)
+{
+    return keys_keep_order(p->q) || priority == g->stream.priority
+               ? waiting_place_precedes(place, other)
+               : priority > g->stream.priority;
+}
+
+static struct waiting_place
+ready_place(const struct backlog_segment *g)
+{
+    return (struct waiting_place){g->front.ready_ms, g->front.order};
+}
+
 /* Returns the next message to drop, or NULL if it is in g. g may be NULL. */
 static struct message *
 first_ready(const struct pass *p, const struct backlog_segment *g)
 {
-    if (!keys_keep_order(p->q)) {
-        struct message *m = waiting_due(p->q, NULL, p->now_ms);
-        return m == NULL || backlog_precedes(g, m) ? NULL : m;
-    }
-    /* An `ordered` queue ignores priorities, so it drops its oldest message. */
-    for (struct tree_node *n = tree_first(&p->q->messages); n != NULL; n = tree_next(n)) {
-        struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (m->state == MESSAGE_WAITING && m->ready_ms <= p->now_ms && !backlog_precedes(g, m))
-            return m;
-        work_charge(p->b, WORK_VISIT_STEPS);
-    }
-    return NULL;
+    struct message *m = first_resident(p);
+    if (m == NULL ||
+        (g != NULL && follows(p, g, ready_place(g), m->fields.priority, waiting_place_of(m))))
+        return NULL;
+    if (!keys_keep_order(p->q) || m->fields.key_size == 0)
+        return m;
+    /* A requeued message became ready later than its successors, but is delivered before them. */
+    struct message *head = keys_member_message(tree_first(keys_members(p->q, message_key(m), 0)));
+    return head->state == MESSAGE_WAITING && head->ready_ms <= p->now_ms ? head : m;
 }
 
-/* Returns true if a surplus remains that a later pass will drop. */
+/* Returns true if the next messages to drop are all those of g, and nothing needs their contents. */
 static bool
-drop_surplus(struct pass *p)
+may_drop_segment(const struct pass *p, const struct backlog_segment *g, struct queue_length ready)
+{
+    const struct waiting_place last = {g->last_ready_ms, g->last_order};
+    const struct message *m = first_resident(p);
+    struct queue_length rest = {excess_u64(ready.messages, g->left.messages - 1),
+                                excess_u64(ready.bytes, g->left.waiting_bytes)};
+    if (queue_forwards(p->q) || g->last_ready_ms > p->now_ms || !exceeds_limit(p->q, rest) ||
+        (m != NULL && !follows(p, g, last, m->fields.priority, waiting_place_of(m))))
+        return false;
+    for (struct tree_node *n = tree_first(&p->q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *other = CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (other != g && other->stream.kind != BACKLOG_DEAD &&
+            other->front.ready_ms <= p->now_ms &&
+            !follows(p, g, last, other->stream.priority, ready_place(other)))
+            return false;
+    }
+    return true;
+}
+
+/* Returns the surplus_bytes() that later passes will drop. is_complete is false while the consumers
+ * may be able to take more messages at once. */
+static uint64_t
+drop_surplus(struct pass *p, bool is_complete)
 {
     /* Unfinished expiry may remove the surplus, and may have left p->fronts incomplete. */
     bool is_expiring = p->next_ms <= p->now_ms || p->lq->pager.is_trimming;
@@ -269,57 +363,70 @@ drop_surplus(struct pass *p)
         if (p->fronts[i] != NULL && p->fronts[i]->front.ready_ms <= p->now_ms)
             g = p->fronts[i];
     while (exceeds_limit(p->q, ready)) {
-        /* An unreadable segment of another priority must not stop the deliveries. */
+        uint64_t bytes = surplus_bytes(p->q, ready);
+        if (!is_complete || awaits_consumer(p->b, p->lq, bytes)) {
+            repeat_at(p, p->now_ms + CHECK_MS);
+            return has_reading_consumer(p->b, p->lq) || (g != NULL && g->leader.is_unreadable)
+                       ? 0
+                       : bytes;
+        }
+        /* Nothing must wait for an unreadable segment of another priority. */
         if (is_expiring || !may_remove(p))
-            return p->next_ms <= p->now_ms + CHECK_MS;
+            return p->next_ms <= p->now_ms + CHECK_MS ? bytes : 0;
         struct message *m = first_ready(p, g);
+        if (m == NULL && g != NULL && may_drop_segment(p, g, ready)) {
+            (void)pager_drop_segments(p->b, p->lq, &(uint64_t){g->id}, 1, REMOVED_DISCARDED);
+            dispatch_soon(p->b, p->lq);
+            repeat_at(p, p->now_ms);
+            return bytes;
+        }
         if (m == NULL)
-            return g != NULL && await_page_in(p, g);
+            return g != NULL && await_page_in(p, g) ? bytes : 0;
         ready.messages = excess_u64(ready.messages, 1);
         ready.bytes = excess_u64(ready.bytes, message_length_bytes(m));
         expiry_drop(p->b, p->lq, m);
     }
-    return false;
+    return 0;
 }
 
-static void
-trim(struct broker *b, struct leader_queue *lq, bool may_drop)
+/* Runs one pass. Returns true if it has spared a message with a time to live of 0. */
+static bool
+trim(struct broker *b, struct leader_queue *lq, bool is_complete)
 {
     struct queue *q = lq->queue;
     struct pass p = {.b = b, .lq = lq, .q = q, .now_ms = b->clock.time_ms, .next_ms = UINT64_MAX};
-    bool had_surplus = lq->has_surplus;
     uint64_t dead = q->counts.dead;
-    lq->has_surplus = lq->pager.is_trimming = false;
+    lq->surplus_mib = 0;
+    lq->pager.is_trimming = false;
     if (queue_is_fenced(q)) {
         repeat_at(&p, p.now_ms + CHECK_MS);
     } else {
         find_fronts(&p);
         if (trim_has_ttl(q))
             expire_heads(&p);
-        lq->has_surplus = may_drop && may_have_surplus(q) && drop_surplus(&p);
+        if (may_have_surplus(q))
+            lq->surplus_mib = (uint16_t)min_u64(
+                (drop_surplus(&p, is_complete) + (1u << 20) - 1) >> 20, UINT16_MAX);
         /* This charge comes last, because it must not use up the turn of the removals. */
         work_charge(b, WORK_VISIT_STEPS * q->segments.count);
     }
-    if (had_surplus && !lq->has_surplus)
-        dispatch_soon(b, lq);
     if (lq->pager.is_trimming)
         page_in_on_demand(b, lq);
     if (p.next_ms <= p.now_ms && (q->counts.dead > dead || !work_may_continue(b)))
         timer_set_due(b, queue_timer(lq, TIMER_TRIM));
     else if (p.next_ms != UINT64_MAX)
         timer_advance(b, queue_timer(lq, TIMER_TRIM), p.next_ms);
+    return p.has_spared;
 }
 
-bool
+void
 trim_step(struct broker *b, struct leader_queue *lq)
 {
-    if (!lq->has_surplus && !queue_is_fenced(lq->queue) &&
-        (lq->offered.order != lq->queue->next_order || consumer_awaits_page_in(b, lq)))
+    if (!queue_is_fenced(lq->queue) &&
+        (lq->offered.order != lq->queue->next_order || has_waiting_consumer(b, lq)))
         dispatch_soon(b, lq);
-    bool awaits_dispatch =
-        list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]);
-    trim(b, lq, lq->has_surplus || !awaits_dispatch);
-    return !lq->has_surplus;
+    if (trim(b, lq, !list_is_linked(&lq->in_dirty) && !timer_is_set(&lq->timers[TIMER_DISPATCH])))
+        dispatch_soon(b, lq);
 }
 
 bool
@@ -335,13 +442,13 @@ trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
         if (g->stream.kind != BACKLOG_DEAD && front_end_ms(q, g) <= at_ms)
             return true;
     }
-    return lq->has_surplus;
+    return lq->surplus_mib > 0;
 }
 
 bool
 trim_is_pending(const struct leader_queue *lq)
 {
-    return lq->has_surplus || lq->pager.is_trimming;
+    return lq->surplus_mib > 0 || lq->pager.is_trimming;
 }
 
 /* --- Dispatch --- */
@@ -350,6 +457,13 @@ static void
 end_offer(const struct broker *b, struct leader_queue *lq)
 {
     lq->offered = (struct waiting_place){b->clock.time_ms, lq->queue->next_order};
+}
+
+bool
+trim_is_offering(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->queue->counts.with_ttl > 0 && lq->offered.order != lq->queue->next_order &&
+           awaits_consumer(b, lq, lq->queue->counts.memory_bytes);
 }
 
 bool
@@ -367,8 +481,8 @@ trim_begin(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     end_offer(b, lq);
-    lq->has_surplus = lq->has_surplus || may_have_surplus(q);
-    if (lq->has_surplus || (trim_has_ttl(q) && waiting_length(q).messages > 0))
+    lq->surplus_mib = may_have_surplus(q); /* The first pass measures it. */
+    if (lq->surplus_mib > 0 || (trim_has_ttl(q) && waiting_length(q).messages > 0))
         timer_advance(b, queue_timer(lq, TIMER_TRIM), 0);
 }
 
@@ -377,14 +491,11 @@ trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete)
 {
     const struct queue *q = lq->queue;
     const struct message *first = waiting_first(q);
-    is_complete = is_complete && (lq->has_surplus || !consumer_awaits_page_in(b, lq));
-    if (is_complete)
+    if (is_complete && !awaits_consumer(b, lq, q->counts.memory_bytes))
         end_offer(b, lq);
-    if (lq->has_surplus)
-        return; /* dispatch() has just called trim_step(). */
-    if (is_complete && (lq->pager.is_trimming || may_have_surplus(q) ||
+    if (is_complete && (trim_is_pending(lq) || may_have_surplus(q) ||
                         (first != NULL && message_ttl_end_ms(first) <= b->clock.time_ms)))
-        trim(b, lq, true);
+        (void)trim(b, lq, true);
     else if (may_have_surplus(q) || (trim_has_ttl(q) && waiting_length(q).messages > 0))
         timer_advance(b, queue_timer(lq, TIMER_TRIM), b->clock.time_ms + CHECK_MS);
 }

@@ -1,10 +1,11 @@
 /* Removes messages from the head of a queue when their time to live ends, or when the queue
  * exceeds max-length or max-length-bytes (decision 216).
  *
- * Trimming follows each dispatch, so a ready consumer gets a message before it is removed. A timer
- * covers the first waiting message of each priority. If that message is paged out, the pager reads
- * it as it would for a consumer, so messages always leave in delivery order. A queue that could not
- * yet drop its surplus delivers nothing until it has done so.
+ * Trimming follows each dispatch, so a ready consumer gets a message before it is removed. Within
+ * the memory budget, it also waits for a consumer that has prefetch left, and that only waits for a
+ * page-in or for its connection. A timer covers the first waiting message of each priority. If that
+ * message is paged out, the pager reads it as it would for a consumer, so messages always leave in
+ * delivery order.
  *
  * The messages become dead letters if queue_forwards(), and are otherwise deleted. Leader only. */
 #ifndef HF_BROKER_TRIM_H
@@ -41,10 +42,11 @@ void trim_begin(struct broker *b, struct leader_queue *lq);
  * messages that they can. */
 void trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete);
 
-/* Continues to trim for the current turn (broker/work.h). Returns false if lq->has_surplus is still
- * set, so that the queue must not deliver. */
-bool trim_step(struct broker *b, struct leader_queue *lq);
+/* Continues to trim for the current turn (broker/work.h). */
+void trim_step(struct broker *b, struct leader_queue *lq);
 
+/* Returns true if trim_spares() may apply to paged-out messages with their own time to live. */
+bool trim_is_offering(const struct broker *b, const struct leader_queue *lq);
 /* Returns true if m has a time to live of 0, and has not yet been offered to the consumers. */
 bool trim_spares(const struct message *m);
 

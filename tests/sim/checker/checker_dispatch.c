@@ -16,6 +16,7 @@
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/standby.h"
+#include "broker/delivery/trim.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
 #include "queue/message/message_history.h"
@@ -236,6 +237,10 @@ void
 __wrap_dispatch(struct broker *b, struct leader_queue *lq)
 {
     bool is_paused = lq->queue->is_paused;
+    if (mutant_breaks(BROKEN_TRIM_FIRST) && trim_has_length_limit(lq->queue)) {
+        lq->queue->is_paused = true; /* This hides the consumers. */
+        trim_after_dispatch(b, lq, true);
+    }
     lq->queue->is_paused = is_paused && !mutant_breaks(BROKEN_QUEUE_PAUSE);
     __real_dispatch(b, lq);
     lq->queue->is_paused = is_paused;

@@ -6,6 +6,7 @@
 #include "broker/admin/admin.h"
 #include "broker/backlog/page_records.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -235,6 +236,9 @@ __wrap_expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
         sim_violation(world, "max-length: %s drops a message within its limit", q->name);
     if (q->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED)
         check_order(m, b->clock.time_ms);
+    if ((!list_is_empty(&lq->polls) || !list_is_empty(&lq->pager.polls)) && !memory_is_short(b) &&
+        throttle_allows(lq) && m == waiting_ready(q, b->clock.time_ms))
+        sim_violation(world, "consumer-first: %s drops a message while a consumer waits", q->name);
     if (strcmp(q->name, DEEP_QUEUE) == 0)
         deep_message_of(m)->may_be_gone = true;
     __real_expiry_drop(b, lq, m);
@@ -266,6 +270,29 @@ __wrap_admin_revoke(struct broker *b,
     return __real_admin_revoke(b, lq, m, removal);
 }
 
+/* Checks the deletion of a whole segment at a length limit. */
+static void
+check_dropped_segment(const struct queue *q, uint64_t id, uint64_t now_ms)
+{
+    const struct backlog_segment *g = backlog_find(q, id);
+    const struct message last = {.fields.priority = g->stream.priority,
+                                 .ready_ms = g->last_ready_ms,
+                                 .order = g->last_order};
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    uint64_t kept = 0;
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
+        bool is_ready = m->state == MESSAGE_WAITING && m->ready_ms <= now_ms;
+        bool is_dropped = walk.model != NULL && walk.segment == g;
+        if (is_dropped ? !is_ready : is_ready && !keys_keep_order(q) && order_precedes(q, m, &last))
+            sim_violation(world, "max-length: %s drops a segment that is not its head", q->name);
+        if (is_dropped)
+            deep_message_of(m)->may_be_gone = true;
+        kept += is_ready && !is_dropped;
+    }
+    if (kept < q->settings[SETTING_MAX_LENGTH])
+        sim_violation(world, "max-length: %s drops a segment within its limit", q->name);
+}
+
 WRAPPED(pager_drop_segments);
 
 uint64_t
@@ -276,6 +303,8 @@ __wrap_pager_drop_segments(struct broker *b,
                            enum removal_reason reason)
 {
     for (uint32_t i = 0; i < count && strcmp(lq->queue->name, DEEP_QUEUE) == 0; i++) {
+        if (reason == REMOVED_DISCARDED)
+            check_dropped_segment(lq->queue, ids[i], b->clock.time_ms);
         struct message_walk walk = walk_begin(lq->queue, WALK_LIVE);
         for (const struct message *m; (m = walk_next(&walk)) != NULL;)
             if (walk.model != NULL && walk.segment->id == ids[i])

@@ -25,7 +25,7 @@ deep_open(struct sim *s)
     d->has_spare_queue = sim_chance(s, 250);
     d->retention_secs = sim_chance(s, 150) ? (uint32_t)sim_range(s, 2, 5) : 0;
     d->ttl_ms = s->options.world % 7 == 3 ? 2500 : 0;
-    d->max_length = s->options.world % 6 == 4 ? 25 : 0;
+    d->max_length = s->options.world % 6 == 4 ? 25 : s->options.world % 12 == 1 ? 1 : 0;
     d->variety = sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 50, 400);
     d->failures = (uint32_t)sim_range(s, 100, 600);
     if (sim_chance(s, 250))

@@ -3,6 +3,7 @@
 #include "tests/unit/broker/suites.h"
 
 #include "broker/admin/metadata.h"
+#include "broker/client/client.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "queue/forward_fields.h"
@@ -144,6 +145,7 @@ START_TEST(drop_head_keeps_the_newest_messages)
         ck_assert_uint_eq(request->info->waiting, COUNT);
         rpc_free(&request->rpc);
     }
+    run_for(100, 1);
     consume_in_order(30, COUNT);
     assert_dead_in_order(DEAD_MAX_LENGTH, 30);
 }
@@ -155,8 +157,112 @@ START_TEST(an_ordered_queue_drops_its_oldest_messages_whatever_their_priority)
     publish_many((struct publication){.key = "k"}, COUNT);
     set_setting(&w, SETTING_MAX_LENGTH, COUNT);
     publish_many((struct publication){.serial = COUNT, .key = "k", .priority = 1}, 30);
+    run_for(100, 1);
     for (uint32_t i = 0; i < COUNT; i++)
         consume_in_order(30 + i, 1);
+}
+END_TEST
+
+START_TEST(an_ordered_queue_does_not_visit_its_delayed_messages_to_drop_one)
+{
+    uint64_t steps[2];
+    start(false, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    for (unsigned i = 0; i < 2; i++) {
+        publish_many((struct publication){.key = "late", .delay_secs = 600}, i == 0 ? 1 : 300);
+        publish_many((struct publication){.key = "k"}, 2);
+        uint64_t before = w.b->state->work_steps;
+        publish(&w, (struct publication){.key = "k"});
+        steps[i] = w.b->state->work_steps - before;
+    }
+    ck_assert_uint_eq(demo()->counts.messages - demo()->counts.paged, 302);
+    ck_assert_uint_le(steps[1], steps[0]);
+}
+END_TEST
+
+START_TEST(a_consumer_is_served_while_a_surplus_on_disk_is_trimmed)
+{
+    start(true, SETTING_MAX_LENGTH, 10 * COUNT);
+    enable_forwarding();
+    publish_many((struct publication){0}, 10 * COUNT);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    subscribe(&w, 9);
+    for (unsigned i = 0; i < 100 && demo()->counts.in_flight < 10; i++) {
+        ck_assert_uint_eq(demo()->counts.dead, 0);
+        tick(1);
+    }
+    ck_assert_uint_eq(demo()->counts.in_flight, 10);
+    run_for(2000, 1);
+    ck_assert_uint_eq(demo()->counts.dead, 10 * COUNT - 11);
+}
+END_TEST
+
+START_TEST(a_surplus_on_disk_is_dropped_without_reading_it)
+{
+    start(true, SETTING_KEY_MODE, _i ? KEY_MODE_ORDERED : KEY_MODE_NONE);
+    publish_many((struct publication){0}, 10 * COUNT);
+    run_for(10, 1);
+    set_setting(&w, SETTING_MAX_LENGTH, COUNT);
+    run_for(1000, 1);
+    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_DISCARDED), 9 * COUNT);
+    ck_assert_uint_lt(demo()->totals.paged_in, 2 * COUNT);
+    consume_in_order(9 * COUNT, COUNT);
+}
+END_TEST
+
+/* Reports all deliveries to the connection as sent. */
+static void
+read_deliveries(uint64_t conn)
+{
+    world_commit(&w);
+    (void)world_drain(&w);
+    struct signal *progress = world_signal(RPC_PROGRESS, conn);
+    progress->bytes_sent = client_find(w.b, progress->rpc.origin, conn)->charged;
+    broker_handle(w.b, &progress->rpc);
+}
+
+/* Publishes a burst for a consumer with a prefetch of 10 that can send one message at a time. */
+static void
+congest_consumer(int variant)
+{
+    start(variant & 1, variant & 2 ? SETTING_MAX_LENGTH : SETTING_MESSAGE_TTL_MS, 0);
+    set_setting(&w, SETTING_MAX_WRITE_QUEUE_BYTES,
+                setting_info(SETTING_MAX_WRITE_QUEUE_BYTES)->min);
+    subscribe(&w, 9);
+    uint32_t size_bytes =
+        (uint32_t)max_u64(demo()->settings[SETTING_MAX_WRITE_QUEUE_BYTES], BODY_BYTES);
+    publish_many((struct publication){.size_bytes = size_bytes}, 15);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
+}
+
+START_TEST(a_message_stays_for_a_reading_consumer_with_prefetch_left)
+{
+    congest_consumer(_i);
+    for (unsigned i = 1; i < 10; i++) {
+        run_for(2000, 100);
+        ck_assert_uint_eq(demo()->counts.messages, 15);
+        read_deliveries(9);
+    }
+    run_for(200, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 10);
+}
+END_TEST
+
+START_TEST(no_message_stays_for_a_consumer_that_has_stopped_reading)
+{
+    congest_consumer(_i);
+    run_for(6000, 20);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(no_message_stays_for_a_consumer_while_memory_is_short)
+{
+    congest_consumer(2 * _i);
+    w.b->memory.has_pressure = true;
+    run_for(100, 1);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
 }
 END_TEST
 
@@ -250,6 +356,12 @@ suite_trim(void)
     tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
     tcase_add_loop_test(c, an_ordered_queue_drops_its_oldest_messages_whatever_their_priority, 0,
                         2);
+    tcase_add_test(c, an_ordered_queue_does_not_visit_its_delayed_messages_to_drop_one);
+    tcase_add_test(c, a_consumer_is_served_while_a_surplus_on_disk_is_trimmed);
+    tcase_add_loop_test(c, a_surplus_on_disk_is_dropped_without_reading_it, 0, 2);
+    tcase_add_loop_test(c, a_message_stays_for_a_reading_consumer_with_prefetch_left, 0, 4);
+    tcase_add_loop_test(c, no_message_stays_for_a_consumer_that_has_stopped_reading, 0, 4);
+    tcase_add_loop_test(c, no_message_stays_for_a_consumer_while_memory_is_short, 0, 2);
     suite_add_tcase(s, c);
     return s;
 }
