@@ -89,6 +89,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/jobs/pending.c src/broker/jobs/pending.h \
 	src/broker/jobs/occurrence.c src/broker/jobs/occurrence.h \
 	src/broker/jobs/schedules.c src/broker/jobs/schedules.h \
+	src/broker/publish/admission.c src/broker/publish/admission.h \
 	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \
 	src/broker/publish/copy.c src/broker/publish/copy.h \
 	src/broker/publish/producer.c src/broker/publish/producer.h \

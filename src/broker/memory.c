@@ -220,9 +220,6 @@ memory_admit(const struct broker *b, struct tenant *t, struct memory_charge char
 {
     const struct memory_charge *pending = &b->memory.pending;
     uint64_t bytes = pending->resident_bytes + charge.resident_bytes;
-    if (b->memory.is_for_progress)
-        return bytes > memory_available(b, MEMORY_PROGRESS, account_id(t), NULL) ? FAILURE_NO_MEMORY
-                                                                                 : 0;
     if (t != NULL && pending->stored_bytes + charge.stored_bytes > storage_quota_left(b, t))
         return quota_reject(t, QUOTA_STORED_BYTES, 1);
     /* Nobody can reach a share while half of the budget is free. */

@@ -61,10 +61,6 @@ struct memory_admission {
     /* The earlier sends of the transaction that is being checked, which count as stored. Zero at
      * any other time. */
     struct memory_charge pending;
-    /* True while a publish is checked that replaces a stored message. It has the need
-     * MEMORY_PROGRESS, and the limits of broker/publish/successor.c take the place of
-     * max-stored-bytes and the disk's limits. */
-    bool is_for_progress;
 };
 
 /* Initializes the admission. A budget of 0 means that memory is unlimited. */

@@ -37,6 +37,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/jobs/job_index.c src/queue/jobs/job_index.h \
 	src/queue/jobs/schedule.c src/queue/jobs/schedule.h src/queue/jobs/schedule_fields.h \
 	src/queue/message/bulk.c src/queue/message/bulk.h \
+	src/queue/message/capacity.h \
 	src/queue/message/dedup.c src/queue/message/dedup.h \
 	src/queue/message/handle_index.c src/queue/message/handle_index.h \
 	src/queue/message/keys.c src/queue/message/keys.h \

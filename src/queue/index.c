@@ -73,6 +73,18 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
         account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
 }
 
+/* Works like add_counts() for the counters of waiting messages. */
+static inline void
+count_waiting(struct queue *q, const struct message *m, uint64_t sign)
+{
+    uint64_t bytes = sign * message_length_bytes(m);
+    q->counts.waiting_bytes += bytes;
+    if (m->fields.durability == 0) {
+        q->counts.volatile_waiting += sign;
+        q->counts.volatile_waiting_bytes += bytes;
+    }
+}
+
 static void
 count_message(struct queue *q, const struct message *m)
 {
@@ -102,7 +114,7 @@ unlink_from_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_WAITING:
         waiting_remove(q, m);
-        q->counts.waiting_bytes -= message_length_bytes(m);
+        count_waiting(q, m, UINT64_MAX);
         break;
     case MESSAGE_UNACKED:
         list_remove(&m->in_unacked);
@@ -151,7 +163,7 @@ link_to_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_WAITING:
         waiting_add(q, m);
-        q->counts.waiting_bytes += message_length_bytes(m);
+        count_waiting(q, m, 1);
         break;
     case MESSAGE_UNACKED:
         link_unacked(q, m);

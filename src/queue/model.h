@@ -225,6 +225,9 @@ struct queue_counts {
     uint64_t segment_bytes; /* The total size of the queue's segment files. */
     uint64_t saved_sessions;
     uint64_t waiting_bytes; /* The message_length_bytes() of the waiting messages. */
+    /* The number of waiting messages that have durability 0, and their part of waiting_bytes. */
+    uint64_t volatile_waiting;
+    uint64_t volatile_waiting_bytes;
 };
 
 /* The reasons for which a publish is rejected (broker/publish/rejections.h). */

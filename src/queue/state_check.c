@@ -114,6 +114,10 @@ count_message(struct walk *walk, const struct message *m)
     walk->counts.shared_bytes += message_shared_bytes(m);
     walk->waiting += m->state == MESSAGE_WAITING;
     walk->counts.waiting_bytes += m->state == MESSAGE_WAITING ? message_length_bytes(m) : 0;
+    if (m->state == MESSAGE_WAITING && m->fields.durability == 0) {
+        walk->counts.volatile_waiting++;
+        walk->counts.volatile_waiting_bytes += message_length_bytes(m);
+    }
 }
 
 static bool
@@ -289,6 +293,10 @@ check_counts(const struct walk *walk)
            check_count(walk, "waiting bytes", stored->waiting_bytes, is->waiting_bytes) &&
            check_count(walk, "bytes", stored->memory_bytes, is->memory_bytes) &&
            check_count(walk, "durability-0 bytes", stored->volatile_bytes, is->volatile_bytes) &&
+           check_count(walk, "waiting durability-0 messages", stored->volatile_waiting,
+                       is->volatile_waiting) &&
+           check_count(walk, "waiting durability-0 bytes", stored->volatile_waiting_bytes,
+                       is->volatile_waiting_bytes) &&
            check_count(walk, "shared bytes", stored->shared_bytes, is->shared_bytes) &&
            check_count(walk, "saved sessions", stored->saved_sessions, is->saved_sessions) &&
            check_count(walk, "message ids", q->by_id.count, is->messages - is->paged);

@@ -125,7 +125,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=message_lacks_dead_space,--wrap=retry_message,--wrap=requeue_released,--wrap=content_dedup_set_id \
 	-Wl,--wrap=stats_block_new,--wrap=replica_accepts_commands \
 	-Wl,--wrap=exchange_execute,--wrap=exchange_alternate \
-	-Wl,--wrap=route_admit,--wrap=publish_message,--wrap=forward_all \
+	-Wl,--wrap=admission_check,--wrap=publish_message,--wrap=forward_all \
 	-Wl,--wrap=backlog_reader_fails_at \
 	-Wl,--wrap=rlog_submit,--wrap=io_watch_end_read,--wrap=replica_receive \
 	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \

@@ -460,8 +460,9 @@ code_of(enum status st)
         return FAILURE_NO_MEMORY;
     case ST_VERSION:
         return FAILURE_FORMAT_VERSION;
-    case ST_INVALID:
     case ST_RANGE:
+        return FAILURE_LENGTH_LIMIT;
+    case ST_INVALID:
     case ST_EXISTS:
     case ST_NOTLEADER:
     case ST_CLOSED:

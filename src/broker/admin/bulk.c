@@ -23,6 +23,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
+#include "broker/publish/admission.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -67,6 +68,9 @@ struct search {
     uint64_t max;
     uint32_t examined;
     bool is_dry;
+    struct broker *b;
+    struct addition redriven;
+    bool is_full; /* True if a redrive has stopped at a length limit. */
 };
 
 static enum scan_action
@@ -77,8 +81,17 @@ add_match_cb(void *ctx, struct message *m)
         &search->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
     if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
         return SCAN_STOP;
+    bool is_match = bulk_matches(&found->fields, m) && leader_selects(found, m);
+    if (is_match && found->fields.is_redrive && !search->is_dry) {
+        search->redriven.size.waiting++;
+        search->redriven.size.waiting_bytes += message_length_bytes(m);
+        search->is_full =
+            admission_check_limits(search->b, found->lq, ADMIT_OPERATOR, &search->redriven) != 0;
+        if (search->is_full)
+            return SCAN_STOP;
+    }
     search->examined++;
-    if (!bulk_matches(&found->fields, m) || !leader_selects(found, m))
+    if (!is_match)
         return SCAN_CONTINUE;
     search->result->count++;
     if (found->count++ == 0)
@@ -100,7 +113,8 @@ find_matches(struct broker *b,
              struct found found[PLACES],
              struct bulk_result *result)
 {
-    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max, 0, is_dry};
+    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max,
+                            .is_dry = is_dry, .b = b};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
     range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
@@ -115,6 +129,8 @@ find_matches(struct broker *b,
     result->has_more = status != ST_OK || !progress.is_end;
     if (result->has_more || search.examined > 0)
         result->seen = progress.seen;
+    if (search.is_full && result->count == 0)
+        return ST_RANGE;
     if (status != ST_OK || q->counts.paged + range.queue->counts.paged == paged)
         return status;
     /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message,
@@ -123,6 +139,7 @@ find_matches(struct broker *b,
     struct uuid last = scan_copy_bound(&result->seen, true);
     range.last = &last;
     result->count = search.examined = 0;
+    search.redriven = (struct addition){0};
     for (unsigned i = 0; i < PLACES; i++)
         found[i].count = found[i].fields.count = 0;
     return scan_range(b, &range, add_match_cb, &search, &progress);

@@ -17,9 +17,11 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/forward.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"
+#include "broker/publish/admission.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/topics.h"
@@ -923,6 +925,29 @@ broker_import_write(struct broker *b,
     return 0;
 }
 
+/* Raises the length limits of a queue that would drop imported messages. It has more than its limits
+ * if messages were in flight or have become due. An import cannot wait for space, because the queue
+ * has no consumers, and a failure would make the backup useless. */
+static void
+keep_surplus(struct import *x, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    struct queue_length length = trim_length_with(x->b, lq, (struct queue_length){0, 0}, false);
+    const struct queue_size size = {0, 0, length.messages, length.bytes};
+    enum setting_id id;
+    while (queue_drops_head(q) && (id = queue_exceeded_limit(q, size, 4)) != SETTING_COUNT) {
+        uint64_t value = id == SETTING_MAX_LENGTH ? length.messages : length.bytes;
+        bytes_printf(&x->progress->notes,
+                     "%s of the queue '%s' was raised from %llu to %llu, so that no message is "
+                     "dropped. Lower it with 'queue set' when consumers have taken the surplus\n",
+                     setting_info(id)->name, q->name, (unsigned long long)q->settings[id],
+                     (unsigned long long)value);
+        propose(x->b, &(struct record){.type = RECORD_SETTINGS_SET,
+                                       .queue = q->number,
+                                       .settings = {1, {{id, value}}}});
+    }
+}
+
 unsigned
 broker_import_finish(struct broker *b,
                      const struct uuid *task,
@@ -940,6 +965,7 @@ broker_import_finish(struct broker *b,
     batch_pin(b);
     for (int i = 0; i < 2 && x.queues[i] != NULL; i++) {
         struct leader_queue *lq = leader_queue_of(x.queues[i]);
+        keep_surplus(&x, lq);
         end_task(b, lq->queue, &x.tasks[i], TASK_FINISHED);
         bytes_fini(&lq->import_pending);
         lq->used_ms = b->clock.time_ms;

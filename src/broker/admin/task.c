@@ -17,6 +17,7 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
+#include "broker/publish/admission.h"
 #include "broker/tenant/admin_jobs.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
@@ -69,11 +70,10 @@ struct step {
     const struct queue_task *task;
     uint32_t max;
     uint32_t examined;
-    /* The ids of the messages that this step will move, their count, and their size in
-     * memory. */
+    /* The ids of the messages that this step will move, their count, and their size. */
     struct bytes chosen;
     uint32_t chosen_count;
-    uint64_t chosen_bytes;
+    struct addition chosen_size;
     bool has_paged_in; /* True if one of the chosen messages was paged out. */
     struct bytes moves;
     uint32_t moved;
@@ -234,15 +234,23 @@ task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
 
 /* --- Steps --- */
 
+/* Adds m to *added, and checks that the queue `to` has space for the sum. */
 static unsigned
-check_capacity(const struct message *m, const struct queue *to)
+check_capacity(const struct step *step,
+               const struct message *m,
+               const struct queue *to,
+               struct addition *added)
 {
     if (queue_is_fenced(to))
         return FAILURE_MOVING;
-    bool is_full =
-        to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
-        queue_memory_bytes(to) + message_cost_bytes(m) > to->settings[SETTING_MAX_MESSAGES_MEMORY];
-    return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
+    addition_add(added, message_cost_bytes(m), message_length_bytes(m));
+    if (to == m->queue)
+        added->size.messages = added->size.memory_bytes = 0;
+    added->is_delayed = step->task->kind != TASK_PROMOTE && m->state == MESSAGE_WAITING &&
+                        m->ready_ms > step->b->clock.time_ms;
+    return admission_check_limits(step->b, leader_queue_of(to), ADMIT_OPERATOR, added) != 0
+               ? FAILURE_TARGET_FULL
+               : 0;
 }
 
 /* Lists m in the step's record. The step's batch is always fsynced, because it begins before it is
@@ -312,17 +320,6 @@ destination_of(const struct step *step, const struct message *m)
     return to;
 }
 
-/* Returns true if the paged-out message m fits into the queue `to`,
- * together with the messages that the step has already chosen. */
-static bool
-is_worth_paging_in(const struct step *step, const struct message *m, const struct queue *to)
-{
-    return to == m->queue || step->chosen_count == 0 ||
-           (to->counts.messages + step->chosen_count < to->settings[SETTING_MAX_MESSAGES] &&
-            queue_memory_bytes(to) + step->chosen_bytes <
-                to->settings[SETTING_MAX_MESSAGES_MEMORY]);
-}
-
 /* Counts m as remaining if a redrive selects it. The caller has found that m cannot move. */
 static void
 skip(struct step *step, const struct message *m)
@@ -345,16 +342,16 @@ choose_cb(void *ctx, struct message *m)
         return SCAN_STOP;
     const struct queue *to = destination_of(step, m);
     if (to != NULL) {
+        /* The chosen messages may have other destinations, so only the first can give an error. */
+        unsigned code = check_capacity(step, m, to, &step->chosen_size);
         if (step->chosen_count == 0)
-            step->error = check_capacity(m, to);
-        if (step->error != 0 || step->chosen_count == step->max)
-            return SCAN_STOP;
-        if (!scan_is_resident(m) && !is_worth_paging_in(step, m, to))
+            step->error = code;
+        if (step->error != 0 || step->chosen_count == step->max ||
+            (code != 0 && !scan_is_resident(m)))
             return SCAN_STOP;
         bytes_put(&step->chosen, &m->id, sizeof m->id);
         step->chosen_count++;
         step->has_paged_in = step->has_paged_in || !scan_is_resident(m);
-        step->chosen_bytes += message_cost_bytes(m);
     } else {
         skip(step, m);
     }
@@ -387,7 +384,7 @@ move_between(struct step *step,
         }
         if (step->moved == step->max)
             return false;
-        step->error = check_capacity(m, to);
+        step->error = check_capacity(step, m, to, &(struct addition){0});
         if (step->error != 0)
             return false;
         step->moved++;
@@ -560,8 +557,11 @@ move_step(struct broker *b, struct task_runner *task_runner)
         end(b, task_runner, failure == 0 ? TASK_FINISHED : TASK_FAILED, failure);
         return false;
     }
+    /* A short queue with a fast consumer has space again soon. */
+    uint64_t pause_ms =
+        clamp_u64((b->clock.mono_ms - task_runner->progress_ms) / 2, 1, CAPACITY_RETRY_MS);
     timer_set(b, &task_runner->timer,
-              now_ms + share_ms(&task, step.moved) + (step.error != 0 ? CAPACITY_RETRY_MS : 0));
+              now_ms + share_ms(&task, step.moved) + (step.error != 0 ? pause_ms : 0));
     return !step.is_waiting;
 }
 

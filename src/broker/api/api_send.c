@@ -4,6 +4,7 @@
 
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
+#include "broker/publish/admission.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/publish_rate.h"
 #include "queue/message/dedup.h"
@@ -62,7 +63,8 @@ send_one(struct broker *b, struct leader_queue *lq, struct api_request *request,
         required_batch = batch_barrier(b);
     } else {
         struct tenant *tenant = tenant_of_key(b->state, request->key, lq->queue);
-        unsigned code = publish_check_capacity(b, lq, tenant, &send->publish);
+        unsigned code =
+            admission_check(b, lq, &send->publish, &(struct admission){.tenant = tenant}).code;
         request->results[i].code = (uint16_t)code;
         if (code != 0)
             return BATCH_NONE;

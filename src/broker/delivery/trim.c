@@ -9,6 +9,7 @@
 #include "broker/delivery/forward.h"
 #include "broker/delivery/throttle.h"
 #include "broker/internal.h"
+#include "queue/message/capacity.h"
 #include "queue/message/keys.h"
 
 /* A change of the queue is examined after this time, so that a busy queue needs few passes. */
@@ -63,20 +64,14 @@ ready_length(const struct broker *b, const struct leader_queue *lq, uint64_t *ne
 static bool
 exceeds_limit(const struct queue *q, struct queue_length length)
 {
-    return length.messages > q->settings[SETTING_MAX_LENGTH] ||
-           length.bytes > q->settings[SETTING_MAX_LENGTH_BYTES];
-}
-
-static bool
-drops_head(const struct queue *q)
-{
-    return q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_DROP_HEAD;
+    return queue_exceeded_limit(q, (struct queue_size){0, 0, length.messages, length.bytes}, 4) !=
+           SETTING_COUNT;
 }
 
 static bool
 may_have_surplus(const struct queue *q)
 {
-    return drops_head(q) && exceeds_limit(q, waiting_length(q));
+    return queue_drops_head(q) && exceeds_limit(q, waiting_length(q));
 }
 
 uint64_t
@@ -84,33 +79,23 @@ trim_ready_count(const struct broker *b, const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t count = excess_u64(waiting_length(q).messages, delays_count(b, lq));
-    return drops_head(q) ? min_u64(count, q->settings[SETTING_MAX_LENGTH]) : count;
+    return queue_drops_head(q) ? min_u64(count, q->settings[SETTING_MAX_LENGTH]) : count;
 }
 
 struct queue_length
-trim_capacity(const struct broker *b, const struct leader_queue *lq)
+trim_length_with(const struct broker *b,
+                 const struct leader_queue *lq,
+                 struct queue_length added,
+                 bool counts_delayed)
 {
     const struct queue *q = lq->queue;
-    if (!trim_has_length_limit(q) || drops_head(q))
-        return (struct queue_length){UINT64_MAX, UINT64_MAX};
+    struct queue_length all = waiting_length(q);
+    all = (struct queue_length){all.messages + added.messages, all.bytes + added.bytes};
+    if (counts_delayed || !exceeds_limit(q, all))
+        return all;
     struct queue_length ready = ready_length(b, lq, &(uint64_t){0});
     work_charge(b, WORK_VISIT_STEPS * q->segments.count);
-    return (struct queue_length){excess_u64(q->settings[SETTING_MAX_LENGTH], ready.messages),
-                                 excess_u64(q->settings[SETTING_MAX_LENGTH_BYTES], ready.bytes)};
-}
-
-unsigned
-trim_check_length(const struct broker *b, const struct leader_queue *lq, uint64_t body_bytes)
-{
-    const struct queue *q = lq->queue;
-    struct queue_length added = {lq->admitted.messages + 1, lq->admitted.body_bytes + body_bytes};
-    struct queue_length all = waiting_length(q);
-    all.messages += added.messages;
-    all.bytes += added.bytes;
-    if (!exceeds_limit(q, all))
-        return 0;
-    struct queue_length left = trim_capacity(b, lq);
-    return added.messages > left.messages || added.bytes > left.bytes ? FAILURE_LENGTH_LIMIT : 0;
+    return (struct queue_length){ready.messages + added.messages, ready.bytes + added.bytes};
 }
 
 /* Returns an estimate of the memory that the messages beyond the length limits would use. */

@@ -58,12 +58,11 @@ bool trim_is_behind(const struct leader_queue *lq, uint64_t at_ms);
 /* Returns the number of ready messages, without those that max-length is about to drop. */
 uint64_t trim_ready_count(const struct broker *b, const struct leader_queue *lq);
 
-/* Returns how much the queue accepts before it rejects publishes because of a length limit. */
-struct queue_length trim_capacity(const struct broker *b, const struct leader_queue *lq);
-
-/* Returns FAILURE_LENGTH_LIMIT if the queue rejects a ready message of body_bytes in addition to
- * lq->admitted. Otherwise returns 0. */
-unsigned
-trim_check_length(const struct broker *b, const struct leader_queue *lq, uint64_t body_bytes);
+/* Returns the length that the limits would apply to after `added` messages. Delayed messages count
+ * only if counts_delayed is set, or if the result is within the limits anyway. */
+struct queue_length trim_length_with(const struct broker *b,
+                                     const struct leader_queue *lq,
+                                     struct queue_length added,
+                                     bool counts_delayed);
 
 #endif

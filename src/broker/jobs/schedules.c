@@ -6,6 +6,7 @@
 #include "broker/api/api.h"
 #include "broker/backlog/scan.h"
 #include "broker/internal.h"
+#include "broker/publish/admission.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
@@ -168,11 +169,11 @@ prepare_message(struct broker *b,
     publish->fields.delay_secs = (uint32_t)x->queue->settings[SETTING_DELAY_SECS];
     publish->counted_bytes = (uint32_t)d->body.size;
     work_charge(b, 4 * WORK_DECISION_STEPS + d->body.size / WORK_STEP_BYTES);
-    unsigned code = publish_set_parts(publish, &parts) ? publish_check_size(x->queue, publish)
-                                                       : FAILURE_NO_MEMORY;
+    const struct admission how = {.tenant = tenant};
+    unsigned code = publish_set_parts(publish, &parts)
+                        ? admission_check(b, leader_queue_of(x->queue), publish, &how).code
+                        : FAILURE_NO_MEMORY;
     bytes_fini(&attributes);
-    if (code == 0)
-        code = publish_check_capacity(b, leader_queue_of(x->queue), tenant, publish);
     return code != 0 ? code : publish_rate_admit(b, tenant, 1, publish->body->size, false);
 }
 

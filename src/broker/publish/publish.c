@@ -10,15 +10,14 @@
 
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/jobs/pending.h"
 #include "broker/outbox.h"
+#include "broker/publish/admission.h"
 #include "broker/publish/content_dedup.h"
 #include "broker/publish/copy.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/publish_rate.h"
-#include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
 #include "queue/jobs/job_index.h"
@@ -43,19 +42,6 @@
 
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
                "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
-
-/* Returns true if the message's fields are valid. The protocols have already rejected
- * invalid messages with their own errors. The broker checks again, because a message
- * that a protocol let through by mistake would fail an assertion in the replicated
- * state. */
-static bool
-has_valid_fields(const struct publish_fields *publish)
-{
-    const struct message_fields *f = &publish->fields;
-    return message_fields_are_valid(f) && (publish->dedup_size == 0 || f->durability > 0) &&
-           (publish->producer.seq == 0 || producer_sequence_is_valid(&publish->producer, f)) &&
-           publish->body->size >= (uint64_t)f->key_size + f->attributes_size + f->job_size;
-}
 
 static struct slice
 key_of(const struct publish_fields *publish)
@@ -120,23 +106,19 @@ is_dropped(enum publish_outcome outcome)
            outcome == PUBLISH_JOB_IN_FLIGHT;
 }
 
-/* What a publish frees in its queue by replacing a job. */
-struct replaced {
-    uint32_t memory_bytes; /* 0 if it replaces none. */
-    uint32_t resident_bytes;
-};
-
-static struct replaced
-replaced_by(const struct broker *b, const struct queue *q, const struct publish_fields *publish)
+struct replaced_job
+publish_replaced_job(const struct broker *b,
+                     const struct queue *q,
+                     const struct publish_fields *publish)
 {
     struct uuid id;
-    if (!publish->replaces_job || outcome_of(b, q, publish, &id) != PUBLISH_JOB_REPLACED)
-        return (struct replaced){0, 0};
+    if (outcome_of(b, q, publish, &id) != PUBLISH_JOB_REPLACED)
+        return (struct replaced_job){0, 0};
     const struct job_entry *job = job_index_find(q, publish_job_id(publish).data);
     if (job->segment != 0)
-        return (struct replaced){job->memory_bytes, 0};
+        return (struct replaced_job){job->memory_bytes, 0};
     uint32_t bytes = (uint32_t)message_cost_bytes(queue_message(q, &id));
-    return (struct replaced){bytes, bytes};
+    return (struct replaced_job){bytes, bytes};
 }
 
 bool
@@ -215,10 +197,10 @@ publish_check_time(const struct broker *b, uint64_t at_ms, struct late_delay *re
                : 0;
 }
 
-/* Returns 0 if the message's delay ends before the message expires. Otherwise returns an error code
- * and stores its values in *ret_late. See message_retained_since_ms() for the copies of a topic. */
-static unsigned
-check_delay(const struct queue *q, const struct message_fields *f, struct late_delay *ret_late)
+unsigned
+publish_check_delay(const struct queue *q,
+                    const struct message_fields *f,
+                    struct late_delay *ret_late)
 {
     return publish_check_lifetime(message_fields_ready_ms(f) - f->received_ms,
                                   q->topic != NULL ? 0 : q->settings[SETTING_RETENTION_SECS],
@@ -235,7 +217,7 @@ publish_explain(const struct broker *b,
     if (code == FAILURE_TIME_RANGE)
         (void)publish_check_time(b, publish->deliver_at_ms, ret_late);
     else if (failure_is_late_delay(code))
-        (void)check_delay(lq->queue, &publish->fields, ret_late);
+        (void)publish_check_delay(lq->queue, &publish->fields, ret_late);
 }
 
 uint64_t
@@ -259,130 +241,6 @@ publish_charge(const struct publish_fields *publish)
     };
 }
 
-/* Checks the shares of the disk for a durable message of cost_bytes. */
-static unsigned
-check_disk(const struct broker *b,
-           const struct leader_queue *lq,
-           struct tenant *tenant,
-           uint64_t cost_bytes)
-{
-    const struct queue *q = lq->queue;
-    if (disk_space_has_shares(b, q)) {
-        unsigned code =
-            storage_quota_check_disk(b, tenant, q, b->memory.pending.stored_bytes + cost_bytes);
-        if (code != 0)
-            return code;
-        if (!disk_space_allows(b, q, lq->admitted.disk_bytes + cost_bytes))
-            return FAILURE_NO_DISK_SPACE;
-    }
-    return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
-}
-
-/* Returns the memory of the message, and of the queue's other messages that its counters omit. */
-static inline uint64_t
-added_bytes(const struct leader_queue *lq, const struct publish_fields *publish)
-{
-    return lq->presettled_bytes + lq->admitted.memory_bytes + publish->body->size +
-           MESSAGE_COST_BYTES;
-}
-
-/* The queues of a retry loop can all be full of dead letters that wait for each other. Successors
- * may then fill them to twice their limits, which leaves space that no publisher can take. */
-static bool
-may_exceed(const struct broker *b, const struct queue *q, enum setting_id limit, uint64_t used)
-{
-    return b->memory.is_for_progress && q->counts.dead > 0 && queue_forwards(q) &&
-           used <= 2 * q->settings[limit];
-}
-
-static inline unsigned
-check_length(const struct broker *b,
-             const struct leader_queue *lq,
-             const struct publish_fields *publish,
-             struct replaced replaced)
-{
-    const struct queue *q = lq->queue;
-    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES] &&
-        replaced.memory_bytes == 0 &&
-        !may_exceed(b, q, SETTING_MAX_MESSAGES, q->counts.messages + 1))
-        return FAILURE_QUEUE_FULL;
-    if (trim_has_length_limit(q) && replaced.memory_bytes == 0 &&
-        trim_check_length(b, lq, publish_length_bytes(publish)) != 0)
-        return FAILURE_LENGTH_LIMIT;
-    uint64_t bytes = queue_memory_bytes(q) - replaced.memory_bytes + added_bytes(lq, publish);
-    if (bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY] &&
-        !may_exceed(b, q, SETTING_MAX_MESSAGES_MEMORY, bytes))
-        return FAILURE_QUEUE_MEMORY;
-    return 0;
-}
-
-unsigned
-publish_check_length(const struct broker *b,
-                     const struct leader_queue *lq,
-                     const struct publish_fields *publish)
-{
-    return check_length(b, lq, publish, (struct replaced){0, 0});
-}
-
-/* The disk is checked before the memory, because a full disk also fills the memory. */
-static inline unsigned
-check_space(const struct broker *b,
-            const struct leader_queue *lq,
-            struct tenant *tenant,
-            const struct publish_fields *publish,
-            struct replaced replaced)
-{
-    const struct queue *q = lq->queue;
-    uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    unsigned code =
-        publish->fields.durability > 0 || q->topic != NULL ? check_disk(b, lq, tenant, cost) : 0;
-    uint64_t bytes =
-        memory_queue_used_bytes(q) - replaced.resident_bytes + added_bytes(lq, publish);
-    if (code == 0 && bytes > memory_queue_max_bytes(b, q))
-        code = FAILURE_QUEUE_MEMORY;
-    return code != 0 && !b->memory.is_for_progress ? code : 0;
-}
-
-unsigned
-publish_check_space(const struct broker *b,
-                    const struct leader_queue *lq,
-                    struct tenant *tenant,
-                    const struct publish_fields *publish)
-{
-    return check_space(b, lq, tenant, publish, (struct replaced){0, 0});
-}
-
-unsigned
-publish_check_capacity(const struct broker *b,
-                       const struct leader_queue *lq,
-                       struct tenant *tenant,
-                       const struct publish_fields *publish)
-{
-    const struct queue *q = lq->queue;
-    struct late_delay late;
-    if (publish->deliver_at_ms != 0 && publish_check_time(b, publish->deliver_at_ms, &late) != 0)
-        return FAILURE_TIME_RANGE;
-    if (!publish_fits_entry(q, 1, publish->body->size))
-        return FAILURE_REQUEST_SIZE;
-    struct replaced replaced = replaced_by(b, q, publish);
-    unsigned code = check_length(b, lq, publish, replaced);
-    if (code != 0)
-        return code;
-    if (!has_valid_fields(publish))
-        return FAILURE_INTERNAL;
-    if (q->topic != NULL && publish->has_bad_labels)
-        return FAILURE_LABELS;
-    if (q->topic != NULL && publish->fields.job_size > 0)
-        return FAILURE_JOB_ID;
-    code = check_space(b, lq, tenant, publish, replaced);
-    if (code != 0)
-        return code;
-    struct memory_charge charge = publish_charge(publish);
-    code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
-                            : memory_admit(b, tenant, charge);
-    return code != 0 || publish->allows_late_delay ? code : check_delay(q, &publish->fields, &late);
-}
-
 unsigned
 publish_check(const struct broker *b, const struct client *c, const struct publish_fields *publish)
 {
@@ -392,13 +250,11 @@ publish_check(const struct broker *b, const struct client *c, const struct publi
     if (c->type != QUEUE_COPY && is_dropped(outcome_of(b, q, publish, &id)))
         return 0; /* A duplicate needs no capacity. */
     unsigned code = publish_rate_admit(b, c->tenant, 1, publish->body->size, publish->may_overdraw);
+    if (code == 0 && c->type != QUEUE_COPY)
+        return admission_check(b, c->lq, publish, &(struct admission){.tenant = c->tenant}).code;
     if (code == 0)
         code = publish_check_size(q, publish);
-    if (code != 0)
-        return code;
-    if (c->type == QUEUE_COPY)
-        return b->memory.has_pressure ? FAILURE_NO_MEMORY : 0;
-    return publish_check_capacity(b, c->lq, c->tenant, publish);
+    return code == 0 && b->memory.has_pressure ? FAILURE_NO_MEMORY : code;
 }
 
 static struct slice

@@ -1,4 +1,4 @@
-/* Admits published messages and adds them to their queue. */
+/* Handles publishes, and adds the messages that broker/publish/admission.h admits to their queue. */
 #ifndef HF_BROKER_PUBLISH_H
 #define HF_BROKER_PUBLISH_H
 
@@ -29,6 +29,10 @@ unsigned publish_check_lifetime(uint64_t delay_ms,
                                 uint64_t retention_secs,
                                 uint32_t ttl_ms,
                                 struct late_delay *ret_late);
+/* Calls publish_check_lifetime() for a message that is published to q. */
+unsigned publish_check_delay(const struct queue *q,
+                             const struct message_fields *f,
+                             struct late_delay *ret_late);
 /* Returns 0 if at_ms is a plausible delivery time. Otherwise returns FAILURE_TIME_RANGE and stores
  * its value in *ret_late. */
 unsigned publish_check_time(const struct broker *b, uint64_t at_ms, struct late_delay *ret_late);
@@ -44,28 +48,19 @@ uint64_t publish_length_bytes(const struct publish_fields *publish);
 /* Returns what one message in a queue adds to its tenant's usage. For a topic, pass the result to
  * fanout_charge(). */
 struct memory_charge publish_charge(const struct publish_fields *publish);
-/* Returns 0 if the limits in the queue's own settings leave room for the message, or else an error
- * code. This is one of the checks of publish_check_capacity(). */
-unsigned publish_check_length(const struct broker *b,
-                              const struct leader_queue *lq,
-                              const struct publish_fields *publish);
-/* Works like publish_check_length() for the queue's shares of the disk and the memory. */
-unsigned publish_check_space(const struct broker *b,
-                             const struct leader_queue *lq,
-                             struct tenant *tenant,
-                             const struct publish_fields *publish);
-/* Returns 0 if the queue can accept the tenant's message now, or else an error code. A message is
- * rejected if it has invalid fields, if the queue is full, if the tenant has reached
- * max-stored-bytes, if memory is low, if it needs a record and the disks are full, or if it would
- * expire before its delay ends. The message must not be a duplicate. The earlier sends of a
- * transaction that is being checked count as stored (broker/publish/transaction.h). */
-unsigned publish_check_capacity(const struct broker *b,
-                                const struct leader_queue *lq,
-                                struct tenant *tenant,
-                                const struct publish_fields *publish);
+/* What a publish frees in its queue by replacing a job. */
+struct replaced_job {
+    uint32_t memory_bytes; /* 0 if it replaces none. */
+    uint32_t resident_bytes;
+};
+
+/* Returns what a publish with replaces_job would free in q. */
+struct replaced_job publish_replaced_job(const struct broker *b,
+                                         const struct queue *q,
+                                         const struct publish_fields *publish);
 /* Returns 0 if the client may publish the message now, or else an error code. Charges the
- * message to the tenant's rate quotas, checks max-message-bytes and then calls
- * publish_check_capacity(). Copy mode checks only the memory instead of the capacity. A duplicate
+ * message to the tenant's rate quotas and then calls admission_check(). Copy mode checks only
+ * max-message-bytes and the memory instead. A duplicate
  * is always accepted and is not charged.
  *
  * The charge remains if a later check fails, so that the rate quotas also limit a client that

@@ -7,7 +7,6 @@
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/overflow.h"
-#include "broker/topic/route.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/to_amqp091.h"
 #include "queue/forward_fields.h"
@@ -87,10 +86,10 @@ excludes_cb(void *ctx, const struct queue *q)
     if (is_on_trail(&v->trail, 0, q))
         return true;
     add_destination(v, q);
-    v->is_oversized |=
-        v->publish->body->size + MESSAGE_COST_BYTES > q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
-        (q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_REJECT &&
-         v->publish->counted_bytes > q->settings[SETTING_MAX_LENGTH_BYTES]);
+    struct queue_size alone = {.memory_bytes = v->publish->body->size + MESSAGE_COST_BYTES,
+                               .waiting_bytes =
+                                   queue_drops_head(q) ? 0 : v->publish->counted_bytes};
+    v->is_oversized |= queue_exceeded_limit(q, alone, 4) != SETTING_COUNT;
     return false;
 }
 
@@ -108,15 +107,13 @@ add_subscriptions(struct survey *v, const struct leader_queue *to)
     }
 }
 
-static struct route_result
-route(const struct successor *s, struct survey *v, bool is_for_progress)
+static struct admission_result
+route(const struct successor *s, struct survey *v, enum admission_mode mode)
 {
-    const struct route_options options = {
-        .allows_internal = true, .excludes_cb = excludes_cb, .ctx = v};
+    const struct admission how = {s->tenant, mode, .allows_internal = true,
+                                  .excludes_cb = excludes_cb, .ctx = v};
     v->destinations = v->unbounded = 0;
-    v->b->memory.is_for_progress = is_for_progress;
-    struct route_result r = route_admit(v->b, s->to, s->tenant, &s->publish, &options);
-    v->b->memory.is_for_progress = false;
+    struct admission_result r = admission_check(v->b, s->to, &s->publish, &how);
     if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
         return r;
     add_subscriptions(v, s->to);
@@ -154,13 +151,13 @@ may_overdraw(struct successor *s, const struct survey *v, unsigned code)
 static enum successor_verdict
 admit(struct broker *b, struct successor *s, struct survey *v)
 {
-    if (publish_check_size(s->to->queue, &s->publish) != 0 ||
-        s->publish.fields.attributes_size > BLOCK_MAX_BYTES)
+    if (s->publish.fields.attributes_size > BLOCK_MAX_BYTES)
         return SUCCESSOR_UNROUTABLE;
     publish_apply_defaults(b, s->to->queue, &s->publish);
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
-    const struct route_result ordinary = route(s, v, false);
-    const struct route_result r = ordinary.result == SEND_FAILED ? route(s, v, true) : ordinary;
+    const struct admission_result ordinary = route(s, v, ADMIT_PUBLISH);
+    const struct admission_result r =
+        ordinary.result == SEND_FAILED ? route(s, v, ADMIT_PROGRESS) : ordinary;
     if (r.result == SEND_STORED)
         return ordinary.result == SEND_STORED || may_overdraw(s, v, ordinary.code)
                    ? SUCCESSOR_ADMITTED
@@ -169,7 +166,7 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         return SUCCESSOR_PAUSED;
     if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||
         r.code == FAILURE_FILTER_WORK || r.code == FAILURE_REQUEST_SIZE ||
-        failure_is_late_delay(r.code))
+        r.code == FAILURE_BODY_SIZE || failure_is_late_delay(r.code))
         return SUCCESSOR_UNROUTABLE;
     return SUCCESSOR_WAITS;
 }

@@ -16,6 +16,7 @@
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/publish/admission.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
@@ -371,7 +372,7 @@ admit_message(struct leader_queue *lq, const struct publish_fields *publish, uin
     lq->admitted.disk_bytes += cost_bytes;
 }
 
-/* Counts a send that has just passed publish_check_capacity() as stored. For a topic, that check
+/* Counts a send that has just passed admission_check() as stored. For a topic, that check
  * has left the results of the filters in lq->matches or in the latest route. */
 static void
 admit_send(struct broker *b, struct leader_queue *lq, const struct publish_fields *publish)
@@ -434,12 +435,10 @@ check_send(const struct commit *x, uint32_t i)
 {
     struct transaction_send *send = &x->t->sends[i];
     const struct leader_queue *lq = queue_of(x, i);
-    const struct route_options options = {.allows_partial = x->t->has_send_results};
-    struct route_result admission = {.result = SEND_UNROUTABLE};
-    if (lq != NULL && (admission.code = publish_check_size(lq->queue, &send->publish)) != 0)
-        admission.result = SEND_FAILED;
-    else if (lq != NULL)
-        admission = route_admit(x->b, lq, x->tenant, &send->publish, &options);
+    const struct admission how = {.tenant = x->tenant, .allows_partial = x->t->has_send_results};
+    struct admission_result admission = {.result = SEND_UNROUTABLE};
+    if (lq != NULL)
+        admission = admission_check(x->b, lq, &send->publish, &how);
     send->result = (uint8_t)admission.result;
     send->code = (uint16_t)admission.code;
     return admission.result == SEND_FAILED ? admission.code : 0;

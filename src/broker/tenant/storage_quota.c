@@ -48,7 +48,7 @@ storage_quota_check_disk(const struct broker *b,
                          uint64_t cost_bytes)
 {
     if (quota_limit(&t->quotas, QUOTA_STORED_BYTES) == QUOTA_UNLIMITED ||
-        disk_space_allows_account(b, q, account_of(b, t), cost_bytes) || b->memory.is_for_progress)
+        disk_space_allows_account(b, q, account_of(b, t), cost_bytes))
         return 0;
     if (t->key != NULL && !b->is_full)
         (void)quota_reject(t, QUOTA_STORED_BYTES, 1);

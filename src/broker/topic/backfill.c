@@ -28,6 +28,7 @@
 #include "broker/topic/rewind.h"
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
+#include "queue/message/capacity.h"
 #include "queue/message/keys.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
@@ -55,12 +56,15 @@ struct catch_up {
     struct list_node in_catch_ups; /* The node in leader_queue.catch_ups. */
     struct timer timer;
     struct backfill backfill;
+    /* The topic's next sequence number when the catch-up began. An operator may have asked for the
+     * earlier messages, so only the later ones can displace others. */
+    uint64_t live_sequence;
 };
 
 /* --- Subscriptions --- */
 
-/* The remaining capacity of a subscription's queue. The last message may exceed the byte limit,
- * so that a large message cannot block a backfill forever. */
+/* What a step may still copy, apart from the queue's length limits. The last message may exceed the
+ * byte limit, so that a large message cannot block a backfill forever. */
 struct capacity {
     uint64_t messages;
     uint64_t bytes;
@@ -94,7 +98,7 @@ has_full_dlq(const struct broker *b, const struct queue *q)
         lq->dlq = queue_dead_target(b->state, q);
     }
     return lq->dlq != NULL &&
-           (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) || lacks_disk_space(b, lq->dlq));
+           (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES, 1) || lacks_disk_space(b, lq->dlq));
 }
 
 static bool
@@ -139,35 +143,23 @@ subscription_share_bytes(const struct broker *b,
            sub->topic->topic->subscription_count;
 }
 
-/* Returns how many more messages and bytes the subscription's queue can accept
- * before it reaches a given fill level. The parameter `quarters` gives that level,
- * so 3 means 75 % of the queue's limits. */
-static struct capacity
+/* Returns how many more bytes the memory and the disk allow in the subscription's queue before it
+ * reaches a given fill level. The parameter `quarters` gives that level, so 3 means 75 %. */
+static uint64_t
 capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
     if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
         (overflow_serves(sub) && overflow_replaces_backlog(b, sub)))
-        return (struct capacity){0, 0};
-    struct capacity capacity = {
-        left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4, q->counts.messages),
-        min_u64(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
-                        q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
-                left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
-                        memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes)),
-    };
-    if (subscription_prefers_archive(sub)) {
-        uint64_t max_bytes =
-            max_u64(BACKLOGS_BYTES / sub->topic->topic->subscription_count, SHORT_BYTES);
-        uint64_t left = left_of(max_bytes / 4 * quarters, subscription_backlog_bytes(q));
-        capacity.bytes =
-            min_u64(capacity.bytes, left == 0 && is_starved(b, q) ? SHORT_BYTES : left);
-    }
-    if (!trim_has_length_limit(q))
-        return capacity;
-    struct queue_length left = trim_capacity(b, leader_queue_of(q));
-    return (struct capacity){min_u64(capacity.messages, left.messages),
-                             min_u64(capacity.bytes, left.bytes)};
+        return 0;
+    uint64_t bytes = left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
+                             memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);
+    if (!subscription_prefers_archive(sub))
+        return bytes;
+    uint64_t max_bytes =
+        max_u64(BACKLOGS_BYTES / sub->topic->topic->subscription_count, SHORT_BYTES);
+    uint64_t left = left_of(max_bytes / 4 * quarters, subscription_backlog_bytes(q));
+    return min_u64(bytes, left == 0 && is_starved(b, q) ? SHORT_BYTES : left);
 }
 
 static bool
@@ -176,29 +168,42 @@ has_capacity(struct capacity capacity)
     return capacity.messages > 0 && capacity.bytes > 0;
 }
 
-bool
-subscription_has_capacity(const struct broker *b, const struct subscription *sub)
+/* Checks the length limits of q for one message in addition to `added`. Any message fits into an
+ * empty queue, because it could otherwise block a backfill forever. */
+static unsigned
+check_limits(const struct broker *b,
+             const struct queue *q,
+             enum admission_mode mode,
+             struct addition added,
+             uint64_t length_bytes)
 {
-    const struct admitted *admitted = &leader_queue_of(sub->queue)->admitted;
-    struct capacity capacity = capacity_of(b, sub, 4);
-    return capacity.messages > admitted->messages && capacity.bytes > admitted->memory_bytes;
-}
-
-bool
-subscription_may_catch_up(const struct broker *b, const struct subscription *sub)
-{
-    return has_capacity(capacity_of(b, sub, 3));
+    addition_add(&added, 1, min_u64(length_bytes, q->settings[SETTING_MAX_LENGTH_BYTES]));
+    return admission_check_limits(b, leader_queue_of(q), mode, &added);
 }
 
 unsigned
-subscription_full_code(const struct broker *b, const struct subscription *sub)
+subscription_admit(const struct broker *b,
+                   const struct subscription *sub,
+                   enum admission_mode mode,
+                   uint64_t length_bytes)
 {
     const struct queue *q = sub->queue;
+    unsigned code = check_limits(b, q, mode, (struct addition){0}, length_bytes);
+    if (code == 0 && capacity_of(b, sub, 4) > leader_queue_of(q)->admitted.memory_bytes)
+        return 0;
     if (lacks_disk_space(b, q))
         return FAILURE_NO_DISK_SPACE;
-    return capacity_of(b, sub, 4).messages > leader_queue_of(q)->admitted.messages
-               ? FAILURE_QUEUE_MEMORY
-               : FAILURE_QUEUE_FULL;
+    return code == FAILURE_QUEUE_MEMORY || (code == 0 && !has_full_dlq(b, q)) ? FAILURE_QUEUE_MEMORY
+                                                                              : FAILURE_QUEUE_FULL;
+}
+
+bool
+subscription_may_catch_up(const struct broker *b,
+                          const struct subscription *sub,
+                          enum admission_mode mode)
+{
+    return capacity_of(b, sub, 3) > 0 &&
+           check_limits(b, sub->queue, mode, (struct addition){.quarters = 3}, 1) == 0;
 }
 
 /* The dead letters of a dedicated queue count too. A consumer that rejects every message would
@@ -386,6 +391,8 @@ struct step {
     /* True if the subscription has enough free capacity to justify an archive read. */
     bool may_read;
     struct capacity capacity;
+    enum admission_mode mode;
+    struct addition added;
     uint64_t admitted_bytes; /* The memory that remains for the step's messages. */
     struct cursor cursor;
     struct bytes messages;
@@ -456,7 +463,11 @@ static bool
 add_message(struct backfill *f, struct step *step, const struct record_publish *publish)
 {
     if (!step->is_dry) {
+        const struct queue *q = f->lq->queue;
+        step->added.is_delayed = q->settings[SETTING_DELAY_SECS] > 0 ||
+                                 message_fields_ready_ms(&publish->fields) > step->b->clock.time_ms;
         if (!has_capacity(step->capacity) ||
+            check_limits(step->b, q, step->mode, step->added, publish->fields.body_size) != 0 ||
             (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
             return false;
         /* A log record must not add the same message id twice, but an imported archive
@@ -478,9 +489,10 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
             return false;
         }
         bytes_put_slice(&step->messages, publish->encoded);
+        uint64_t cost_bytes = message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES;
+        addition_add(&step->added, cost_bytes, publish->fields.body_size);
         step->capacity.messages--;
-        step->capacity.bytes = left_of(
-            step->capacity.bytes, message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES);
+        step->capacity.bytes = left_of(step->capacity.bytes, cost_bytes);
     }
     step->count++;
     return true;
@@ -679,11 +691,11 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         .is_dry = task->kind == TASK_DRY_REPLAY,
         /* A replay fills at most half of the subscription. The rest is for new
          * messages. */
-        .capacity = capacity_of(b, sub, 2),
+        .capacity = {min_u64(max, left_of(REPLAY_WAITING_MESSAGES, ready)), capacity_of(b, sub, 2)},
+        .mode = ADMIT_OPERATOR,
+        .added = {.quarters = 2},
         .cursor = task->cursor,
     };
-    step.capacity.messages =
-        min_u64(min_u64(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
     /* Apply REPLAY_WAITING_BYTES only if some messages are ready for delivery.
      * Otherwise the memory of in-flight and delayed messages could stall the replay
      * forever. */
@@ -691,7 +703,8 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         step.capacity.bytes =
             min_u64(step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
     f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
-    step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead);
+    step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead &&
+                                    check_limits(b, q, step.mode, step.added, 1) == 0);
     uint64_t pause_ms = advance(b, f, &step);
     return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
 }
@@ -749,6 +762,7 @@ catch_up_update(struct broker *b, const struct subscription *sub)
         catch_up->timer.tenant = lq->queue->tenant;
         catch_up->backfill =
             (struct backfill){.lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
+        catch_up->live_sequence = sub->topic->topic->end.sequence;
         list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
     }
     catch_up->backfill.progress_ms = b->clock.time_ms;
@@ -789,10 +803,14 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
     }
     const struct topic *t = sub->topic->topic;
     struct subscription_position position = sub->fields.position;
+    bool is_live =
+        position.cursor.sequence >= catch_up->live_sequence && !position_is_replaying(&position);
+    enum admission_mode mode = is_live ? ADMIT_PUBLISH : ADMIT_OPERATOR;
     struct step step = {
         .sub = sub,
-        .may_read = subscription_may_catch_up(b, sub),
-        .capacity = capacity_of(b, sub, 4),
+        .may_read = subscription_may_catch_up(b, sub, mode),
+        .capacity = {UINT64_MAX, capacity_of(b, sub, 4)},
+        .mode = mode,
         .cursor = next_retained(t, position.cursor),
     };
     uint64_t missed = step.cursor.sequence - position.cursor.sequence;

@@ -4,6 +4,7 @@
 #ifndef HF_BROKER_BACKFILL_H
 #define HF_BROKER_BACKFILL_H
 
+#include "broker/publish/admission.h"
 #include "broker/reads.h"
 #include "broker/topic/archive.h"
 #include "queue/state.h"
@@ -108,14 +109,17 @@ uint64_t subscription_share_bytes(const struct broker *b,
                                   const struct tenant *t);
 /* Returns an estimate of the size of the waiting messages of q, including paged-out ones. */
 uint64_t subscription_backlog_bytes(const struct queue *q);
-/* Returns true if the subscription's queue, which must exist, can accept one more message of any
- * size. */
-bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);
+/* Returns 0 if the subscription's queue, which must exist, can accept one more message with this
+ * message_length_bytes(). Otherwise returns an error code that names the limit. */
+unsigned subscription_admit(const struct broker *b,
+                            const struct subscription *sub,
+                            enum admission_mode mode,
+                            uint64_t length_bytes);
 /* Returns true if the subscription's queue, which must exist, is less than three quarters full. If
  * a fuller one caught up, it would fall behind again immediately. */
-bool subscription_may_catch_up(const struct broker *b, const struct subscription *sub);
-/* Returns the error code that names the limit for which subscription_has_capacity() is false. */
-unsigned subscription_full_code(const struct broker *b, const struct subscription *sub);
+bool subscription_may_catch_up(const struct broker *b,
+                               const struct subscription *sub,
+                               enum admission_mode mode);
 /* Returns true if the subscription's queue, which must exist, holds so few messages that its
  * consumers would soon have to wait. */
 bool subscription_is_short(const struct broker *b, const struct subscription *sub);

@@ -13,6 +13,7 @@
 #include "broker/admin/audit.h"
 #include "broker/client/jms_subscriber.h"
 #include "broker/internal.h"
+#include "broker/publish/publish.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive.h"
@@ -270,23 +271,23 @@ fanout_charge(const struct broker *b,
     return charge;
 }
 
-/* Checks that the tenant has memory and disk space for all copies of a message. `one` is the
- * charge for a single copy. The caller must have evaluated the filters. Returns 0 or an error code. */
+/* Checks that the tenant has memory and disk space for all copies of a message. The caller must
+ * have evaluated the filters. Returns 0 or an error code. */
 static unsigned
 check_copies(const struct broker *b,
              const struct leader_queue *lq,
-             struct tenant *tenant,
              const struct publish_fields *publish,
-             struct memory_charge one)
+             const struct admission *how)
 {
+    const struct memory_charge one = publish_charge(publish);
     struct memory_charge all = fanout_charge(b, lq, publish, one);
-    unsigned code = memory_admit(b, tenant, all);
-    if (code != 0 || all.stored_bytes == one.stored_bytes)
+    unsigned code = admission_check_memory(b, how, all);
+    if (code != 0 || how->mode == ADMIT_PROGRESS || all.stored_bytes == one.stored_bytes)
         return code;
     /* All backlogs are on the same disk, so any queue stands for them. */
     for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++)
         if (needs_copy(b, lq, i))
-            return storage_quota_check_disk(b, tenant, receiver_at(b, lq, i),
+            return storage_quota_check_disk(b, how->tenant, receiver_at(b, lq, i),
                                             b->memory.pending.stored_bytes + all.stored_bytes);
     return 0;
 }
@@ -295,28 +296,29 @@ check_copies(const struct broker *b,
  * neither, it would lose the message, so the publish is rejected.
  *
  * fanout_publish() normally follows immediately, and reuses the result of the filters. */
-unsigned
+struct admission_result
 fanout_check(const struct broker *b,
              const struct leader_queue *lq,
-             struct tenant *tenant,
              const struct publish_fields *publish,
-             struct memory_charge charge)
+             const struct admission *how)
 {
     const struct topic *t = lq->queue->topic;
     bool is_exchange = topic_is_exchange(lq->queue);
     unsigned code =
-        is_exchange ? route_check(b, lq, tenant, publish) : check_filters(b, lq, tenant, publish);
+        is_exchange ? route_check(b, lq, publish, how) : check_filters(b, lq, how->tenant, publish);
     if (code == 0)
-        code = check_copies(b, lq, tenant, publish, charge);
-    if (code != 0 || is_exchange || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
-        return code;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        code = check_copies(b, lq, publish, how);
+    if (code == 0 && is_exchange)
+        return route_result(b);
+    bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
+    for (uint32_t i = 0; code == 0 && !has_archive && i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL &&
-            !can_catch_up(sub) && !subscription_has_capacity(b, sub))
-            return subscription_full_code(b, sub);
+        if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL && !can_catch_up(sub))
+            code = subscription_admit(b, sub, how->mode, publish_length_bytes(publish));
     }
-    return 0;
+    if (code == FAILURE_QUEUE_FULL && how->allows_partial && !is_exchange)
+        return (struct admission_result){SEND_OVERFLOWED, code};
+    return (struct admission_result){code == 0 ? SEND_STORED : SEND_FAILED, code};
 }
 
 /* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */
@@ -382,8 +384,8 @@ leave_full_ones_behind(struct broker *b,
             continue;
         /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
         if (sub->queue == NULL || !can_catch_up(sub) ||
-            (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub) &&
-             copy_fits(b, sub, publisher, copy_bytes, &share_bytes) &&
+            (subscription_admit(b, sub, ADMIT_PUBLISH, fields->body_size) == 0 &&
+             !is_out_of_pace(b, sub) && copy_fits(b, sub, publisher, copy_bytes, &share_bytes) &&
              !position_ends_before(&sub->fields.position, fields->received_ms) &&
              (has_spare || subscription_is_short(b, sub)))) {
             const struct queue *q = subscription_destination(b->state, sub);

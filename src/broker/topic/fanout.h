@@ -2,7 +2,7 @@
 #ifndef HF_BROKER_FANOUT_H
 #define HF_BROKER_FANOUT_H
 
-#include "broker/memory.h"
+#include "broker/publish/admission.h"
 #include "rpc/rpc.h"
 
 struct broker;
@@ -20,16 +20,15 @@ enum fanout_match {
  * `count` messages to this topic can add to the log. These records mark subscriptions as behind
  * and list the filters that match. */
 uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
-/* Performs the topic-specific checks of publish_check(), and charges the work of the topic's
- * filters to the publishing tenant. `charge` is the result of publish_charge(). Returns 0,
- * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or an error of memory_admit() or
- * storage_quota_check_disk() for all copies together. If a matching subscription is full and cannot
- * catch up later (broker/topic/overflow.h), returns the result of subscription_full_code(). */
-unsigned fanout_check(const struct broker *b,
-                      const struct leader_queue *lq,
-                      struct tenant *tenant,
-                      const struct publish_fields *publish,
-                      struct memory_charge charge);
+/* Performs the part of admission_check() that concerns the copies of a topic message, and charges the
+ * work of the topic's filters to the publishing tenant. The errors are FAILURE_FILTER_WORK,
+ * FAILURE_FILTER_RATE, and those of memory_admit() or storage_quota_check_disk() for all copies
+ * together. A matching subscription that is full and cannot catch up later (broker/topic/overflow.h)
+ * gives the error of subscription_admit(). */
+struct admission_result fanout_check(const struct broker *b,
+                                     const struct leader_queue *lq,
+                                     const struct publish_fields *publish,
+                                     const struct admission *how);
 /* Returns what the required copies of a topic message add to the publisher's usage. `charge` is the result
  * of publish_charge(). fanout_check() must just have evaluated the filters for the message. */
 struct memory_charge fanout_charge(const struct broker *b,

@@ -19,7 +19,6 @@
 
 struct router {
     struct broker *b;
-    const struct route_options *options;
     uint64_t walks;
     struct bytes topics; /* The topics that the walk has reached, as struct route_destination. */
     struct bytes destinations; /* Those of the kept routes, and then those of the latest route. */
@@ -32,21 +31,18 @@ struct router {
 struct walk {
     struct router *r;
     const struct queue *start;
-    struct tenant *tenant;
+    const struct admission *how;
     const struct publish_fields *publish;
     struct filter_view view;
     uint64_t masks[2]; /* The message's mask without and with patterns, or 0 if not yet known. */
     unsigned code;     /* The error that has ended the walk, or 0. */
 };
 
-static const struct route_options DEFAULT_OPTIONS;
-
 struct router *
 router_new(struct broker *b)
 {
     struct router *r = mem_calloc(1, sizeof *r);
     r->b = b;
-    r->options = &DEFAULT_OPTIONS;
     return r;
 }
 
@@ -80,12 +76,6 @@ route_apply_delay(const struct broker *b, struct publish_fields *publish)
 
 /* --- The walk --- */
 
-static bool
-is_excluded(const struct route_options *options, const struct queue *q)
-{
-    return options->excludes_cb != NULL && options->excludes_cb(options->ctx, q);
-}
-
 /* Marks a queue or topic. Returns false if this walk has already done so. */
 static bool
 reach(struct walk *w, const struct queue *q)
@@ -109,9 +99,8 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
     bytes_put(&w->r->topics, &next, sizeof next);
 }
 
-/* Returns the code of SEND_OVERFLOWED for a copy that q has rejected. See struct route_result. */
-static unsigned
-overflow_code(const struct queue *q, unsigned code)
+unsigned
+route_overflow_code(const struct queue *q, unsigned code)
 {
     if (code != FAILURE_LENGTH_LIMIT)
         return code;
@@ -124,17 +113,17 @@ add_queue(struct walk *w, struct route_destination to)
 {
     struct router *r = w->r;
     const struct queue *q = to.queue;
-    if (!reach(w, q) || is_excluded(r->options, q))
+    if (!reach(w, q))
         return;
-    unsigned code = publish_check_length(r->b, leader_queue_of(q), w->publish);
+    const struct admission_result admission =
+        admission_check_queue(r->b, leader_queue_of(q), w->publish, w->how);
+    if (admission.result == SEND_UNROUTABLE)
+        return;
+    unsigned code = admission.result == SEND_OVERFLOWED ? admission.code : 0;
     if (queue_is_fenced(q))
         w->code = FAILURE_MOVING;
-    else if (code == 0)
-        w->code = publish_check_space(r->b, leader_queue_of(q), w->tenant, w->publish);
-    else if (!r->options->allows_partial)
-        w->code = code;
-    else
-        code = overflow_code(q, code);
+    else if (admission.result == SEND_FAILED)
+        w->code = admission.code;
     /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
     if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
         r->latest.full_code = code;
@@ -195,12 +184,13 @@ visit(struct walk *w, struct route_destination at)
 unsigned
 route_check(const struct broker *b,
             const struct leader_queue *lq,
-            struct tenant *tenant,
-            const struct publish_fields *publish)
+            const struct publish_fields *publish,
+            const struct admission *how)
 {
     struct router *r = b->router;
-    struct walk w = {.r = r, .start = lq->queue, .tenant = tenant, .publish = publish};
-    if (lq->queue->topic->routing.is_internal && !r->options->allows_internal)
+    struct tenant *tenant = how->tenant;
+    struct walk w = {.r = r, .start = lq->queue, .how = how, .publish = publish};
+    if (lq->queue->topic->routing.is_internal && !how->allows_internal)
         return FAILURE_TOPIC_INTERNAL;
     if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, b->clock.mono_ms) > 0)
         return FAILURE_FILTER_RATE;
@@ -222,32 +212,13 @@ route_check(const struct broker *b,
     return w.code;
 }
 
-struct route_result
-route_admit(const struct broker *b,
-            const struct leader_queue *lq,
-            struct tenant *tenant,
-            const struct publish_fields *publish,
-            const struct route_options *options)
+struct admission_result
+route_result(const struct broker *b)
 {
-    struct router *r = b->router;
-    if (lq->queue->topic == NULL && is_excluded(options, lq->queue))
-        return (struct route_result){.result = SEND_UNROUTABLE};
-    r->options = options;
-    unsigned code = publish_check_capacity(b, lq, tenant, publish);
-    r->options = &DEFAULT_OPTIONS;
-    bool is_exchange = topic_is_exchange(lq->queue);
-    if (code != 0) {
-        bool is_full = options->allows_partial && !is_exchange &&
-                       (code == FAILURE_QUEUE_FULL || code == FAILURE_LENGTH_LIMIT ||
-                        code == publish_check_length(b, lq, publish));
-        if (is_full)
-            return (struct route_result){SEND_OVERFLOWED, overflow_code(lq->queue, code)};
-        return (struct route_result){SEND_FAILED, code};
-    }
-    bool has_copies = !is_exchange || r->latest.copies > 0;
-    if (is_exchange && r->latest.full_code != 0)
-        return (struct route_result){SEND_OVERFLOWED, r->latest.full_code};
-    return (struct route_result){has_copies ? SEND_STORED : SEND_UNROUTABLE, 0};
+    const struct route *route = &b->router->latest;
+    if (route->full_code != 0)
+        return (struct admission_result){SEND_OVERFLOWED, route->full_code};
+    return (struct admission_result){route->copies > 0 ? SEND_STORED : SEND_UNROUTABLE, 0};
 }
 
 /* --- The latest route --- */

@@ -15,38 +15,17 @@
 #ifndef HF_BROKER_ROUTE_H
 #define HF_BROKER_ROUTE_H
 
-#include "broker/memory.h"
-#include "rpc/transaction.h"
+#include "broker/publish/admission.h"
 
 struct broker;
 struct leader_queue;
 struct queue;
 struct subscription;
 
-struct route_options {
-    /* If set, a queue at a length limit is left out. Otherwise it rejects the whole publish. */
-    bool allows_partial;
-    bool allows_internal; /* If set, the message may enter an internal topic. */
-    /* Returns true if the queue must not get the message. May be NULL. It is not called for the
-     * subscriptions of an ordinary topic. */
-    bool (*excludes_cb)(void *ctx, const struct queue *q);
-    void *ctx;
-};
-
-/* SEND_OVERFLOWED has FAILURE_LENGTH_LIMIT, which a publisher may ignore, only if the declaration of
- * each full queue has asked for rejections. An operator's length limit gives FAILURE_QUEUE_FULL. */
-struct route_result {
-    enum send_result result; /* Never SEND_SKIPPED. */
-    unsigned code;           /* The error code for SEND_OVERFLOWED and SEND_FAILED. */
-};
-
-/* Works like publish_check_capacity() with options. lq is any queue or topic. To store the message,
- * call publish_message() before the next admission. */
-struct route_result route_admit(const struct broker *b,
-                                const struct leader_queue *lq,
-                                struct tenant *tenant,
-                                const struct publish_fields *publish,
-                                const struct route_options *options);
+/* Returns the code of SEND_OVERFLOWED for a copy that q has rejected with `code`. It is
+ * FAILURE_LENGTH_LIMIT, which a publisher may ignore, only if the declaration of q has asked for
+ * rejections. An operator's length limit gives FAILURE_QUEUE_FULL. */
+unsigned route_overflow_code(const struct queue *q, unsigned code);
 
 /* Counts an unroutable message for a queue or topic that does not exist. `name` is its stored name. */
 void route_count_missing(struct broker *b, struct slice name);
@@ -77,8 +56,10 @@ void route_apply_delay(const struct broker *b, struct publish_fields *publish);
 /* Finds the route of a message, and checks the limits of its queues. Returns 0 or an error code. */
 unsigned route_check(const struct broker *b,
                      const struct leader_queue *lq,
-                     struct tenant *tenant,
-                     const struct publish_fields *publish);
+                     const struct publish_fields *publish,
+                     const struct admission *how);
+/* Returns the result of an admission whose route_check() has succeeded. */
+struct admission_result route_result(const struct broker *b);
 /* Returns the latest route. */
 const struct route *route_latest(const struct broker *b);
 /* Returns the queue of destination i if that gets a copy, or else NULL. */

@@ -44,16 +44,6 @@ queue_memory_bytes(const struct queue *q)
     return q->counts.memory_bytes + q->dedups.count * DEDUP_COST_BYTES;
 }
 
-/* Returns true if the queue's durable messages and deduplication ids leave no space for another
- * message of cost_bytes. The result is the same on all nodes. */
-static inline bool
-queue_is_full_for(const struct queue *q, uint64_t cost_bytes)
-{
-    return q->counts.durable >= q->settings[SETTING_MAX_MESSAGES] ||
-           queue_memory_bytes(q) - q->counts.volatile_bytes + cost_bytes >
-               q->settings[SETTING_MAX_MESSAGES_MEMORY];
-}
-
 /* Initializes the queue's empty set of deduplication ids. */
 void dedups_init(struct queue *q);
 /* Frees all deduplication ids of a queue that is being freed. */

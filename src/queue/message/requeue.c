@@ -17,6 +17,7 @@
  * does not contain the outcome. It contains the messages' new order numbers (their
  * places in the delivery order), which only the leader can determine. */
 #include "queue/message/requeue.h"
+#include "queue/message/capacity.h"
 
 #include "base/limits.h"
 #include "base/mem.h"
@@ -63,7 +64,8 @@ message_lacks_dead_space(const struct message *m)
     const struct dead_route route = queue_dead_route(m->queue, DEAD_ATTEMPTS);
     /* The history can still grow before message_dead_letter() checks the actual cost. */
     return route.form == DEAD_TO_QUEUE &&
-           queue_is_full_for(route.queue, message_max_cost_bytes(m->body->size, true));
+           queue_is_full_for(route.queue, message_max_cost_bytes(m->body->size, true),
+                             message_length_bytes(m));
 }
 
 /* Returns true if the delivery that has just failed was the message's last attempt, and the message
@@ -313,7 +315,8 @@ message_dead_letter(struct state *s,
      * dead letters always move, because its subscriptions stop adding messages while its
      * dead-letter queue is full (broker/topic/backfill.c). */
     if (to == NULL || copy != NULL ||
-        (route.form == DEAD_TO_QUEUE && queue_is_full_for(to, message_cost_bytes(m)))) {
+        (route.form == DEAD_TO_QUEUE &&
+         queue_is_full_for(to, message_cost_bytes(m), message_length_bytes(m)))) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }

@@ -4,6 +4,7 @@
  * All copies of a publish share one blob (queue/topic/shared.h). A copy has its own delivery form
  * and delay, and may have its own id. A queue does not deduplicate the copies that it receives,
  * because the topic has already done so and has confirmed the message to its publisher. */
+#include "queue/message/capacity.h"
 #include "queue/topic/subscription.h"
 
 #include "base/minmax.h"
@@ -29,7 +30,7 @@ subscription_destination(const struct state *s, const struct subscription *sub)
         return sub->queue;
     struct slice name = sub->fields.options.fallback;
     struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
-    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES) ? NULL : q;
+    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES, 1) ? NULL : q;
 }
 
 /* While a subscription's queue is missing, its messages go to a fallback queue, which other

@@ -8,6 +8,7 @@
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/throttle.h"
 #include "broker/internal.h"
+#include "queue/message/capacity.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/message_history.h"
@@ -190,7 +191,8 @@ check_limit(const struct state *s, const struct message *m)
     if (strcmp(m->queue->name, DEEP_QUEUE) != 0 || message_attempts(m) < DEEP_DELIVERIES)
         return;
     const struct queue *dlq = queue_dead_target(s, m->queue);
-    if (dlq == NULL || !queue_is_full_for(dlq, message_max_cost_bytes(m->body->size, true)))
+    if (dlq == NULL || !queue_is_full_for(dlq, message_max_cost_bytes(m->body->size, true),
+                                          message_length_bytes(m)))
         sim_violation(world, "max-deliveries: delivery %u without a full dead-letter queue",
                       m->deliveries + 1);
 }

@@ -158,20 +158,19 @@ __wrap_exchange_execute(struct broker *b, const struct api_request *request)
 
 /* --- Publishes --- */
 
-WRAPPED(route_admit);
+WRAPPED(admission_check);
 
-struct route_result
-__wrap_route_admit(const struct broker *b,
-                   const struct leader_queue *lq,
-                   struct tenant *tenant,
-                   const struct publish_fields *publish,
-                   const struct route_options *options)
+struct admission_result
+__wrap_admission_check(const struct broker *b,
+                       const struct leader_queue *lq,
+                       const struct publish_fields *publish,
+                       const struct admission *how)
 {
-    struct route_options changed = *options;
+    struct admission changed = *how;
     unsigned paths[OBJECTS] = {0};
     if (mutant_breaks(BROKEN_FORWARD_CYCLE))
         changed.excludes_cb = NULL;
-    struct route_result r = __real_route_admit(b, lq, tenant, publish, &changed);
+    struct admission_result r = __real_admission_check(b, lq, publish, &changed);
     if (r.code == FAILURE_QUEUE_FULL && mutant_breaks(BROKEN_FORWARD_FULL))
         r.result = SEND_UNROUTABLE;
     if (r.result == SEND_UNROUTABLE && route_in_model(lq->queue, publish, paths))

@@ -390,6 +390,24 @@ START_TEST(waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay)
 }
 END_TEST
 
+START_TEST(a_replay_or_a_start_in_the_past_displaces_nothing)
+{
+    archive(5);
+    news_advance(&n, 1);
+    if (_i == 1)
+        ck_assert_uint_eq(news_subscribe(&n, "late", (struct filter){"", ""}, WORLD_WALL_MS), 0);
+    const char *name = _i == 1 ? "late" : "demo";
+    news_set(&n, name, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, name, SETTING_MAX_LENGTH, 2);
+    if (_i == 0)
+        ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_advance(&n, 10);
+    ck_assert_uint_eq(news_queue(&n, name)->totals.received, 2);
+    if (_i == 0)
+        ck_assert_str_eq(news_consume(&n), "r1 r2 r3 r4 r5");
+}
+END_TEST
+
 START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 {
     const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
@@ -456,6 +474,7 @@ suite_replay(void)
     tcase_add_test(tc, a_replay_pauses_while_the_broker_is_quiet);
     tcase_add_test(tc, a_replay_does_not_need_the_segment_after_its_range);
     tcase_add_loop_test(tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
+    tcase_add_loop_test(tc, a_replay_or_a_start_in_the_past_displaces_nothing, 0, 2);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
     suite_add_tcase(suite, tc);

@@ -188,6 +188,13 @@ step(struct command *command)
                     job->is_dry, &job->result);
     if (!command_has_scanned(command, st, step))
         return;
+    if (st == ST_RANGE) {
+        command_refuse(command, FAILURE_LENGTH_LIMIT,
+                       "the queue has reached max-length or max-length-bytes after %llu redriven "
+                       "messages: repeat the command later, or use --all, which waits for space",
+                       (unsigned long long)job->done);
+        return;
+    }
     if (st != ST_OK) {
         command_fail_status(command, st, "the queue no longer exists");
         return;

@@ -83,6 +83,12 @@ redrive_one(struct command *command, const struct queue *q)
         batch = broker_barrier(b);
     else if (is_there)
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
+    if (st == ST_RANGE) {
+        command_refuse(command, FAILURE_LENGTH_LIMIT,
+                       "cannot redrive the message: the queue has reached max-length or "
+                       "max-length-bytes");
+        return;
+    }
     if (st == ST_CORRUPT) {
         command_fail(command, EXIT_REFUSED, "cannot redrive the message: its body is corrupt");
         return;

@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
+#include "broker/admin/operate.h"
 #include "broker/internal.h"
 #include "broker/time_lag.h"
 #include "broker/topic/backfill.h"
@@ -315,6 +316,24 @@ START_TEST(partial_frames_of_other_imports_are_discarded_at_the_memory_limit)
     put_message((struct message){.id = past_id(1)});
     finish(&queue);
     ck_assert_uint_eq(news_queue(&n, "q0")->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(an_import_raises_a_length_limit_that_would_drop_its_messages)
+{
+    begin(&queue, 3);
+    const struct record limit = {
+        .type = RECORD_SETTINGS_SET,
+        .queue = world_queue(w)->number,
+        .settings = {2, {{SETTING_MAX_LENGTH, 2}, {SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD}}}};
+    (void)operate_apply(w->b, &limit);
+    for (uint16_t i = 1; i <= 3; i++)
+        put_message((struct message){.id = past_id(i)});
+    finish(&queue);
+    news_advance(&n, 2);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 3);
+    ck_assert_uint_eq(world_queue(w)->settings[SETTING_MAX_LENGTH], 3);
+    ck_assert_uint_gt(queue.progress.notes.size, 0);
 }
 END_TEST
 
@@ -954,6 +973,7 @@ suite_import(void)
     tcase_add_loop_test(tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
     tcase_add_test(tc, partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
     tcase_add_test(tc, imported_producers_stay_within_their_pool);
+    tcase_add_test(tc, an_import_raises_a_length_limit_that_would_drop_its_messages);
     tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
     tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 3);
     tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);

@@ -1,7 +1,10 @@
 /* Tests redrive and move tasks (queue/task.h and broker/admin/task.h) and the API requests
  * that manage moves. */
+#include "broker/admin/operate.h"
 #include "broker/admin/task.h"
 
+#include "queue/message/bulk.h"
+#include "queue/message/ledger.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
@@ -257,6 +260,89 @@ START_TEST(a_task_waits_for_capacity_and_eventually_fails)
 }
 END_TEST
 
+static void
+limit_length(struct world *w, bool drops_head, bool is_bytes, uint64_t messages)
+{
+    set_setting(w, SETTING_ON_OVERFLOW, drops_head ? ON_OVERFLOW_DROP_HEAD : ON_OVERFLOW_REJECT);
+    set_setting(w, is_bytes ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH,
+                is_bytes ? messages * strlen("poison") + 1 : messages);
+}
+
+START_TEST(a_task_waits_at_a_length_limit_and_displaces_nothing)
+{
+    static const enum task_kind kinds[] = {TASK_MOVE, TASK_REDRIVE, TASK_PROMOTE};
+    const enum task_kind kind = kinds[_i / 4];
+    struct world w;
+    begin(&w, kind, kind == TASK_PROMOTE ? 0 : 5);
+    limit_length(&w, _i & 1, _i & 2, 2);
+    for (int i = 0; kind == TASK_PROMOTE && i < 5; i++)
+        send_text(&w, "poison", 600);
+    advance(&w, 1, 10);
+    ck_assert_uint_eq(start(&w, kind, 0), 0);
+    for (uint64_t consumed = 0; consumed < 5; consumed++) {
+        advance(&w, 5, 100);
+        expect(&w, source((int)kind), consumed < 3 ? TASK_RUNNING : TASK_FINISHED,
+               min_u64(consumed + 2, 5));
+        struct api_receipt_handle handle = receive(&w);
+        ck_assert_uint_eq(delete_message(&w, &handle), 0);
+    }
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_DISCARDED), 0);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(moved_messages_do_not_displace_each_other_when_their_delays_end)
+{
+    struct world w;
+    uint64_t batch;
+    const struct record_settings_set limit = {
+        2, {{SETTING_MAX_LENGTH, 2}, {SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD}}};
+    begin(&w, TASK_MOVE, 0);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &limit, &batch), ST_OK);
+    for (int i = 0; i < 5; i++)
+        send_text(&w, "later", 2);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    advance(&w, 40, 100);
+    expect(&w, "demo", TASK_RUNNING, 2);
+    ck_assert_uint_eq(named(&w, "dlq")->counts.messages, 2);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_redrive_without_a_task_stops_at_a_length_limit)
+{
+    struct world w;
+    struct bulk_result result;
+    const struct bulk all = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    begin(&w, TASK_REDRIVE, 5);
+    limit_length(&w, _i & 1, _i & 2, 2);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_OK);
+    ck_assert(result.count == 2 && result.has_more);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_RANGE);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 5);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 3);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit)
+{
+    struct world w;
+    uint64_t batch;
+    const struct record_settings_set limit = {
+        1, {{_i ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH, _i ? 2 * strlen("poison") : 2}}};
+    begin(&w, TASK_MOVE, 0);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &limit, &batch), ST_OK);
+    for (int i = 0; i < 3; i++) {
+        send_text(&w, "poison", 0);
+        dead_letter_next(&w);
+    }
+    ck_assert_uint_eq(named(&w, "dlq")->counts.messages, 2);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(a_task_fails_without_a_target_queue)
 {
     struct world w;
@@ -385,6 +471,11 @@ suite_tasks(void)
     tcase_add_test(tc, a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters);
     tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
+    tcase_add_loop_test(tc, a_task_waits_at_a_length_limit_and_displaces_nothing, 0, 12);
+    tcase_add_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end);
+    tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
+    tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
+                        2);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
     tcase_add_test(tc, api_requests_start_list_and_cancel_moves);

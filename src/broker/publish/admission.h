@@ -1,0 +1,97 @@
+/* Decides whether a message fits into a queue or topic (decision 150). Leader only, core thread only.
+ *
+ * admission_check() admits a new message, whether a client, a schedule or forwarding publishes it.
+ * It checks the message, the length limits of each queue that gets a copy, the disk and the memory.
+ *
+ * A redrive, move, promotion, replay or catch-up adds messages that the cluster has already accepted.
+ * It calls only admission_check_limits(), which is the part of admission_check() that knows the length
+ * limits. Its reads from disk are admitted by broker/memory.h. */
+#ifndef HF_BROKER_ADMISSION_H
+#define HF_BROKER_ADMISSION_H
+
+#include "broker/memory.h"
+#include "queue/message/capacity.h"
+#include "rpc/transaction.h"
+
+struct broker;
+struct leader_queue;
+
+enum admission_mode {
+    ADMIT_PUBLISH, /* A queue with on-overflow=drop-head makes space for the message. */
+    /* The message replaces a stored one, and may be the only way to free space. It has the need
+     * MEMORY_PROGRESS, and the limits of broker/publish/successor.c take the place of
+     * max-stored-bytes and the disk's limits. The queues of a retry loop can all be full of dead
+     * letters that wait for each other, so such a queue may be filled to twice its limits. */
+    ADMIT_PROGRESS,
+    ADMIT_OPERATOR, /* The message is part of an operator's work, which never displaces another. */
+};
+
+struct admission {
+    struct tenant *tenant;
+    enum admission_mode mode;
+    /* If set, a queue at a length limit is left out. Otherwise it rejects the whole publish. */
+    bool allows_partial;
+    bool allows_internal; /* If set, the message may enter an internal topic. */
+    /* Returns true if the queue must not get the message. May be NULL. It is not called for the
+     * subscriptions of an ordinary topic. */
+    bool (*excludes_cb)(void *ctx, const struct queue *q);
+    void *ctx;
+};
+
+struct admission_result {
+    enum send_result result; /* Never SEND_SKIPPED. SEND_OVERFLOWED needs allows_partial. */
+    unsigned code;           /* The error code for SEND_OVERFLOWED and SEND_FAILED, or else 0. */
+};
+
+/* Checks that a queue or topic can accept a message now. The message must not be a duplicate. The
+ * earlier sends of a transaction that is being checked count as stored
+ * (broker/publish/transaction.h). To store the message, call publish_message() before the next
+ * admission. */
+struct admission_result admission_check(const struct broker *b,
+                                        const struct leader_queue *lq,
+                                        const struct publish_fields *publish,
+                                        const struct admission *how);
+
+/* What an operation adds to a queue. A limit does not apply if the operation adds nothing that it
+ * counts, so a message may change its state in a queue that is beyond max-messages. */
+struct addition {
+    struct queue_size size;
+    uint64_t freed_bytes; /* The memory of a message that is replaced. */
+    /* True if an added message is delayed. With ADMIT_OPERATOR, the delayed messages of a drop-head
+     * queue then count as ready, because they can become due together. */
+    bool is_delayed;
+    /* If not 0, max-messages and max-messages-memory count as this many quarters of their values. */
+    uint8_t quarters;
+};
+
+/* Adds a message with this message_cost_bytes() and message_length_bytes(). */
+static inline void
+addition_add(struct addition *added, uint64_t cost_bytes, uint64_t length_bytes)
+{
+    added->size.messages++;
+    added->size.memory_bytes += cost_bytes;
+    added->size.waiting++;
+    added->size.waiting_bytes += length_bytes;
+}
+
+/* Returns 0 if the length limits of the queue leave space for `added`. Otherwise returns
+ * FAILURE_QUEUE_FULL, FAILURE_QUEUE_MEMORY or FAILURE_LENGTH_LIMIT. */
+unsigned admission_check_limits(const struct broker *b,
+                                const struct leader_queue *lq,
+                                enum admission_mode mode,
+                                const struct addition *added);
+
+/* --- The parts of admission_check() that broker/topic calls for the copies of a message --- */
+
+/* Checks one queue. The result is SEND_STORED, SEND_UNROUTABLE if how->excludes_cb() excludes the
+ * queue, SEND_OVERFLOWED or SEND_FAILED. */
+struct admission_result admission_check_queue(const struct broker *b,
+                                              const struct leader_queue *lq,
+                                              const struct publish_fields *publish,
+                                              const struct admission *how);
+/* Works like memory_admit() in the mode of `how`. */
+unsigned admission_check_memory(const struct broker *b,
+                                const struct admission *how,
+                                struct memory_charge charge);
+
+#endif
