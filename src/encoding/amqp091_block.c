@@ -97,7 +97,9 @@ amqp091_block_read(struct slice stored)
 {
     static const uint8_t no_flags[2];
     struct reader r = reader_of(stored);
-    struct amqp091_block block = {.is_forwarded = read_u8(&r) != 0};
+    uint8_t mark = read_u8(&r);
+    struct amqp091_block block = {.is_forwarded = mark != 0,
+                                  .trail_count = (uint8_t)(mark - (mark != 0))};
     block.exchange = amqp091_read_sized(&r, 1);
     block.routing_key = amqp091_read_sized(&r, 1);
     block.properties = slice_of(r.at, reader_left(&r));
@@ -137,7 +139,7 @@ amqp091_block_write(uint8_t *out, const struct amqp091_block *block)
 {
     assert(block->exchange.size <= AMQP091_SHORT_BYTES &&
            block->routing_key.size <= AMQP091_SHORT_BYTES);
-    *out++ = block->is_forwarded;
+    *out++ = (uint8_t)(block->is_forwarded + block->trail_count);
     *out++ = (uint8_t)block->exchange.size;
     out = copy(out, block->exchange);
     *out++ = (uint8_t)block->routing_key.size;

@@ -3,7 +3,7 @@
  * The block is stored after the message's body and key, as attributes of the kind
  * ATTRIBUTES_AMQP091. It has these fields, in order:
  *
- *   u8        1 if the broker has forwarded the message as a dead letter, otherwise 0
+ *   u8        1 + trail_count if the broker has forwarded the message as a dead letter, otherwise 0
  *   u8        size of the exchange's name as the client knows it, followed by the name
  *   u8        size of the routing key, followed by the key
  *   the rest  the property flags and the properties, as in a content header frame
@@ -48,6 +48,8 @@ struct amqp091_block {
     struct slice properties;  /* Encoded. */
     /* True if the broker wrote the header x-death. A publisher cannot set this flag. */
     bool is_forwarded;
+    /* How many tables at the start of x-death are the trail (protocol/content/forwarding.h). */
+    uint8_t trail_count;
 };
 
 /* Splits encoded properties in constant time, without inspecting the headers. Returns false, with

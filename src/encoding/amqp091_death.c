@@ -53,19 +53,20 @@ put_first(struct bytes *out,
 }
 
 static bool
-read_trail(struct slice deaths, struct amqp091_death death, struct amqp091_trail *ret)
+read_trail(struct slice deaths,
+           unsigned old_count,
+           const struct amqp091_death *death,
+           struct amqp091_trail *ret)
 {
     struct amqp091_field table;
     ret->count = 0;
-    while (!slice_equal_text(death.reason, AMQP091_REJECTED)) {
-        if (ret->count == AMQP091_DEATHS)
-            return false;
-        ret->queues[ret->count++] = death.queue;
-        if (!amqp091_array_next(&deaths, &table))
-            break;
-        death.queue = member(table.data, "queue");
-        death.reason = member(table.data, "reason");
-    }
+    if (slice_equal_text(death->reason, AMQP091_REJECTED))
+        return true;
+    if (old_count >= AMQP091_DEATHS)
+        return false;
+    ret->queues[ret->count++] = death->queue;
+    while (ret->count <= old_count && amqp091_array_next(&deaths, &table))
+        ret->queues[ret->count++] = member(table.data, "queue");
     return true;
 }
 
@@ -80,7 +81,7 @@ amqp091_put_death(struct bytes *out,
     struct slice deaths = {0};
     if (amqp091_properties_read(message->properties, &p) && message->is_forwarded)
         deaths = member(p.values[AMQP091_PROPERTY_HEADERS], "x-death");
-    if (!read_trail(deaths, *death, ret_trail))
+    if (!read_trail(deaths, message->trail_count, death, ret_trail))
         return false;
     size_t array = amqp091_begin_array(out, "x-death");
     size_t table = amqp091_begin_table(out, NULL);

@@ -16,7 +16,7 @@ struct amqp091_death {
     uint64_t unix_secs;
 };
 
-/* The queues that have dead-lettered a message since a consumer last rejected it, newest first. */
+/* The queues of a trail (protocol/content/forwarding.h), newest first. A rejection empties it. */
 struct amqp091_trail {
     unsigned count;
     struct slice queues[AMQP091_DEATHS];

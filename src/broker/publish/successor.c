@@ -7,8 +7,7 @@
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/overflow.h"
-#include "encoding/amqp091_death.h"
-#include "protocol/content/to_amqp091.h"
+#include "protocol/content/forwarding.h"
 #include "queue/forward_fields.h"
 
 /* A destination with fewer messages than this may be waiting for the successor. */
@@ -18,21 +17,11 @@
 #define MOVE_PERCENT      150
 #define GROWTH_PERCENT    200
 #define SMALL_DEATH_BYTES 2048 /* Added headers up to this size do not count as growth. */
-/* The properties must fit in one content header frame, together with x-delivery-count. */
-#define BLOCK_MAX_BYTES   131000
 /* Forwarding may overdraw a rate quota by this time, so that publishers cannot starve it. */
 #define OVERDRAFT_MS      500
 /* The range of the wait in is_early_retry(). */
 #define FULL_WAIT_MIN_MS  1000
 #define FULL_WAIT_MAX_MS  600000
-
-/* The values of `reason` in x-death. Dead letters with other reasons are not forwarded. */
-static const char *const REASONS[DEAD_REASONS] = {
-    [DEAD_NACK] = AMQP091_REJECTED,
-    [DEAD_ATTEMPTS] = "delivery_limit",
-    [DEAD_EXPIRED] = "expired",
-    [DEAD_MAX_LENGTH] = "maxlen",
-};
 
 /* What the routing of one successor must avoid, and what it has found. */
 struct survey {
@@ -40,13 +29,12 @@ struct survey {
     const struct queue *from;
     const struct publish_fields *publish;
     uint64_t account; /* The account of the original. */
-    struct amqp091_trail trail;
+    const struct forwarding *forwarding;
     uint32_t destinations;
     /* The destinations that accept any number of copies without an ack, as dead letters. */
     uint32_t unbounded;
     uint64_t max_alive; /* The most messages in one destination, without its dead letters. */
     uint64_t max_dead;
-    size_t death_bytes;   /* The size of the headers that forwarding has added. */
     bool is_oversized;    /* True if the message would not fit in a destination that was empty. */
     bool may_match_later; /* True if a filter that was not evaluated may select the message. */
 };
@@ -55,18 +43,6 @@ static struct slice
 name_of(const struct queue *q)
 {
     return metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
-}
-
-static bool
-is_on_trail(const struct amqp091_trail *trail, unsigned from, const struct queue *q)
-{
-    if (from >= trail->count || !queue_forwards(q))
-        return false;
-    struct slice name = name_of(q);
-    for (unsigned i = from; i < trail->count; i++)
-        if (slice_equal(trail->queues[i], name))
-            return true;
-    return false;
 }
 
 static void
@@ -83,7 +59,7 @@ static bool
 excludes_cb(void *ctx, const struct queue *q)
 {
     struct survey *v = ctx;
-    if (is_on_trail(&v->trail, 0, q))
+    if (queue_forwards(q) && forwarding_has_left(v->forwarding, name_of(q)))
         return true;
     add_destination(v, q);
     struct queue_size alone = {.memory_bytes = v->publish->body->size + MESSAGE_COST_BYTES,
@@ -145,14 +121,12 @@ may_overdraw(struct successor *s, const struct survey *v, unsigned code)
     /* Another key must neither pay for further copies nor regain its quota without a bound. */
     s->keeps_account = v->destinations == 1 || v->account == s->tenant->account;
     return !is_archived && v->unbounded <= (s->keeps_account ? 1 : 0) &&
-           (v->death_bytes <= SMALL_DEATH_BYTES || v->max_dead < STARVED_MESSAGES);
+           (v->forwarding->history_bytes <= SMALL_DEATH_BYTES || v->max_dead < STARVED_MESSAGES);
 }
 
 static enum successor_verdict
 admit(struct broker *b, struct successor *s, struct survey *v)
 {
-    if (s->publish.fields.attributes_size > BLOCK_MAX_BYTES)
-        return SUCCESSOR_UNROUTABLE;
     publish_apply_defaults(b, s->to->queue, &s->publish);
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
     const struct admission_result ordinary = route(s, v, ADMIT_PUBLISH);
@@ -169,42 +143,6 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         r.code == FAILURE_BODY_SIZE || failure_is_late_delay(r.code))
         return SUCCESSOR_UNROUTABLE;
     return SUCCESSOR_WAITS;
-}
-
-/* Copies m with a new address and further headers. A copy that would lose attributes is
- * unroutable, because it replaces the original. */
-static enum successor_verdict
-build(const struct message *m,
-      const struct amqp091_block *address,
-      struct slice headers,
-      struct publish_fields *publish)
-{
-    struct message_fields *f = &publish->fields;
-    struct content content;
-    struct amqp091_properties p;
-    struct bytes old = {0};
-    struct bytes block = {0};
-    bool is_whole = content_to_amqp091(&content, &m->id, m->body, &m->fields, headers, &old);
-    (void)amqp091_properties_read(slice_of(old.data, old.size), &p);
-    p.values[AMQP091_PROPERTY_EXPIRATION] = (struct slice){0};
-    amqp091_block_put(&block, address);
-    amqp091_properties_put(&block, &p, (struct slice){0});
-    *f = message_fields_default();
-    f->type = content.type == BODY_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
-    f->durability = m->fields.durability;
-    f->attributes_kind = ATTRIBUTES_AMQP091;
-    if (p.values[AMQP091_PROPERTY_PRIORITY].size > 0)
-        message_fields_set_rank(f, p.values[AMQP091_PROPERTY_PRIORITY].data[0]);
-    publish->uses_default_delay = true;
-    publish->counted_bytes = (uint32_t)content.body.size;
-    bool has_memory = publish_set_parts(
-        publish, &(struct publish_parts){.body = content.body,
-                                         .key = message_key(m),
-                                         .attributes = slice_of(block.data, block.size)});
-    content_fini(&content);
-    bytes_fini(&old);
-    bytes_fini(&block);
-    return !is_whole ? SUCCESSOR_UNROUTABLE : has_memory ? SUCCESSOR_ADMITTED : SUCCESSOR_WAITS;
 }
 
 /* Sets s->to and s->tenant. Returns false if the target is missing. */
@@ -242,44 +180,38 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
     const struct queue *q = m->queue;
     struct forward_target target;
     work_charge(b, WORK_DECISION_STEPS);
-    if (m->is_damaged || REASONS[m->dead_reason] == NULL ||
+    if (m->is_damaged || m->dead_reason == DEAD_MOVED || m->dead_reason == DEAD_DAMAGED ||
         !forward_target_get(metadata_slice(q->metadata), &target))
         return SUCCESSOR_NONE;
-    const struct amqp091_death death = {name_of(q), slice_from_text(REASONS[m->dead_reason]),
-                                        m->dead_ms / 1000};
-    struct amqp091_block old = {.routing_key = death.queue};
-    if (m->fields.attributes_kind == ATTRIBUTES_AMQP091)
-        old = amqp091_block_read(message_attributes(m));
+    struct forwarding forwarding = {&m->id,
+                                    m->body,
+                                    &m->fields,
+                                    name_of(q),
+                                    m->dead_reason,
+                                    m->dead_ms,
+                                    .was_moved = m->delivery.renewed_secs != 0 &&
+                                                 m->delivery.source_queue == 0};
+    bool is_repeated = forwarding_is_repeated(&forwarding);
     if (!target.has_key)
-        target.key = old.routing_key;
-    if (target.key.size > AMQP091_SHORT_BYTES || !find_target(b, q, &target, ret))
+        target.key = forwarding_routing_key(&forwarding);
+    if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, ret))
         return SUCCESSOR_UNROUTABLE;
     if (queue_is_fenced(ret->to->queue) ||
-        (old.is_forwarded &&
+        (is_repeated &&
          (is_early_retry(b, m) || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);
-    const struct amqp091_block address = {target.exchange, target.key, .is_forwarded = true};
-    struct survey survey = {b, q, .publish = &ret->publish, .account = m->fields.account};
-    struct bytes headers = {0};
-    enum successor_verdict verdict = SUCCESSOR_WAITS;
-    /* Ordinary topics ignore excludes_cb, so their cycles end here. A redrive is no cycle. */
-    if (!amqp091_put_death(&headers, &old, &death, &survey.trail) ||
-        ((m->delivery.renewed_secs == 0 || m->delivery.source_queue != 0) &&
-         is_on_trail(&survey.trail, 1, q)))
-        verdict = SUCCESSOR_UNROUTABLE;
-    else
-        verdict = build(m, &address, slice_of(headers.data, headers.size), &ret->publish);
-    survey.death_bytes = headers.size;
-    if (verdict == SUCCESSOR_ADMITTED)
-        verdict = admit(b, ret, &survey);
-    if (verdict == SUCCESSOR_ADMITTED && old.is_forwarded &&
+    struct survey survey = {b, q, &ret->publish, m->fields.account, .forwarding = &forwarding};
+    enum status status = forwarding_build(&forwarding, target.exchange, target.key, &ret->publish);
+    enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)
+                                     : status == ST_NOMEM ? SUCCESSOR_WAITS
+                                                          : SUCCESSOR_UNROUTABLE;
+    if (verdict == SUCCESSOR_ADMITTED && is_repeated &&
         publish_rate_admit(b, ret->tenant, 1, ret->publish.body->size, true) != 0)
         verdict = SUCCESSOR_WAITS;
     if (verdict != SUCCESSOR_ADMITTED)
         blob_put(ret->publish.body);
-    bytes_fini(&headers);
     return verdict;
 }
 

@@ -1,8 +1,8 @@
 /* Replaces one dead letter with its successor, which is the message that is published to the
  * queue's dead-letter exchange. broker/delivery/forward.h decides when. Leader only.
  *
- * The successor is an AMQP 0-9-1 message, whatever the protocol of the original was. It is
- * charged to the creator of the dead-letter exchange (broker/tenant/grants.h).
+ * protocol/content/forwarding.h builds the successor. It is charged to the creator of the
+ * dead-letter exchange (broker/tenant/grants.h).
  * Decision 222 describes how far it may exceed the ordinary admission. Only the first
  * successor of a message is exempt from the rate quotas, because loops and fan-out can turn one
  * publish into any number. */

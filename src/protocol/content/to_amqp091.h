@@ -1,5 +1,5 @@
 /* Gives any stored message the body and the properties of an AMQP 0-9-1 message. Deliveries need
- * this form, and so does the broker when it forwards a dead letter to an exchange. Any thread. */
+ * this form, and so does a dead letter that is forwarded to an exchange. Any thread. */
 #ifndef HF_PROTOCOL_CONTENT_TO_AMQP091_H
 #define HF_PROTOCOL_CONTENT_TO_AMQP091_H
 

@@ -1,6 +1,7 @@
 /* Tests the forwarding of dead letters. Each body starts with a serial number, and the destination
  * is usually "demo". */
 #include "broker/admin/operate.h"
+#include "broker/admin/task.h"
 #include "broker/api/declare.h"
 #include "broker/client/link.h"
 #include "broker/delivery/forward.h"
@@ -451,6 +452,25 @@ START_TEST(a_cycle_ends_and_a_publishers_x_death_does_not_count)
 }
 END_TEST
 
+START_TEST(a_message_that_is_moved_back_passes_its_delay_queues_again)
+{
+    int64_t count;
+    begin(0, 0, KEY_MODE_NONE);
+    declare(expiring("a", "", "b", 100));
+    declare(expiring("b", "", "c", 100));
+    declare(expiring("c", "", "demo", 100));
+    send_to("", "a", 1);
+    for (unsigned round = 1; round <= 3; round++) {
+        run_for(2000, 50);
+        ck_assert_uint_eq(demo()->counts.messages, 1);
+        ck_assert_uint_eq(count_deaths("demo", &count), 3);
+        ck_assert_int_eq(count, round);
+        const struct task_spec move = {.kind = TASK_MOVE, .target = slice_from_text("a")};
+        ck_assert_uint_eq(broker_start_task(w.b, demo(), &move), 0);
+    }
+}
+END_TEST
+
 START_TEST(a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key)
 {
     int64_t count;
@@ -813,6 +833,7 @@ suite_forward(void)
     tcase_add_test(c, a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it);
     tcase_add_loop_test(c, a_message_stays_only_if_it_would_lose_an_attribute, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
+    tcase_add_test(c, a_message_that_is_moved_back_passes_its_delay_queues_again);
     tcase_add_test(c, a_message_of_another_protocol_counts_its_rejections_and_keeps_its_key);
     tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);

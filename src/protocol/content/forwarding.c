@@ -1,0 +1,120 @@
+/* Converts a dead letter, and records its death. */
+#include "protocol/content/forwarding.h"
+
+#include "protocol/content/to_amqp091.h"
+
+#include <assert.h>
+
+/* The properties must fit in one content header frame, together with x-delivery-count. */
+#define BLOCK_MAX_BYTES 131000
+
+/* The values of `reason` in x-death. */
+static const char *const REASONS[DEAD_REASONS] = {
+    [DEAD_NACK] = AMQP091_REJECTED,
+    [DEAD_ATTEMPTS] = "delivery_limit",
+    [DEAD_EXPIRED] = "expired",
+    [DEAD_MAX_LENGTH] = "maxlen",
+};
+
+static struct slice
+key_of(const struct forwarding *f)
+{
+    return slice_of(f->message->data + f->fields->body_size, f->fields->key_size);
+}
+
+static struct amqp091_block
+block_of(const struct forwarding *f)
+{
+    if (f->fields->attributes_kind != ATTRIBUTES_AMQP091)
+        return (struct amqp091_block){.routing_key = f->queue};
+    return amqp091_block_read(slice_of(slice_end(key_of(f)), f->fields->attributes_size));
+}
+
+struct slice
+forwarding_routing_key(const struct forwarding *f)
+{
+    return block_of(f).routing_key;
+}
+
+bool
+forwarding_is_repeated(const struct forwarding *f)
+{
+    return block_of(f).is_forwarded;
+}
+
+static bool
+is_on_trail(const struct amqp091_trail *trail, unsigned from, struct slice queue)
+{
+    for (unsigned i = from; i < trail->count; i++)
+        if (slice_equal(trail->queues[i], queue))
+            return true;
+    return false;
+}
+
+bool
+forwarding_has_left(const struct forwarding *f, struct slice queue)
+{
+    return is_on_trail(&f->trail, 0, queue);
+}
+
+/* Copies the message with a new address and further headers. */
+static enum status
+convert(const struct forwarding *f,
+        const struct amqp091_block *address,
+        struct slice headers,
+        struct publish_fields *publish)
+{
+    struct message_fields *fields = &publish->fields;
+    struct content content;
+    struct amqp091_properties p;
+    struct bytes old = {0};
+    struct bytes block = {0};
+    bool is_whole = content_to_amqp091(&content, f->id, f->message, f->fields, headers, &old);
+    (void)amqp091_properties_read(slice_of(old.data, old.size), &p);
+    p.values[AMQP091_PROPERTY_EXPIRATION] = (struct slice){0};
+    amqp091_block_put(&block, address);
+    amqp091_properties_put(&block, &p, (struct slice){0});
+    is_whole &= block.size <= BLOCK_MAX_BYTES;
+    *fields = message_fields_default();
+    fields->type = content.type == BODY_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
+    fields->durability = f->fields->durability;
+    fields->attributes_kind = ATTRIBUTES_AMQP091;
+    if (p.values[AMQP091_PROPERTY_PRIORITY].size > 0)
+        message_fields_set_rank(fields, p.values[AMQP091_PROPERTY_PRIORITY].data[0]);
+    publish->uses_default_delay = true;
+    publish->counted_bytes = (uint32_t)content.body.size;
+    bool has_memory = publish_set_parts(
+        publish, &(struct publish_parts){.body = content.body,
+                                         .key = key_of(f),
+                                         .attributes = slice_of(block.data, block.size)});
+    content_fini(&content);
+    bytes_fini(&old);
+    bytes_fini(&block);
+    return !is_whole ? ST_RANGE : has_memory ? ST_OK : ST_NOMEM;
+}
+
+enum status
+forwarding_build(struct forwarding *f,
+                 struct slice exchange,
+                 struct slice key,
+                 struct publish_fields *ret)
+{
+    assert(REASONS[f->reason] != NULL);
+    const struct amqp091_death death = {f->queue, slice_from_text(REASONS[f->reason]),
+                                        f->dead_ms / 1000};
+    struct amqp091_block old = block_of(f);
+    struct bytes headers = {0};
+    enum status status = ST_RANGE;
+    if (f->was_moved)
+        old.trail_count = 0;
+    /* An ordinary topic cannot leave out a queue, so a cycle through one ends here. */
+    if (amqp091_put_death(&headers, &old, &death, &f->trail) &&
+        !is_on_trail(&f->trail, 1, f->queue)) {
+        const struct amqp091_block address = {exchange, key, .is_forwarded = true,
+                                              .trail_count = (uint8_t)f->trail.count};
+        status = convert(f, &address, slice_of(headers.data, headers.size), ret);
+    }
+    f->history_bytes = headers.size;
+    bytes_fini(&headers);
+    return status;
+}
