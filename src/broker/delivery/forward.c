@@ -1,5 +1,8 @@
 /* Chooses the next dead letter to forward. New ones come from a list of ids, so their cost does not
- * depend on how many were skipped before. All others come from a pass in id order. */
+ * depend on how many were skipped before. All others come from a pass in id order.
+ *
+ * If a destination is full, the message's route gets a cursor of its own, which waits at that
+ * message. All other cursors skip the messages of that route, until its cursor has reached the end. */
 #include "broker/delivery/forward.h"
 
 #include "base/mem.h"
@@ -12,6 +15,7 @@
 #include <string.h>
 
 #define LISTED_MAX        4096
+#define HELD_MAX          256 /* A further full route makes all new dead letters wait. */
 /* The pause for a full destination doubles up to this time. */
 #define PAUSE_MAX_MS      256
 /* Skipped dead letters are tried again after this time, plus RETRY_MESSAGE_MS for each. */
@@ -25,21 +29,32 @@ enum pass {
     PASS_RETRY,   /* The pass runs only while the list is empty. */
 };
 
+struct forward_cursor {
+    uint64_t route;      /* See successor.route. */
+    struct uuid seen;    /* The pass continues after this id. */
+    bool has_read_error; /* If set, the rest of the pass omits paged-out messages. */
+    uint64_t pause_ms;   /* The last pause, or 0 if a message has left since then. */
+    uint64_t due_ms;     /* The end of that pause. */
+};
+
 struct forwarder {
     struct bytes listed; /* The ids of new dead letters, oldest first. */
     size_t done_bytes;   /* The part of `listed` that the current step has finished. */
     enum pass pass;
-    struct uuid seen;    /* The pass continues after this id. */
-    bool has_read_error; /* If set, the rest of the pass omits paged-out messages. */
-    uint64_t pause_ms;   /* The last pause, or 0 if a message has left since then. */
+    struct forward_cursor main;  /* For `listed` and `pass`. */
+    struct forward_cursor *held; /* NULL, or an array of HELD_MAX. */
+    unsigned held_count;
+    unsigned turn;
 };
 
 /* The search for one dead letter whose successor is admitted. */
 struct attempt {
     struct broker *b;
     struct leader_queue *lq;
+    struct forward_cursor *cursor;
     struct uuid id;
     enum successor_verdict verdict;
+    bool is_end; /* True if the cursor has finished its pass. */
     struct successor successor;
 };
 
@@ -75,8 +90,8 @@ spill(struct broker *b, struct leader_queue *lq)
         struct uuid before;
         memcpy(&before, f->listed.data + at, UUID_SIZE);
         (void)scan_step_id(&before, true);
-        if (f->pass != PASS_BACKLOG || uuid_compare(&before, &f->seen) < 0)
-            f->seen = before;
+        if (f->pass != PASS_BACKLOG || uuid_compare(&before, &f->main.seen) < 0)
+            f->main.seen = before;
         f->pass = PASS_BACKLOG;
     }
     bytes_fini(&f->listed);
@@ -90,7 +105,7 @@ forward_soon(struct broker *b, const struct message *m)
         return;
     struct leader_queue *lq = leader_queue_of(m->queue);
     struct forwarder *f = wake(b, lq);
-    if (f->pass != PASS_BACKLOG || uuid_compare(&m->id, &f->seen) <= 0)
+    if (f->pass != PASS_BACKLOG || uuid_compare(&m->id, &f->main.seen) <= 0)
         bytes_put(&f->listed, &m->id, UUID_SIZE);
     if (f->listed.size == (size_t)LISTED_MAX * UUID_SIZE)
         spill(b, lq);
@@ -103,7 +118,7 @@ forward_all(struct broker *b, struct leader_queue *lq)
         return;
     struct forwarder *f = wake(b, lq);
     bytes_fini(&f->listed);
-    *f = (struct forwarder){.pass = PASS_BACKLOG};
+    *f = (struct forwarder){.pass = PASS_BACKLOG, .held = f->held};
 }
 
 void
@@ -116,14 +131,16 @@ forward_retry(struct broker *b, struct leader_queue *lq)
     }
     lq->awaits_binding = false;
     f->pass = PASS_RETRY;
-    f->seen = (struct uuid){{0}};
+    f->main.seen = (struct uuid){{0}};
 }
 
 void
 forward_drop(struct leader_queue *lq)
 {
-    if (lq->forwarder != NULL)
-        bytes_fini(&lq->forwarder->listed);
+    if (lq->forwarder == NULL)
+        return;
+    bytes_fini(&lq->forwarder->listed);
+    mem_free(lq->forwarder->held);
     mem_free(lq->forwarder);
     lq->forwarder = NULL;
 }
@@ -135,27 +152,85 @@ forward_is_delay_queue(const struct queue *q)
            queue_forwards(q);
 }
 
+/* Returns one of the held_count + 1 cursors, or NULL if it has nothing to do. */
+static struct forward_cursor *
+cursor_at(struct forwarder *f, unsigned i)
+{
+    if (i < f->held_count)
+        return &f->held[i];
+    return f->pass != PASS_NONE || f->done_bytes < f->listed.size ? &f->main : NULL;
+}
+
 bool
 forward_is_running(const struct leader_queue *lq)
 {
-    return lq->forwarder != NULL && lq->forwarder->pause_ms < PAUSE_MAX_MS;
+    for (unsigned i = 0; lq->forwarder != NULL && i <= lq->forwarder->held_count; i++) {
+        const struct forward_cursor *c = cursor_at(lq->forwarder, i);
+        if (c != NULL && c->pause_ms < PAUSE_MAX_MS)
+            return true;
+    }
+    return false;
 }
 
 bool
 forward_is_flowing(const struct queue *q)
 {
     const struct leader_queue *lq = leader_queue_peek(q);
-    return lq != NULL && forward_is_running(lq) &&
+    return lq != NULL && forward_is_running(lq) && lq->forwarder->held_count == 0 &&
            !timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY));
 }
 
 /* --- Steps --- */
 
+static struct forward_cursor *
+find_held(const struct forwarder *f, uint64_t route)
+{
+    for (unsigned i = 0; i < f->held_count; i++)
+        if (f->held[i].route == route)
+            return &f->held[i];
+    return NULL;
+}
+
+static bool
+is_held_cb(void *ctx, uint64_t route)
+{
+    const struct attempt *a = ctx;
+    const struct forward_cursor *c = find_held(a->lq->forwarder, route);
+    return c != NULL && c != a->cursor;
+}
+
+/* Leaves the message to the cursor of its route. Returns false if a->cursor must wait for it. */
+static bool
+hold(struct attempt *a)
+{
+    struct forwarder *f = a->lq->forwarder;
+    struct forward_cursor *c = find_held(f, a->successor.route);
+    struct uuid before = a->id;
+    (void)scan_step_id(&before, true);
+    if (c == a->cursor || (c == NULL && f->held_count == HELD_MAX))
+        return false;
+    if (f->held == NULL)
+        f->held = mem_calloc(HELD_MAX, sizeof *f->held);
+    if (c == NULL)
+        f->held[f->held_count++] = (struct forward_cursor){a->successor.route, .seen = before};
+    else if (uuid_compare(&before, &c->seen) < 0)
+        c->seen = before;
+    return true;
+}
+
+static bool
+must_wait(const struct attempt *a)
+{
+    return a->verdict == SUCCESSOR_WAITS || a->verdict == SUCCESSOR_FULL;
+}
+
 static void
 examine(struct attempt *a, const struct message *m)
 {
     a->id = m->id;
-    a->verdict = successor_admit(a->b, m, &a->successor);
+    a->verdict = successor_admit(a->b, m, is_held_cb, a, &a->successor);
+    if (a->verdict == SUCCESSOR_FULL && hold(a))
+        a->verdict = SUCCESSOR_NONE;
     a->lq->awaits_binding |= a->verdict == SUCCESSOR_PAUSED;
     if (a->verdict == SUCCESSOR_UNROUTABLE || a->verdict == SUCCESSOR_PAUSED)
         retry_later(a->b, a->lq);
@@ -171,7 +246,7 @@ search_list(struct attempt *a)
         examine(a, m);
     if (m == NULL && q->counts.paged_dead > 0)
         spill(a->b, a->lq);
-    else if (a->verdict != SUCCESSOR_WAITS)
+    else if (!must_wait(a))
         f->done_bytes += UUID_SIZE;
 }
 
@@ -184,65 +259,102 @@ visit_cb(void *ctx, struct message *m)
         return SCAN_STOP;
     examine(a, m);
     return a->verdict == SUCCESSOR_ADMITTED ? SCAN_PAGE_IN
-           : a->verdict == SUCCESSOR_WAITS  ? SCAN_STOP
+           : must_wait(a)                   ? SCAN_STOP
                                             : SCAN_CONTINUE;
 }
 
 static void
 search_pass(struct attempt *a)
 {
-    struct forwarder *f = a->lq->forwarder;
+    struct forward_cursor *c = a->cursor;
     const struct queue *q = a->lq->queue;
     struct scan_progress progress;
     const struct scan_range range = {
         .class = SCAN_FOR_TASK,
         .queue = q,
         .is_dead = true,
-        .is_resident_only = q->counts.paged_dead == 0 || f->has_read_error,
-        .after = &f->seen,
+        .is_resident_only = q->counts.paged_dead == 0 || c->has_read_error,
+        .after = &c->seen,
         .may_page_in = true,
         .need = MEMORY_DELETE,
     };
     enum status status = scan_range(a->b, &range, visit_cb, a, &progress);
     if (status == ST_IO) {
-        f->has_read_error = true;
+        c->has_read_error = true;
         retry_later(a->b, a->lq);
     } else if (status != ST_OK) {
         a->verdict = SUCCESSOR_WAITS;
-    } else if (progress.is_end) {
-        f->pass = PASS_NONE;
-        f->has_read_error = false;
+    } else if (!progress.is_end) {
+        c->seen = progress.seen;
     } else {
-        f->seen = progress.seen;
+        a->is_end = true;
     }
 }
 
-/* Forwards at most one message. Returns false if forwarding must pause. */
-static bool
-forward_next(struct broker *b, struct leader_queue *lq)
+/* Polls for space. A poll may read from the disk, so the routes then share one rate. */
+static void
+back_off(struct attempt *a)
+{
+    bool is_shared = a->verdict == SUCCESSOR_FULL && a->lq->queue->counts.paged_dead > 0;
+    uint64_t max_ms = PAUSE_MAX_MS * (is_shared ? max_u64(a->lq->forwarder->held_count, 1) : 1);
+    a->cursor->pause_ms = clamp_u64(2 * a->cursor->pause_ms, 1, max_ms);
+    a->cursor->due_ms = a->b->clock.time_ms + a->cursor->pause_ms;
+}
+
+static void
+publish(struct attempt *a)
+{
+    /* A page-in can change the id of a topic message, or find that its body is corrupt. */
+    struct message *m = queue_message(a->lq->queue, &a->id);
+    if (m == NULL || m->state != MESSAGE_DEAD || m->is_damaged) {
+        blob_put(a->successor.publish.body);
+        retry_later(a->b, a->lq);
+        return;
+    }
+    a->b->pager.in_window.later_bytes += message_cost_bytes(m);
+    successor_publish(a->b, m, &a->successor);
+    a->cursor->pause_ms = 0;
+}
+
+/* Forwards at most one message. */
+static void
+forward_next(struct broker *b, struct leader_queue *lq, struct forward_cursor *c)
 {
     struct forwarder *f = lq->forwarder;
-    struct attempt a = {.b = b, .lq = lq, .verdict = SUCCESSOR_NONE};
-    work_charge(b, WORK_VISIT_STEPS);
+    struct attempt a = {.b = b, .lq = lq, .cursor = c, .verdict = SUCCESSOR_NONE};
+    work_charge(b, WORK_VISIT_STEPS + f->held_count);
     if (commit_window_is_full(b, &b->pager.in_window, UNCOMMITTED_BYTES))
-        return false;
-    if (f->pass != PASS_BACKLOG && f->done_bytes < f->listed.size)
+        a.verdict = SUCCESSOR_WAITS;
+    else if (c == &f->main && f->pass != PASS_BACKLOG && f->done_bytes < f->listed.size)
         search_list(&a);
     else
         search_pass(&a);
-    if (a.verdict != SUCCESSOR_ADMITTED)
-        return a.verdict != SUCCESSOR_WAITS;
-    /* A page-in can change the id of a topic message, or find that its body is corrupt. */
-    struct message *m = queue_message(lq->queue, &a.id);
-    if (m == NULL || m->state != MESSAGE_DEAD || m->is_damaged) {
-        blob_put(a.successor.publish.body);
-        retry_later(b, lq);
-        return true;
+    if (a.is_end && c == &f->main) {
+        f->pass = PASS_NONE;
+        c->has_read_error = false;
     }
-    b->pager.in_window.later_bytes += message_cost_bytes(m);
-    successor_publish(b, m, &a.successor);
-    f->pause_ms = 0;
-    return true;
+    if (a.verdict == SUCCESSOR_ADMITTED)
+        publish(&a);
+    else if (must_wait(&a))
+        back_off(&a);
+    if (a.is_end && c != &f->main)
+        *c = f->held[--f->held_count];
+}
+
+/* Returns the next cursor that is due, or else the one that is due first, or NULL if all are done. */
+static struct forward_cursor *
+next_cursor(struct forwarder *f, uint64_t now_ms)
+{
+    struct forward_cursor *first = NULL;
+    for (unsigned i = 0; i <= f->held_count; i++) {
+        f->turn = (f->turn + 1) % (f->held_count + 1);
+        struct forward_cursor *c = cursor_at(f, f->turn);
+        if (c != NULL && c->due_ms <= now_ms)
+            return c;
+        if (c != NULL && (first == NULL || c->due_ms < first->due_ms))
+            first = c;
+    }
+    return first;
 }
 
 void
@@ -250,19 +362,22 @@ forward_step(struct broker *b, struct leader_queue *lq)
 {
     struct forwarder *f = lq->forwarder;
     struct timer *timer = queue_timer(lq, TIMER_FORWARD);
-    bool must_pause = false;
-    while (f->pass != PASS_NONE || f->done_bytes < f->listed.size)
-        if ((must_pause = !forward_next(b, lq)) || !work_may_continue(b))
-            break;
+    struct forward_cursor *c;
+    bool may_continue = true;
+    while ((c = next_cursor(f, b->clock.time_ms)) != NULL && c->due_ms <= b->clock.time_ms &&
+           may_continue) {
+        forward_next(b, lq, c);
+        may_continue = work_may_continue(b);
+    }
+    f->turn += f->held_count; /* c has not had its turn. */
     if (f->done_bytes > 0) {
         f->listed.size -= f->done_bytes;
         memmove(f->listed.data, f->listed.data + f->done_bytes, f->listed.size);
         f->done_bytes = 0;
     }
-    if (must_pause) {
-        f->pause_ms = clamp_u64(2 * f->pause_ms, 1, PAUSE_MAX_MS);
-        timer_set(b, timer, b->clock.time_ms + f->pause_ms);
-    } else if (f->pass != PASS_NONE || f->listed.size > 0) {
+    if (c != NULL && c->due_ms > b->clock.time_ms) {
+        timer_set(b, timer, c->due_ms);
+    } else if (c != NULL) {
         timer_set_due(b, timer);
     } else {
         timer_cancel(b, timer);

@@ -4,8 +4,9 @@
  * deletes it and publishes its successor. The dead letters are thus the only replicated state.
  *
  * - Dead letters leave in the order in which they arose. Those that were paged out, exceed the
- *   leader's list or come from an earlier leader leave in the order of their ids.
- * - If any destination is full, the queue's forwarding waits.
+ *   leader's list, come from an earlier leader or have waited leave in the order of their ids.
+ * - A dead letter waits if one of its destinations is full. Only those with the same destinations
+ *   wait behind it.
  * - A dead letter without a destination is skipped. A rare pass tries it again.
  *   That also applies if a destination is behind a throttled filter.
  *
@@ -33,7 +34,7 @@ void forward_step(struct broker *b, struct leader_queue *lq);
 bool forward_is_delay_queue(const struct queue *q);
 /* Frees lq->forwarder. */
 void forward_drop(struct leader_queue *lq);
-/* Returns true if the queue has dead letters to try, and no destination has been full for long. */
+/* Returns true if the queue has dead letters to try whose destinations have not been full for long. */
 bool forward_is_running(const struct leader_queue *lq);
 /* Returns true if the queue's dead letters are about to leave, so that they are no problem. */
 bool forward_is_flowing(const struct queue *q);

@@ -9,6 +9,7 @@
 #include "broker/topic/overflow.h"
 #include "protocol/content/forwarding.h"
 #include "queue/forward_fields.h"
+#include "queue/snapshot/digest.h"
 
 /* A destination with fewer messages than this may be waiting for the successor. */
 #define STARVED_MESSAGES  16
@@ -30,6 +31,7 @@ struct survey {
     const struct publish_fields *publish;
     uint64_t account; /* The account of the original. */
     const struct forwarding *forwarding;
+    uint64_t route;
     uint32_t destinations;
     /* The destinations that accept any number of copies without an ack, as dead letters. */
     uint32_t unbounded;
@@ -61,6 +63,7 @@ excludes_cb(void *ctx, const struct queue *q)
     struct survey *v = ctx;
     if (queue_forwards(q) && forwarding_has_left(v->forwarding, name_of(q)))
         return true;
+    v->route += digest_mix(0, q->number);
     add_destination(v, q);
     struct queue_size alone = {.memory_bytes = v->publish->body->size + MESSAGE_COST_BYTES,
                                .waiting_bytes =
@@ -86,9 +89,14 @@ add_subscriptions(struct survey *v, const struct leader_queue *to)
 static struct admission_result
 route(const struct successor *s, struct survey *v, enum admission_mode mode)
 {
-    const struct admission how = {s->tenant, mode, .allows_internal = true,
-                                  .excludes_cb = excludes_cb, .ctx = v};
-    v->destinations = v->unbounded = 0;
+    /* allows_partial only completes the walk. No message is published to a part of its route. */
+    const struct admission how = {s->tenant,
+                                  mode,
+                                  .allows_partial = true,
+                                  .allows_internal = true,
+                                  .excludes_cb = excludes_cb,
+                                  .ctx = v};
+    v->route = v->destinations = v->unbounded = 0;
     struct admission_result r = admission_check(v->b, s->to, &s->publish, &how);
     if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
         return r;
@@ -130,19 +138,19 @@ admit(struct broker *b, struct successor *s, struct survey *v)
     publish_apply_defaults(b, s->to->queue, &s->publish);
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
     const struct admission_result ordinary = route(s, v, ADMIT_PUBLISH);
-    const struct admission_result r =
-        ordinary.result == SEND_FAILED ? route(s, v, ADMIT_PROGRESS) : ordinary;
+    const struct admission_result r = ordinary.code != 0 ? route(s, v, ADMIT_PROGRESS) : ordinary;
+    s->route = v->route;
     if (r.result == SEND_STORED)
         return ordinary.result == SEND_STORED || may_overdraw(s, v, ordinary.code)
                    ? SUCCESSOR_ADMITTED
-                   : SUCCESSOR_WAITS;
+                   : SUCCESSOR_FULL;
     if (v->may_match_later)
         return SUCCESSOR_PAUSED;
     if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||
         r.code == FAILURE_FILTER_WORK || r.code == FAILURE_REQUEST_SIZE ||
         r.code == FAILURE_BODY_SIZE || failure_is_late_delay(r.code))
         return SUCCESSOR_UNROUTABLE;
-    return SUCCESSOR_WAITS;
+    return r.result == SEND_OVERFLOWED ? SUCCESSOR_FULL : SUCCESSOR_WAITS;
 }
 
 /* Sets s->to and s->tenant. Returns false if the target is missing. */
@@ -175,7 +183,11 @@ is_early_retry(const struct broker *b, const struct message *m)
 }
 
 enum successor_verdict
-successor_admit(struct broker *b, const struct message *m, struct successor *ret)
+successor_admit(struct broker *b,
+                const struct message *m,
+                bool (*is_held_cb)(void *ctx, uint64_t route),
+                void *ctx,
+                struct successor *ret)
 {
     const struct queue *q = m->queue;
     struct forward_target target;
@@ -207,6 +219,8 @@ successor_admit(struct broker *b, const struct message *m, struct successor *ret
     enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)
                                      : status == ST_NOMEM ? SUCCESSOR_WAITS
                                                           : SUCCESSOR_UNROUTABLE;
+    if (verdict == SUCCESSOR_ADMITTED && is_held_cb(ctx, ret->route))
+        verdict = SUCCESSOR_FULL;
     if (verdict == SUCCESSOR_ADMITTED && is_repeated &&
         publish_rate_admit(b, ret->tenant, 1, ret->publish.body->size, true) != 0)
         verdict = SUCCESSOR_WAITS;

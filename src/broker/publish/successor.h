@@ -16,7 +16,8 @@ struct message;
 
 enum successor_verdict {
     SUCCESSOR_ADMITTED,
-    SUCCESSOR_WAITS,      /* A destination is full or is moving, or space is short. */
+    SUCCESSOR_FULL,       /* A destination has no space, or the route is held. */
+    SUCCESSOR_WAITS,      /* A destination is moving, or the tenant or node is at a limit. */
     SUCCESSOR_PAUSED,     /* A destination is behind a throttled filter. */
     SUCCESSOR_UNROUTABLE, /* The message has no destination that can ever accept it. */
     SUCCESSOR_NONE,       /* The message is corrupt, or an operator has dead-lettered it. */
@@ -26,13 +27,18 @@ struct successor {
     struct leader_queue *to; /* A queue or topic. */
     struct tenant *tenant;
     bool keeps_account; /* If set, the original's account is charged instead of `tenant`. */
+    uint64_t route;     /* A hash of the destinations, for SUCCESSOR_FULL. */
     struct publish_fields publish;
 };
 
 /* Builds and routes the successor of m, which may be a copy of a paged-out dead letter. Adds no
- * record. After SUCCESSOR_ADMITTED, the caller owns ret->publish.body. */
-enum successor_verdict
-successor_admit(struct broker *b, const struct message *m, struct successor *ret) MUST_USE;
+ * record. After SUCCESSOR_ADMITTED, the caller owns ret->publish.body. is_held_cb() returns true if
+ * earlier dead letters with that route are waiting. */
+enum successor_verdict successor_admit(struct broker *b,
+                                       const struct message *m,
+                                       bool (*is_held_cb)(void *ctx, uint64_t route),
+                                       void *ctx,
+                                       struct successor *ret) MUST_USE;
 /* Deletes the resident dead letter m and publishes its successor, in one log entry. No other publish
  * may have been admitted in between. Takes ownership of s->publish.body. */
 void successor_publish(struct broker *b, struct message *m, struct successor *s);

@@ -20,6 +20,7 @@
 #include "tests/unit/broker/support/tenant_helpers.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 static struct queue *
 named(const char *name)
@@ -50,6 +51,14 @@ static void
 declare(struct api_request *r)
 {
     ck_assert_uint_eq(declare_as(NULL, r), 0);
+}
+
+static void
+set_in(const char *name, enum setting_id id, uint64_t value)
+{
+    const struct record_settings_set set = {.count = 1, .items = {{id, value}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(name), &set, &batch), ST_OK);
 }
 
 static void
@@ -160,6 +169,47 @@ START_TEST(a_full_destination_delays_all_copies_across_paging_and_a_failover)
     run_for(1000, 5);
     ck_assert_uint_eq(named("other")->counts.messages, 60);
     consume_in_order(1, 60);
+}
+END_TEST
+
+/* Bit 0 of _i pages the dead letters out, bit 1 fails over, and bit 2 uses the default exchange. */
+START_TEST(a_full_destination_holds_back_only_its_own_messages)
+{
+    static const char *const names[] = {"full", "demo", "slow"};
+    begin(_i & 1 ? TINY_BUDGET : 0, TINY_SEGMENT, KEY_MODE_NONE);
+    declare(expiring("delay", _i & 4 ? "" : "x", NULL, 50));
+    declare(routed_exchange("x", "direct", NULL));
+    bind_fanout("in", "delay");
+    for (unsigned i = 0; i < 3; i++) {
+        struct binding_spec spec = routed_binding("x", names[i], names[i]);
+        if (i != 1)
+            create_queue(&w, names[i]);
+        ck_assert_uint_eq(exchange_bind(w.b, &spec), 0);
+    }
+    set_in("full", SETTING_MAX_MESSAGES, 1);
+    set_in("slow", SETTING_MAX_LENGTH, 1);
+    for (uint32_t i = 0; i < 300; i++)
+        send_to("in", names[i % 3], i / 3);
+    if (_i & 2)
+        fail_over();
+    run_for(1500, 5);
+    ck_assert_uint_eq(named("delay")->counts.dead, 198);
+    ck_assert_uint_eq(named("delay")->counts.paged_dead > 0, _i & 1);
+    consume_in_order(0, 100);
+    /* A new dead letter does not take the space for which the earlier ones wait. */
+    send_to("in", "slow", 100);
+    run_for(45, 5);
+    set_in("slow", SETTING_MAX_LENGTH, 1000);
+    run_for(3000, 5);
+    ck_assert_uint_eq(named("delay")->counts.dead, 99);
+    ck_assert_uint_eq(named("slow")->counts.messages, 101);
+    uint32_t serial = 0;
+    for (struct message *m = waiting_first(named("slow")); !(_i & 1) && m; m = waiting_next(m))
+        ck_assert_uint_eq(strtoul((const char *)m->body->data, NULL, 10), serial++);
+    set_in("full", SETTING_MAX_MESSAGES, 1000);
+    run_for(3000, 5);
+    ck_assert_uint_eq(named("full")->counts.messages, 100);
+    ck_assert_ptr_null(leader_queue_of(named("delay"))->forwarder);
 }
 END_TEST
 
@@ -629,14 +679,6 @@ START_TEST(a_queue_with_an_ack_is_no_delay_queue)
 }
 END_TEST
 
-static void
-set_in(const char *name, enum setting_id id, uint64_t value)
-{
-    const struct record_settings_set set = {.count = 1, .items = {{id, value}}};
-    uint64_t batch;
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(name), &set, &batch), ST_OK);
-}
-
 /* clang-format off */
 static const struct {
     enum { BY_OPERATOR, BY_DECLARATION, BY_RESTRICTED_LINK } creator;
@@ -821,6 +863,7 @@ suite_forward(void)
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
     tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
+    tcase_add_loop_test(c, a_full_destination_holds_back_only_its_own_messages, 0, 8);
     tcase_add_test(c, more_dead_letters_than_the_leader_lists_leave_in_turns);
     tcase_add_loop_test(c, unroutable_dead_letters_block_nothing_and_are_retried_rarely, 0, 2);
     tcase_add_loop_test(c, a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains, 0, 3);
