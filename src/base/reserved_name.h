@@ -42,6 +42,23 @@ name_is_subscriber(struct slice name)
     return slice_begins_with(name, SUBSCRIBER_PREFIX) || name_is_durable(name);
 }
 
+/* What a queue or topic exists for. Only names that do not denote an object yet need the functions
+ * above, because queue.purpose and subscription.is_subscriber store the result. */
+enum queue_purpose {
+    PURPOSE_ORDINARY,
+    PURPOSE_TEMPORARY,
+    PURPOSE_SUBSCRIBER, /* This and the next value are the queues of subscribers to a topic. */
+    PURPOSE_DURABLE_SUBSCRIBER,
+};
+
+static inline enum queue_purpose
+name_purpose(struct slice name)
+{
+    if (name_is_subscriber(name))
+        return name_is_durable(name) ? PURPOSE_DURABLE_SUBSCRIBER : PURPOSE_SUBSCRIBER;
+    return name_is_reserved(name) ? PURPOSE_TEMPORARY : PURPOSE_ORDINARY;
+}
+
 /* Returns a static text that tells operators the purpose of a reserved name, or NULL for any other
  * name. */
 static inline const char *

@@ -38,5 +38,13 @@ enum attributes_kind {
     ATTRIBUTES_SMQ,     /* See encoding/smq_block.h. */
     ATTRIBUTES_AMQP091, /* See encoding/amqp091_block.h. */
 };
+#define ATTRIBUTES_KIND_MAX ATTRIBUTES_AMQP091
+
+/* Returns true if attributes of this kind name the exchange to which the message was published. */
+static inline bool
+attributes_have_exchange(enum attributes_kind kind)
+{
+    return kind == ATTRIBUTES_AMQP091;
+}
 
 #endif

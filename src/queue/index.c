@@ -465,6 +465,7 @@ queue_new(uint64_t number, struct slice name)
     struct queue *q = mem_calloc(1, sizeof *q + name.size + 1);
     memcpy(q->name, name.data, name.size);
     q->number = number;
+    q->purpose = (uint8_t)name_purpose(name);
     q->is_transient = metadata_is_transient(metadata_slice(NULL), name);
     map_init(&q->by_id);
     map_init(&q->by_session);

@@ -63,7 +63,7 @@
 /* The attributes that limit a lifetime (broker/client/temporary.h). Numbers are decimal. */
 #define METADATA_AUTO_DELETE   "auto_delete"
 #define METADATA_HAD_CONSUMER  "hadConsumer"
-#define METADATA_EXPIRES_MS    "x-expires"
+#define METADATA_EXPIRES_MS    "expiresMs"
 #define METADATA_CONNECTION    "connection"     /* The id of the owning connection. */
 #define METADATA_LINK_LIFETIME "lifetimePolicy" /* An enum node_lifetime. */
 

@@ -357,6 +357,7 @@ struct queue {
     /* True if the queue ends soon after its last use (broker/client/temporary.h). The value
      * follows from the name and the metadata. */
     bool is_transient;
+    uint8_t purpose; /* An enum queue_purpose (base/reserved_name.h). */
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;
     struct daily_tasks daily_tasks;

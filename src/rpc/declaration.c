@@ -103,8 +103,8 @@ static const struct argument_info {
 } ARGUMENTS[QUEUE_ARGUMENTS] = {
     [QUEUE_TYPE] = {QUEUE_TYPE_ARGUMENT, ARGUMENT_TEXT, "must be 'classic' or 'quorum'",
         .words = {"classic", "quorum"}},
-    [EXPIRES] = {METADATA_EXPIRES_MS, ARGUMENT_INTEGER,
-        "must be an integer from 1 to 315360000000", .min = 1, .max = WAIT_TTL_MAX_MS},
+    [EXPIRES] = {"x-expires", ARGUMENT_INTEGER, "must be an integer from 1 to 315360000000",
+        .min = 1, .max = WAIT_TTL_MAX_MS, .attribute = METADATA_EXPIRES_MS},
     [MESSAGE_TTL] = {"x-message-ttl", ARGUMENT_INTEGER,
         "must be an integer from 0 to 315360000000", .max = WAIT_TTL_MAX_MS},
     [MAX_LENGTH] = {"x-max-length", ARGUMENT_INTEGER,
@@ -266,4 +266,12 @@ declaration_read_settings(struct slice map, struct api_request *r)
     for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++)
         (void)declaration_read_argument(map, i, &arguments[i]);
     put_settings(r, arguments);
+}
+
+bool
+declaration_expects_rejections(struct slice map)
+{
+    struct argument a;
+    (void)declaration_read_argument(map, ON_OVERFLOW, &a);
+    return is_word(&a, "reject-publish");
 }

@@ -70,6 +70,9 @@ const char *declaration_read_argument(struct slice map, unsigned index, struct a
 /* Adds the initial settings of the declared queue with this metadata to r. */
 void declaration_read_settings(struct slice map, struct api_request *r);
 
+/* Returns true if the declaration in a queue's metadata has asked for rejections at a length limit. */
+bool declaration_expects_rejections(struct slice map);
+
 /* An invalid argument and the rule that it breaks, as static texts. */
 struct argument_error {
     const char *name; /* NULL if there is no error. */

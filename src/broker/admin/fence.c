@@ -129,7 +129,7 @@ static struct fence_obstacle
 check_member(const struct queue *root, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);
-    if (name_is_reserved(slice_from_text(q->name)) || metadata_has(map, METADATA_CONNECTION) ||
+    if (q->purpose != PURPOSE_ORDINARY || metadata_has(map, METADATA_CONNECTION) ||
         (q->topic == NULL && metadata_has(map, METADATA_HAD_CONSUMER)))
         return (struct fence_obstacle){OBSTACLE_RESERVED, q, NULL};
     if (queue_is_fenced(q))

@@ -47,7 +47,7 @@ import_can_read_later(const struct queue *q,
      * subscription exists, nothing keeps its messages beyond archive-days, so allow a day for the
      * import. */
     if (sub == NULL)
-        return has_archive && !name_is_subscriber(slice_from_text(q->name)) &&
+        return has_archive && q->purpose < PURPOSE_SUBSCRIBER &&
                topic->topic->subscription_count < LIMIT_SUBSCRIPTIONS &&
                fields->received_ms >= topic_replayable_since_ms(topic, now_ms + DAY_MS);
     return sub->fields.position.is_behind && sub->fields.position.cursor.sequence <= sequence;

@@ -111,7 +111,7 @@ check(struct broker *b, struct client *c, struct request *r)
         return FAILURE_ADMIN_COPY;
     if (!authz_allow_role(b, client_credential(c), c->lq->queue->name, c->role))
         return FAILURE_DENIED;
-    if (c->role == ROLE_SUBSCRIBER && name_is_reserved(slice_from_text(c->lq->queue->name)))
+    if (c->role == ROLE_SUBSCRIBER && c->lq->queue->purpose != PURPOSE_ORDINARY)
         return FAILURE_NOT_OWNER;
     if (c->role == ROLE_SUBSCRIBER && temporary_is_locked(b, c->lq->queue, &r->rpc))
         return FAILURE_EXCLUSIVE_QUEUE;

@@ -167,7 +167,7 @@ subscriber_left_ms(struct broker *b, const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     if ((q->subscription_count == 0 && q->counts.messages == 0) ||
-        (!name_is_durable(slice_from_text(q->name)) && !links_of(b, lq, 0).has_any))
+        (q->purpose != PURPOSE_DURABLE_SUBSCRIBER && !links_of(b, lq, 0).has_any))
         return b->is_awaiting_gateways ? CHECK_MS : 0;
     return q->subscription_count > 0 ? NEVER : CHECK_MS;
 }
@@ -267,7 +267,7 @@ left_ms(struct broker *b, const struct leader_queue *lq)
 {
     if (queue_is_fenced(lq->queue))
         return CHECK_MS;
-    if (name_is_subscriber(slice_from_text(lq->queue->name)))
+    if (lq->queue->purpose >= PURPOSE_SUBSCRIBER)
         return subscriber_left_ms(b, lq);
     uint64_t unused_ms = unused_left_ms(b, lq);
     return min_u64(owner_left_ms(b, lq),
@@ -277,7 +277,7 @@ left_ms(struct broker *b, const struct leader_queue *lq)
 bool
 temporary_has_lifetime(const struct queue *q)
 {
-    return q->is_transient || name_is_durable(slice_from_text(q->name)) ||
+    return q->is_transient || q->purpose == PURPOSE_DURABLE_SUBSCRIBER ||
            metadata_has(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
 }
 
@@ -396,7 +396,8 @@ void
 temporary_close_link(struct broker *b, struct client *c, struct request *r)
 {
     struct slice name = slice_from_text(c->lq->queue->name);
-    bool is_unsubscribe = name_is_durable(name) && c->role == ROLE_SUBSCRIBER;
+    bool is_unsubscribe =
+        c->lq->queue->purpose == PURPOSE_DURABLE_SUBSCRIBER && c->role == ROLE_SUBSCRIBER;
     uint64_t batch, lifetime;
     if (is_unsubscribe && subscriber_has_consumers(c->lq, c)) {
         reply_refuse(b, c, r, FAILURE_SUBSCRIBER_ACTIVE, batch_required_for_read(b));

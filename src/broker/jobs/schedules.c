@@ -231,7 +231,7 @@ find_in_queue(struct broker *b, struct schedule *x, const struct queue *q, struc
 static bool
 can_overlap(const struct subscription *sub)
 {
-    return sub->queue != NULL && !name_is_subscriber(sub->fields.queue);
+    return sub->queue != NULL && !sub->is_subscriber;
 }
 
 static enum status

@@ -230,7 +230,7 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
 {
     bool is_consumer = request->operation == API_RECEIVE || request->operation == API_PEEK ||
                        request->verdict.needed == ACCESS_CONSUME;
-    if (is_consumer && q != NULL && name_is_reserved(slice_from_text(q->name)) &&
+    if (is_consumer && q != NULL && q->purpose != PURPOSE_ORDINARY &&
         !temporary_is_owner(b, slice_from_text(q->name), &request->rpc))
         return false;
     if (is_consumer && temporary_is_locked(b, q, &request->rpc))

@@ -184,8 +184,7 @@ grants_repeat_target(struct broker *b, const struct queue *q)
 void
 grants_repeat_binding(struct broker *b, const struct subscription *sub)
 {
-    if (!may_replace(b, sub->fields.creator) || is_being_moved(sub) ||
-        name_is_subscriber(sub->fields.queue))
+    if (!may_replace(b, sub->fields.creator) || is_being_moved(sub) || sub->is_subscriber)
         return;
     const struct access_key *key = authz_find_key(b, grants_creator(b));
     if (b->actor.kind == ACTOR_USER ||

@@ -70,7 +70,7 @@ static uint64_t *
 subscriber_pace(const struct subscription *sub)
 {
     return sub->fields.options.language == FILTER_JMS_SELECTOR && can_catch_up(sub) &&
-                   sub->queue != NULL && name_is_subscriber(sub->fields.queue)
+                   sub->queue != NULL && sub->is_subscriber
                ? &sub->queue->tenant->archive_filter_pace_ns
                : NULL;
 }
@@ -508,7 +508,7 @@ retained_from(const struct broker *b, const struct topic *t, uint32_t delay_secs
         uint64_t delay_ms = 1000 * max_u64(delay_secs, sub->queue->settings[SETTING_DELAY_SECS]);
         /* The age at which a copy expires is the deadline of one that was published at time 0. */
         uint64_t age_ms = queue_retention_end_ms(sub->queue, false, delay_ms);
-        if (age_ms == UINT64_MAX && name_is_subscriber(sub->fields.queue))
+        if (age_ms == UINT64_MAX && sub->is_subscriber)
             continue;
         struct cursor oldest = topic_seek(t, excess_u64(b->clock.time_ms + 1, age_ms));
         from = min_u64(from, max_u64(oldest.position, sub->fields.position.cursor.position));

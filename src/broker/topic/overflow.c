@@ -88,8 +88,8 @@ is_reading(const struct broker *b, const struct subscription *sub)
 static bool
 is_abandoned(const struct broker *b, const struct subscription *sub)
 {
-    return sub->queue == NULL || (name_is_subscriber(sub->fields.queue) &&
-                                  (sub->fields.position.is_paused || !is_reading(b, sub)));
+    return sub->queue == NULL ||
+           (sub->is_subscriber && (sub->fields.position.is_paused || !is_reading(b, sub)));
 }
 
 /* Returns the size of the topic's oldest segments that only abandoned subscriptions need. */

@@ -25,9 +25,8 @@ struct broker;
 static inline bool
 overflow_serves(const struct subscription *sub)
 {
-    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
-           name_is_subscriber(sub->fields.queue) &&
-           !name_is_reserved(slice_from_text(sub->topic->name));
+    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 && sub->is_subscriber &&
+           sub->topic->purpose == PURPOSE_ORDINARY;
 }
 
 /* Returns true if a subscriber that the overflow serves must use it because of the size of its

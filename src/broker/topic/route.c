@@ -9,6 +9,7 @@
 #include "filter/bindings.h"
 #include "queue/message/message_source.h"
 #include "queue/topic/subscription.h"
+#include "rpc/declaration.h"
 
 /* Costs in the steps of filter/view.h. */
 #define BINDING_STEPS  16
@@ -102,10 +103,10 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
 unsigned
 route_overflow_code(const struct queue *q, unsigned code)
 {
-    if (code != FAILURE_LENGTH_LIMIT)
-        return code;
-    struct slice declared = metadata_attribute(metadata_slice(q->metadata), "x-overflow");
-    return slice_equal_text(declared, "reject-publish") ? code : FAILURE_QUEUE_FULL;
+    return code != FAILURE_LENGTH_LIMIT ||
+                   declaration_expects_rejections(metadata_slice(q->metadata))
+               ? code
+               : FAILURE_QUEUE_FULL;
 }
 
 static void

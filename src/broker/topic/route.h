@@ -51,7 +51,7 @@ struct router *router_new(struct broker *b);
 /* Frees the result of router_new(). */
 void router_free(struct router *r);
 
-/* Applies the header "x-delay" to a publish to a delayed topic. */
+/* Applies the delay that a message requests from a delayed topic (bindings_delay_ms()). */
 void route_apply_delay(const struct broker *b, struct publish_fields *publish);
 /* Finds the route of a message, and checks the limits of its queues. Returns 0 or an error code. */
 unsigned route_check(const struct broker *b,

@@ -86,7 +86,7 @@ message_fields_default(void)
  * differs from its default, so an unused field takes no space. */
 #define LATE_FIELDS(X)                                                                             \
     X(1, 1, priority, 1, MESSAGE_PRIORITIES)                                                       \
-    X(2, 1, attributes_kind, 0, ATTRIBUTES_AMQP091)                                                \
+    X(2, 1, attributes_kind, 0, ATTRIBUTES_KIND_MAX)                                               \
     X(3, 1, delay_rest_ms, 0, 999)                                                                 \
     X(4, 1, ttl_ms, 0, UINT32_MAX)                                                                 \
     X(5, 1, is_replayed, 0, 1)                                                                     \

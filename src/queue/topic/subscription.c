@@ -276,6 +276,7 @@ subscription_new(struct state *s, struct queue *topic, const struct subscription
     sub->snapshot_generation = s->snapshot_generation;
     sub->fields = *fields;
     sub->fields.queue = copy_text(&at, fields->queue);
+    sub->is_subscriber = name_is_subscriber(fields->queue);
     sub->fields.owner = copy_text(&at, fields->owner);
     set_creator(sub, fields->creator);
     sub->fields.options.fallback = copy_text(&at, options->fallback);
@@ -304,7 +305,7 @@ static void
 add_counts(struct state *s, const struct subscription *sub, uint64_t sign)
 {
     s->subscriptions_bytes += sign * sub->fields.cost_bytes;
-    if (name_is_subscriber(sub->fields.queue))
+    if (sub->is_subscriber)
         s->subscriber_count += (uint32_t)sign;
     account_add(&s->accounts, sub->fields.account, ACCOUNT_SUBSCRIPTIONS,
                 sign * sub->fields.cost_bytes);
@@ -631,7 +632,7 @@ subscriptions_find_fault(const struct state *s)
         if (!position_fits(sub->topic->topic, &sub->fields.position))
             return "a subscription's cursor is beyond the end of its topic";
         connected += sub->queue != NULL;
-        subscribers += name_is_subscriber(sub->fields.queue);
+        subscribers += sub->is_subscriber;
         cost_bytes += sub->fields.cost_bytes;
     }
     LIST_FOREACH (node, &s->queues) {

@@ -47,6 +47,7 @@ struct subscription {
      * compiled it. The subscription owns a reference. */
     struct predicate *predicate;
     bool is_compiled;
+    bool is_subscriber; /* See queue.purpose. Also valid while the queue is missing. */
     /* The slices point into `filter`, `creator` and `texts`, where a zero byte follows each of them. */
     struct subscription_fields fields;
     struct queue *topic;
@@ -161,8 +162,7 @@ const char *delivery_form_name(enum delivery_form form);
 static inline bool
 subscription_is_no_local(const struct subscription *sub)
 {
-    return sub->fields.options.notes.size == NO_LOCAL_BYTES &&
-           name_is_subscriber(sub->fields.queue);
+    return sub->fields.options.notes.size == NO_LOCAL_BYTES && sub->is_subscriber;
 }
 
 /* Writes the notes of a no-local subscription of this container, and returns them. */

@@ -69,7 +69,7 @@ add_origin(struct record_publish *publish,
 static bool
 lacks_exchange(const struct record_publish *publish, const struct queue *topic)
 {
-    return topic_is_exchange(topic) && publish->fields.attributes_kind != ATTRIBUTES_AMQP091;
+    return topic_is_exchange(topic) && !attributes_have_exchange(publish->fields.attributes_kind);
 }
 
 /* Gives a copy the longer of the publish delay and the delay-secs of its queue. */
