@@ -38,7 +38,7 @@
 
 /* Limits of the SQS and SMQ APIs. */
 #define LIMIT_RETRY_DELAY_SECS 604800 /* The longest delivery delay or retry delay. */
-#define LIMIT_RETRIES          65535  /* The largest value of max-failures. */
+#define LIMIT_RETRIES          65535  /* A message's count of retries stops here. */
 #define LIMIT_LEASE_SECS       43200
 #define LIMIT_WAIT_SECS        30 /* The longest long poll. */
 /* Once the reply to a receive request reaches this size, no further messages are added
@@ -193,9 +193,10 @@
 /* How long clients wait for a new leader during a failover. It is also how long a
  * leader waits for an unreachable follower that has clients connected to it. */
 #define LIMIT_FAILOVER_WAIT_MS 10000
-/* Without max-deliveries, a message is dead-lettered after this many solo losses. In a
- * solo loss, a consumer in extended mode disappears while this message is its only one
- * in flight (broker/delivery/isolation.h). */
+/* With max-deliveries=auto, a message is dead-lettered after this many failures that count
+ * (broker/delivery/retry.h), or after this many solo losses. In a solo loss, a consumer disappears
+ * while this message is its only one in flight (broker/delivery/isolation.h). */
+#define LIMIT_AUTO_FAILURES    20
 #define LIMIT_SOLO_LOSSES      3
 #ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
 /* If a follower forwarded a message body of at least this size to the leader, the

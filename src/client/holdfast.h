@@ -163,7 +163,7 @@ int holdfast_close(struct holdfast *client, struct holdfast_error *error);
 
 /* --- Declaring --- */
 
-/* Creates a queue unless it exists. settings is NULL or a list such as "max-failures=5
+/* Creates a queue unless it exists. settings is NULL or a list such as "max-deliveries=5
  * ack-timeout-secs=60". An existing queue is never changed. If its settings differ, the
  * library logs a warning. */
 int holdfast_declare_queue(struct holdfast *client,

@@ -6,7 +6,6 @@ import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 /** The settings that are always shown. The server supplies the explanation of every setting. */
 const MAIN_SETTINGS = [
-  "max-failures",
   "max-deliveries",
   "retry-delay-secs",
   "ack-timeout-secs",

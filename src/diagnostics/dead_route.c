@@ -1,6 +1,7 @@
 /* Describes the results of queue_dead_route(). */
 #include "diagnostics/dead_route.h"
 
+#include "base/limits.h"
 #include "base/text/printable.h"
 #include "queue/forward_fields.h"
 #include "queue/message/requeue.h"
@@ -37,17 +38,15 @@ put_route(struct bytes *out, const struct queue *q, struct dead_route route)
 static bool
 put_limit(struct bytes *out, const struct queue *q)
 {
-    uint64_t deliveries = q->settings[SETTING_MAX_DELIVERIES];
-    uint64_t failures = q->settings[SETTING_MAX_FAILURES];
-    if (queue_is_limit_suspended(q))
-        return false;
+    uint64_t deliveries = queue_delivery_limit(q);
+    bool is_auto = q->settings[SETTING_MAX_DELIVERIES] == MAX_DELIVERIES_AUTO;
     if (deliveries > 0)
         bytes_printf(out, "After %" PRIu64 " %s, ", deliveries,
                      deliveries == 1 ? "delivery" : "deliveries");
-    else if (failures > 0)
-        bytes_printf(out, "After %" PRIu64 " failures in WebSocket or plain AMQP 1.0 consumers, ",
-                     failures);
-    return deliveries + failures > 0;
+    else if (is_auto)
+        bytes_printf(out, "After %d failures in WebSocket or plain AMQP 1.0 consumers, ",
+                     LIMIT_AUTO_FAILURES);
+    return deliveries > 0 || is_auto;
 }
 
 static void

@@ -28,12 +28,6 @@ node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_se
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
-    /* A delivery limit from the configuration file is a default (broker/delivery/retry.h). */
-    bool is_default = ret_settings[SETTING_MAX_DELIVERIES] > 0
-                          ? !n->config->has_setting[SETTING_EXHAUST_ON]
-                          : n->config->has_setting[SETTING_MAX_FAILURES];
-    if (is_default && ret_settings[SETTING_EXHAUST_ON] == EXHAUST_ON_FAILURE)
-        ret_settings[SETTING_EXHAUST_ON] = EXHAUST_ON_AUTO;
     ret_settings[SETTING_LOG_LEVEL] = n->config->log_level;
 }
 

@@ -93,12 +93,17 @@ queue_forwards(const struct queue *q)
     return q->metadata != NULL && forward_target_get(blob_slice(q->metadata), &target);
 }
 
-bool
-queue_is_limit_suspended(const struct queue *q)
+uint64_t
+queue_delivery_limit(const struct queue *q)
 {
     const struct state *s = CONTAINER_OF(q->accounts, struct state, accounts);
-    return q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
-           q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && queue_dead_target(s, q) == NULL;
+    uint64_t limit = q->settings[SETTING_MAX_DELIVERIES];
+    if (limit == MAX_DELIVERIES_AUTO || limit == SETTING_NO_LIMIT)
+        return 0;
+    bool has_lost_target = q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
+                           q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 &&
+                           queue_dead_target(s, q) == NULL;
+    return has_lost_target ? 0 : limit;
 }
 
 uint64_t

@@ -53,7 +53,7 @@ struct delivery_info {
     /* The due time of the last dead-lettering into a queue, redrive, move or replay, in the same
      * form as postponed_secs, or 0. */
     uint32_t renewed_secs;
-    /* The number of failed deliveries that count towards max-failures, up to
+    /* The number of failed deliveries that count towards max-deliveries=auto, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
     uint16_t retries;
     /* True if the message is leased, and an earlier message with the same ordered key has
@@ -66,8 +66,8 @@ struct delivery_info {
      * 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
     uint8_t shared_losses;
     uint8_t solo_losses;
-    /* The number of deliveries that ended because a node shut down or failed, or because the
-     * target of a transaction was full or unavailable. They do not
+    /* The number of deliveries that ended because a node or a client library shut down, because a
+     * node failed, or because the target of a transaction was full or unavailable. They do not
      * count towards max-deliveries. The number restarts at 0 in a dead-letter queue and
      * after a redrive. */
     uint8_t node_losses;
@@ -516,9 +516,11 @@ session_capacity_limit(bool is_link)
     return is_link ? LIMIT_LINK_CAPACITY : LIMIT_CAPACITY;
 }
 
-/* Returns true if q has exhaust-on=delivery and its dead-letter queue no longer exists.
- * max-deliveries then has no effect, because SQS removes the whole RedrivePolicy. */
-bool queue_is_limit_suspended(const struct queue *q);
+/* Returns the number of deliveries that q allows a message in every protocol, or 0 if it has no
+ * such limit. It has none if max-deliveries is MAX_DELIVERIES_AUTO or unlimited. With
+ * exhaust-on=delivery, it also has none while its dead-letter queue does not exist, because SQS
+ * then removes the whole RedrivePolicy. */
+uint64_t queue_delivery_limit(const struct queue *q);
 
 /* Returns true if the queue has its own dead-letter queue NAME.dlq. All messages in that queue
  * count as this queue's dead letters. */
@@ -542,11 +544,10 @@ queue_is_topic_controlled(const struct queue *q)
 static inline bool
 message_is_exhausted(const struct message *m)
 {
-    const uint64_t *settings = m->queue->settings;
-    return settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
-           settings[SETTING_MAX_DELIVERIES] > 0 &&
-           message_attempts(m) >= settings[SETTING_MAX_DELIVERIES] &&
-           !queue_is_limit_suspended(m->queue);
+    if (m->queue->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY)
+        return false;
+    uint64_t limit = queue_delivery_limit(m->queue);
+    return limit > 0 && message_attempts(m) >= limit;
 }
 
 /* --- Clocks. MESSAGE CLOCKS in holdfastctl(8) has the table that these functions implement. --- */

@@ -98,7 +98,7 @@ struct requeue {
     uint8_t kind;
     /* If set, the message was never sent or is snoozed, so the delivery does not count. */
     bool is_unseen;
-    bool is_retry;       /* If set, the failed delivery counts towards max-failures. */
+    bool is_retry;       /* If set, the failure counts towards max-deliveries=auto. */
     bool is_node_loss;   /* If set, the delivery does not count towards max-deliveries. */
     bool never_discards; /* If set, METADATA_DROPS_REJECTED does not apply. */
     enum blame blame;
@@ -114,7 +114,7 @@ struct requeue {
 };
 
 /* Requeues an in-flight message, or calls message_dead_letter() if it has reached
- * max-deliveries or max-failures. The delivery does not count if the message was blocked behind
+ * max-deliveries. The delivery does not count if the message was blocked behind
  * an earlier message with the same ordered key. */
 void message_requeue(struct state *s, struct message *m, struct requeue *how);
 /* Applies a RETURN record with message_requeue(). The caller sets how->now_ms and the
@@ -123,10 +123,10 @@ void message_return(struct state *s,
                     struct message *m,
                     const struct record_return *back,
                     struct requeue *how);
-/* Returns the delay before a message's nth delayed retry, counted
- * from 1. It starts at retry-delay-secs, or at 1 second if that is 0, and doubles with each
- * retry up to retry-delay-max-secs. The result includes the jitter. */
-uint64_t message_backoff_ms(const struct message *m, uint32_t nth);
+/* Returns the delay before a message's nth delayed retry, counted from 1. It starts at
+ * retry-delay-secs, or at default_secs if that is 0, and doubles with each retry up to
+ * retry-delay-max-secs. The result includes the jitter. */
+uint64_t message_backoff_ms(const struct message *m, uint64_t default_secs, uint32_t nth);
 /* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
  * queue, moves to the dead-letter queue, or is removed. With the reason DEAD_DAMAGED, it is
  * neither moved nor discarded by the policy, so that no consumer receives it. */

@@ -113,9 +113,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         "log level from holdfast.conf."},
     [SETTING_MAX_DELIVERIES] = {"max-deliveries", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL,
-        GUARD_MANAGE, 0, 1000000, 0, 0,
-        "The maximum number of deliveries of a message, in any protocol. 0 means no "
-        "limit."},
+        GUARD_MANAGE, 0, SETTING_NO_LIMIT, MAX_DELIVERIES_AUTO, MAX_DELIVERIES_AUTO,
+        "The maximum number of deliveries of a message, in every protocol. auto allows 20 "
+        "failures to WebSocket consumers and to AMQP 1.0 consumers on a plain address, and "
+        "does not limit the others."},
     [SETTING_ON_EXHAUSTED] = {"on-exhausted", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, POLICY_DEAD_LETTER, POLICY_AUTO, POLICY_AUTO, POLICY_AUTO,
@@ -241,13 +242,6 @@ static const struct setting_info table[SETTING_COUNT] = {
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
         "The minimum time between two notifications about new dead letters or expired messages."},
-    [SETTING_MAX_FAILURES] = {"max-failures", 1, SETTING_GROUP_RETRIES, false,
-        OF_QUEUES, IN_WEBSOCKETS | IN(AMQP),
-        GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
-        "A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain "
-        "address, have failed it this many times, so 3 allows two retries. 0 means no limit. "
-        "If max-deliveries is set, that limit applies instead. With exhaust-on=auto, changing "
-        "this setting also changes that limit."},
     [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", 1, SETTING_GROUP_CONNECTIONS, false,
         OF_QUEUES, IN(EXTENDED),
         GUARD_MANAGE, 0, DAY_SECS, 300, 300,
@@ -273,12 +267,9 @@ static const struct setting_info table[SETTING_COUNT] = {
         "id (queue), or only of one that also has the same message key (key)."},
     [SETTING_EXHAUST_ON] = {"exhaust-on", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL, GUARD_MANAGE,
-        EXHAUST_ON_FAILURE, EXHAUST_ON_AUTO, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
+        EXHAUST_ON_FAILURE, EXHAUST_ON_DELIVERY, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
         "Whether a message at max-deliveries leaves the queue when its last lease "
-        "ends (failure), or when it would next be delivered (delivery). auto is like "
-        "failure, but marks max-deliveries as a default, which follows max-failures and "
-        "is suspended during a short outage of the consumers. A default does not limit "
-        "AMQP 0-9-1 consumers."},
+        "ends (failure), or when it would next be delivered (delivery)."},
     [SETTING_MESSAGE_TTL_MS] = {"message-ttl-ms", 1, SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, SETTING_NO_LIMIT, SETTING_NO_LIMIT,
@@ -370,7 +361,8 @@ setting_is_unlimited(enum setting_id id, uint64_t value)
 {
     return (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY ||
             id == SETTING_MESSAGE_TTL_MS || id == SETTING_MAX_LENGTH ||
-            id == SETTING_MAX_LENGTH_BYTES || id == SETTING_MAX_PRIORITY) &&
+            id == SETTING_MAX_LENGTH_BYTES || id == SETTING_MAX_PRIORITY ||
+            id == SETTING_MAX_DELIVERIES) &&
            value >= table[id].max;
 }
 
@@ -398,7 +390,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair", "auto"},
     [SETTING_DISPATCH] = {"first-available", "round-robin", "auto", "single-active"},
-    [SETTING_EXHAUST_ON] = {"failure", "delivery", "auto"},
+    [SETTING_EXHAUST_ON] = {"failure", "delivery"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},
     [SETTING_ON_OVERFLOW] = {"reject-publish", "drop-head"},
 };
@@ -406,6 +398,8 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
 struct slice
 setting_value_name(enum setting_id id, uint64_t value)
 {
+    if (id == SETTING_MAX_DELIVERIES && value == MAX_DELIVERIES_AUTO)
+        return slice_from_text("auto");
     const char *word = value < WORDS_MAX ? words[id][value] : NULL;
     return word == NULL ? slice_of(NULL, 0) : slice_from_text(word);
 }
@@ -419,9 +413,13 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
     if (setting_is_unlimited(id, table[id].max) &&
         slice_equal(text, slice_from_text(SETTING_UNLIMITED))) {
         value = table[id].max;
+    } else if (id == SETTING_MAX_DELIVERIES && slice_equal(text, slice_from_text("auto"))) {
+        value = MAX_DELIVERIES_AUTO;
     } else if (words[id][0] == NULL) {
         if (!quantity_parse(text, quantity_unit_of(table[id].name), &value))
             return ST_INVALID;
+        if (id == SETTING_MAX_DELIVERIES && value == 0)
+            value = SETTING_NO_LIMIT; /* As in the other settings, 0 means no limit. */
     } else {
         while (value < WORDS_MAX && !slice_equal(text, setting_value_name(id, value)))
             value++;
@@ -436,8 +434,9 @@ void
 setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
 {
     size_t size = 0;
-    if (setting_is_rate(id)) {
-        (void)snprintf(ret_text, SETTING_RANGE_BYTES, "not " RATE_RULE);
+    if (setting_is_rate(id) || id == SETTING_MAX_DELIVERIES) {
+        (void)snprintf(ret_text, SETTING_RANGE_BYTES, "not %s",
+                       setting_is_rate(id) ? RATE_RULE : MAX_DELIVERIES_RULE);
         return;
     }
     if (words[id][0] == NULL) {

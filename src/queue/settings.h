@@ -30,8 +30,8 @@ enum setting_id {
     /* The number of settings that the base WebSocket protocol defines, which are those
      * above. A getcfg request shows only those settings. */
     SETTING_BASE_COUNT,
-    /* The number of deliveries after which a message is no longer retried. 0 means no
-     * limit. */
+    /* The number of deliveries after which a message is no longer retried, MAX_DELIVERIES_AUTO or
+     * SETTING_NO_LIMIT. Read it with queue_delivery_limit(). */
     SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT,
     /* The action for a message that reaches max-deliveries, as an enum
      * dead_letter_policy. */
@@ -70,9 +70,6 @@ enum setting_id {
     SETTING_MAX_REDRIVES_PER_DAY,
     /* The minimum time between notifications about new dead letters. */
     SETTING_NOTIFICATION_INTERVAL_SECS,
-    /* The number of failures, as reported by WebSocket or AMQP consumers, at which a message
-     * is dead-lettered. 0 means no limit. Ignored if max-deliveries is set. */
-    SETTING_MAX_FAILURES,
     /* How long an extended-mode consumer may send nothing before it is disconnected. 0
      * means no limit. */
     SETTING_CONSUMER_TIMEOUT_SECS,
@@ -100,9 +97,11 @@ enum setting_id {
 };
 
 /* The maximum of a limit for which 0 is an ordinary value. It must be a power of two. */
-#define SETTING_NO_LIMIT  ((uint64_t)1 << 46)
+#define SETTING_NO_LIMIT    ((uint64_t)1 << 46)
 /* The max-priority with which messages keep the priority that they were published with. */
-#define MAX_PRIORITY_NONE 256
+#define MAX_PRIORITY_NONE   256
+/* The max-deliveries that leaves the limit to each consumer's policy (broker/delivery/retry.h). */
+#define MAX_DELIVERIES_AUTO 0
 
 /* The action of a queue that has reached max-length or max-length-bytes. */
 enum on_overflow {
@@ -132,8 +131,6 @@ enum exhaust_on {
     /* When the message would next be delivered, as in SQS. It waits in its queue until then, so
      * a slow consumer can still delete it. */
     EXHAUST_ON_DELIVERY,
-    /* Like EXHAUST_ON_FAILURE, but max-deliveries is only a default (broker/delivery/retry.h). */
-    EXHAUST_ON_AUTO,
 };
 
 /* The action for a message that is rejected or reaches max-deliveries. */
@@ -254,10 +251,13 @@ const char *setting_group_name(enum setting_group group);
 /* Returns the static name under which "queue explain" shows a protocol. */
 const char *setting_protocol_name(enum setting_protocol protocol);
 /* Returns the name of a value, such as "ordered" for key-mode. Returns an empty slice
- * for a numeric setting or an unknown value. */
+ * if the value has no name. */
 struct slice setting_value_name(enum setting_id id, uint64_t value);
 /* The text that people read and write for a value that sets no limit. */
 #define SETTING_UNLIMITED "unlimited"
+
+/* The values of max-deliveries, for messages to the user. */
+#define MAX_DELIVERIES_RULE "a number of deliveries, 'auto' or '" SETTING_UNLIMITED "'"
 
 /* Returns true if the value is the maximum of a setting whose maximum sets no limit. */
 bool setting_is_unlimited(enum setting_id id, uint64_t value);

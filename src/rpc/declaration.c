@@ -194,7 +194,6 @@ set_if_given(struct api_request *r, enum setting_id id, const struct argument *a
 static void
 put_settings(struct api_request *r, const struct argument *a)
 {
-    bool has_limit = a[DELIVERY_LIMIT].type != ARGUMENT_ABSENT && a[DELIVERY_LIMIT].number >= 0;
     set_if_given(r, SETTING_MESSAGE_TTL_MS, &a[MESSAGE_TTL]);
     set_if_given(r, SETTING_MAX_LENGTH, &a[MAX_LENGTH]);
     set_if_given(r, SETTING_MAX_LENGTH_BYTES, &a[MAX_LENGTH_BYTES]);
@@ -205,10 +204,11 @@ put_settings(struct api_request *r, const struct argument *a)
         declaration_set(r, SETTING_ON_OVERFLOW,
                         is_word(&a[ON_OVERFLOW], "reject-publish") ? ON_OVERFLOW_REJECT
                                                                    : ON_OVERFLOW_DROP_HEAD);
-    declaration_set(r, SETTING_MAX_DELIVERIES,
-                    has_limit ? (uint64_t)a[DELIVERY_LIMIT].number + 1 : 0);
+    if (a[DELIVERY_LIMIT].type != ARGUMENT_ABSENT)
+        declaration_set(r, SETTING_MAX_DELIVERIES,
+                        a[DELIVERY_LIMIT].number < 0 ? SETTING_NO_LIMIT
+                                                     : (uint64_t)a[DELIVERY_LIMIT].number + 1);
     declaration_set(r, SETTING_EXHAUST_ON, EXHAUST_ON_FAILURE);
-    declaration_set(r, SETTING_MAX_FAILURES, 0);
     declaration_set(r, SETTING_RETRY_DELAY_SECS, 0);
     /* The client's exchange takes precedence over a `discard` in the node's defaults. */
     if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT) {

@@ -234,10 +234,10 @@ enum outcome {
     OUTCOME_ACK,
     OUTCOME_RELEASE, /* Requeues the message at the back of the queue. */
     /* The consumer shut down while it was processing the message. The message returns to
-     * its old position. The delivery counts, but not as a retry or a failure. */
+     * its old position. The delivery is not a failure (broker/delivery/retry.h). */
     OUTCOME_INTERRUPTED,
-    /* The consumer failed to process the message. The delivery counts towards max-deliveries
-     * or max-failures. The message returns to its old position, unless the queue has a retry
+    /* The consumer failed to process the message. The delivery counts towards max-deliveries.
+     * The message returns to its old position, unless the queue has a retry
      * delay. */
     OUTCOME_FAILED,
     OUTCOME_SNOOZE, /* Postpones the message by retry_ms. The delivery does not count. */
@@ -651,8 +651,7 @@ struct delivery {
     /* True if the message has returned to the queue from an earlier delivery, as the
      * consumer's policy defines it (broker/delivery/consumer_policy.h). */
     bool was_acquired;
-    bool
-        has_delivery_limit; /* If was_acquired, true if the queue has an explicit max-deliveries. */
+    bool has_delivery_limit; /* If was_acquired, true if max-deliveries is a number. */
     /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h).
      * is_presettled is then also set, although the message stays in its queue. `position` records
      * how far the browser has read. */

@@ -115,8 +115,6 @@ struct record_return;
 
 /* Returns true if the links' queue gets an ack timeout with this seed. */
 bool dispatch_has_ack_timeout(const struct sim *s);
-/* Returns true while the consumers of the links' queue must fail every delivery. */
-bool dispatch_is_in_outage(const struct sim *s);
 
 /* Acts as an operator, who changes the settings of the links' queue and pauses and resumes
  * queues. */

@@ -353,7 +353,7 @@ create_queue(struct sim *s, struct sim_node *n)
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     spec.settings[SETTING_SAVED_SESSION_TIMEOUT_SECS] = SIM_SAVED_SECS;
     /* The checker expects a dead letter only after a client's request. */
-    spec.settings[SETTING_MAX_FAILURES] = 0;
+    spec.settings[SETTING_MAX_DELIVERIES] = SETTING_NO_LIMIT;
     spec.settings[SETTING_DISPATCH] = s->options.world % 5 == 3   ? DISPATCH_ROUND_ROBIN
                                       : s->options.world % 5 == 4 ? DISPATCH_AUTO
                                                                   : DISPATCH_FIRST_AVAILABLE;

@@ -14,7 +14,6 @@
 #include "auth/auth.h"
 #include "base/mem.h"
 #include "broker/admin/operate.h"
-#include "broker/delivery/retry.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "node/members.h"
@@ -136,7 +135,6 @@ command_initial_settings(enum queue_kind kind,
     struct record_settings_set set = *given;
     if (kind == KIND_QUEUE)
         command_protect_limits(&set, values[SETTING_DELETE_UNUSED_SECS]);
-    retry_complete_settings(&set, values, true);
     broker_complete_key_mode(&set, values);
     for (uint32_t i = 0; i < set.count; i++)
         values[set.items[i].id] = set.items[i].value;

@@ -14,7 +14,6 @@
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/delivery/dead_letters.h"
-#include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
 #include "node/parts.h"
 #include "queue/message/requeue.h"
@@ -170,6 +169,8 @@ fail_unknown_setting(struct command *command, enum queue_kind kind, struct slice
         {"receivecount", SETTING_MAX_DELIVERIES},
         {"receive-count", SETTING_MAX_DELIVERIES},
         {"delivery-limit", SETTING_MAX_DELIVERIES},
+        {"retries", SETTING_MAX_DELIVERIES},
+        {"failures", SETTING_MAX_DELIVERIES},
         {"dead-letter", SETTING_DEAD_LETTER_QUEUE},
         {"redrivepolicy", SETTING_DEAD_LETTER_QUEUE},
         {"rate", SETTING_DELIVERY_RATE},
@@ -435,9 +436,6 @@ describe(struct command *command,
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);
-    if (has_setting(set, SETTING_MAX_FAILURES) && !has_setting(set, SETTING_MAX_DELIVERIES) &&
-        q->settings[SETTING_MAX_DELIVERIES] > 0)
-        bytes_put_text(&notes, "\nmax-failures has no effect until you set max-deliveries=0");
     const char *warning = check_effects(&notes, s, q, set);
     if (warning == NULL && change->sub != NULL)
         warning = command_filter_warning(change->sub, &change->options);
@@ -534,7 +532,6 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
     }
     if (command_kind_of(command, q) == KIND_QUEUE)
         command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
-    retry_complete_settings(ret_set, q->settings, false); /* The reply lists these changes too. */
     broker_complete_key_mode(ret_set, q->settings);
     return q;
 }

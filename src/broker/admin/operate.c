@@ -19,7 +19,6 @@
 #include "broker/client/temporary.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/throttle.h"
 #include "broker/internal.h"
@@ -454,7 +453,6 @@ operate_set_settings(struct broker *b,
             set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }
-    retry_complete_settings(&record.settings, q->settings, false);
     broker_complete_key_mode(&record.settings, q->settings);
     stats_end_intervals(b, q, set);
     const struct queue *old_dlq = queue_dead_target(b->state, q);

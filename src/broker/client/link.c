@@ -52,7 +52,7 @@ inherit_limit(uint64_t *settings, const struct queue *topic, enum setting_id id)
 
 /* Changes the node's defaults into the settings of a queue or topic that a link creates. */
 static void
-adjust_settings(struct slice name, uint64_t *settings)
+adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
 {
     set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
     if (name_is_topic(name)) {
@@ -61,7 +61,7 @@ adjust_settings(struct slice name, uint64_t *settings)
          * does. */
         settings[SETTING_ARCHIVE_DAYS] =
             max_u64(settings[SETTING_ARCHIVE_DAYS], DURABLE_RETENTION_SECS / 86400);
-    } else {
+    } else if (!(options & LINK_STANDARD_OUTCOMES)) {
         retry_set_default_limit(settings);
     }
     if (name_is_reserved(name))
@@ -94,7 +94,7 @@ create(struct broker *b,
     spec.metadata = slice_of(marked.data, marked.size);
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     name_defaults_apply(name, spec.settings);
-    adjust_settings(name, spec.settings);
+    adjust_settings(name, options, spec.settings);
     if (topic != NULL) {
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES);
         inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES_MEMORY);

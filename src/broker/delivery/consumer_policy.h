@@ -43,11 +43,9 @@ struct consumer_policy {
     bool has_default_backoff;
     /* The number of retries that precede that default back-off. */
     uint8_t immediate_retries;
-    /* A retry that the consumer asks for counts towards max-failures. */
+    /* A retry that the consumer asks for counts towards max-deliveries=auto. */
     bool counts_retries;
-    /* Only a max-deliveries or retry-delay-secs that somebody has set limits or delays a retry. */
-    bool ignores_defaults;
-    /* An ack timeout counts towards max-failures. */
+    /* An ack timeout counts towards max-deliveries=auto. */
     bool counts_timeouts;
     /* A failed message keeps its position unless it is delayed. */
     bool failed_keeps_position;

@@ -13,7 +13,6 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/isolation.h"
-#include "broker/delivery/retry.h"
 #include "broker/delivery/settle.h"
 #include "broker/delivery/standby.h"
 #include "broker/delivery/throttle.h"
@@ -80,7 +79,7 @@ static bool
 counts_deliveries(const struct message *m)
 {
     if (m->was_retried || m->delivery.lease > 0 || m->delivery.source_queue != 0 ||
-        m->queue->settings[SETTING_MAX_DELIVERIES] > 0)
+        queue_delivery_limit(m->queue) > 0)
         return true;
     for (unsigned i = 0; m->history != NULL && i < m->history->count; i++) {
         uint8_t kind = m->history->events[i].kind;
@@ -104,7 +103,7 @@ delivery_of(const struct client *c, const struct message *m)
     if (m->history != NULL && c->policy->shows_acquired) {
         d->was_acquired = !c->policy->acquires_if_counted ||
                           message_own_deliveries(m) > (m->state == MESSAGE_UNACKED);
-        d->has_delivery_limit = d->was_acquired && retry_has_explicit_limit(m->queue);
+        d->has_delivery_limit = d->was_acquired && queue_delivery_limit(m->queue) > 0;
     }
     if (m->delivery.source_queue == 0)
         return d;

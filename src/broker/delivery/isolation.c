@@ -27,8 +27,7 @@ isolation_applies_to(const struct consumer *consumer)
 {
     if (consumer->policy->on_close == CLOSE_RESTORES)
         return false;
-    return consumer->policy->always_counts_losses ||
-           consumer->lq->queue->settings[SETTING_MAX_DELIVERIES] > 0;
+    return consumer->policy->always_counts_losses || queue_delivery_limit(consumer->lq->queue) > 0;
 }
 
 /* Returns the number of m's current attempt, or of its next one if it is waiting. */
@@ -42,7 +41,7 @@ bool
 isolation_is_suspect(const struct message *m)
 {
     unsigned losses = (unsigned)m->delivery.shared_losses + m->delivery.solo_losses;
-    uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
+    uint64_t max = queue_delivery_limit(m->queue);
     return losses >= SUSPECT_LOSSES || (losses > 0 && max > 0 && attempt_of(m) >= max);
 }
 
@@ -51,7 +50,7 @@ period_ms(const struct consumer *consumer, const struct message *m)
 {
     unsigned losses = m->delivery.shared_losses;
     uint64_t raises = losses > SUSPECT_LOSSES ? losses - SUSPECT_LOSSES : 0;
-    uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
+    uint64_t max = queue_delivery_limit(m->queue);
     if (consumer->policy->isolates_late)
         raises = attempt_of(m) > max ? min_u64(raises, attempt_of(m) - max - 1) : 0;
     return min_u64((uint64_t)consumer->policy->isolation_ms
@@ -98,8 +97,7 @@ static bool
 can_isolate(const struct consumer *consumer, const struct message *m)
 {
     return isolation_applies_to(consumer) && !consumer->is_presettled &&
-           (!consumer->policy->isolates_late ||
-            attempt_of(m) > m->queue->settings[SETTING_MAX_DELIVERIES]);
+           (!consumer->policy->isolates_late || attempt_of(m) > queue_delivery_limit(m->queue));
 }
 
 static struct consumer *

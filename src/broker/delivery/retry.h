@@ -1,14 +1,9 @@
 /* Decides when a message that its consumer has failed to process is delivered again, and whether
- * the failure uses up an attempt.
+ * the delivery uses up an attempt. holdfast-retries(7) states the rules for users.
  *
- * Subscriptions and automatically created queues get a max-deliveries that nobody has chosen, so
- * that they limit the consumers of every protocol. exhaust-on=auto marks such a default limit:
- *
- * - If max-failures is set explicitly, the limit takes the same value.
- * - If max-deliveries is set explicitly, the mark is removed.
- * - During the first minutes in which all deliveries fail (broker/delivery/failures.h), the limit
- *   does not apply to the retries that use the queue's back-off.
- * - The limit does not apply to a consumer whose policy has ignores_defaults. */
+ * max-deliveries is the only limit. A number applies to every consumer (queue_delivery_limit()).
+ * MAX_DELIVERIES_AUTO allows LIMIT_AUTO_FAILURES failures to the consumers whose policy has
+ * counts_retries, and does not limit the others. queue/message/requeue.c applies both. */
 #ifndef HF_BROKER_RETRY_H
 #define HF_BROKER_RETRY_H
 
@@ -17,19 +12,17 @@
 
 struct broker;
 
-/* Adds the default limit to the settings of a new queue, unless they have a max-deliveries. */
+/* Replaces max-deliveries=auto with 5 in the settings of a new queue whose specification demands a
+ * limit in every protocol. The result is an ordinary value. */
 void retry_set_default_limit(uint64_t *settings);
-
-/* Adds to the explicit settings in `set` the changes that they cause in a default limit. `settings`
- * has the values before the change. If is_new is true, all of those values are defaults. */
-void
-retry_complete_settings(struct record_settings_set *set, const uint64_t *settings, bool is_new);
 
 /* Requeues or dead-letters an unacked message whose outcome is OUTCOME_RELEASE or OUTCOME_FAILED.
  * Returns the batch that the reply must wait for. m may be freed. */
 uint64_t retry_message(struct broker *b, struct message *m, const struct settle_fields *settle);
 
-/* Returns true if the queue has a max-deliveries that is not merely a default. */
-bool retry_has_explicit_limit(const struct queue *q);
+/* Requeues an unacked message whose outcome is OUTCOME_INTERRUPTED at its old position. The next
+ * consumer sees a higher delivery count. The delivery uses up an attempt only on a link, where this
+ * outcome means that the client was lost. Returns the batch that the reply must wait for. */
+uint64_t retry_interrupted(struct broker *b, struct message *m);
 
 #endif

@@ -10,7 +10,6 @@
 #include "broker/client/temporary.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
-#include "broker/delivery/retry.h"
 #include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -312,7 +311,7 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
 static void
 return_all_detached(struct broker *b, const struct consumer *consumer)
 {
-    uint64_t max = consumer->lq->queue->settings[SETTING_MAX_DELIVERIES];
+    uint64_t max = queue_delivery_limit(consumer->lq->queue);
     bool is_oldest = true;
     LIST_FOREACH_SAFE (node, &consumer->session->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
@@ -328,9 +327,9 @@ return_all_detached(struct broker *b, const struct consumer *consumer)
     }
 }
 
-/* Marks all messages of a session as unseen, so that their deliveries do not count. A client
- * that follows the AMQP standard reports the messages that it has failed to process before it
- * ends its link. The remaining messages were only prefetched. */
+/* Marks all messages of a session as unseen, so that their deliveries do not count. A consumer
+ * with CLOSE_RELEASES reports the messages that it has started before it closes. The remaining
+ * messages were only prefetched. */
 static void
 mark_all_unseen(const struct session *x)
 {
@@ -368,7 +367,7 @@ static void
 return_all_restored(struct broker *b, const struct session *x, uint8_t kind)
 {
     enum return_cause cause =
-        retry_has_explicit_limit(x->queue) ? RETURN_RELEASED : RETURN_INTERRUPTED;
+        queue_delivery_limit(x->queue) > 0 ? RETURN_RELEASED : RETURN_INTERRUPTED;
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (!m->is_unseen)
@@ -403,7 +402,7 @@ return_all_sent(struct broker *b, const struct consumer *consumer, enum session_
         return_all_interrupted(b, x, MSG_HISTORY_REVOKED);
     else if (queue_is_fenced(x->queue))
         return_all_interrupted(b, x, MSG_HISTORY_CLOSED);
-    else if (has_detached && on_close == CLOSE_RELEASES)
+    else if (on_close == CLOSE_RELEASES && (x->is_link ? has_detached : ending == ENDING_LOGOUT))
         mark_all_unseen(x);
     else if (has_detached && on_close == CLOSE_FAILS_OLDEST)
         return_all_detached(b, consumer);

@@ -165,7 +165,7 @@ apply_outcome(struct broker *b,
     if (settle->outcome == OUTCOME_SNOOZE)
         return requeue_snoozed(b, m, settle->retry_ms);
     if (settle->outcome == OUTCOME_INTERRUPTED)
-        return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
+        return retry_interrupted(b, m);
     if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
         return retry_message(b, m, settle);
     return settle_message(b, lq, m, settle->outcome == OUTCOME_ACK);

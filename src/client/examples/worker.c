@@ -27,7 +27,7 @@ send_email(struct holdfast_message *message, void *context)
     /* Another attempt cannot fix invalid input, so dead-letter the message. */
     if (strchr(message->body, '@') == NULL)
         return holdfast_reject(message, "the message has no email address");
-    /* The queue retries a failed message with a growing delay, up to max-failures. */
+    /* The queue retries a failed message with a growing delay, up to max-deliveries. */
     if (strstr(message->body, "flaky") != NULL && message->deliveries == 1)
         return holdfast_retry(message, "SmtpError: the mail server is unavailable");
     /* A rate limit is not the message's fault, so a snooze uses no attempt. */
@@ -52,7 +52,7 @@ main(void)
 
     int code = holdfast_connect(NULL, &client, &error);
     if (code == 0)
-        code = holdfast_declare_queue(client, "emails", "max-failures=5", &error);
+        code = holdfast_declare_queue(client, "emails", "max-deliveries=5", &error);
     if (code == 0) {
         signal(SIGTERM, stop);
         signal(SIGINT, stop);

@@ -15,7 +15,7 @@ const maxCommandBytes = 16 << 10
 const maxControlConnections = 8
 
 // Settings maps the names of settings in holdfastctl(8) to integers or strings, for example
-// Settings{"max-failures": 5, "key-mode": "ordered"}. It may be nil.
+// Settings{"max-deliveries": 5, "key-mode": "ordered"}. It may be nil.
 type Settings map[string]any
 
 // SubscriptionOptions describes a subscription. Only Topic is required.

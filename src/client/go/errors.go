@@ -110,7 +110,7 @@ func (e *nackError) Error() string {
 func (e *nackError) Unwrap() error { return e.cause }
 
 // RetryAfter returns an error with which a handler requests a new delivery after the delay, of up to 365 days. cause
-// may be nil. Its text is stored as the reason and is not logged. The retry counts towards the queue's max-failures.
+// may be nil. Its text is stored as the reason and is not logged. The retry counts towards the queue's max-deliveries.
 func RetryAfter(delay time.Duration, cause error) error {
 	return &nackError{retryAfter(delay, textOf(cause)), cause}
 }

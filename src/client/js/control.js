@@ -87,7 +87,7 @@ export async function declare(config, kind, name, settings, fields = {}) {
   config.log("warn", `the ${kind} "${name}" already exists and was not changed: ${texts.join(", ")}. ${remedy}`);
 }
 
-/** Converts names such as maxFailures to the server's spelling max-failures, and booleans to "yes" or "no". */
+/** Converts names such as maxDeliveries to the server's spelling max-deliveries, and booleans to "yes" or "no". */
 function encodeSettings(settings) {
   const entries = Object.entries(settings).map(([name, value]) => [
     name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),

@@ -92,10 +92,10 @@ export interface Client {
   close(): Promise<void>;
 }
 
-/** The settings of holdfastctl(8), such as `maxFailures` for `max-failures`. Both spellings are accepted. */
+/** The settings of holdfastctl(8), such as `maxDeliveries` for `max-deliveries`. Both spellings are accepted. */
 export interface Settings {
-  /** The number of failures at which a message is dead-lettered. The default is 20, and 0 means no limit. */
-  maxFailures?: number;
+  /** The number of attempts after which a message is dead-lettered. The default, "auto", allows 20 failures. */
+  maxDeliveries?: number | "auto" | "unlimited";
   /** The delay of the first retry. It doubles with each retry, up to `retryDelayMaxSecs`. */
   retryDelaySecs?: number | string;
   retryDelayMaxSecs?: number | string;
@@ -382,7 +382,7 @@ export interface Message<T = any> {
   reject(reason?: string): boolean;
 }
 
-/** A handler throws this to retry its message without logging an error. It counts towards `max-failures`. */
+/** A handler throws this to retry its message without logging an error. It counts towards `max-deliveries`. */
 export class Retry extends Error {
   /** `after` is the delay, of up to 365 days. The default is the queue's backoff. */
   constructor(reason?: string, options?: { after?: number });

@@ -370,6 +370,8 @@ put_redrive_policy(struct response_state *b, const struct api_queue *info, struc
     struct bytes *text = &b->thread_context->scratch;
     struct slice target = slice_from_text(info->dead_letter_queue);
     uint64_t max_receives = info->settings[SETTING_MAX_DELIVERIES];
+    if (max_receives == SETTING_NO_LIMIT)
+        max_receives = 0;
     struct redrive_policy policy;
     bool has_text = stored.size > 0 && redrive_policy_parse(stored, &policy).fault == FAULT_NONE;
     if (has_text && target.size == 0 && max_receives == 0 && slice_equal(policy.queue, b->queue)) {

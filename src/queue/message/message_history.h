@@ -33,7 +33,7 @@ enum msg_history_kind {
     /* Returned to the queue that had dead-lettered it. */
     MSG_HISTORY_REDRIVEN = 9,
     MSG_HISTORY_OVERDUE = 10, /* Requeued because its lease expired. */
-    /* Dead-lettered because it reached the queue's max-deliveries or max-failures. */
+    /* Dead-lettered because it reached the queue's max-deliveries. */
     MSG_HISTORY_EXHAUSTED = 11,
     MSG_HISTORY_DETACHED = 12,  /* Requeued because its AMQP link ended. */
     MSG_HISTORY_TIMED_OUT = 13, /* Requeued because of the queue's ack-timeout-secs. */

@@ -2,7 +2,7 @@
  *
  *   in flight ──► waiting, at the back of the queue, after the retry delay
  *        │
- *        │ reached max-deliveries or max-failures, or was rejected
+ *        │ reached max-deliveries, or was rejected
  *        ▼
  *     failed ──► where queue_dead_route() says, or removed if its durability is 0
  *
@@ -50,7 +50,11 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
     if (reason != DEAD_MOVED && queue_forwards(q))
         return (struct dead_route){DEAD_TO_EXCHANGE, NULL};
     struct slice map = metadata_slice(q->metadata);
-    bool is_deleted = policy == POLICY_AUTO && q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 &&
+    /* No protocol demands max-deliveries=auto, so no convention deletes a message at that limit. */
+    bool has_convention =
+        reason == DEAD_NACK || q->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO;
+    bool is_deleted = policy == POLICY_AUTO && has_convention &&
+                      q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 &&
                       (metadata_has(map, METADATA_HOST) ||
                        (reason == DEAD_NACK && metadata_has(map, METADATA_DROPS_REJECTED)));
     return (struct dead_route){is_deleted || is_trimmed ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
@@ -73,18 +77,17 @@ message_lacks_dead_space(const struct message *m)
 static bool
 is_exhausted(const struct message *m, const struct requeue *how)
 {
-    uint64_t max_deliveries = m->queue->settings[SETTING_MAX_DELIVERIES];
-    uint64_t max_failures = m->queue->settings[SETTING_MAX_FAILURES];
     if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
         return false;
     if (m->state == MESSAGE_LEASED && m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
-    if (max_deliveries > 0)
-        return message_attempts(m) >= max_deliveries && !queue_is_limit_suspended(m->queue) &&
-               !message_lacks_dead_space(m);
+    if (m->queue->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO) {
+        uint64_t limit = queue_delivery_limit(m->queue);
+        return limit > 0 && message_attempts(m) >= limit && !message_lacks_dead_space(m);
+    }
     if (how->blame == BLAME_SOLO_LOSS)
-        return max_failures > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
-    return how->is_retry && max_failures > 0 && m->delivery.retries + 1u >= max_failures;
+        return m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
+    return how->is_retry && m->delivery.retries + 1 >= LIMIT_AUTO_FAILURES;
 }
 
 /* Without a retry-delay-secs, the messages of one link share their jitter, so that a rolled-back
@@ -125,10 +128,10 @@ retry_delay_ms(const struct message *m)
 }
 
 uint64_t
-message_backoff_ms(const struct message *m, uint32_t nth)
+message_backoff_ms(const struct message *m, uint64_t default_secs, uint32_t nth)
 {
     uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
-    return doubled_delay_ms(m, secs > 0 ? secs : 1, nth);
+    return doubled_delay_ms(m, secs > 0 ? secs : default_secs, nth);
 }
 
 static void
@@ -274,10 +277,9 @@ message_return(struct state *s,
     how->dead_order = back->dead_order;
     how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
     how->is_unseen = back->cause == RETURN_UNSEEN || back->cause == RETURN_SNOOZED;
-    how->is_retry = back->cause == RETURN_RETRY || back->cause == RETURN_OUTAGE;
+    how->is_retry = back->cause == RETURN_RETRY;
     how->is_node_loss = back->cause == RETURN_NODE_LOSS;
-    bool is_blameless =
-        how->is_node_loss || back->cause == RETURN_INTERRUPTED || back->cause == RETURN_OUTAGE;
+    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED;
     how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
                  : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
                  : is_blameless                      ? BLAME_NONE

@@ -119,7 +119,7 @@ enum dead_reason {
     DEAD_NACK = 1,
     DEAD_MOVED = 2,
     DEAD_DAMAGED = 3,
-    DEAD_ATTEMPTS = 4,   /* The message reached max-deliveries or max-failures. */
+    DEAD_ATTEMPTS = 4,   /* The message reached max-deliveries. */
     DEAD_EXPIRED = 5,    /* Its time to live ended. */
     DEAD_MAX_LENGTH = 6, /* Its queue exceeded max-length or max-length-bytes. */
 };
@@ -204,7 +204,7 @@ enum return_cause {
     /* No consumer has started to process the message, so the delivery does not count. */
     RETURN_UNSEEN,
     /* A WebSocket consumer asked for a retry, or an AMQP consumer reported a failed delivery.
-     * Both count towards max-failures. */
+     * Both count towards max-deliveries=auto. */
     RETURN_RETRY,
     /* The consumer shut down while it was processing the message, which is not a failure. */
     RETURN_INTERRUPTED,
@@ -212,13 +212,10 @@ enum return_cause {
     RETURN_SOLO_LOSS,
     /* The consumer was lost while it had other messages too, any of which may be the cause. */
     RETURN_SHARED_LOSS,
-    /* The node of an AMQP consumer shut down or failed, or the target of a transaction was
-     * full or unavailable. The next consumer sees a higher
-     * delivery count, but the delivery does not count towards max-deliveries. */
+    /* The node of an AMQP consumer shut down or failed, a client library shut down, or the
+     * target of a transaction was full or unavailable. The next consumer sees a higher delivery
+     * count, but the delivery does not count towards max-deliveries. */
     RETURN_NODE_LOSS,
-    /* Like RETURN_RETRY, but the message is not dead-lettered, because all deliveries of its queue
-     * are failing. */
-    RETURN_OUTAGE,
     /* The consumer has postponed the message, so the delivery does not count. */
     RETURN_SNOOZED,
     RETURN_CAUSES

@@ -60,7 +60,7 @@ invalid_messages_are_rejected_before_sending(void)
         assert(publish(bad[i]) == HOLDFAST_INVALID);
     assert(holdfast_publish(client, "a\r\nb", &(struct holdfast_publication){.text = "a"}, NULL,
                             NULL) == HOLDFAST_INVALID);
-    assert(holdfast_declare_queue(client, QUEUE, "max-failures", NULL) == HOLDFAST_INVALID);
+    assert(holdfast_declare_queue(client, QUEUE, "max-deliveries", NULL) == HOLDFAST_INVALID);
     assert(holdfast_consume(client, QUEUE, NULL, NULL) == HOLDFAST_INVALID);
 }
 
@@ -229,8 +229,8 @@ main(void)
     const struct holdfast_options options = {
         .max_pending = 1, .begin_span = begin_span_cb, .end_span = end_span_cb, .context = &client};
     assert(holdfast_connect(&options, &client, NULL) == 0);
-    assert(holdfast_declare_queue(client, QUEUE, " max-failures=5  dispatch=round-robin ", NULL) ==
-           0);
+    assert(holdfast_declare_queue(client, QUEUE, " max-deliveries=5  dispatch=round-robin ",
+                                  NULL) == 0);
     invalid_messages_are_rejected_before_sending();
     a_callback_may_publish_but_not_wait();
     kept_messages_are_requeued_and_outlive_their_consumer();

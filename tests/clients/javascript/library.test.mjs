@@ -87,7 +87,7 @@ test("the signal of publishMany also ends its wait for other pending messages", 
 
 test("a handler can publish while the client closes, and only its first settlement counts", async (t) => {
   const client = await open(t);
-  const queue = await client.declareQueue("js-closing", { maxFailures: 3, contentDedup: false });
+  const queue = await client.declareQueue("js-closing", { maxDeliveries: 3, contentDedup: false });
   await queue.publish("first");
   let settled;
   const consumer = await queue.consume(async (message) => {
@@ -99,7 +99,7 @@ test("a handler can publish while the client closes, and only its first settleme
   await client.close();
   assert.deepEqual(settled, [true, false]);
   const { messages, dead_letter, settings } = ctl("queue", "show", queue.name);
-  assert.deepEqual([messages, dead_letter, settings["max-failures"]], [1, 0, 3]);
+  assert.deepEqual([messages, dead_letter, settings["max-deliveries"]], [1, 0, 3]);
 });
 
 test("a consumer whose queue is deleted cancels its handler and rejects done", long, async (t) => {

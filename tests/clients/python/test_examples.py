@@ -30,7 +30,7 @@ class Examples(Case):
         self.assertEqual(process.finish(), "Hello, Ada\n")
 
     def test_worker(self):
-        emails, reports = self.declare("emails"), self.client.declare_queue(self.prefix + "reports", max_failures=3)
+        emails, reports = self.declare("emails"), self.client.declare_queue(self.prefix + "reports", max_deliveries=3)
         emails.publish_many({"to": to} for to in ("ada@example.org", "flaky@example.org", "busy@example.org", "x"))
         worker = self.start(EXAMPLES / "worker.py")
         self.expect_counters(emails, messages=1, dead_letter=1)

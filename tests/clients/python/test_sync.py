@@ -86,7 +86,7 @@ class Threads(Case):
         def handle(message):
             raise {"stop": StopIteration, "exit": SystemExit}[message.body]
 
-        queue = self.client.declare_queue(self.prefix + "once", max_failures=1)
+        queue = self.client.declare_queue(self.prefix + "once", max_deliveries=1)
         queue.publish_many(["stop", "exit"])
         with self.assertLogs("holdfast", "ERROR"):
             queue.consume(handle)

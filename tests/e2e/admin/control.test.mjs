@@ -39,24 +39,24 @@ const result = async (reply) => succeeds(await reply).result;
 
 test("a declaration creates a queue without passwords, and never changes an existing queue", async () => {
   const c = await control();
-  assert.deepEqual(await declare(c, "queue", "jobs", { context: 7, settings: { "max-failures": 5 } }), {
+  assert.deepEqual(await declare(c, "queue", "jobs", { context: 7, settings: { "max-deliveries": 5 } }), {
     context: 7,
     status: "Success.",
     result: { created: true, differences: {} },
   });
   const { settings } = await result(c.ask({ cmd: "queue show", name: "jobs" }));
-  assert.deepEqual([settings["max-failures"], settings.dispatch], [5, "auto"]);
+  assert.deepEqual([settings["max-deliveries"], settings.dispatch], [5, "auto"]);
   assert.deepEqual(
     ctl("login", "list", "--queue", "jobs").logins.map((login) => login.username),
     ["", "", ""],
   );
 
-  ctl("queue", "set", "jobs", "max-failures=9");
-  assert.deepEqual(await result(declare(c, "queue", "jobs", { settings: { "max-failures": 5, dispatch: "auto" } })), {
+  ctl("queue", "set", "jobs", "max-deliveries=9");
+  assert.deepEqual(await result(declare(c, "queue", "jobs", { settings: { "max-deliveries": 5, dispatch: "auto" } })), {
     created: false,
-    differences: { "max-failures": 9 },
+    differences: { "max-deliveries": 9 },
   });
-  assert.equal(ctl("queue", "show", "jobs").settings["max-failures"], 9);
+  assert.equal(ctl("queue", "show", "jobs").settings["max-deliveries"], 9);
 
   const { username, password } = ctl("login", "rotate", "publisher", "--queue", "jobs", "--yes");
   succeeds(await (await open("jobs")).ask({ username, password, role: "publisher", queuetype: "distribute" }));

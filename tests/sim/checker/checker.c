@@ -402,7 +402,7 @@ check_delay(struct sim *s, const struct broker *b, const struct known *m, const 
                       (unsigned long long)(s->now_us - m->sent_us));
 }
 
-/* Checks the count that max-failures limits. Retries are not synced, so a machine crash may undo
+/* Checks the count that max-deliveries=auto limits. Retries are not synced, so a machine crash may undo
  * one. */
 static void
 check_retries(struct sim *s, struct sim_node *leader, const struct known *m)

@@ -6,7 +6,7 @@
  *   gives-way       A single active consumer that stalls is disconnected if another one is waiting.
  *   shared-loss     The end of a link that has received several messages dead-letters none.
  *   node-loss       The loss of a node is not a failed delivery for any of its links.
- *   outage          During an outage, a default limit dead-letters no message that backs off.
+ *   limit-reached   A retry dead-letters a message exactly if it has used up max-deliveries.
  *   snooze          A snooze delays its message and uses no attempt.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
 #include "broker/admin/backup_status.h"
@@ -27,7 +27,6 @@
 
 #define ACK_TIMEOUT_SECS 1
 #define LATE_MS          500 /* The tolerance for a timeout that is handled late. */
-#define OUTAGE_RETRIES   4   /* Keeps a suspended limit below LINKS_DELIVERIES. */
 
 bool
 dispatch_has_ack_timeout(const struct sim *s)
@@ -39,19 +38,6 @@ static uint64_t
 max_deliveries(const struct sim *s)
 {
     return s->options.world % 7 < 3 ? 1 + s->options.world % 7 : LINKS_DELIVERIES;
-}
-
-/* Returns true if the delivery limit is a default, which an outage suspends. */
-static bool
-has_default_limit(const struct sim *s)
-{
-    return max_deliveries(s) == 2;
-}
-
-bool
-dispatch_is_in_outage(const struct sim *s)
-{
-    return has_default_limit(s) && !s->is_stopping && s->now_us / 3000000 % 2 == 1;
 }
 
 static void
@@ -76,12 +62,10 @@ dispatch_operate(struct sim *s)
                                   ? DISPATCH_SINGLE_ACTIVE
                                   : DISPATCH_ROUND_ROBIN;
     struct record_settings_set set = {
-        has_default_limit(s) ? 5 : 3,
+        3,
         {{SETTING_MAX_DELIVERIES, max_deliveries(s)},
          {SETTING_ACK_TIMEOUT_SECS, dispatch_has_ack_timeout(s) ? ACK_TIMEOUT_SECS : 0},
-         {SETTING_DISPATCH, mode},
-         {SETTING_EXHAUST_ON, EXHAUST_ON_AUTO},
-         {SETTING_MAX_FAILURES, OUTAGE_RETRIES}}};
+         {SETTING_DISPATCH, mode}}};
     uint64_t batch;
     if (q != NULL && q->settings[SETTING_DISPATCH] != mode &&
         broker_set_settings(replica_broker(n->replica), name, &set, &batch) != ST_OK)
@@ -105,8 +89,7 @@ dispatch_check_delivery(struct sim *s, const struct message *m)
     if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
     if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && message_attempts(m) >= LINKS_DELIVERIES &&
-        m->delivery.shared_losses == 0 &&
-        (retry_has_explicit_limit(m->queue) || !windows_are_simulated(s)))
+        m->delivery.shared_losses == 0)
         sim_violation(s, "max-deliveries: a message gets delivery %u without a shared loss",
                       m->deliveries + 1);
 }
@@ -160,8 +143,8 @@ __wrap_session_end_link(struct broker *b, struct client *c)
     const struct queue *q = c->lq->queue;
     uint64_t dead = q->counts.dead;
     uint32_t received = 0;
-    /* For AMQP 0-9-1, an explicit limit counts every return except a node's loss (decision 212). */
-    bool counts_all = c->policy->on_close == CLOSE_RESTORES && retry_has_explicit_limit(q) &&
+    /* For AMQP 0-9-1, a limit counts every return except a node's loss (decision 212). */
+    bool counts_all = c->policy->on_close == CLOSE_RESTORES && queue_delivery_limit(q) > 0 &&
                       c->consumer->link_end != LINK_END_NODE_LOST;
     LIST_FOREACH (node, &c->consumer->session->unacked) {
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
@@ -193,15 +176,15 @@ uint64_t
 __wrap_retry_message(struct broker *b, struct message *m, const struct settle_fields *settle)
 {
     const struct queue *q = m->queue;
-    const struct failures *f = failures_current(q, b->clock.time_ms);
+    uint64_t limit = q->settings[SETTING_MAX_DELIVERIES];
     uint64_t dead = q->counts.dead;
-    bool is_outage = f != NULL && f->outage_ms != 0 && b->clock.time_ms < f->outage_ms + 60000;
-    bool backs_off = settle->outcome == OUTCOME_FAILED && !settle->is_undeliverable_here &&
-                     m->delivery.retries > 0 && m->delivery.retries + 1 < OUTAGE_RETRIES;
+    bool is_checked = strcmp(q->name, LINKS_QUEUE) == 0 && queue_delivery_limit(q) > 0 &&
+                      m->fields.durability > 0 && !m->awaits_target;
+    bool is_last = message_attempts(m) >= limit;
     uint64_t batch = __real_retry_message(b, m, settle);
-    if (q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_AUTO && is_outage && backs_off &&
-        q->counts.dead > dead)
-        sim_violation(checker_world(), "outage: a default limit dead-letters a message");
+    if (is_checked && is_last != (q->counts.dead > dead))
+        sim_violation(checker_world(), "limit-reached: a retry %s",
+                      is_last ? "exceeds the limit" : "dead-letters a message early");
     return batch;
 }
 
@@ -270,8 +253,8 @@ __wrap_requeue_released(struct broker *b,
                         enum return_cause cause,
                         uint64_t ready_ms)
 {
-    if (cause == RETURN_OUTAGE && mutant_breaks(BROKEN_OUTAGE))
-        cause = RETURN_RETRY;
+    if (mutant_breaks(BROKEN_DELIVERY_LIMIT))
+        cause = RETURN_INTERRUPTED;
     return __real_requeue_released(b, m, cause, ready_ms);
 }
 

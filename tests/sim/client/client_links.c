@@ -102,9 +102,7 @@ consume(struct sim *s, struct sim_client *c)
         l->hangs_until_us = s->now_us + sim_range(s, 800000, 2500000);
     while (l->held_count > 0 && s->now_us >= l->hangs_until_us && sim_chance(s, 600))
         settle(s, c, l->held[--l->held_count],
-               dispatch_is_in_outage(s)
-                   ? OUTCOME_RELEASE
-                   : (enum outcome)sim_range(s, OUTCOME_REJECT, OUTCOME_RELEASE));
+               (enum outcome)sim_range(s, OUTCOME_REJECT, OUTCOME_RELEASE));
     uint64_t limit = c->conn->received + sim_range(s, 0, (LINKS_HELD - l->held_count) / 2);
     struct request *r = request_about(c, RPC_CAPACITY, 0);
     l->limit = limit > l->limit ? limit : l->limit;

@@ -238,8 +238,8 @@ static const struct {
     enum setting_id id;
     const char *values[3];
 } choices[] = {
-    {SETTING_MAX_DELIVERIES, {"0", "1", "2"}},
-    {SETTING_EXHAUST_ON, {"failure", "delivery", "auto"}},
+    {SETTING_MAX_DELIVERIES, {"auto", "1", "2"}},
+    {SETTING_EXHAUST_ON, {"failure", "delivery", "delivery"}},
     {SETTING_RETRY_DELAY_SECS, {"0", "1", "30"}},
     {SETTING_RETENTION_SECS, {"0", "0", "20"}},
     {SETTING_DLQ_RETENTION_SECS, {"0", "0", "10"}},

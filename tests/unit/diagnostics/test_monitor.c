@@ -394,7 +394,6 @@ END_TEST
 START_TEST(a_short_run_of_acks_does_not_hide_many_failures)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
-    set_setting(&w, SETTING_MAX_FAILURES, 1);
     if (_i == 2)
         set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DISCARD);
     subscribe(&w, 5);

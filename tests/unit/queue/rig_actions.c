@@ -223,12 +223,15 @@ act_settings(struct rig *rig, const struct queue *q)
     static const struct {
         enum setting_id id;
         uint64_t below;
-    } settings[] = {{SETTING_MAX_DELIVERIES, 4},   {SETTING_MAX_FAILURES, 3},
-                    {SETTING_ON_EXHAUSTED, 3},     {SETTING_ON_REJECT, 3},
-                    {SETTING_RETRY_DELAY_SECS, 3}, {SETTING_DEAD_LETTER_QUEUE, 0},
-                    {SETTING_KEY_LIMIT, 3},        {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
+    } settings[] = {{SETTING_MAX_DELIVERIES, 4},
+                    {SETTING_ON_EXHAUSTED, 3},
+                    {SETTING_ON_REJECT, 3},
+                    {SETTING_RETRY_DELAY_SECS, 3},
+                    {SETTING_DEAD_LETTER_QUEUE, 0},
+                    {SETTING_KEY_LIMIT, 3},
+                    {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
     /* The key mode can change only while the queue is empty. */
-    uint32_t count = q->counts.messages == 0 ? 8 : 7;
+    uint32_t count = q->counts.messages == 0 ? 7 : 6;
     for (size_t i = 0; i < count; i++) {
         uint64_t below = settings[i].below == 0 ? rig->a->next_queue : settings[i].below;
         record.settings.items[i].id = settings[i].id;

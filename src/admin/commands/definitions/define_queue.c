@@ -8,7 +8,6 @@
 #include "broker/admin/operate.h"
 #include "broker/api/declare.h"
 #include "broker/delivery/dead_letters.h"
-#include "broker/delivery/retry.h"
 #include "broker/topic/topics.h"
 #include "diagnostics/declared.h"
 #include "node/parts.h"
@@ -484,10 +483,6 @@ store_settings(struct item *item, struct queue_plan *plan)
     uint64_t batch;
     if (set->count == 0)
         return true;
-    /* The broker would derive further settings from these, so state their values too. */
-    retry_complete_settings(set, plan->old->settings, false);
-    for (uint32_t i = 0; i < set->count; i++)
-        set->items[i].value = plan->spec.settings[set->items[i].id];
     enum status st =
         operate_set_settings(item->broker, plan->spec.name, set, item->has_dlq_item, &batch);
     if (st != ST_OK)

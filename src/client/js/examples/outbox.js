@@ -42,7 +42,7 @@ async function relayBatch(emails) {
 async function relay() {
   const client = await connect({ outageTimeout: 30 });
   try {
-    const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxFailures: 5 });
+    const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxDeliveries: 5 });
     for (let count; (count = await relayBatch(emails)) > 0;) console.log(`published ${count} jobs`);
   } finally {
     await client.close();

@@ -10,7 +10,7 @@ const MAX_REQUEST_BYTES = 10000;
 
 // All requests share one client.
 const client = await connect();
-const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxFailures: 5 });
+const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxDeliveries: 5 });
 
 /** Returns the status and the JSON body of the response. */
 async function handle(request) {

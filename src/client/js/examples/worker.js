@@ -25,7 +25,7 @@ async function handle(message) {
 }
 
 const client = await connect();
-const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxFailures: 5 });
+const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxDeliveries: 5 });
 
 // close() lets the running handlers finish. After the grace period, it cancels them and requeues their jobs.
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.close());

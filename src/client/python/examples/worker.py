@@ -33,7 +33,7 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO)
     client = holdfast.connect()
     client.declare_queue(PREFIX + "emails").consume(send_email, concurrency=8, timeout=30)
-    client.declare_queue(PREFIX + "reports", max_failures=3).consume(build_report, concurrency=2, timeout=600)
+    client.declare_queue(PREFIX + "reports", max_deliveries=3).consume(build_report, concurrency=2, timeout=600)
     client.run()
 
 

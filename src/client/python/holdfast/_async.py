@@ -241,7 +241,7 @@ class AsyncClient:
     ) -> AsyncQueue:
         """Creates the queue if it does not exist, and returns a handle for it.
 
-        The settings are those of holdfastctl(8), as a mapping or as keywords such as max_failures=5. An existing queue
+        The settings are those of holdfastctl(8), as a mapping or as keywords such as max_deliveries=5. An existing queue
         is never changed. If its settings differ, the library logs a warning.
         """
         await _control.declare(self._open_cluster(), "queue", name, {**(settings or {}), **more_settings})

@@ -37,7 +37,7 @@ class Retry(Exception):
     """A handler raises this exception to have its message redelivered. It is not logged as an error.
 
     after is the delay in seconds or as a timedelta. Without it, the queue's back-off applies. The retry counts towards
-    the queue's max-failures. The reason appears in the message's history.
+    the queue's max-deliveries. The reason appears in the message's history.
     """
 
     def __init__(self, reason: str = "", *, after: Duration | None = None) -> None:

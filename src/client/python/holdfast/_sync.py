@@ -247,7 +247,7 @@ class Client:
     ) -> Queue:
         """Creates the queue if it does not exist, and returns a handle for it.
 
-        The settings are those of holdfastctl(8), as a mapping or as keywords such as max_failures=5. An existing queue
+        The settings are those of holdfastctl(8), as a mapping or as keywords such as max_deliveries=5. An existing queue
         is never changed. If its settings differ, the library logs a warning.
         """
         self._call(lambda client: client.declare_queue(name, settings, **more_settings))

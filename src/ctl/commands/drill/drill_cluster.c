@@ -322,9 +322,9 @@ drill_create_queue(struct drill_cluster *c, uint64_t outage_secs)
     /* The further settings override defaults from holdfast.conf that would distort the result. */
     enum ctl_exit code =
         request(c, WORDS("queue", "create", c->queue, retention, "delete-unused-secs=5m",
-                         "dedup-window-secs=2h", "content-dedup=no", "max-deliveries=0",
-                         "max-failures=0", "retry-delay-secs=0", "ack-timeout-secs=0",
-                         "key-mode=none", "dispatch=round-robin", "saved-session-timeout-secs=10"));
+                         "dedup-window-secs=2h", "content-dedup=no", "max-deliveries=unlimited",
+                         "retry-delay-secs=0", "ack-timeout-secs=0", "key-mode=none",
+                         "dispatch=round-robin", "saved-session-timeout-secs=10"));
     struct slice json = slice_of(c->reply.json.data, c->reply.json.size);
     if (code == CTL_DONE && !(login_of_role(json, "publisher", &c->publisher) &&
                               login_of_role(json, "subscriber", &c->subscriber)))

@@ -488,15 +488,16 @@ END_TEST
 START_TEST(a_timeout_on_a_working_consumer_is_a_failure_of_the_message)
 {
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
-    set_setting(&w, _i == 0 ? SETTING_MAX_DELIVERIES : SETTING_MAX_FAILURES, 2);
+    set_setting(&w, SETTING_MAX_DELIVERIES, _i == 0 ? 2 : MAX_DELIVERIES_AUTO);
+    unsigned secs = 5 * (_i == 0 ? 2 : LIMIT_AUTO_FAILURES);
     start_workers(1, 10, true);
     publish(SLOW, 1);
-    for (int i = 0; i < 10; i++) {
+    for (unsigned i = 0; i < secs; i++) {
         publish(GOOD, 1);
         run_for(1);
     }
     expect_dead(SLOW, 1);
-    ck_assert_uint_eq(acks, 9);
+    ck_assert_uint_eq(acks, secs - 1);
 }
 END_TEST
 

@@ -725,6 +725,9 @@ START_TEST(a_declared_queue_keeps_its_dead_letters_if_its_dead_letter_queue_is_d
     uint64_t batch;
     begin(0, 0, KEY_MODE_NONE);
     declare(routed_queue("work", NULL, NULL));
+    ck_assert_int_eq(queue_dead_route(named("work"), DEAD_ATTEMPTS).form, DEAD_STAYS);
+    set_in("work", SETTING_MAX_DELIVERIES, 2);
+    ck_assert_int_eq(queue_dead_route(named("work"), DEAD_ATTEMPTS).form, DEAD_IS_DELETED);
     create_queue(&w, "failed");
     set_in("work", SETTING_DEAD_LETTER_QUEUE, named("failed")->number);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("failed"), &batch), ST_OK);

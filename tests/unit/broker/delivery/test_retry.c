@@ -1,14 +1,13 @@
-/* Tests what happens to a message whose delivery fails: the back-off, max-failures, the nacks that
+/* Tests what happens to a message whose delivery fails: the back-off, max-deliveries, the nacks that
  * do not count as retries, promotions, and the messages that it blocks. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/news.h"
 
 #include "broker/admin/task.h"
 #include "broker/api/api.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
-#include "broker/topic/topics.h"
 #include "rpc/transaction.h"
 
 #define WORKER 5
@@ -171,7 +170,7 @@ END_TEST
 
 START_TEST(a_promotion_keeps_the_used_attempts)
 {
-    set_setting(&w, SETTING_MAX_FAILURES, 2);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
     struct uuid id = deliver_one();
     nack(&id, OUTCOME_RELEASE);
@@ -219,9 +218,9 @@ START_TEST(a_promotion_by_id_is_independent_of_tasks)
 }
 END_TEST
 
-START_TEST(requeue_and_unseen_are_not_retries)
+START_TEST(requeue_and_unseen_use_up_no_attempts)
 {
-    set_setting(&w, SETTING_MAX_FAILURES, 2);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     struct uuid id = deliver_one();
     for (int i = 0; i < 3; i++) {
         nack(&id, OUTCOME_INTERRUPTED);
@@ -229,13 +228,17 @@ START_TEST(requeue_and_unseen_are_not_retries)
     }
     ck_assert_uint_eq(message(&id)->deliveries, 4);
     retry_after(&id, 1);
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
 }
 END_TEST
 
-START_TEST(max_failures_counts_across_a_failover)
+START_TEST(the_limit_auto_counts_across_a_failover)
 {
-    set_setting(&w, SETTING_MAX_FAILURES, 2);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
     struct uuid id = deliver_one();
+    for (int i = 2; i < LIMIT_AUTO_FAILURES; i++)
+        retry_after(&id, 1);
     nack(&id, OUTCOME_RELEASE);
     world_fail_over(&w);
     subscribe(&w, WORKER);
@@ -247,18 +250,7 @@ START_TEST(max_failures_counts_across_a_failover)
 }
 END_TEST
 
-START_TEST(max_deliveries_replaces_max_failures)
-{
-    set_setting(&w, SETTING_MAX_FAILURES, 1);
-    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
-    struct uuid id = deliver_one();
-    retry_after(&id, 1);
-    nack(&id, OUTCOME_RELEASE);
-    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
-}
-END_TEST
-
-START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_failures)
+START_TEST(a_full_or_deleted_dead_letter_queue_lifts_the_limit)
 {
     struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES, 1}}};
     struct slice name = slice_from_text("dead");
@@ -267,7 +259,7 @@ START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_failures)
     const struct queue *dead = state_queue_by_name(w.state, name);
     ck_assert_int_eq(broker_set_settings(w.b, name, &set, &batch), ST_OK);
     set_setting(&w, SETTING_DEAD_LETTER_QUEUE, dead->number);
-    set_setting(&w, SETTING_MAX_FAILURES, 1);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
     set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_DELIVERY);
     struct uuid id = deliver_one();
@@ -278,20 +270,8 @@ START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_failures)
         ck_assert_int_eq(broker_delete_queue(w.b, name, &batch), ST_OK);
     id = send_text(&w, "job", 0);
     commit();
-    retry_after(&id, 1);
-    retry_after(&id, 2);
-}
-END_TEST
-
-START_TEST(max_failures_does_not_apply_to_leases)
-{
-    set_setting(&w, SETTING_MAX_FAILURES, 1);
-    struct uuid id = send_text(&w, "job", 0);
-    for (int i = 0; i < 3; i++) {
-        struct api_receipt_handle handle = receive(&w);
-        ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 0, 0), 0);
-    }
-    ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
+    for (int i = 0; i <= LIMIT_AUTO_FAILURES; i++)
+        retry_after(&id, 1);
 }
 END_TEST
 
@@ -313,7 +293,7 @@ START_TEST(paged_out_messages_are_retrying_and_keep_their_counts)
     create_queue(&w, "demo");
     set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 600); /* Without jitter, the order stays. */
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
-    set_setting(&w, SETTING_MAX_FAILURES, 2);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     subscribe(&w, WORKER);
     for (int i = 0; i < 40; i++) {
         ids[i] = send_text(&w, "job", 0);
@@ -419,44 +399,105 @@ crash(void)
     commit();
 }
 
-/* Gives the queue the delivery limit of a new subscription. */
 static void
-use_default_limit(void)
+subscribe_with_library(void)
 {
-    uint64_t settings[SETTING_COUNT];
-    settings_defaults(TIER_STANDARD, 0, settings);
-    subscription_defaults(settings);
-    set_setting(&w, SETTING_MAX_DELIVERIES, settings[SETTING_MAX_DELIVERIES]);
-    set_setting(&w, SETTING_EXHAUST_ON, settings[SETTING_EXHAUST_ON]);
+    struct request *r = world_login(&w, WORKER, ROLE_SUBSCRIBER);
+    r->login->is_extended = r->login->has_capacity = true;
+    r->login->capacity = 10;
+    world_log_in(&w, r, true);
+    commit();
 }
 
-/* Fails every delivery of the messages for secs seconds. Returns the number of dead letters. */
-static uint64_t
-fail_for(const struct uuid *ids, int count, enum outcome outcome, int secs)
+/* The value CONSUMER_KIND_COUNT stands for a lease. */
+static void
+start_consumer(enum consumer_kind kind)
 {
-    for (; secs > 0; secs--) {
-        for (int i = 0; i < count; i++)
-            while (message(&ids[i])->state == MESSAGE_UNACKED)
-                nack(&ids[i], outcome);
+    if (kind == CONSUMER_WEBSOCKET_BASE)
+        subscribe(&w, WORKER);
+    else if (kind == CONSUMER_WEBSOCKET_EXTENDED)
+        subscribe_with_library();
+    else if (kind != CONSUMER_KIND_COUNT)
+        attach(kind == CONSUMER_AMQP_RESTRICTED ? 0
+               : kind == CONSUMER_AMQP_PLAIN    ? LINK_STANDARD_OUTCOMES
+                                                : LINK_KEEPS_ORDER);
+}
+
+START_TEST(max_deliveries_means_the_same_for_every_consumer)
+{
+    static const uint64_t limits[] = {1, 5, 25, MAX_DELIVERIES_AUTO, SETTING_NO_LIMIT};
+    enum consumer_kind kind = (enum consumer_kind)(_i / 5);
+    uint64_t limit = limits[_i % 5];
+    set_setting(&w, SETTING_MAX_DELIVERIES, limit);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
+    struct uuid id = send_text(&w, "job", 0);
+    start_consumer(kind);
+    unsigned failures = 0;
+    for (; failures < 30 && message(&id)->state != MESSAGE_DEAD; failures++) {
+        if (kind == CONSUMER_KIND_COUNT) {
+            struct api_receipt_handle handle = receive(&w);
+            ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 0, 0), 0);
+        } else {
+            nack(&id, OUTCOME_RELEASE);
+        }
         world_tick(&w, 1000);
         commit();
     }
-    return world_queue(&w)->counts.dead;
+    if (limit == MAX_DELIVERIES_AUTO) {
+        bool is_limited = kind == CONSUMER_WEBSOCKET_BASE || kind == CONSUMER_WEBSOCKET_EXTENDED ||
+                          kind == CONSUMER_AMQP_PLAIN;
+        limit = is_limited ? 20 : SETTING_NO_LIMIT;
+    }
+    ck_assert_uint_eq(failures, limit < 30 ? limit : 30);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, limit < 30);
 }
+END_TEST
 
-START_TEST(max_failures_beats_only_a_default_max_deliveries)
+START_TEST(restarts_of_a_library_use_up_no_attempts)
 {
-    use_default_limit();
-    if (_i == 1)
-        set_setting(&w, SETTING_MAX_DELIVERIES, 5);
-    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
-    set_setting(&w, SETTING_MAX_FAILURES, 2);
-    commit();
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    struct uuid id = send_text(&w, "job", 0);
+    for (int i = 0; i < 6; i++) {
+        subscribe_with_library();
+        if (i % 2 == 1)
+            nack(&id, OUTCOME_INTERRUPTED);
+        world_send(&w, world_request(RPC_LOGOUT, WORKER));
+        commit();
+        broker_handle(w.b, &world_signal(RPC_CLOSED, WORKER)->rpc);
+        commit();
+    }
     world_fail_over(&w);
-    set_setting(&w, SETTING_MAX_FAILURES, 20);
-    struct uuid id = deliver_one();
-    ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_RELEASE, 25), 1);
-    ck_assert_uint_eq(message(&id)->deliveries, _i == 1 ? 5 : 20);
+    subscribe_with_library();
+    retry_after(&id, 1);
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
+}
+END_TEST
+
+START_TEST(the_attempts_of_a_dedicated_queue_outlast_five_minutes)
+{
+    struct news n;
+    fixture_end(&w);
+    news_begin(&n);
+    ck_assert_uint_eq(news_publish(&n, "kind", "path", 10), 0);
+    subscribe(&n.w, WORKER);
+    const struct queue *q = news_queue(&n, "demo");
+    for (uint64_t attempt = 0; attempt < 5; attempt++) {
+        news_advance(&n, 1);
+        ck_assert_uint_eq(q->counts.in_flight, 1);
+        struct session *x =
+            CONTAINER_OF(tree_first(&q->session_order), struct session, in_session_order);
+        struct message *m = CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+        struct request *r = world_request(RPC_SETTLE, WORKER);
+        r->settle = (struct settle_fields){.id = m->id, .has_id = true, .outcome = OUTCOME_RELEASE};
+        world_send(&n.w, r);
+        world_tick(&n.w, (UINT64_C(20000) << attempt) - 1);
+        ck_assert_uint_eq(q->counts.in_flight, 0);
+        world_tick(&n.w, UINT64_C(5000) << attempt);
+    }
+    ck_assert_uint_eq(news_queue(&n, "demo.dlq")->counts.messages, 1);
+    fixture_end(&n.w);
+    fixture_begin(&w);
 }
 END_TEST
 
@@ -485,24 +526,6 @@ START_TEST(a_plain_link_backs_off_after_one_immediate_retry)
         ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
         world_tick(&w, 1 + ms / 4);
     }
-}
-END_TEST
-
-START_TEST(a_short_outage_suspends_only_a_default_limit)
-{
-    struct uuid ids[4];
-    enum outcome outcome = _i % 2 == 0 ? OUTCOME_RELEASE : OUTCOME_FAILED;
-    use_default_limit();
-    if (_i >= 2)
-        set_setting(&w, _i == 2 ? SETTING_MAX_DELIVERIES : SETTING_MAX_FAILURES, 5);
-    for (int i = 0; i < 4; i++)
-        ids[i] = send_text(&w, "job", 0);
-    if (outcome == OUTCOME_FAILED)
-        attach(LINK_STANDARD_OUTCOMES);
-    else
-        subscribe(&w, WORKER);
-    ck_assert_uint_eq(fail_for(ids, 4, outcome, 300), _i >= 2 ? 4 : 0);
-    ck_assert_uint_eq(fail_for(ids, 4, outcome, 300), 4);
 }
 END_TEST
 
@@ -622,7 +645,7 @@ END_TEST
 
 START_TEST(a_full_target_uses_up_no_attempts)
 {
-    set_setting(&w, _i == 0 ? SETTING_MAX_FAILURES : SETTING_MAX_DELIVERIES, 2);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
     struct uuid id = send_text(&w, "job", 0);
     attach(LINK_STANDARD_OUTCOMES);
@@ -630,7 +653,9 @@ START_TEST(a_full_target_uses_up_no_attempts)
         ack_and_publish(&id);
         retry_after(&id, i < 5 ? 1u << i : 30);
     }
-    ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_FAILED, 1), 1);
+    nack(&id, OUTCOME_FAILED);
+    nack(&id, OUTCOME_FAILED);
+    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
     ck_assert_uint_eq(message(&id)->deliveries, 10);
 }
 END_TEST
@@ -675,22 +700,22 @@ suite_retry(void)
     tcase_add_test(tc, a_promotion_keeps_the_used_attempts);
     tcase_add_test(tc, a_promotion_ends_each_delay_once_across_a_failover);
     tcase_add_test(tc, a_promotion_by_id_is_independent_of_tasks);
-    tcase_add_test(tc, requeue_and_unseen_are_not_retries);
-    tcase_add_test(tc, max_failures_counts_across_a_failover);
-    tcase_add_test(tc, max_deliveries_replaces_max_failures);
-    tcase_add_loop_test(tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_failures, 0, 2);
-    tcase_add_test(tc, max_failures_does_not_apply_to_leases);
+    tcase_add_test(tc, requeue_and_unseen_use_up_no_attempts);
+    tcase_add_test(tc, the_limit_auto_counts_across_a_failover);
+    tcase_add_loop_test(tc, a_full_or_deleted_dead_letter_queue_lifts_the_limit, 0, 2);
     tcase_add_test(tc, paged_out_messages_are_retrying_and_keep_their_counts);
     tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return, 0, 4);
     tcase_add_test(tc, a_blocked_message_uses_its_attempt_when_it_fails_itself);
-    tcase_add_loop_test(tc, max_failures_beats_only_a_default_max_deliveries, 0, 2);
+    tcase_add_loop_test(tc, max_deliveries_means_the_same_for_every_consumer, 0,
+                        5 * (CONSUMER_KIND_COUNT + 1));
+    tcase_add_test(tc, restarts_of_a_library_use_up_no_attempts);
+    tcase_add_test(tc, the_attempts_of_a_dedicated_queue_outlast_five_minutes);
     tcase_add_test(tc, the_messages_of_a_link_share_their_jitter);
     tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
-    tcase_add_loop_test(tc, a_short_outage_suspends_only_a_default_limit, 0, 4);
     tcase_add_test(tc, a_restricted_link_isolates_only_beyond_the_limit);
     tcase_add_test(tc, a_plain_link_that_collects_a_batch_waits_only_briefly);
     tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
-    tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
+    tcase_add_test(tc, a_full_target_uses_up_no_attempts);
     tcase_add_loop_test(tc, only_a_long_crash_loop_delays_a_transacted_consumer_for_long, 0, 3);
     tcase_add_test(tc, a_suspect_keeps_its_last_attempt_if_its_consumer_is_lost_before_it_is_sent);
     suite_add_tcase(suite, tc);

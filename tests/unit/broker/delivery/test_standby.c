@@ -144,9 +144,6 @@ END_TEST
 
 START_TEST(no_default_limits_delays_or_isolates_a_redelivery)
 {
-    set_setting(&w, SETTING_MAX_FAILURES, 2);
-    set_setting(&w, SETTING_MAX_DELIVERIES, 2 * (unsigned)_i);
-    set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_AUTO);
     attach(1, 0, 2);
     ck_assert_str_eq(output(), "1:0 1:1");
     for (int i = 0; i < 12; i++) {
@@ -307,7 +304,7 @@ suite_standby(void)
     TCase *tc = tcase_create("standby");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, each_settlement_frees_a_place_in_the_window);
-    tcase_add_loop_test(tc, no_default_limits_delays_or_isolates_a_redelivery, 0, 2);
+    tcase_add_test(tc, no_default_limits_delays_or_isolates_a_redelivery);
     tcase_add_test(tc, an_explicit_limit_counts_requeues_and_lost_links);
     tcase_add_test(tc, gets_see_every_message_in_order_after_a_requeue_to_disk);
     tcase_add_test(tc, a_get_fails_instead_of_calling_an_unreadable_queue_empty);

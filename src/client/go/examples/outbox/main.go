@@ -69,7 +69,7 @@ func relay(ctx context.Context, db *sql.DB, queue string) error {
 		return err
 	}
 	defer client.Close()
-	emails, err := client.DeclareQueue(ctx, queue, holdfast.Settings{"max-failures": 5})
+	emails, err := client.DeclareQueue(ctx, queue, holdfast.Settings{"max-deliveries": 5})
 	if err != nil {
 		return err
 	}

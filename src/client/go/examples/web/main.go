@@ -55,7 +55,7 @@ func run(queue, address string) error {
 		return err
 	}
 	defer client.Close()
-	emails, err := client.DeclareQueue(ctx, queue, holdfast.Settings{"max-failures": 5})
+	emails, err := client.DeclareQueue(ctx, queue, holdfast.Settings{"max-deliveries": 5})
 	if err != nil {
 		return err
 	}
