@@ -110,7 +110,7 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
     if (!is_working && isolation_applies_to(consumer))
         return isolation_requeue_lost(
             b, m, consumer->session->unacked_count == 1 && !follows_timeout, MSG_HISTORY_TIMED_OUT);
-    return requeue_failed(b, m, consumer->policy->counts_timeouts ? RETURN_RETRY : RETURN_RELEASED,
+    return requeue_failed(b, m, consumer->policy->counts_retries ? RETURN_RETRY : RETURN_RELEASED,
                           MSG_HISTORY_TIMED_OUT);
 }
 

@@ -65,9 +65,8 @@ static inline bool
 may_emit(const struct client *c)
 {
     uint64_t unsent = unsent_bytes(c);
-    uint64_t max = c->policy->uses_credit
-                       ? LIMIT_LINK_UNSENT_BYTES
-                       : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
+    uint64_t max = c->policy->is_link ? LIMIT_LINK_UNSENT_BYTES
+                                      : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
 
@@ -96,12 +95,13 @@ delivery_of(const struct client *c, const struct message *m)
     struct delivery *d = delivery_new(c, m->body, &m->fields);
     d->id = m->id;
     d->has_id = true;
-    if (c->policy->shows_delivery_count || (m->deliveries > 1 && counts_deliveries(m)))
+    if (!c->policy->is_basic || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
     /* m->history is allocated when m first returns to the queue, so it shows that an
-     * earlier consumer has received m. */
-    if (m->history != NULL && c->policy->shows_acquired) {
-        d->was_acquired = !c->policy->acquires_if_counted ||
+     * earlier consumer has received m. With CLOSE_RELEASES, that consumer may have
+     * seen m although the delivery did not count. */
+    if (m->history != NULL && c->policy->is_link) {
+        d->was_acquired = c->policy->on_close == CLOSE_RELEASES ||
                           message_own_deliveries(m) > (m->state == MESSAGE_UNACKED);
         d->has_delivery_limit = d->was_acquired && queue_delivery_limit(m->queue) > 0;
     }
@@ -160,7 +160,7 @@ wants_more(const struct consumer *consumer)
         consumer->is_standby || (consumer->stalls > 0 && x->unacked_count > 0))
         return false;
     return x->unacked_count < x->capacity &&
-           (!consumer->policy->uses_credit ||
+           (!consumer->policy->is_link ||
             (consumer->client->delivered < consumer->credit.limit &&
              (consumer->credit.window == 0 || x->unacked_count < consumer->credit.window)));
 }
@@ -307,8 +307,8 @@ dispatch_pause(struct broker *b, struct leader_queue *lq)
 static bool
 takes_turns(const struct consumer *consumer)
 {
-    return consumer->policy->takes_turns ||
-           (consumer->policy->prefers_turns &&
+    return consumer->policy->is_link ||
+           (!consumer->policy->is_basic &&
             consumer->lq->queue->settings[SETTING_DISPATCH] == DISPATCH_AUTO);
 }
 

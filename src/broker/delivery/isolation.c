@@ -11,6 +11,11 @@
 
 /* A single loss is usually an ordinary restart, which must not slow the queue down. */
 #define SUSPECT_LOSSES    2
+/* The first isolation period, and the periods in a window. A link may wait for a whole batch before
+ * it settles anything, so it has a single short period. */
+#define PERIOD_MS         5000
+#define WINDOW_PERIODS    6
+#define LINK_PERIOD_MS    2000
 #define PERIOD_MAX_MS     (UINT64_C(34) * 3600 * 1000)
 #define PERIOD_RAISES_MAX 8
 #define ROUND_WINDOWS     4
@@ -25,9 +30,9 @@
 bool
 isolation_applies_to(const struct consumer *consumer)
 {
-    if (consumer->policy->on_close == CLOSE_RESTORES)
-        return false;
-    return consumer->policy->always_counts_losses || queue_delivery_limit(consumer->lq->queue) > 0;
+    enum isolation_rule rule = consumer->policy->isolation;
+    return rule == ISOLATE_ALWAYS ||
+           (rule != ISOLATE_NEVER && queue_delivery_limit(consumer->lq->queue) > 0);
 }
 
 /* Returns the number of m's current attempt, or of its next one if it is waiting. */
@@ -51,11 +56,10 @@ period_ms(const struct consumer *consumer, const struct message *m)
     unsigned losses = m->delivery.shared_losses;
     uint64_t raises = losses > SUSPECT_LOSSES ? losses - SUSPECT_LOSSES : 0;
     uint64_t max = queue_delivery_limit(m->queue);
-    if (consumer->policy->isolates_late)
+    if (consumer->policy->isolation == ISOLATE_BEYOND_LIMIT)
         raises = attempt_of(m) > max ? min_u64(raises, attempt_of(m) - max - 1) : 0;
-    return min_u64((uint64_t)consumer->policy->isolation_ms
-                       << 2 * min_u64(raises, PERIOD_RAISES_MAX),
-                   PERIOD_MAX_MS);
+    uint64_t first_ms = consumer->policy->is_link ? LINK_PERIOD_MS : PERIOD_MS;
+    return min_u64(first_ms << 2 * min_u64(raises, PERIOD_RAISES_MAX), PERIOD_MAX_MS);
 }
 
 /* Returns true if a shared loss of the suspect m should raise its period. A consumer that collects
@@ -97,7 +101,8 @@ static bool
 can_isolate(const struct consumer *consumer, const struct message *m)
 {
     return isolation_applies_to(consumer) && !consumer->is_presettled &&
-           (!consumer->policy->isolates_late || attempt_of(m) > queue_delivery_limit(m->queue));
+           (consumer->policy->isolation != ISOLATE_BEYOND_LIMIT ||
+            attempt_of(m) > queue_delivery_limit(m->queue));
 }
 
 static struct consumer *
@@ -146,7 +151,7 @@ isolation_select(struct broker *b, struct consumer *first, const struct message 
     if (!can_isolate(first, m) || !isolation_is_suspect(m))
         return first;
     uint64_t limit_ms = period_ms(first, m);
-    uint64_t window_ms = first->policy->isolation_periods * limit_ms;
+    uint64_t window_ms = (first->policy->is_link ? 1 : WINDOW_PERIODS) * limit_ms;
     if (lq->isolation_round_ms == 0 || now_ms >= lq->isolation_round_ms + ROUND_WINDOWS * window_ms)
         lq->isolation_round_ms = now_ms;
     uint64_t until_ms = min_u64(lq->isolation_round_ms + window_ms, now_ms + limit_ms);

@@ -28,10 +28,8 @@ struct broker;
 struct consumer;
 struct leader_queue;
 
-/* Returns true if the queue counts the deliveries that are lost with this consumer.
- * That is the case if the queue has max-deliveries, or the consumer's
- * policy has always_counts_losses. Otherwise a lost delivery never dead-letters a message,
- * so isolation is unnecessary. The policy CLOSE_RESTORES never isolates. */
+/* Returns true if the queue counts the deliveries that are lost with this consumer (see enum
+ * isolation_rule). */
 bool isolation_applies_to(const struct consumer *consumer);
 
 /* Requeues an unacked message whose delivery is lost, or dead-letters it. is_alone is true if

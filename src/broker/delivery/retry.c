@@ -28,8 +28,8 @@ static uint64_t
 backoff_ms(const struct message *m, const struct consumer_policy *policy)
 {
     uint32_t immediate =
-        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0 ? policy->immediate_retries : 0;
-    if (!policy->has_default_backoff || m->delivery.retries < immediate)
+        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0 && policy->failed_keeps_position ? 1 : 0;
+    if (!policy->counts_retries || m->delivery.retries < immediate)
         return 0;
     return message_backoff_ms(m, m->queue->is_dedicated ? DEDICATED_BACKOFF_SECS : BACKOFF_SECS,
                               m->delivery.retries + 1u - immediate);

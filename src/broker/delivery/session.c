@@ -55,11 +55,12 @@ session_max_capacity(const struct queue *q)
     return max < LIMIT_CAPACITY ? max : LIMIT_CAPACITY;
 }
 
+/* Any other consumer's capacity is reduced instead. Lowering max-subscriber-capacity would otherwise
+ * end each client library's consumer at its next login. */
 bool
 session_allows_capacity(const struct client *c, uint32_t capacity)
 {
-    return c->policy->allows_any_capacity ||
-           (capacity > 0 && capacity <= session_max_capacity(c->lq->queue));
+    return !c->policy->is_basic || (capacity > 0 && capacity <= session_max_capacity(c->lq->queue));
 }
 
 uint32_t
@@ -271,7 +272,7 @@ BATCH_ASSERT_BOUNDED(LIMIT_LINK_CAPACITY, 0);
 static void
 return_all_unseen(struct broker *b, const struct session *x)
 {
-    bool keeps_position = consumer_of(x)->policy->unseen_keeps_position;
+    bool keeps_position = consumer_of(x)->policy->is_link;
     if (!keeps_position && !isolation_applies_to(consumer_of(x)))
         return;
     uint64_t order = x->queue->next_order + x->unacked_count;

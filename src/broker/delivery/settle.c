@@ -60,8 +60,7 @@ settle_check_outcome(const struct client *c,
                      const struct message *m,
                      const struct settle_fields *settle)
 {
-    return settle->outcome == OUTCOME_REJECT && m->fields.durability == 0 &&
-                   !c->policy->may_reject_volatile
+    return settle->outcome == OUTCOME_REJECT && m->fields.durability == 0 && !c->policy->is_link
                ? FAILURE_NACK
                : 0;
 }
