@@ -538,13 +538,21 @@ queue_is_topic_controlled(const struct queue *q)
     return q->is_dedicated;
 }
 
-/* Returns true if the message has reached max-deliveries and its queue has the setting
- * exhaust-on=delivery. The leader must then dead-letter or discard the message instead of
- * delivering it. */
+/* Returns true if max-deliveries applies when the message would next be delivered, and not when its
+ * last lease ends. A message with a job id is exempt from exhaust-on=delivery. A publish with that
+ * id is dropped while the message waits, so the message must be delivered again. */
+static inline bool
+message_exhausts_on_delivery(const struct message *m)
+{
+    return m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY && m->fields.job_size == 0;
+}
+
+/* Returns true if the message has reached max-deliveries and message_exhausts_on_delivery(). The
+ * leader must then dead-letter or discard the message instead of delivering it. */
 static inline bool
 message_is_exhausted(const struct message *m)
 {
-    if (m->queue->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY)
+    if (!message_exhausts_on_delivery(m))
         return false;
     uint64_t limit = queue_delivery_limit(m->queue);
     return limit > 0 && message_attempts(m) >= limit;

@@ -79,7 +79,7 @@ is_exhausted(const struct message *m, const struct requeue *how)
 {
     if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
         return false;
-    if (m->state == MESSAGE_LEASED && m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
+    if (m->state == MESSAGE_LEASED && message_exhausts_on_delivery(m))
         return false;
     if (m->queue->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO) {
         uint64_t limit = queue_delivery_limit(m->queue);

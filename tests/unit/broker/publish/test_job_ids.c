@@ -674,6 +674,25 @@ START_TEST(deleting_an_old_dead_letter_does_not_change_the_outcome_of_a_later_jo
 }
 END_TEST
 
+/* The last lease is returned (0) or expires (1), or the limit is lowered afterwards (2). */
+START_TEST(a_publish_is_kept_only_if_the_pending_job_will_be_delivered)
+{
+    set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_DELIVERY);
+    set_setting(&w, SETTING_MAX_DELIVERIES, _i == 2 ? 5 : 1);
+    (void)publish_job(0, 0, 0, false);
+    struct api_receipt_handle handle = request_messages(&w, API_RECEIVE, 1).handles[0];
+    if (_i == 1)
+        tick(43200000);
+    else
+        settle(&w, API_EXTEND, handle);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    ck_assert_uint_eq(publish_job(0, 1, 0, false),
+                      _i == 2 ? PUBLISH_JOB_KEPT : PUBLISH_JOB_CREATED);
+    consume_in_order(_i == 2 ? 0 : 1, 1);
+    ck_assert_uint_eq(demo()->counts.dead, _i != 2);
+}
+END_TEST
+
 START_TEST(a_redriven_job_that_fails_again_does_not_get_the_outcome_of_a_later_job)
 {
     struct bulk_result result;
@@ -875,6 +894,7 @@ suite_job_ids(void)
     tcase_add_loop_test(
         tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
     tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
+    tcase_add_loop_test(tc, a_publish_is_kept_only_if_the_pending_job_will_be_delivered, 0, 3);
     tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
