@@ -153,9 +153,7 @@ describe("the console", () => {
     await tab.visit("queue/emails", "Waiting 15 In flight 3 Retrying 0 Delayed 0 Dead 34");
     await tab.sees(/mailer:7 \S+:\d+, consumer \d+.* WebSocket test\/1\.0 .* 3 of 3/);
     await tab.sees(/Depth Unacknowledged \d+ Dead 34 Oldest age/);
-    await tab.sees(
-      "max-failures 20 A message is dead-lettered when WebSocket consumers, or AMQP consumers on a plain address",
-    );
+    await tab.sees("max-deliveries auto The maximum number of deliveries of a message, in every protocol.");
     await tab.sees("digest-de 12 digest-en 6");
     await tab.examine("queue");
     await tab.click("Next page");
@@ -390,7 +388,7 @@ describe("the console", () => {
     await tab.sees(/steady-b 2 .* steady-a 1/);
 
     await tab.visit("queue/steady-a", "Settings");
-    await tab.click("Change max-deliveries, now 0");
+    await tab.click("Change max-deliveries, now auto");
     await tab.fill({ Value: "4" });
     await first.publish(1);
     await page.getByText("Waiting 2", { exact: true }).waitFor();

@@ -28,6 +28,7 @@ export class AmqpFixture extends Fixture {
     rmSync(`${this.directory}/truststore.p12`, { force: true });
     this.env.JDK_JAVA_OPTIONS = this.run(["sh", "-ec", `${trustStoreCommands}echo "$JDK_JAVA_OPTIONS"`]).at(-1);
     this.env.HOLDFAST_SECRET = this.ctl("key", "create", name, "--allow", permissions).secret;
+    this.ctl("queue", "declare", "shop.orders", "max-deliveries=5"); // The default would take hours to reach.
     this.nodes = [this.node, ...this.cluster.info.nodes.filter((node) => node !== this.node)];
   }
 

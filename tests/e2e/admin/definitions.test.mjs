@@ -139,7 +139,11 @@ test("what a definition omits returns to its default, and a pause remains", asyn
 });
 
 test("settings imply the same further settings as in a create command", async () => {
-  const cases = [{ "max-failures": 7 }, { "max-deliveries": 3, "key-delivery-rate": "5/s", "key-mode": "none" }, {}];
+  const cases = [
+    { "max-deliveries": "auto" },
+    { "max-deliveries": 3, "key-delivery-rate": "5/s", "key-mode": "none" },
+    {},
+  ];
   for (const [i, settings] of cases.entries()) {
     await api.ok("subscription/declare", { name: `implied${i}`, topic: "news", settings });
     await apply({ queues: { cms: { dedicated: true, settings } } });

@@ -187,7 +187,7 @@ test("RedrivePolicy comes back as it was written, until an operator changes the 
   });
   await set("dead", { RedrivePolicy });
   assert.deepEqual(await attributes("dead", "RedrivePolicy"), { RedrivePolicy });
-  assert.equal(cluster.ctl(1, "queue", "show", "dead").settings["max-deliveries"], 0);
+  assert.equal(cluster.ctl(1, "queue", "show", "dead").settings["max-deliveries"], "auto");
   await set("dead", { RedriveAllowPolicy: '{"redrivePermission":"denyAll"}' });
   await fails(
     "CreateQueue",

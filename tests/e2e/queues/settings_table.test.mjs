@@ -144,6 +144,7 @@ const failByWebSocket = (extended) => async (q, rejects) => {
     (await consumer.ask({ id: (await consumer.message()).id, ack: 0, ...(!rejects && { retry: true }) })).reason,
     undefined,
   );
+  await consumer.ask({ logout: true });
 };
 const failByAmqp = (prefix) => async (q, rejects) => {
   const receiver = await amqp.receiver(q, { source: prefix + q });
@@ -195,22 +196,9 @@ const ROWS = [
   [{ "default-durability": 2 }, publishing(["a"], async (_, q) => (await first(q)).durability === 2)],
   [{ "content-dedup": "yes" }, publishing(["a", "a", "b"], (s) => s.messages === 2)],
   [{ "max-deliveries": 1 }, failing((s) => s.dead_letter === 1)],
-  [{ "max-failures": 1 }, failing((s) => s.dead_letter === 1)],
   [{ "on-exhausted": "discard", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
   [{ "dead-letter-queue": "demo", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
   [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0), ["sqs", "smq"]],
-  [
-    { "exhaust-on": "auto", "max-deliveries": 5 },
-    [
-      CONSUMERS,
-      async (q, fail) => {
-        await api.ok("queue/set", { name: q, settings: { "max-failures": 1 } });
-        await fail(await withMessage(q));
-        return (await show(q)).dead_letter === 1;
-      },
-    ],
-    CONSUMERS.map(([protocol]) => protocol).filter((protocol) => protocol !== "amqp091"),
-  ],
   [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
   [{ "retry-delay-secs": 3600 }, failing(async (_, q) => (await dueInMs(q)) > HOUR_MS / 2)],
   [
@@ -334,18 +322,37 @@ test("the scheduling fields of other AMQP brokers override delay-secs", async ()
   }
 });
 
-test("max-deliveries from the configuration file also yields to a later max-failures", async (context) => {
-  const single = await Cluster.up({ nodes: 1, set: { "max-deliveries": 3 } });
-  context.after(() => single.down());
-  const id = await single.waitLeader();
-  const limitAfter = (verb, ...settings) => {
-    single.ctl(id, "queue", verb, "jobs", ...settings);
-    return single.ctl(id, "queue", "show", "jobs").settings["max-deliveries"];
-  };
-  assert.equal(limitAfter("create"), 3);
-  assert.equal(limitAfter("set", "max-failures=9"), 9);
-  assert.equal(limitAfter("set", "max-deliveries=4"), 4);
-  assert.equal(limitAfter("set", "max-failures=7"), 4);
+for (const [protocol, , fail] of CONSUMERS)
+  test(`the max-deliveries of a dedicated queue is its number of deliveries in ${protocol}`, async () => {
+    const topic = await create({}, "topic");
+    const name = await create({ "retry-delay-max-secs": 1, "lease-secs": 1 }, "subscription", { topic });
+    assert.equal((await (await logIn(topic, "publisher")).ask({ body: "x" })).reason, undefined);
+    assert.equal((await show(name)).settings["max-deliveries"], 5);
+    for (let delivery = 1; delivery <= 5; delivery++) {
+      await until(() => first(name, "waiting"));
+      await fail(name);
+      await leaseEnd(name);
+    }
+    assert.equal((await show(`${name}.dlq`)).messages, 1);
+  });
+
+test("no retry setting changes another", async () => {
+  const name = await create({});
+  const expected = (await show(name)).settings;
+  assert.equal(expected["max-deliveries"], "auto");
+  const changes = [
+    { "max-deliveries": 3 },
+    { "exhaust-on": "delivery" },
+    { "retry-delay-secs": 7 },
+    { "max-deliveries": "auto" },
+    { "exhaust-on": "failure" },
+  ];
+  for (const settings of changes) {
+    await api.ok("queue/set", { name, settings });
+    assert.deepEqual((await show(name)).settings, Object.assign(expected, settings));
+  }
+  for (const value of ["0", "unlimited"])
+    assert.match(printed("--socket", node.socket, "queue", "set", name, `max-deliveries=${value}`), /ies +unlimited/);
 });
 
 test("settings, quotas, options and filters take units, but SQS and SMQ parameters do not", async () => {
@@ -408,7 +415,7 @@ test("queue show lists changed settings first, and queue explain groups all sett
   const print = (verb) => printed("--socket", node.socket, "queue", verb, name);
   const [, changed, ...others] = print("show").replace(/ +/g, " ").split("\n\n");
   assert.equal(changed, "Changed settings:\n max-ws-msg-len 2KiB (default 64KiB)\n retention-secs 7d (default 0)");
-  assert.match(others.join("\n"), /^Retries:\n max-deliveries 0$/m);
+  assert.match(others.join("\n"), /^Retries:\n max-deliveries auto$/m);
   assert.doesNotMatch(others.join("\n"), / retention-secs|log-level/);
   const explained = print("explain");
   assert.match(explained, /^Retention:\n {2}retention-secs=7d$[^]*^Base protocol:$/m);

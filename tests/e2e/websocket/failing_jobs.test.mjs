@@ -1,4 +1,4 @@
-// Tests what the server does and reports when the handlers of worker processes throw: the retrying state, max-failures,
+// Tests what the server does and reports when the handlers of worker processes throw: the retrying state, max-deliveries,
 // blocked message keys, problems and the groups of dead letters. tests/unit/diagnostics tests the rules that take minutes.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -134,18 +134,6 @@ describe("failing handlers", { concurrency: true }, () => {
       problem("links", "deliveries-failing").then((p) => p?.severity === "critical" && p),
     );
     assert.match(failing.text, /^3 deliveries have failed .* returned for a retry/);
-  });
-
-  test("max-failures replaces only the default limit of a subscription", async () => {
-    const limit = async () => (await t.ask("queue show patient")).settings["max-deliveries"];
-    await t.json("topic create limits");
-    await t.json("subscription declare patient --topic limits max-failures=20");
-    assert.equal(await limit(), 20);
-    await t.json("subscription set patient max-failures=8");
-    assert.equal(await limit(), 8);
-    await t.json("subscription set patient max-deliveries=5");
-    assert.match((await t.json("subscription set patient max-failures=9")).note, /no effect/);
-    assert.equal(await limit(), 5);
   });
 
   test("a single dead letter is described in the singular", async () => {
