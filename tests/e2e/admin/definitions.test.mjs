@@ -478,7 +478,7 @@ test("--prune leaves temporary queues and does not lock the operator out", async
   assert.deepEqual(Object.keys((await exported()).keys), ["boss", own.id]);
   assert.equal(ctl("queue list --prefix _amqp").queues.length, 1);
   await amqp.end();
-  await refused({ keys: { [own.id]: { allow: "*:inspect" } } }, /would remain/);
+  await refused({ keys: { [own.id]: { allow: "*:inspect" } } }, /would remain/, "--keep-routes");
   const boss = ctl("key rotate boss --yes");
   await refused({ keys: { boss: { allow: "*:admin", expires: "2020-01-01" } } }, /runs with that key/, ...using(boss));
   assert.equal(await apply(file, "--prune", ...using(own)), "no changes\n");

@@ -355,6 +355,7 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   for (const body of ["rejected", "exhausted"]) await publish(ch, "", "work", body);
   for (const requeue of [false, true, true]) ch.reject(await until(() => ch.get("work")), requeue);
   await until(async () => (await ch.checkQueue("failed")).messageCount === 2);
+  await ch.purgeQueue("failed");
   ok("queue", "set", "work", "on-reject=discard");
   assert.equal(
     onFailure("work"),

@@ -287,8 +287,11 @@ add(struct item *item, const struct binding_plan *plan)
     if (!check_end(item, &plan->from) || !check_end(item, &plan->to))
         return false;
     bool is_exchange = plan->from.type != ROUTING_NONE;
+    /* In a dry run, the caller has yet to create a queue that the file defines. */
+    bool will_create = plan->to.queue == NULL && !plan->spec.is_to_exchange;
     if (is_exchange && !caller_has(item->command, ACCESS_ADMIN, ALL_NAMES) &&
-        grants_of_binding(b, plan->from.stored, plan->to.stored) != GRANT_CREATE) {
+        grants_of_binding(b, plan->from.stored, plan->to.stored) <
+            (will_create ? GRANT_REPEAT : GRANT_CREATE)) {
         command_refuse(item->command, FAILURE_DENIED,
                        "the key needs consume on the source and publish on the destination, or "
                        "consume on a destination queue that it has created");
