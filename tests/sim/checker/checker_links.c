@@ -76,7 +76,8 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
                    (m->has_passed && !commits_may_be_undone(s) && consumer != NULL &&
                     consumer->heard_epoch == conn->epoch);
     if (consumer != NULL && consumer->is_server_open && consumer->learned_us == 0 &&
-        consumer->epoch == conn->epoch && consumer->closed_epoch != conn->epoch && is_kept &&
+        consumer->epoch == conn->epoch &&
+        !(consumer->has_hung && consumer->closed_epoch == conn->epoch) && is_kept &&
         !m->has_duplicate)
         sim_violation(s, "one-link: l%llu is already in flight for client %u", number,
                       consumer->client);
