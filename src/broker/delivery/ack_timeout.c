@@ -140,8 +140,27 @@ give_way(struct broker *b, struct client *c)
     client_gone(b, c, c->delivered);
 }
 
-/* Handles the consumer's overdue messages, which can free the consumer. Returns the deadline of the
- * first remaining message, or UINT64_MAX if there is none. */
+/* Handles a consumer that has no message in flight. If it has settled nothing since a timeout and
+ * accepts no message, for example for lack of credit, no further timeout would make it give way.
+ * Returns the time of the next check, or UINT64_MAX. */
+static uint64_t
+expire_silent(struct broker *b, struct consumer *consumer)
+{
+    const struct leader_queue *lq = consumer->lq;
+    if (lq->queue->settings[SETTING_DISPATCH] != DISPATCH_SINGLE_ACTIVE ||
+        consumer->client == NULL || consumer->timed_out_ms <= consumer->settled_ms)
+        return UINT64_MAX;
+    uint64_t deadline_ms = consumer->timed_out_ms + timeout_ms(lq);
+    if (deadline_ms > b->clock.time_ms)
+        return deadline_ms;
+    if (consumer_is_ready(consumer) || !standby_has_successor(b, consumer))
+        return b->clock.time_ms + timeout_ms(lq);
+    give_way(b, consumer->client);
+    return UINT64_MAX;
+}
+
+/* Handles the consumer's overdue messages, which can free the consumer. Returns the time of its next
+ * check, or UINT64_MAX if it needs none. */
 static uint64_t
 expire_consumer(struct broker *b, struct consumer *consumer)
 {
@@ -156,10 +175,10 @@ expire_consumer(struct broker *b, struct consumer *consumer)
         if (consumer->stalls > 0 && consumer->client != NULL &&
             standby_has_successor(b, consumer)) {
             give_way(b, consumer->client);
-            break;
+            return UINT64_MAX;
         }
     }
-    return UINT64_MAX;
+    return expire_silent(b, consumer);
 }
 
 void

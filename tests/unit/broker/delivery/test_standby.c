@@ -282,6 +282,25 @@ START_TEST(a_hung_active_consumer_gives_way_to_the_standby)
 }
 END_TEST
 
+/* If _i is 1, the consumer hangs so soon after an ack that its timeout is not a stall. */
+START_TEST(a_hung_active_consumer_without_credit_gives_way)
+{
+    set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
+    attach(1, 0, 0);
+    credit(1, (struct credit_fields){.limit = 2});
+    ck_assert_str_eq(output(), "1:0 1:1");
+    run_for(1500, 100);
+    if (_i == 1)
+        settle_run(1, 0, 1, OUTCOME_ACK);
+    run_for(5000, 100);
+    attach(2, 0, 1);
+    run_for(2000, 100);
+    ck_assert_int_eq(strncmp(output(), "2:", 2), 0);
+    ck_assert_uint_eq(demo()->session_order.count, 1);
+}
+END_TEST
+
 START_TEST(a_transaction_never_skips_the_ack_of_a_missing_consumer)
 {
     attach(1, 0, 1);
@@ -312,6 +331,7 @@ suite_standby(void)
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
     tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_the_standby, 0, 2);
+    tcase_add_loop_test(tc, a_hung_active_consumer_without_credit_gives_way, 0, 2);
     tcase_add_loop_test(tc, a_transaction_never_skips_the_ack_of_a_missing_consumer, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
