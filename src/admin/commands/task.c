@@ -54,7 +54,7 @@ put_replay(struct command *command,
     bytes_printf(text, "; estimated time: at least %.1f s", (double)estimate_ms(task) / 1000);
 }
 
-/* Reports the messages that a redrive or move has merged or left behind. */
+/* Reports the messages that a redrive, move or promotion has merged or left behind. */
 static void
 put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *task)
 {
@@ -133,7 +133,7 @@ command_put_task(struct command *command,
                      : task->kind == TASK_PROMOTE ? "promoted"
                                                   : "moved",
                      task->target != 0 ? " to " : "", task->target_name);
-    if (task->kind == TASK_REDRIVE || task->kind == TASK_MOVE)
+    if (!task_has_cursor(task->kind))
         put_outcome(text, w, task);
     if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0)) {
         dead_letters_report_left(replica_state(command->node->replica), q, w, "; ", text);

@@ -1,6 +1,7 @@
 /* Runs tasks. A redrive or move scans the queue's messages in id order (broker/backlog/scan.h),
  * and pages in only those that it moves. A replay reads the archive with a backfill
- * (broker/topic/backfill.h). A promotion works like a move within one queue.
+ * (broker/topic/backfill.h). A promotion works like a move within one queue. It first waits until
+ * the queue has received the delayed messages of its lag, or cannot take more.
  *
  * A step starts only after the previous step is committed, so a task cannot fill the
  * log faster than the cluster writes it. A rate-limited task waits before its first
@@ -173,9 +174,7 @@ count_remaining(const struct broker *b, const struct queue *q, uint64_t remainin
     remaining[REMAINING_WAITING] = q->counts.messages - q->counts.in_flight - q->counts.dead;
     remaining[REMAINING_IN_FLIGHT] = q->counts.in_flight;
     remaining[REMAINING_DEAD] = dead_letters_count(b->state, q);
-    for (const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
-         sub != NULL; sub = subscription_next_of(sub))
-        remaining[REMAINING_ARCHIVED] += subscription_lag(sub);
+    remaining[REMAINING_ARCHIVED] = queue_lag(b->state, q);
 }
 
 static void
@@ -193,7 +192,7 @@ end(struct broker *b, struct task_runner *task_runner, enum task_state state, un
         task.kind == TASK_PROMOTE || task_is_replay(task.kind) ||
         (task.kind == TASK_REDRIVE && dead_letters_shared_queue(b->state, q) != NULL);
     if (state == TASK_FINISHED && is_estimate)
-        task.total = task.moved;
+        task.total = task.moved + task_runner->remaining[REMAINING_ARCHIVED];
     memcpy(task.remaining, task_runner->remaining, sizeof task.remaining);
     if (task.kind == TASK_MOVE)
         count_remaining(b, q, task.remaining);
@@ -452,8 +451,13 @@ walk(struct step *step)
     struct task_runner *task_runner = step->task_runner;
     struct scan_range range = source_range(b, task_runner->lq->queue, task_runner->kind);
     struct scan_progress progress;
-    if (uuid_is_zero(&task_runner->last))
+    if (uuid_is_zero(&task_runner->last)) {
         task_runner->last = scan_last_id(&range);
+        task_runner->progress_ms = b->clock.mono_ms;
+        /* The scan does not cover what the queue receives from now on. */
+        if (task_runner->kind == TASK_PROMOTE)
+            task_runner->remaining[REMAINING_ARCHIVED] = catch_ups_lag_to_promote(b, range.queue);
+    }
     if (task_runner->own_pass == OWN_PASS_RUNNING)
         range = (struct scan_range){
             .class = SCAN_FOR_TASK, .queue = task_runner->lq->queue, .is_dead = true};
@@ -580,6 +584,9 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
              task_runner->source)
         /* The permissions were checked for another dead-letter queue. */
         end(b, task_runner, TASK_CANCELLED, 0);
+    else if (task->kind == TASK_PROMOTE && uuid_is_zero(&task_runner->last) &&
+             catch_ups_feed_promotion(b, task_runner->lq))
+        timer_set(b, &task_runner->timer, b->clock.time_ms + CAPACITY_RETRY_MS);
     else
         (void)move_step(b, task_runner);
 }
@@ -719,7 +726,7 @@ plan_move(const struct broker *b,
     if (spec->kind == TASK_REDRIVE)
         task->total = q->counts.dead;
     if (spec->kind == TASK_PROMOTE)
-        task->total = delays_count(b, leader_queue_of(q));
+        task->total = delays_count(b, leader_queue_of(q)) + queue_lag(b->state, q);
     if (spec->kind == TASK_MOVE || from != q)
         task->total += from->counts.messages - from->counts.dead - from->counts.in_flight;
     if (spec->max != 0 && spec->max < task->total)
@@ -814,6 +821,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     decide(b, leader_queue_of(q), &task);
     audit_task(b, q, &task, spec->text != NULL);
     task_runner_new(b, leader_queue_of(q), &task);
+    if (task.kind == TASK_PROMOTE)
+        catch_ups_hurry(b, leader_queue_of(q));
     /* Keep the batch pinned, which puts the whole task into one log entry, unless the
      * task may have to page messages in. */
     bool is_atomic = spec->only != NULL || from->counts.paged + q->counts.paged_dead == 0;

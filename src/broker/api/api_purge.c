@@ -80,7 +80,7 @@ bulk(struct broker *b, struct leader_queue *lq)
         api_refuse(b, end(lq), scan_failure(status));
         return;
     }
-    purge->request->ready_count += result.count;
+    purge->request->ready_count += result.count + result.skipped;
     purge->has_seen = true;
     purge->seen = result.seen;
     if (result.has_more)

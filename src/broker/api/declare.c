@@ -14,6 +14,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "queue/metadata.h"
+#include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 
@@ -164,7 +165,7 @@ count(struct broker *b, const struct queue *q, struct api_request *r)
     }
     struct leader_queue *lq = leader_queue_of(q);
     api_catch_up(b, lq);
-    r->ready_count = trim_ready_count(b, lq);
+    r->ready_count = trim_ready_count(b, lq) + queue_lag(b->state, q);
     r->consumer_count = (uint32_t)consumers_count(lq);
 }
 
@@ -226,7 +227,7 @@ undeclare(struct broker *b, struct api_request *r)
     if (q->topic != NULL && api_topic_has_archive_policy(q))
         return FAILURE_IN_USE;
     count(b, q, r);
-    if ((r->flags & API_IF_EMPTY) && q->counts.messages > q->counts.in_flight)
+    if ((r->flags & API_IF_EMPTY) && q->counts.messages + queue_lag(b->state, q) > q->counts.in_flight)
         return FAILURE_NOT_EMPTY;
     if ((r->flags & API_IF_UNUSED) && r->consumer_count > 0)
         return FAILURE_HAS_CONSUMERS;

@@ -114,10 +114,36 @@ has_consumers(const struct broker *b, const struct queue *q)
            is_polled(b, leader_queue_read(q));
 }
 
-/* Returns true if a consumer wants a message, and q has none for it in memory or on disk. */
+/* Returns true if the lag may contain a delayed message that the queue's promotion selects. */
 static bool
-is_starved(const struct broker *b, const struct queue *q)
+lag_awaits_promotion(const struct broker *b, const struct subscription *sub)
 {
+    const struct queue_task *task = task_running(sub->queue, TASK_PROMOTE);
+    const struct topic *t = sub->topic->topic;
+    if (task == NULL || task->scope == PROMOTE_RETRYING || task->has_text ||
+        subscription_lag(sub) == 0)
+        return false;
+    const struct archive_segment *segment =
+        topic_segment_at(t, sub->fields.position.cursor.position);
+    for (; segment != NULL && segment < t->segments + t->count; segment++) {
+        uint64_t delay_secs =
+            max_u64(segment->delay_secs, sub->queue->settings[SETTING_DELAY_SECS]);
+        work_charge(b, WORK_VISIT_STEPS);
+        if (segment->first_ms < task->before_ms && delay_secs > 0 &&
+            segment->last_ms + 1000 * delay_secs > b->clock.time_ms)
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if a consumer or a promotion wants a message that the subscription's queue has
+ * neither in memory nor on disk. */
+static bool
+is_starved(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    if (lag_awaits_promotion(b, sub))
+        return true;
     const struct leader_queue *lq = leader_queue_of(q);
     bool has_demand = leader_queue_has_demand(lq) || (is_polled(b, lq) && queue_delivers(q));
     return has_demand && page_in_is_exhausted(b, lq) &&
@@ -159,7 +185,7 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
     uint64_t max_bytes =
         max_u64(BACKLOGS_BYTES / sub->topic->topic->subscription_count, SHORT_BYTES);
     uint64_t left = left_of(max_bytes / 4 * quarters, subscription_backlog_bytes(q));
-    return min_u64(bytes, left == 0 && is_starved(b, q) ? SHORT_BYTES : left);
+    return min_u64(bytes, left == 0 && is_starved(b, sub) ? SHORT_BYTES : left);
 }
 
 static bool
@@ -228,7 +254,7 @@ admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_c
     /* The owner may also be the publisher, so even a starved queue leaves half of its quota. On a
      * full disk, waits_for_disk() applies instead. */
     if (is_catch_up && !b->is_full && subscription_prefers_archive(sub) &&
-        !(storage_quota_is_within(b, t, q, 50) && is_starved(b, q)))
+        !(storage_quota_is_within(b, t, q, 50) && is_starved(b, sub)))
         bytes = min_u64(
             bytes, left_of(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
     /* A delay queue has no consumers, but passes its messages on to those of other queues. */
@@ -780,6 +806,39 @@ catch_ups_begin(struct broker *b, struct leader_queue *lq)
     for (; sub != NULL; sub = subscription_next_of(sub))
         if (sub->fields.position.is_behind)
             catch_up_update(b, sub);
+}
+
+void
+catch_ups_hurry(struct broker *b, struct leader_queue *lq)
+{
+    LIST_FOREACH (node, &lq->catch_ups) {
+        catch_up_of(node)->backfill.progress_ms = b->clock.time_ms;
+        timer_set(b, &catch_up_of(node)->timer, 0);
+    }
+}
+
+bool
+catch_ups_feed_promotion(const struct broker *b, const struct leader_queue *lq)
+{
+    LIST_FOREACH (node, &lq->catch_ups) {
+        const struct backfill *f = &catch_up_of(node)->backfill;
+        const struct subscription *sub =
+            subscription_find(state_queue(b->state, f->topic), slice_from_text(lq->queue->name));
+        work_charge(b, WORK_VISIT_STEPS);
+        if (backfill_waits_for(b, f) == NULL && lag_awaits_promotion(b, sub))
+            return true;
+    }
+    return false;
+}
+
+uint64_t
+catch_ups_lag_to_promote(const struct broker *b, const struct queue *q)
+{
+    uint64_t lag = 0;
+    const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        lag += lag_awaits_promotion(b, sub) ? subscription_lag(sub) : 0;
+    return lag;
 }
 
 void

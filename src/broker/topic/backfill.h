@@ -75,6 +75,13 @@ const char *backfill_waits_for(const struct broker *b, const struct backfill *f)
 void catch_up_step(struct broker *b, struct catch_up *catch_up);
 /* Starts the catch-up of each subscription of the queue that is behind its topic. */
 void catch_ups_begin(struct broker *b, struct leader_queue *lq);
+/* Runs the queue's catch-ups now, and ends their stalls as backfill_waits_for() sees them. */
+void catch_ups_hurry(struct broker *b, struct leader_queue *lq);
+/* Returns true if a catch-up of the queue is not stalled, and may still bring a delayed message
+ * that the queue's promotion selects. */
+bool catch_ups_feed_promotion(const struct broker *b, const struct leader_queue *lq);
+/* Returns the lag of those subscriptions of q that may have such a message, even if paused. */
+uint64_t catch_ups_lag_to_promote(const struct broker *b, const struct queue *q);
 /* Frees the catch-up state of all subscriptions of the queue. */
 void catch_ups_drop(struct broker *b, struct leader_queue *lq);
 /* Frees the catch-up state of the subscription, if it has any. */

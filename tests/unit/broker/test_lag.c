@@ -286,6 +286,63 @@ START_TEST(the_number_of_waiting_messages_includes_the_lag)
 }
 END_TEST
 
+/* In iteration 1, the leader changes. In iteration 2, the queue has a delay instead. */
+START_TEST(a_promotion_covers_the_lag)
+{
+    begin_demo(true, KEY_MODE_NONE);
+    if (_i == 2)
+        set_setting(&w, SETTING_DELAY_SECS, HOUR_SECS);
+    publish_large(0, COUNT, NULL, _i == 2 ? 0 : HOUR_SECS);
+    run_for(5000, 100);
+    start((struct task_spec){.kind = TASK_PROMOTE});
+    if (_i == 1)
+        fail_over();
+    ck_assert_uint_eq(finished_task()->moved, COUNT);
+    ck_assert_uint_eq(finished_task()->total, COUNT);
+    expect(0, COUNT);
+}
+END_TEST
+
+START_TEST(a_promotion_reports_the_lag_of_a_full_or_paused_subscription)
+{
+    begin_demo(_i & 1, KEY_MODE_NONE);
+    publish_large(0, 10, NULL, HOUR_SECS);
+    if (_i & 2)
+        broker_set_paused(w.b, queue_only_subscription(w.state, demo()), true);
+    else
+        set_setting(&w, SETTING_MAX_MESSAGES, 10);
+    publish_large(10, 30, NULL, HOUR_SECS);
+    start((struct task_spec){.kind = TASK_PROMOTE});
+    const struct queue_task *task = finished_task();
+    ck_assert_uint_eq(task->moved, 10);
+    ck_assert_uint_eq(task->total, 40);
+    ck_assert_uint_eq(task->remaining[REMAINING_ARCHIVED], 30);
+}
+END_TEST
+
+START_TEST(a_promotion_leaves_a_lag_without_delays_in_the_archive)
+{
+    begin_demo(true, KEY_MODE_NONE);
+    publish_large(0, COUNT, NULL, 0);
+    start((struct task_spec){.kind = TASK_PROMOTE});
+    ck_assert_uint_eq(finished_task()->total, 0);
+    ck_assert_uint_eq(lag(), COUNT - ACCEPTED);
+}
+END_TEST
+
+START_TEST(a_queue_with_a_lag_is_not_deleted_as_empty)
+{
+    begin_demo(false, KEY_MODE_NONE);
+    broker_set_paused(w.b, queue_only_subscription(w.state, demo()), true);
+    publish_large(0, 3, NULL, 0);
+    struct api_request *request = demo_request(API_UNDECLARE, 2, 1);
+    request->flags = API_IF_EMPTY;
+    ck_assert_uint_eq(await_reply(&w, request)->code, FAILURE_NOT_EMPTY);
+    ck_assert_uint_eq(request->ready_count, 3);
+    rpc_free(&request->rpc);
+}
+END_TEST
+
 START_TEST(only_a_complete_purge_also_removes_the_lag)
 {
     struct bulk bulk = {.states = BULK_STATE_WAITING, .max = 1};
@@ -338,6 +395,10 @@ suite_lag(void)
     tcase_add_loop_test(tc, copies_that_do_not_fit_make_subscriptions_fall_behind, 0, 4);
     tcase_add_test(tc, a_starved_queue_leaves_half_of_the_quota_to_the_publisher);
     tcase_add_test(tc, the_number_of_waiting_messages_includes_the_lag);
+    tcase_add_loop_test(tc, a_promotion_covers_the_lag, 0, 3);
+    tcase_add_loop_test(tc, a_promotion_reports_the_lag_of_a_full_or_paused_subscription, 0, 4);
+    tcase_add_test(tc, a_promotion_leaves_a_lag_without_delays_in_the_archive);
+    tcase_add_test(tc, a_queue_with_a_lag_is_not_deleted_as_empty);
     tcase_add_test(tc, only_a_complete_purge_also_removes_the_lag);
     tcase_add_test(tc, without_an_archive_a_dedicated_queue_pages_out_everything);
     suite_add_tcase(suite, tc);
