@@ -227,7 +227,8 @@ undeclare(struct broker *b, struct api_request *r)
     if (q->topic != NULL && api_topic_has_archive_policy(q))
         return FAILURE_IN_USE;
     count(b, q, r);
-    if ((r->flags & API_IF_EMPTY) && q->counts.messages + queue_lag(b->state, q) > q->counts.in_flight)
+    if ((r->flags & API_IF_EMPTY) &&
+        q->counts.messages + queue_lag(b->state, q) > q->counts.in_flight)
         return FAILURE_NOT_EMPTY;
     if ((r->flags & API_IF_UNUSED) && r->consumer_count > 0)
         return FAILURE_HAS_CONSUMERS;

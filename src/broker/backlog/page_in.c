@@ -236,7 +236,7 @@ plan_stream(struct step *s,
     for (unsigned i = 0; i < FETCHES_MAX; i++, g = backlog_next_in_order(g)) {
         uint64_t mark = i == 0 ? window.low_bytes : window.high_bytes;
         if (g == NULL || !backlog_is_same_stream(&g->stream, stream) ||
-            !is_due(g, s->now_ms + LEAD_MS))
+            !(is_due(g, s->now_ms + LEAD_MS) || g->leader.is_trimmed))
             break;
         bytes += measure_before(s, &walk, g, excess_u64(mark, bytes));
         if (bytes >= mark)
@@ -547,6 +547,22 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
     return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes), allowed_bytes};
 }
 
+/* Returns true if the message is not due soon, and trimming does not need it either. A time to live
+ * can end during a delay, so g then remembers when that happens. */
+static bool
+is_too_early(const struct step *s, struct backlog_segment *g, const struct stored_message *stored)
+{
+    const struct message *m = &stored->message;
+    if (g->stream.kind != BACKLOG_WAITING || m->ready_ms <= s->now_ms + TAKE_MS)
+        return false;
+    if (!g->leader.is_trimmed || !backlog_has_message(g, stored->number))
+        return true;
+    struct backlog_head head = {stored->number, message_waiting_since_ms(m),
+                                message_own_ttl_end_ms(m)};
+    g->leader.head = head;
+    return min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) > s->now_ms;
+}
+
 /* Pages in the data that the fetch has, within the limits, and starts its next read if it
  * needs more. */
 static void
@@ -563,8 +579,7 @@ run_fetch(struct step *s,
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
     page_in_begin(&builder, g, limits.allowed_bytes);
     while ((result = backlog_reader_next(s->b, reader, g, &stored)) <= READER_CORRUPT_BODY) {
-        is_done =
-            g->stream.kind == BACKLOG_WAITING && stored.message.ready_ms > s->now_ms + TAKE_MS;
+        is_done = is_too_early(s, g, &stored);
         bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;
         if (!page_in_add(&builder, g, &stored, is_wanted) ||

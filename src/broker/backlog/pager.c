@@ -194,7 +194,8 @@ pager_may_look_ahead(const struct broker *b, const struct queue *q)
 uint64_t
 pager_ready_until_ms(const struct broker *b, const struct queue *q)
 {
-    return b->clock.time_ms + (keys_keep_order(q) ? 1000 * q->settings[SETTING_DELAY_SECS] : 0);
+    bool ignores_delay = keys_keep_order(q) && !trim_has_ttl(q);
+    return b->clock.time_ms + (ignores_delay ? 1000 * q->settings[SETTING_DELAY_SECS] : 0);
 }
 
 /* --- The operator's view --- */

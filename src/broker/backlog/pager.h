@@ -197,7 +197,8 @@ bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 bool pager_is_below(const struct broker *b, const struct queue *q, enum look_ahead_level level);
 
 /* Returns the latest ready time of the messages that are paged out as ready ones. In an `ordered`
- * queue, delay-secs does not change the order, so it needs no delay segments. */
+ * queue, delay-secs does not change the order, so it needs no delay segments unless messages
+ * expire, which they do in the order of their ready times. */
 uint64_t pager_ready_until_ms(const struct broker *b, const struct queue *q);
 
 /* Returns true if the queue has memory left to page in more messages in search of

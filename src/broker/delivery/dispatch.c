@@ -495,12 +495,14 @@ static bool
 deliver_all(struct broker *b, struct leader_queue *lq)
 {
     while (leader_queue_has_demand(lq) && throttle_allows(lq)) {
+        /* The search can use up every turn, so its result is still delivered. */
+        bool has_turn = work_may_continue(b);
         struct message *m =
             leader_queue_accepts_any(lq) ? waiting_ready(lq->queue, b->clock.time_ms) : NULL;
         struct consumer *searcher = lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
         if (m == NULL && searcher == NULL)
             return !keys_search_is_interrupted(lq->queue) || !leader_queue_accepts_any(lq);
-        if (!work_may_continue(b) || batch_is_overdue(b))
+        if (!has_turn || batch_is_overdue(b))
             return false;
         if (searcher != NULL && m != NULL && !goes_first(searcher))
             searcher = NULL;

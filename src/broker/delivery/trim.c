@@ -158,8 +158,7 @@ may_remove(struct pass *p)
 static struct waiting_place
 front_place(const struct backlog_segment *g)
 {
-    return (struct waiting_place){g->stream.kind == BACKLOG_WAITING ? g->front.ready_ms : 0,
-                                  g->front.order};
+    return (struct waiting_place){g->front.ready_ms, g->front.order};
 }
 
 static void
@@ -188,15 +187,20 @@ await_page_in(struct pass *p, struct backlog_segment *g)
 static uint64_t
 front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
-    uint64_t at_ms = queue_ttl_end_ms(q, g->front.ready_ms);
+    const struct backlog_head *head = &g->leader.head;
+    bool is_known = head->waiting_ms != 0 && backlog_has_message(g, head->number);
+    /* The wait of a message that was retried began before its ready time. */
+    uint64_t since_ms =
+        min_u64(g->front.ready_ms, g->left.delivered > 0 ? g->min_retained_ms : UINT64_MAX);
+    uint64_t at_ms = queue_ttl_end_ms(q, is_known ? head->waiting_ms : since_ms);
     /* The periodic search deletes other expired messages more cheaply. */
     if (g->left.with_ttl > 0 && (g->has_wait_ttl || queue_forwards(q)))
-        at_ms = min_u64(at_ms, max_u64(g->min_ttl_end_ms, g->front.ready_ms));
+        at_ms = min_u64(at_ms, is_known ? head->ttl_end_ms : g->min_ttl_end_ms);
     return at_ms;
 }
 
-/* Handles a head that is the first message of g. The manifest has only a bound for the message's
- * own time to live, so the message may be paged in before it expires. */
+/* Handles a head that is the first message of g. The manifest has only bounds for the message's
+ * times to live, so the message may be paged in before it expires. */
 static void
 expire_front(struct pass *p, struct backlog_segment *g)
 {
@@ -206,7 +210,7 @@ expire_front(struct pass *p, struct backlog_segment *g)
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
     } else if (forwards || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||
-               (at_ms == g->front.ready_ms &&
+               (at_ms <= g->front.ready_ms &&
                 awaits_consumer(p->b, p->lq, p->q->counts.memory_bytes))) {
         (void)await_page_in(p, g);
     } else if (may_remove(p)) {
@@ -221,7 +225,8 @@ expire_front(struct pass *p, struct backlog_segment *g)
 static bool
 is_behind_front(const struct pass *p, const struct message *m)
 {
-    return (backlog_precedes(p->fronts[0], m) && p->fronts[0]->front.ready_ms <= m->ready_ms) ||
+    return (p->fronts[0] != NULL &&
+            waiting_place_precedes(front_place(p->fronts[0]), waiting_place_of(m))) ||
            backlog_precedes(p->fronts[m->fields.priority], m);
 }
 
@@ -293,19 +298,13 @@ follows(const struct pass *p,
                : priority > g->stream.priority;
 }
 
-static struct waiting_place
-ready_place(const struct backlog_segment *g)
-{
-    return (struct waiting_place){g->front.ready_ms, g->front.order};
-}
-
 /* Returns the next message to drop, or NULL if it is in g. g may be NULL. */
 static struct message *
 first_ready(const struct pass *p, const struct backlog_segment *g)
 {
     struct message *m = first_resident(p);
     if (m == NULL ||
-        (g != NULL && follows(p, g, ready_place(g), m->fields.priority, waiting_place_of(m))))
+        (g != NULL && follows(p, g, front_place(g), m->fields.priority, waiting_place_of(m))))
         return NULL;
     if (!keys_keep_order(p->q) || m->fields.key_size == 0)
         return m;
@@ -329,7 +328,7 @@ may_drop_segment(const struct pass *p, const struct backlog_segment *g, struct q
         const struct backlog_segment *other = CONTAINER_OF(n, struct backlog_segment, in_segments);
         if (other != g && other->stream.kind != BACKLOG_DEAD &&
             other->front.ready_ms <= p->now_ms &&
-            !follows(p, g, last, other->stream.priority, ready_place(other)))
+            !follows(p, g, last, other->stream.priority, front_place(other)))
             return false;
     }
     return true;

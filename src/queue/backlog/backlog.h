@@ -79,6 +79,13 @@ struct backlog_counts {
     uint32_t memory_bytes;
 };
 
+/* The times to live of a segment's first remaining message, which the leader has read. */
+struct backlog_head {
+    uint32_t number;     /* The other fields are valid while the segment has this message. */
+    uint64_t waiting_ms; /* Its message_waiting_since_ms(), or 0 if no message was read. */
+    uint64_t ttl_end_ms; /* Its message_own_ttl_end_ms(). */
+};
+
 /* The leader's own notes about a segment. They are not replicated, but they survive changes
  * of the segment's manifest entry. Only the broker uses them, and it must clear them when it
  * starts to lead. */
@@ -90,6 +97,7 @@ struct backlog_leader_fields {
      * permanently. */
     bool is_unreadable;
     bool is_trimmed; /* True if broker/delivery/trim.h waits for its first messages. */
+    struct backlog_head head;
     /* For a segment of a single message key: the bytes of that key's messages that the
      * leader tries to keep in memory ahead of the consumers (broker/backlog/page_in.c). */
     uint32_t window_bytes;

@@ -381,6 +381,20 @@ START_TEST(skipping_keys_behind_delay_segments_takes_turns)
 }
 END_TEST
 
+START_TEST(a_search_that_uses_a_whole_turn_still_delivers)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_ORDERED);
+    for (uint32_t i = 0; i < 100; i++)
+        publish_to_key(i, (struct publication){i, .delay_secs = 9000, .size_bytes = 2000});
+    run_for(100, 1);
+    publish(&w, (struct publication){HEALTHY, .key = "healthy", .delay_secs = 1});
+    subscribe(&w, 7);
+    w.b->work.limits[WORK_TIMERS].turn_steps /= 2048;
+    run_for(2000, 10);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
+}
+END_TEST
+
 /* With the smaller memory budget, the blocked keys have no read-ahead window. */
 START_TEST(a_delivery_does_not_plan_the_keys_that_have_not_changed)
 {
@@ -494,6 +508,7 @@ suite_paging_keys(void)
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
     tcase_add_test(c, a_crowded_queue_does_not_make_a_segment_for_each_delayed_message);
     tcase_add_loop_test(c, skipping_keys_behind_delay_segments_takes_turns, 0, 3);
+    tcase_add_test(c, a_search_that_uses_a_whole_turn_still_delivers);
     tcase_add_loop_test(c, a_delivery_does_not_plan_the_keys_that_have_not_changed, 0, 2);
     tcase_add_loop_test(c, a_promotion_reads_ready_messages_only_in_an_ordered_queue_and_only_once,
                         0, 2);

@@ -4,6 +4,7 @@
 
 #include "broker/admin/metadata.h"
 #include "broker/client/client.h"
+#include "broker/delivery/delay.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "queue/forward_fields.h"
@@ -85,6 +86,49 @@ START_TEST(a_low_priority_expires_behind_a_high_one)
     run_for(600, 1);
     assert_dead_in_order(DEAD_EXPIRED, COUNT);
     consume_in_order(100, COUNT);
+}
+END_TEST
+
+/* Bit 1 of the iteration gives each message a time to live of its own. */
+START_TEST(a_time_to_live_ends_on_time_during_a_retry_delay)
+{
+    start(_i & 1, SETTING_MESSAGE_TTL_MS, _i & 2 ? SETTING_NO_LIMIT : 60000);
+    subscribe(&w, 9);
+    enable_forwarding();
+    for (unsigned i = 0; i < COUNT; i++) {
+        tick(i == COUNT / 2 ? 20000 : 1);
+        publish_expiring(_i & 2 ? 60000 : WAIT_TTL_MAX_MS);
+        struct request *r = world_request(RPC_SETTLE, 9);
+        r->settle = (struct settle_fields){.id = scan_max_id(demo(), false),
+                                           .has_id = true,
+                                           .has_retry = true,
+                                           .outcome = OUTCOME_RELEASE,
+                                           .retry_ms = 600000};
+        world_send(&w, r);
+    }
+    run_for(35000, 500);
+    ck_assert_int_eq(demo()->counts.paged > 0, _i & 1);
+    ck_assert_uint_eq(delays_count(w.b, leader_queue_of(demo())), COUNT);
+    run_for(10000, 20);
+    ck_assert_uint_eq(demo()->counts.dead, COUNT / 2);
+    uint64_t read_bytes = w.read_bytes;
+    run_for(10000, 20);
+    ck_assert_uint_eq(w.read_bytes, read_bytes);
+    run_for(10000, 20);
+    ck_assert_uint_eq(demo()->counts.dead, COUNT);
+}
+END_TEST
+
+START_TEST(delayed_messages_of_an_ordered_queue_do_not_postpone_the_expiry_of_later_ones)
+{
+    begin(_i ? TINY_BUDGET : BUDGET, _i ? TINY_SEGMENT : SEGMENT, KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 5000);
+    set_setting(&w, SETTING_DELAY_SECS, 600);
+    enable_forwarding();
+    publish_many((struct publication){.key = "a", .delay_secs = 600}, _i == 2 ? COUNT : 2);
+    publish_many((struct publication){.key = "a"}, COUNT);
+    run_for(6000, 20);
+    ck_assert_uint_eq(demo()->counts.dead, COUNT);
 }
 END_TEST
 
@@ -346,6 +390,9 @@ suite_trim(void)
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, messages_expire_on_time_and_in_order_after_a_failover, 0, 8);
     tcase_add_loop_test(c, a_low_priority_expires_behind_a_high_one, 0, 2);
+    tcase_add_loop_test(c, a_time_to_live_ends_on_time_during_a_retry_delay, 0, 4);
+    tcase_add_loop_test(
+        c, delayed_messages_of_an_ordered_queue_do_not_postpone_the_expiry_of_later_ones, 0, 3);
     tcase_add_loop_test(c, a_message_in_flight_expires_when_it_is_requeued, 0, 2);
     tcase_add_loop_test(c, with_a_limit_of_0_only_a_ready_consumer_gets_a_message, 0, 3);
     tcase_add_test(c, an_expired_message_behind_the_head_is_not_delivered);
