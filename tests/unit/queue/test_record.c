@@ -268,7 +268,7 @@ START_TEST(values_out_of_range_are_refused)
     ck_assert_int_eq(read_publish_with(40, 2), ST_NOTFOUND); /* binary type: valid */
     ck_assert_int_eq(read_publish_with(40, 0), ST_CORRUPT);  /* type */
     ck_assert_int_eq(read_publish_with(40, BODY_RAW_BINARY + 1), ST_CORRUPT);
-    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);   /* durability 0: valid */
+    ck_assert_int_eq(read_publish_with(41, 0), ST_CORRUPT);    /* durability 0 */
     ck_assert_int_eq(read_publish_with(41, 3), ST_CORRUPT);    /* durability */
     ck_assert_int_eq(read_publish_with(39, 255), ST_CORRUPT);  /* delay over a century */
     ck_assert_int_eq(read_publish_with(27, 0x40), ST_CORRUPT); /* order over 2^62 */
