@@ -362,7 +362,7 @@ START_TEST(environment_replaces_the_lines_of_the_file)
     setenv("HOLDFAST_MAX_DELIVERIES", "many", 1);
     ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_INVALID);
     ck_assert_ptr_eq(strstr(error, "HOLDFAST_MAX_DELIVERIES: "), error);
-    ck_assert_ptr_nonnull(strstr(error, ": the value is not an integer from 0 to "));
+    ck_assert_ptr_nonnull(strstr(error, ": the value is not a number of deliveries, 'auto' or "));
     unsetenv("HOLDFAST_WEBSOCKET_LISTEN");
     unsetenv("HOLDFAST_CLUSTER_TOKEN");
     unsetenv("HOLDFAST_MAX_DELIVERIES");
