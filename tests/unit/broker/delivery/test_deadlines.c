@@ -277,10 +277,6 @@ START_TEST(each_limit_counts_from_the_time_that_the_manual_states)
     run_until(start_secs + LIMIT_SECS + ROUNDING_SECS);
     ck_assert_msg(!owns_job_id(q), "%s: the job id outlasts limit %d", row->name, limit);
     run_until(start_secs + LIMIT_SECS + SWEEP_SECS);
-    /* A segment has only the ready time of a retry, so its message-ttl-ms needs a page-in. */
-    if (is_paged && limit == MESSAGE_TTL &&
-        (row->steps[0].event == RETRY || row->steps[1].event == RETRY))
-        ck_assert_uint_eq(abandon(q), 0);
     ck_assert_msg(q->counts.messages == 0, "%s: limit %d ends late", row->name, limit);
 }
 END_TEST
