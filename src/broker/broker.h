@@ -171,9 +171,9 @@ enum status broker_set_settings(struct broker *b,
 void broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused);
 
 /* Requeues one dead letter with its original id. Returns ST_NOTLEADER, ST_NOTFOUND if
- * the queue or the dead letter does not exist, ST_CORRUPT if its body is corrupt, or
- * ST_FULL if the disks are full. Also has the errors of scan_range(), so the caller must
- * repeat the call after ST_AGAIN. */
+ * the queue or the dead letter does not exist, ST_CORRUPT if its body is corrupt,
+ * ST_EXISTS if a pending job has its job id, or ST_FULL if the disks are full. Also has the errors
+ * of scan_range(), so the caller must repeat the call after ST_AGAIN. */
 enum status broker_redrive(struct broker *b,
                            struct slice name,
                            const struct uuid *id,

@@ -71,8 +71,8 @@ struct delivery_info {
      * count towards max-deliveries. The number restarts at 0 in a dead-letter queue and
      * after a redrive. */
     uint8_t node_losses;
-    /* True if another message owned this message's job id when a redrive or move brought it here
-     * (queue/jobs/job_index.h). */
+    /* True if another message owned this message's job id when it arrived. That happens only
+     * after an operator has skipped log records (queue/record/record_skip.h). */
     bool has_lost_job_id;
 };
 

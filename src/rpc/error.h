@@ -113,6 +113,9 @@ enum failure_kind {
     X(FAILURE_NO_JOB, 226, 1, ABSENT, "The queue has no pending job with this id.")    \
     X(FAILURE_JOB_IN_FLIGHT, 227, 1, CONFLICT,                                         \
       "The job is already in flight, so it was not changed.")                          \
+    X(FAILURE_JOB_TAKEN, 228, 1, CONFLICT,                                             \
+      "The dead letter was not redriven, because a pending job has its job id. "       \
+      "Cancel that job or wait until it has finished.")                                \
     X(FAILURE_EXCLUSIVE_CONSUMER, 230, 1, CONFLICT,                                    \
       "The queue is in exclusive use. An exclusive consumer must be its only "         \
       "consumer, and is not allowed with dispatch=single-active.")                     \

@@ -173,6 +173,7 @@ enum broken {
     BROKEN_DELAY_RULE,
     BROKEN_KEY_PLAN,
     BROKEN_JOB_CANCEL,
+    BROKEN_JOB_TAKEN,
 
     /* The transparent failover mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_LOGGED_REPLY,

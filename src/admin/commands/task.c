@@ -63,7 +63,8 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
         const char *label;
     } kinds[REMAINING_KINDS] = {
         [REMAINING_WAITING] = {"remaining_waiting",
-                               "waiting (newer, not selected or of durability 0)"},
+                               "waiting (newer, not selected, of durability 0, or with the job "
+                               "id of a pending job in the destination)"},
         [REMAINING_IN_FLIGHT] = {"remaining_in_flight", "in flight"},
         [REMAINING_DEAD] = {"remaining_dead", "dead"},
         [REMAINING_ARCHIVED] = {"remaining_archived", "not yet read from a topic's archive"},
@@ -82,6 +83,8 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
         json_put_u64(w, kinds[i].member, task->remaining[i]);
         bytes_printf(text, "%s %llu %s", sum == 0 ? "; remaining:" : ",",
                      (unsigned long long)task->remaining[i], kinds[i].label);
+        if (i == REMAINING_DEAD && task->kind == TASK_REDRIVE)
+            bytes_put_text(text, " (corrupt, duplicated, or with the job id of a pending job)");
         sum += task->remaining[i];
     }
     json_put_u64(w, "remaining", sum);

@@ -450,6 +450,8 @@ code_of(enum status st)
         return FAILURE_NO_MESSAGE;
     case ST_CORRUPT:
         return FAILURE_DAMAGED;
+    case ST_EXISTS:
+        return FAILURE_JOB_TAKEN;
     case ST_FULL:
         return FAILURE_NO_DISK_SPACE;
     case ST_AGAIN:
@@ -463,7 +465,6 @@ code_of(enum status st)
     case ST_RANGE:
         return FAILURE_LENGTH_LIMIT;
     case ST_INVALID:
-    case ST_EXISTS:
     case ST_NOTLEADER:
     case ST_CLOSED:
     case ST_DENIED:

@@ -7,8 +7,8 @@
  *
  * The record cannot express two conditions: a request may select messages by the
  * failure reason that a consumer gave, and a redrive skips messages with a corrupt
- * body. Each consecutive range of matching messages then gets its own record, and all
- * of these records are in one log entry.
+ * body or a job id that is taken. Each consecutive range of matching messages then gets its own
+ * record, and all of these records are in one log entry.
  *
  * The record also concerns only resident messages, so the first pass pages in the
  * matches that are on disk. */
@@ -24,6 +24,7 @@
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/admission.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -82,6 +83,11 @@ add_match_cb(void *ctx, struct message *m)
     if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
         return SCAN_STOP;
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(found, m);
+    if (is_match && found->fields.is_redrive &&
+        job_index_is_taken(search->found[IN_QUEUE].lq->queue, m)) {
+        search->result->taken++;
+        is_match = false;
+    }
     if (is_match && found->fields.is_redrive && !search->is_dry) {
         search->redriven.size.waiting++;
         search->redriven.size.waiting_bytes += message_length_bytes(m);
@@ -142,7 +148,10 @@ find_matches(struct broker *b,
     search.redriven = (struct addition){0};
     for (unsigned i = 0; i < PLACES; i++)
         found[i].count = found[i].fields.count = 0;
-    return scan_range(b, &range, add_match_cb, &search, &progress);
+    uint64_t taken = result->taken;
+    status = scan_range(b, &range, add_match_cb, &search, &progress);
+    result->taken = taken;
+    return status;
 }
 
 /* Returns true if the operation is a purge that selects messages only by state and id
@@ -221,27 +230,6 @@ update_consumers(struct broker *b, struct leader_queue *lq)
 }
 
 static void
-move_all(struct broker *b,
-         struct leader_queue *lq,
-         const struct record_bulk *fields,
-         uint64_t timestamp_ms)
-{
-    struct bulk_iterator bulk;
-    struct message *m;
-    uint64_t order = fields->order;
-    bulk_begin(&bulk, lq->queue, fields);
-    while ((m = bulk_next(&bulk)) != NULL) { /* bound: LIMIT_BULK_MESSAGES */
-        if (fields->is_redrive) {
-            message_release(b->state, m, order++, timestamp_ms);
-            delay_message_waits(b, lq, m);
-        } else {
-            purge_one(b, lq, m, fields->removal);
-        }
-    }
-    assert(!fields->is_redrive || order - fields->order == fields->count);
-}
-
-static void
 init_bulk_record(const struct queue *q, const struct record_bulk *fields, struct record *record)
 {
     record->type = fields->is_redrive ? RECORD_REDRIVE : RECORD_PURGE;
@@ -260,66 +248,68 @@ check_bulk_record(const struct queue *q, const struct record_bulk *fields)
     return fields->count == 0 ? ST_OK : record_check(&record, q->state->format_version);
 }
 
-static void
-decide_bulk(struct broker *b,
-            struct leader_queue *lq,
-            const struct record_bulk *fields,
-            uint64_t timestamp_ms)
+static bool
+may_change(const struct found *found, const struct message *m)
 {
-    struct record record;
-    init_bulk_record(lq->queue, fields, &record);
-    move_all(b, lq, &record.bulk, timestamp_ms);
-    if (fields->count > 0)
-        batch_add(b, lq, &record);
+    return leader_selects(found, m) &&
+           !(found->fields.is_redrive && job_index_is_taken(m->queue, m));
 }
 
-/* Each consecutive range of messages that leader_selects() accepts needs its own
+/* Each consecutive range of messages that may_change() accepts needs its own
  * record. The worst case is that every second message matches. */
 BATCH_ASSERT_BOUNDED(LIMIT_BULK_MESSAGES / 2, LIMIT_KEY_BYTES);
 
-static void
-decide_stretches(struct broker *b,
-                 struct leader_queue *lq,
-                 const struct found *found,
-                 uint64_t timestamp_ms)
-{
-    struct bulk_iterator bulk;
-    bulk_begin(&bulk, lq->queue, &found->fields);
-    const struct message *m = bulk_next(&bulk);
-    while (m != NULL) { /* bound: LIMIT_BULK_MESSAGES */
-        struct record_bulk stretch = found->fields;
-        stretch.first = m->id;
-        stretch.count = 0;
-        for (; m != NULL && leader_selects(found, m); m = bulk_next(&bulk)) {
-            stretch.last = m->id;
-            stretch.count += m->fields.durability > 0;
-        }
-        decide_bulk(b, lq, &stretch, timestamp_ms);
-        while (m != NULL && !leader_selects(found, m))
-            m = bulk_next(&bulk);
-    }
-}
-
+/* Changes the matches one by one, because a redriven job takes its id from a later match. */
 static void
 decide(struct broker *b, struct leader_queue *lq, const struct found *found, bool is_audited)
 {
     uint64_t timestamp_ms = b->clock.time_ms;
     if (found->fields.count > 0 || is_audited)
         timestamp_ms = batch_begin_now(b, found->is_sync || is_audited);
-    if (found->text == NULL && found->source == NULL && !found->fields.is_redrive)
-        decide_bulk(b, lq, &found->fields, timestamp_ms);
-    else
-        decide_stretches(b, lq, found, timestamp_ms);
+    struct bulk_iterator bulk;
+    bulk_begin(&bulk, lq->queue, &found->fields);
+    struct message *m = bulk_next(&bulk);
+    while (m != NULL) { /* bound: LIMIT_BULK_MESSAGES */
+        struct record record;
+        struct record_bulk *range = &record.bulk;
+        init_bulk_record(lq->queue, &found->fields, &record);
+        range->first = m->id;
+        range->count = 0;
+        for (; m != NULL && may_change(found, m); m = bulk_next(&bulk)) {
+            uint64_t order = range->order + range->count;
+            range->last = m->id;
+            range->count += m->fields.durability > 0;
+            if (range->is_redrive) {
+                message_release(b->state, m, order, timestamp_ms);
+                delay_message_waits(b, lq, m);
+            } else {
+                purge_one(b, lq, m, range->removal);
+            }
+        }
+        if (range->count > 0)
+            batch_add(b, lq, &record);
+        while (m != NULL && !may_change(found, m))
+            m = bulk_next(&bulk);
+    }
 }
 
 /* Changes the matches in one queue, and accounts for them and for the `dropped` messages. */
 static void
-apply_found(struct broker *b, const struct bulk *bulk, const struct found *found, uint64_t dropped)
+apply_found(struct broker *b,
+            const struct bulk *bulk,
+            const struct found *found,
+            uint64_t dropped,
+            struct bulk_result *result)
 {
     struct queue *q = found->lq->queue;
-    uint64_t count = found->count + dropped;
+    uint64_t dead = q->counts.dead;
     if (found->count > 0)
         decide(b, found->lq, found, !bulk->is_expiry);
+    /* Of several matches with one job id, only the first was redriven. */
+    uint64_t taken = bulk->is_redrive ? found->count - (dead - q->counts.dead) : 0;
+    uint64_t count = found->count + dropped - taken;
+    result->count = result->count + dropped - taken;
+    result->taken += taken;
     if (count == 0)
         return;
     if (!bulk->is_expiry)
@@ -377,10 +367,8 @@ run_step(struct broker *b,
         if (checked != ST_OK)
             return checked;
     }
-    for (unsigned i = 0; i < places; i++) {
-        apply_found(b, bulk, &found[i], dropped[i]);
-        result->count += dropped[i];
-    }
+    for (unsigned i = 0; i < places; i++)
+        apply_found(b, bulk, &found[i], dropped[i], result);
     return ST_OK;
 }
 
@@ -470,6 +458,8 @@ broker_redrive(struct broker *b, struct slice name, const struct uuid *id, uint6
         return ST_NOTFOUND;
     if (m->is_damaged)
         return ST_CORRUPT;
+    if (job_index_is_taken(q, m))
+        return ST_EXISTS;
     struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .only = id};
     struct bulk_result result;
     st = bulk_execute(b, leader_queue_of(q), &bulk, false, &result);

@@ -20,6 +20,7 @@
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_jobs.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/record/record_check.h"
@@ -316,21 +317,23 @@ destination_of(const struct step *step, const struct message *m)
     struct queue *to = task_destination(step->b->state, step->task, m);
     if (to == NULL)
         step->task_runner->has_strays = true;
+    else if (step->task->kind != TASK_PROMOTE && job_index_is_taken(to, m))
+        return NULL;
     return to;
 }
 
 /* Counts m as remaining if a redrive selects it. The caller has found that m cannot move. */
 static void
-skip(struct step *step, const struct message *m)
+count_skipped(struct step *step, const struct message *m)
 {
     struct task_runner *task_runner = step->task_runner;
     if (step->task->kind != TASK_REDRIVE || task_runner->own_pass == OWN_PASS_RUNNING ||
-        !task_selects(step->task, m) || message_is_expired(m, step->b->clock.time_ms) ||
-        uuid_compare(&m->id, &task_runner->last_remaining) <= 0)
+        !task_selects(step->task, m) || message_is_expired(m, step->b->clock.time_ms))
         return;
     bool is_in_flight = m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED;
     task_runner->remaining[is_in_flight ? REMAINING_IN_FLIGHT : REMAINING_DEAD]++;
-    task_runner->last_remaining = m->id;
+    if (uuid_compare(&m->id, &task_runner->last_remaining) > 0)
+        task_runner->last_remaining = m->id;
 }
 
 static enum scan_action
@@ -351,8 +354,8 @@ choose_cb(void *ctx, struct message *m)
         bytes_put(&step->chosen, &m->id, sizeof m->id);
         step->chosen_count++;
         step->has_paged_in = step->has_paged_in || !scan_is_resident(m);
-    } else {
-        skip(step, m);
+    } else if (uuid_compare(&m->id, &step->task_runner->last_remaining) > 0) {
+        count_skipped(step, m);
     }
     step->examined++;
     return to != NULL ? SCAN_PAGE_IN : SCAN_CONTINUE;
@@ -374,8 +377,12 @@ move_between(struct step *step,
             break;
         next = tree_next(next);
         struct queue *to = destination_of(step, m);
-        if (to == NULL)
+        if (to == NULL) {
+            /* An earlier message of this step can have taken the job id. */
+            if (m->fields.job_size > 0)
+                count_skipped(step, m);
             continue;
+        }
         /* The step's record cannot name m if q retains a dead letter with the same id. */
         if (task_message(step->b->state, q, step->task->kind, &m->id) != m) {
             step->task_runner->remaining[REMAINING_DEAD]++;

@@ -74,6 +74,14 @@ job_index_find(const struct queue *q, const uint8_t *hash)
     return job == NULL || job_index_is_stale(q, job) ? NULL : job;
 }
 
+bool
+job_index_is_taken(const struct queue *to, const struct message *m)
+{
+    const struct job_entry *job =
+        m->fields.job_size == 0 ? NULL : job_index_find(to, message_job_id(m).data);
+    return job != NULL && (job->segment != 0 || uuid_compare(&job->id, &m->id) != 0);
+}
+
 /* An earlier job's outcome is no answer if an expired or dropped job still has an entry, or if a
  * replacement has left without an outcome. */
 bool

@@ -1,7 +1,7 @@
 /* Finds a queue's pending messages by the job ids that their publishers chose (decision 197).
  *
  * A message carries its job id for life. It owns that id while it is waiting or in flight, unless
- * it is in a dead-letter queue, or the id had another owner when a redrive or move brought it here.
+ * it is in a dead-letter queue. The leader never lets a message into a queue where its id is taken.
  *
  * The index has one immutable entry for each owner. The entry of a paged-out message has all that
  * the manifest counts for it, so the message can be deleted without reading its file. Dropping a
@@ -75,6 +75,10 @@ message_owns_job_id(const struct message *m)
 /* Returns the entry of the pending job with this hash, or NULL. The entry is valid until the state
  * changes. */
 const struct job_entry *job_index_find(const struct queue *q, const uint8_t *hash);
+
+/* Returns true if a pending job of `to` has the job id of m, so that m must not be redriven or
+ * moved there. A resident copy of m itself does not count, because the two would be merged. */
+bool job_index_is_taken(const struct queue *to, const struct message *m);
 
 /* Gets the outcome of the last job with this stored id. Returns false if that job is pending or has
  * no recorded outcome. */

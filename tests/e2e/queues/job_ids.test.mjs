@@ -132,7 +132,7 @@ test("a key that is over its quota cannot add or replace a job, but can keep and
   await client.drop();
 });
 
-test("a dead letter frees its id, and a redrive, move or restore never takes an id from its owner", async () => {
+test("a dead letter frees its id, and a redrive, move or restore never yields two jobs with one id", async () => {
   await t.json("queue create graves");
   for (const [name, ...settings] of [["inner"], ["outer", "dead-letter-queue=graves"]]) {
     await t.json(`queue create ${name}`, ...settings);
@@ -141,7 +141,9 @@ test("a dead letter frees its id, and a redrive, move or restore never takes an 
     assert.equal((await api.ok("job/show", { queue: name, job: "j0" })).outcome, "dead");
     assert.equal(await api.status("job/show", { queue: "graves", job: "j0" }), 404);
     const [owner] = await t.publish(name, jobs(1));
-    await t.json(`dlq redrive ${name} --all`);
+    const redriven = await t.json(`dlq redrive ${name} --all`);
+    assert.deepEqual([redriven.moved, redriven.remaining_dead], [1, 1]);
+    assert.match((await t.ctl(`dlq redrive ${name} ${dead[0]}`)).err, /a pending job has its job id/);
     const backup = join(t.cluster.dir, `${name}.backup`);
     await t.json(`backup ${backup}`);
     await t.json(`queue restore ${name} ${backup} --as ${name}2`);
@@ -153,6 +155,12 @@ test("a dead letter frees its id, and a redrive, move or restore never takes an 
     await t.json(`msg move ${name} --to ${name}3`);
     assert.equal((await api.ok("job/show", { queue: `${name}3`, job: "j0" })).id, owner);
     assert.equal((await api.ok("job/show", { queue: name, job: "j0" })).outcome, "moved");
+
+    await t.publish(name, jobs(1));
+    const moved = await t.json(`msg move ${name}2 --to ${name}`);
+    assert.deepEqual([moved.moved, moved.remaining_waiting], [1, 1]);
+    await t.json(`job cancel ${name} j0`);
+    assert.equal((await api.ok("job/show", { queue: `${name}2`, job: "j0" })).id, owner);
   }
 });
 

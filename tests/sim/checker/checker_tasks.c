@@ -1,15 +1,18 @@
-/* Checks redrive and move tasks. The first three rules are checked when the leader
+/* Checks redrive and move tasks. The first four rules are checked when the leader
  * moves a message. The others are checked against replies and the state of each node.
  *
  *   task-scope      Only a running task moves messages, and only those that were dead
  *                   letters at its start and that have the key of its filter.
  *   task-rate       A task does not exceed its rate.
  *   task-reset      A moved message has a delivery count of 0 and is last in its queue.
+ *   one-job         A moved job is the only pending job with its id.
  *   task-monotonic  A task's count never decreases, and an ended task never changes.
  *   one-queue       No message is in both queues. no-loss covers a message in neither.
  *   promotion       A promotion makes all delayed messages that it selects ready, and no others.
- *   task-ends       No task is running at the end, and none has skipped a message. */
+ *   task-ends       No task is running at the end, and none has skipped a message, except
+ *                   for a job whose id was reused. */
 #include "queue/task.h"
+#include "tests/sim/backlog.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/segments.h"
@@ -76,6 +79,8 @@ __wrap_message_redrive(
         sim_violation(checker_world(),
                       "task-reset: the moved message is in %s with %u deliveries and order %llu",
                       m->queue->name, m->deliveries, (unsigned long long)m->order);
+    if (m->delivery.has_lost_job_id)
+        sim_violation(checker_world(), "one-job: %s has two pending jobs with one id", to->name);
 }
 
 static bool
@@ -146,6 +151,19 @@ has_skipped(const struct queue_task *task, const struct message *m)
            belongs_to(task, m);
 }
 
+/* Returns true if m, a message of DEEP_QUEUE, shares its job id with another published message. */
+static bool
+has_reused_job_id(const struct sim *s, const struct message *m)
+{
+    if (m->fields.job_size == 0)
+        return false;
+    uint32_t number = get_u32(m->body->data);
+    for (uint32_t i = 1; i <= s->deep->count; i++)
+        if (i != number && s->deep->messages[i].job == s->deep->messages[number].job)
+            return true;
+    return false;
+}
+
 static void
 check_queue(struct sim *s, const struct state *state, const char *name)
 {
@@ -159,7 +177,8 @@ check_queue(struct sim *s, const struct state *state, const char *name)
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         if (source != q && sim_find_message(q, &m->id) != NULL)
             sim_violation(s, "one-queue: a message is in both queues");
-        if (has_skipped(task, m) || has_skipped(newest_task(q, false), m))
+        if ((has_skipped(task, m) || has_skipped(newest_task(q, false), m)) &&
+            !has_reused_job_id(s, m))
             sim_violation(s, "task-ends: a finished task of %s has skipped a message", name);
     }
 }

@@ -506,6 +506,9 @@ static const struct mutant mutants[] = {
     {.name = "cancel-on-disk",
      .what = "the cancellation of a paged-out job is confirmed, but the job stays",
      .broken = BROKEN_JOB_CANCEL},
+    {.name = "second-job",
+     .what = "a dead letter is redriven although a pending job has its job id",
+     .broken = BROKEN_JOB_TAKEN},
     /* The mutants of the memory admission. */
     {.name = "unadmitted-publish",
      .what = "messages are stored although memory is exhausted",

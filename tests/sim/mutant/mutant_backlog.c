@@ -11,6 +11,7 @@
 #include "tests/sim/mutant/mutant.h"
 
 WRAPPED(backlog_delay_before);
+WRAPPED(job_index_is_taken);
 WRAPPED(key_plan_touch);
 WRAPPED(pending_job_change);
 WRAPPED(backlog_precedes);
@@ -51,6 +52,12 @@ __wrap_pending_job_change(struct broker *b, const struct queue *q, struct job_ch
     if (job != NULL && job->segment != 0 && change->at_ms == 0 && mutant_breaks(BROKEN_JOB_CANCEL))
         return ST_OK;
     return __real_pending_job_change(b, q, change);
+}
+
+bool
+__wrap_job_index_is_taken(const struct queue *to, const struct message *m)
+{
+    return !mutant_breaks(BROKEN_JOB_TAKEN) && __real_job_index_is_taken(to, m);
 }
 
 static bool is_paging_in;

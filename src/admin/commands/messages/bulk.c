@@ -23,6 +23,7 @@ struct bulk_job {
     struct bulk bulk;
     struct bulk_result result; /* The result of the last step. */
     uint64_t done;
+    uint64_t taken;
     uint64_t skipped; /* These two are from the result of the first step. */
     uint64_t lag;
     uint32_t records;
@@ -134,6 +135,11 @@ reply(struct command *command, const struct bulk_job *job)
         bytes_printf(&command->text, ", and %llu not yet read from a topic's archive",
                      (unsigned long long)job->skipped);
     }
+    if (job->taken > 0) {
+        json_put_u64(&w, "remaining", job->taken);
+        bytes_printf(&command->text, "; remaining: %llu dead with the job id of a pending job",
+                     (unsigned long long)job->taken);
+    }
     if (job->lag > 0) {
         json_put_u64(&w, "remaining_archived", job->lag);
         bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
@@ -160,6 +166,7 @@ step_done_cb(struct command *command)
         job->lag = result->lag;
     }
     job->done += result->count;
+    job->taken += result->taken;
     job->records += result->count > 0;
     job->left -= (uint32_t)result->count;
     if (!result->has_more || (!job->is_all && job->left == 0)) {

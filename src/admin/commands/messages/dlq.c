@@ -9,6 +9,7 @@
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
 #include "diagnostics/reasons.h"
+#include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -74,6 +75,11 @@ redrive_one(struct command *command, const struct queue *q)
     if (!command_has_scanned(command, st, command_run))
         return;
     bool is_there = st == ST_OK;
+    if (is_there && job_index_is_taken(q, m)) {
+        scan_release(b, m);
+        command_fail_code(command, FAILURE_JOB_TAKEN);
+        return;
+    }
     if (is_there && m->queue != q && !o->is_dry_run) {
         redrive_one_as_task(command, q, m);
         return;

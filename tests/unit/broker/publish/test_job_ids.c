@@ -16,6 +16,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/task.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -826,9 +827,52 @@ START_TEST(a_redrive_restarts_the_message_ttl_of_a_postponed_job)
 }
 END_TEST
 
+/* Bit 0 of _i selects a task, and bit 1 pages the dead letters and the pending job out. */
+START_TEST(a_dead_letter_stays_while_its_job_id_is_taken)
+{
+    static const uint32_t jobs[] = {JOBS, JOBS, 0, JOBS + 1};
+    struct bulk_result result;
+    uint64_t batch;
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    for (uint32_t i = 0; i < 4; i++) {
+        (void)publish_job(jobs[i], i, 0, false);
+        fail_next();
+    }
+    struct uuid dead = CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids)->id;
+    if (_i & 2)
+        fill(in_ms(3600000));
+    else
+        (void)publish_job(0, 9, in_ms(3600000), false);
+    struct uuid owner = find(0).id;
+    if (_i & 1) {
+        const struct task_spec spec = {.kind = TASK_REDRIVE};
+        ck_assert_uint_eq(broker_start_task(w.b, demo(), &spec), 0);
+        run_for(2000, 5);
+        result.count = task_by_age(demo(), 0)->moved;
+        result.taken = task_by_age(demo(), 0)->remaining[REMAINING_DEAD];
+    } else {
+        const struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
+        while (broker_bulk(w.b, slice_from_text("demo"), &redrive, false, &result) == ST_AGAIN)
+            tick(1);
+    }
+    ck_assert_uint_eq(result.count, 2);
+    ck_assert_uint_eq(result.taken, 2);
+    ck_assert_uint_eq(demo()->counts.dead, 2);
+    ck_assert_mem_eq(find(0).id.b, owner.b, UUID_SIZE);
+    ck_assert_mem_eq(find(JOBS).id.b, dead.b, UUID_SIZE);
+    if (_i & 2)
+        return;
+    dead = CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids)->id;
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, &batch), ST_EXISTS);
+    ck_assert_uint_eq(change(JOBS, 0, ""), 0);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, &batch), ST_OK);
+    ck_assert_mem_eq(find(JOBS).id.b, dead.b, UUID_SIZE);
+}
+END_TEST
+
 START_TEST(a_reused_id_has_the_outcome_of_its_last_owner)
 {
-    enum { REDRIVEN_AFTER, REDRIVEN_DURING, FORWARDED };
+    enum { REDRIVEN, FORWARDED };
     const struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     (void)publish_job(0, 0, 0, false);
@@ -837,21 +881,17 @@ START_TEST(a_reused_id_has_the_outcome_of_its_last_owner)
                              .message = {.id = find(0).id, .removal = REMOVED_MOVED}};
     fail_next();
     (void)publish_job(0, 1, 0, false);
-    if (_i == REDRIVEN_DURING)
-        run_bulk(redrive);
     ck_assert_uint_eq(change(0, 0, ""), 0);
-    if (_i == REDRIVEN_AFTER) {
+    if (_i == REDRIVEN) {
         run_bulk(redrive);
         run_bulk((struct bulk){.states = BULK_STATE_WAITING});
-    } else if (_i == REDRIVEN_DURING) {
-        consume_in_order(0, 1);
     } else {
         state_apply_record(w.state, &forward, batch_begin(w.b, false));
         batch_add(w.b, leader_queue_of(demo()), &forward);
     }
     ck_assert_uint_eq(demo()->counts.messages, 0);
     ck_assert_str_eq(outcome_of(0),
-                     _i == REDRIVEN_AFTER ? removal_reason_name(REMOVED_DELETED) : "cancelled");
+                     _i == REDRIVEN ? removal_reason_name(REMOVED_DELETED) : "cancelled");
 }
 END_TEST
 
@@ -895,7 +935,8 @@ suite_job_ids(void)
         tc, a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_early, 0, 3);
     tcase_add_test(tc, a_redrive_restarts_the_message_ttl_of_a_postponed_job);
     tcase_add_loop_test(tc, a_publish_is_kept_only_if_the_pending_job_will_be_delivered, 0, 3);
-    tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 3);
+    tcase_add_loop_test(tc, a_dead_letter_stays_while_its_job_id_is_taken, 0, 4);
+    tcase_add_loop_test(tc, a_reused_id_has_the_outcome_of_its_last_owner, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
