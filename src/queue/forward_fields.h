@@ -36,6 +36,13 @@ forward_target_get(struct slice map, struct forward_target *ret)
            ret->key.size <= UINT8_MAX;
 }
 
+/* Returns true if each message goes to the queue that its own routing key names. */
+static inline bool
+forward_target_is_by_key(const struct forward_target *t)
+{
+    return t->exchange.size == 0 && !t->has_key;
+}
+
 /* Writes the stored name of the target's topic to `out`, or that of the queue which t->key names if
  * the exchange is the default one. Returns the name, which is followed by a NUL byte. */
 static inline struct slice

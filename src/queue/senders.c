@@ -4,6 +4,10 @@
 #include "base/minmax.h"
 #include "queue/forward_fields.h"
 #include "queue/metadata.h"
+#include "queue/topic/subscription.h"
+
+#define BY_KEY_HASH  2   /* The hash of the queues that forward by key. All other hashes are odd. */
+#define UPSTREAM_MAX 256 /* The topics that senders_have_dead_letters_for() examines. */
 
 static uint32_t
 hash_name(struct slice name)
@@ -20,9 +24,11 @@ hash_target(const struct queue *q)
     char name[STORED_NAME_BYTES + 1];
     if (name_is_topic(slice_from_text(q->name)))
         return hash_name(metadata_attribute(map, METADATA_ALTERNATE_TOPIC));
-    if (!forward_target_get(map, &t) || t.exchange.size + t.key.size == 0)
+    if (!forward_target_get(map, &t))
         return 0;
-    return hash_name(forward_target_name(&t, name));
+    if (forward_target_is_by_key(&t))
+        return BY_KEY_HASH;
+    return t.exchange.size + t.key.size == 0 ? 0 : hash_name(forward_target_name(&t, name));
 }
 
 static int
@@ -58,15 +64,104 @@ senders_update(struct state *s, struct queue *q)
         tree_insert(&s->forwarders, &q->in_forwarders);
 }
 
-struct queue *
-senders_next_forwarder(const struct state *s, const struct queue *to, const struct queue *after)
+static struct queue *
+next_with_hash(const struct state *s, uint32_t hash, const struct queue *after)
 {
-    uint32_t hash = hash_name(slice_from_text(to->name));
     struct tree_node *node = after != NULL ? tree_next(&after->in_forwarders)
                                            : tree_lower(&s->forwarders, &hash, false, compare_hash);
     return node == NULL || compare_hash(&hash, node) != 0
                ? NULL
                : CONTAINER_OF(node, struct queue, in_forwarders);
+}
+
+struct queue *
+senders_next_forwarder(const struct state *s, const struct queue *to, const struct queue *after)
+{
+    return next_with_hash(s, hash_name(slice_from_text(to->name)), after);
+}
+
+struct queue *
+senders_next_by_key(const struct state *s, const struct queue *after)
+{
+    return next_with_hash(s, BY_KEY_HASH, after);
+}
+
+/* Sets t->key to `key`, and returns true if t then names the queue `to`. */
+static bool
+try_key(struct forward_target *t, struct slice key, const struct queue *to)
+{
+    char name[STORED_NAME_BYTES + 1];
+    t->key = key;
+    return key.size <= ORIGINAL_NAME_BYTES &&
+           slice_equal_text(forward_target_name(t, name), to->name);
+}
+
+bool
+senders_may_forward_by_key(const struct state *s, const struct queue *from, const struct queue *to)
+{
+    const struct slice name = slice_from_text(to->name);
+    struct forward_target t;
+    if (from->forward_hash != BY_KEY_HASH || from == to ||
+        !forward_target_get(metadata_slice(from->metadata), &t))
+        return false;
+    size_t skipped = min_u64(t.prefix.size, name.size);
+    if (!try_key(&t, slice_of(name.data + skipped, name.size - skipped), to) &&
+        !try_key(&t, metadata_original_name(metadata_slice(to->metadata), name), to))
+        return false;
+    struct filter_view view;
+    bool may_match = false;
+    filter_view_init(&view, (struct message_source){.subject = t.key});
+    for (struct subscription *sub = subscription_first_of(s, slice_from_text(from->name));
+         sub != NULL && !may_match; sub = subscription_next_of(sub)) {
+        enum routing_type type = sub->topic->topic->routing.type;
+        may_match = (type != ROUTING_DIRECT && type != ROUTING_PATTERN) ||
+                    predicate_matches(subscription_predicate(sub), &view);
+    }
+    filter_view_fini(&view);
+    return may_match;
+}
+
+/* A queue and the topics from which messages can reach it. */
+struct upstream {
+    uint32_t count;
+    const struct queue *all[1 + UPSTREAM_MAX];
+};
+
+/* Adds a topic unless it is already listed. Returns false if the list is full. */
+static bool
+add_upstream(struct upstream *u, const struct queue *topic)
+{
+    for (uint32_t i = 0; i < u->count; i++)
+        if (u->all[i] == topic)
+            return true;
+    if (u->count > UPSTREAM_MAX)
+        return false;
+    u->all[u->count++] = topic;
+    return true;
+}
+
+/* A collision of hashes is ignored, because it can only keep an unused queue. */
+bool
+senders_have_dead_letters_for(const struct state *s, const struct queue *q)
+{
+    struct upstream u = {.count = 1, .all = {q}};
+    const struct queue *from = NULL;
+    if (queue_is_dead_target(s, q) ||
+        subscription_next_with_fallback(s, slice_from_text(q->name), NULL) != NULL)
+        return true;
+    while ((from = senders_next_by_key(s, from)) != NULL)
+        if (senders_may_forward_by_key(s, from, q))
+            return true;
+    for (uint32_t i = 0; i < u.count; i++) {
+        while ((from = senders_next_forwarder(s, u.all[i], from)) != NULL)
+            if (from != q && (from->topic == NULL || !add_upstream(&u, from)))
+                return true;
+        const struct subscription *sub = subscription_first_of(s, slice_from_text(u.all[i]->name));
+        for (; sub != NULL; sub = subscription_next_of(sub))
+            if (!add_upstream(&u, sub->topic))
+                return true;
+    }
+    return false;
 }
 
 static int

@@ -2,7 +2,10 @@
  *
  * A forwarder is a queue that forwards all its dead letters to one exchange or queue, or an exchange
  * with an alternate exchange. Its metadata names the target, which need not exist. The forwarders
- * are therefore ordered by a hash of that name, and then by number. */
+ * are therefore ordered by a hash of that name, and then by number.
+ *
+ * A queue forwards by key if each of its dead letters goes to the queue that the message's own
+ * routing key names. Its bindings then determine the possible destinations. */
 #ifndef HF_QUEUE_SENDERS_H
 #define HF_QUEUE_SENDERS_H
 
@@ -22,6 +25,18 @@ senders_next_forwarder(const struct state *s, const struct queue *to, const stru
 /* Iterates in the same way over the queues whose setting dead-letter-queue is `to`. */
 struct queue *
 senders_next_dead_source(const struct state *s, const struct queue *to, const struct queue *after);
+
+/* Iterates in the same way over the queues that forward by key. */
+struct queue *senders_next_by_key(const struct state *s, const struct queue *after);
+
+/* Returns true if `from` forwards by key, and one of its bindings can give it a message whose
+ * routing key names `to`. Leader only. */
+bool
+senders_may_forward_by_key(const struct state *s, const struct queue *from, const struct queue *to);
+
+/* Returns true if another queue or a subscription can send dead letters to q, directly or through
+ * topics. Also returns true if too many topics lead to q to check them all. Leader only. */
+bool senders_have_dead_letters_for(const struct state *s, const struct queue *q);
 
 /* Returns true if the index agrees with the metadata of q, which must be in a state. */
 bool senders_are_current(const struct queue *q);

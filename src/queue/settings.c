@@ -219,8 +219,8 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", 1, SETTING_GROUP_RETENTION, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_DELETE, 0, YEAR_SECS, 0, 0,
-        "The queue is deleted after this time without messages or clients. 0 means "
-        "never."},
+        "The queue is deleted after this time without messages or clients, unless it has a "
+        "schedule or can receive dead letters. 0 means never."},
     [SETTING_ARCHIVE_DAYS] = {"archive-days", 1, SETTING_GROUP_RETENTION, false,
         OF_TOPICS, IN_ALL,
         GUARD_DELETE, 1, 365, 7, 7,

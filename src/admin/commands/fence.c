@@ -141,6 +141,17 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      "%s instead, or "
                      "change its setting dead-letter-queue",
                      other, member, other);
+    else if (obstacle.kind == OBSTACLE_DELAY_QUEUE)
+        bytes_printf(out,
+                     "the queue %s would stay, but can forward messages to %s by their routing "
+                     "keys. Use 'topic move' on an exchange to which %s is bound, or unbind %s and "
+                     "wait until it is empty",
+                     other, member, other, other);
+    else if (obstacle.kind == OBSTACLE_ANY_KEY)
+        bytes_printf(out,
+                     "the queue %s forwards messages by their routing keys, and those from %s can "
+                     "name a queue that would stay. Unbind %s and wait until it is empty",
+                     member, other, member);
     else if (obstacle.kind == OBSTACLE_SUBSCRIPTION)
         bytes_printf(out,
                      "the topic %s would stay, but sends messages to %s. Use 'topic "

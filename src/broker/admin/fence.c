@@ -13,6 +13,7 @@
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
+#include "filter/bindings.h"
 #include "queue/forward_fields.h"
 #include "queue/senders.h"
 #include "queue/task.h"
@@ -111,6 +112,52 @@ add_sources(const struct state *s, struct fence_group *group, const struct queue
     return true;
 }
 
+/* Returns the first subscription of q if q forwards by key (queue/senders.h), and otherwise NULL. */
+static const struct subscription *
+first_by_key(const struct state *s, const struct queue *q, struct forward_target *ret_target)
+{
+    return forward_target_get(metadata_slice(q->metadata), ret_target) &&
+                   forward_target_is_by_key(ret_target)
+               ? subscription_first_of(s, slice_from_text(q->name))
+               : NULL;
+}
+
+/* Returns true if the subscription passes only the routing keys that its bindings list. */
+static bool
+has_fixed_keys(const struct subscription *sub)
+{
+    enum routing_type type = sub->topic->topic->routing.type;
+    struct slice rest = sub->fields.options.filter;
+    struct binding binding;
+    if (type != ROUTING_PATTERN)
+        return type == ROUTING_DIRECT;
+    for (rest = bindings_list(rest); bindings_next(&rest, &binding);)
+        if (memchr(binding.key.data, '*', binding.key.size) != NULL ||
+            memchr(binding.key.data, '#', binding.key.size) != NULL)
+            return false;
+    return true;
+}
+
+/* If q forwards by key, adds the queues that its bindings name. Returns false if the group is
+ * full. */
+static bool
+add_named_by_keys(const struct state *s, struct fence_group *group, const struct queue *q)
+{
+    struct forward_target t;
+    struct binding binding;
+    char name[STORED_NAME_BYTES + 1];
+    for (const struct subscription *sub = first_by_key(s, q, &t);
+         sub != NULL && has_fixed_keys(sub); sub = subscription_next_of(sub))
+        for (struct slice rest = bindings_list(sub->fields.options.filter);
+             bindings_next(&rest, &binding);) {
+            t.key = binding.key;
+            struct queue *to = state_queue_by_name(s, forward_target_name(&t, name));
+            if (to != NULL && to->fence.phase != FENCE_MOVED && !add_member(group, to))
+                return false;
+        }
+    return true;
+}
+
 /* Adds the queues that can receive messages from q. Returns false if the group is full. */
 static bool
 add_receivers(const struct state *s, struct fence_group *group, const struct queue *q)
@@ -122,12 +169,13 @@ add_receivers(const struct state *s, struct fence_group *group, const struct que
             return false;
     }
     return add_member(group, alternate_of(s, q)) && add_member(group, queue_dead_target(s, q)) &&
-           add_member(group, forward_target_of(s, q));
+           add_member(group, forward_target_of(s, q)) && add_named_by_keys(s, group, q);
 }
 
 static struct fence_obstacle
-check_member(const struct queue *root, const struct queue *q)
+check_member(const struct state *s, const struct queue *root, const struct queue *q)
 {
+    struct forward_target t;
     struct slice map = metadata_slice(q->metadata);
     if (q->purpose != PURPOSE_ORDINARY || metadata_has(map, METADATA_CONNECTION) ||
         (q->topic == NULL && metadata_has(map, METADATA_HAD_CONSUMER)))
@@ -149,6 +197,10 @@ check_member(const struct queue *root, const struct queue *q)
         if (subscription_lag(sub) > 0)
             return (struct fence_obstacle){OBSTACLE_BEHIND, sub->queue, q};
     }
+    for (const struct subscription *sub = first_by_key(s, q, &t); sub != NULL;
+         sub = subscription_next_of(sub))
+        if (!has_fixed_keys(sub))
+            return (struct fence_obstacle){OBSTACLE_ANY_KEY, q, sub->topic};
     return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
 }
 
@@ -174,6 +226,9 @@ check_outsider(const struct state *s, const struct fence_group *sorted, const st
         if (is_in_sorted(sorted, to))
             return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
     }
+    for (uint32_t i = 0; i < sorted->count && queue_forwards(q); i++)
+        if (senders_may_forward_by_key(s, q, sorted->members[i]))
+            return (struct fence_obstacle){OBSTACLE_DELAY_QUEUE, sorted->members[i], q};
     return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
 }
 
@@ -215,6 +270,9 @@ find_outsider(const struct state *s, const struct fence_group *sorted, const str
     while ((q = senders_next_forwarder(s, to, q)) != NULL)
         if (!is_in_sorted(sorted, q) && alternate_of(s, q) == to)
             return q;
+    while ((q = senders_next_by_key(s, q)) != NULL)
+        if (!is_in_sorted(sorted, q) && senders_may_forward_by_key(s, q, to))
+            return q;
     for (sub = subscription_first_of(s, name); sub != NULL; sub = subscription_next_of(sub))
         if (!is_in_sorted(sorted, sub->topic))
             return sub->topic;
@@ -231,7 +289,7 @@ find_obstacle(const struct state *s,
 {
     struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
     for (uint32_t i = 0; i < group->count && obstacle.kind == OBSTACLE_NONE; i++)
-        obstacle = check_member(group->members[0], group->members[i]);
+        obstacle = check_member(s, group->members[0], group->members[i]);
     for (uint32_t i = 0; i < group->count && obstacle.kind == OBSTACLE_NONE; i++) {
         const struct queue *q = find_outsider(s, sorted, group->members[i]);
         if (q != NULL)

@@ -42,6 +42,9 @@ enum fence_obstacle_kind {
     OBSTACLE_FENCED,       /* `member` is part of another move or of an import. */
     OBSTACLE_ADDED,        /* `member` joined the group after the move had begun. */
     OBSTACLE_DEAD_LETTERS, /* The queue `other` sends its dead letters to `member`. */
+    /* The queue `other` forwards by key (queue/senders.h), and can do so to `member`. */
+    OBSTACLE_DELAY_QUEUE,
+    OBSTACLE_ANY_KEY, /* `member` forwards by key, and the topic `other` can give it any key. */
     OBSTACLE_SUBSCRIPTION, /* The topic `other` sends messages to `member`. */
     /* The queue `member` has not yet received all messages of the topic `other`. */
     OBSTACLE_BEHIND,

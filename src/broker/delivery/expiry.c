@@ -20,6 +20,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata_fields.h"
+#include "queue/senders.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -325,9 +326,12 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
     if (q->counts.messages > 0 || q->session_order.count > 0 || !list_is_empty(&lq->clients) ||
         lq->poll_count > 0 || queue_lag(b->state, q) > 0)
         lq->used_ms = b->clock.time_ms;
-    return lq->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
-           !queue_is_dead_target(b->state, q) &&
-           broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
+    if (lq->used_ms >= before_ms(b, q, SETTING_DELETE_UNUSED_SECS))
+        return false;
+    if (!senders_have_dead_letters_for(b->state, q))
+        return broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
+    lq->used_ms = b->clock.time_ms;
+    return false;
 }
 
 /* --- The periodic step --- */

@@ -78,7 +78,8 @@ declare_with(const char *name, struct exchange_declaration d)
 {
     struct api_request *r = declaration_new(API_DECLARE, 1, TEXT(""), TEXT(name), true);
     r->flags |= API_MAY_CREATE;
-    d.type = TEXT("fanout");
+    if (d.type.size == 0)
+        d.type = TEXT("fanout");
     ck_assert_ptr_null(declaration_put_exchange(r, &d).name);
     return call(r);
 }
@@ -507,6 +508,74 @@ START_TEST(no_route_enters_a_fenced_queue_or_exchange)
 }
 END_TEST
 
+/* Declares the queue "delay" with a dead-letter exchange and, unless it is NULL, a routing key. */
+static void
+declare_delay_queue(const char *exchange, const char *key)
+{
+    struct api_request *r = declaration_new(API_DECLARE, 1, TEXT(""), TEXT("delay"), false);
+    struct queue_declaration d = {.host = TEXT(""), .is_durable = true};
+    r->flags |= API_MAY_CREATE;
+    ck_assert(declaration_add_argument(&d, TEXT("x-dead-letter-exchange"),
+                                       (struct argument){ARGUMENT_TEXT, .text = TEXT(exchange)}));
+    if (key != NULL)
+        ck_assert(declaration_add_argument(&d, TEXT("x-dead-letter-routing-key"),
+                                           (struct argument){ARGUMENT_TEXT, .text = TEXT(key)}));
+    ck_assert_ptr_null(declaration_put_queue(r, &d).name);
+    ck_assert_uint_eq(call(r), 0);
+}
+
+START_TEST(a_move_does_not_separate_a_queue_from_one_that_forwards_by_key)
+{
+    static const struct {
+        const char *type;
+        const char *key;
+        bool feeds_demo;
+        bool has_fixed_keys;
+    } cases[] = {
+        {"direct", "demo", true, true}, {"direct", "other", false, true},
+        {"topic", "demo", true, true},  {"topic", "*", true, false},
+        {"topic", "a.#", false, false}, {"fanout", "", true, false},
+    };
+    static struct fence_group group;
+    ck_assert_uint_eq(
+        declare_with("later", (struct exchange_declaration){.type = TEXT(cases[_i].type)}), 0);
+    declare_delay_queue("", NULL);
+    BIND("later", "delay", cases[_i].key);
+    ck_assert_int_eq(fence_plan(n.w.state, world_queue(&n.w), &group).kind,
+                     cases[_i].feeds_demo ? OBSTACLE_DELAY_QUEUE : OBSTACLE_NONE);
+    ck_assert_int_eq(fence_plan(n.w.state, topic("later"), &group).kind,
+                     cases[_i].has_fixed_keys ? OBSTACLE_NONE : OBSTACLE_ANY_KEY);
+    if (!cases[_i].has_fixed_keys)
+        return;
+    uint32_t count = group.count;
+    ck_assert_uint_eq(count, 2u + cases[_i].feeds_demo);
+    broker_set_fence(
+        n.w.b, &group,
+        &(struct queue_fence){.phase = FENCE_DRAINING, .move.b = {1}, .target.b = {2}});
+    ck_assert_int_eq(fence_plan(n.w.state, group.members[count - 1], &group).kind, OBSTACLE_NONE);
+    ck_assert_uint_eq(group.count, count);
+}
+END_TEST
+
+START_TEST(the_destination_of_a_delay_queue_is_not_deleted_as_unused)
+{
+    uint64_t batch;
+    declare("a", false);
+    declare("b", false);
+    BIND("a", "topics/b", "");
+    BIND("b", "topics/a", "");
+    declare_delay_queue(_i == 0 ? "a" : "", _i == 1 ? "demo" : NULL);
+    if (_i != 1)
+        BIND("b", _i == 0 ? "demo" : "delay", "");
+    news_set(&n, "demo", SETTING_DELETE_UNUSED_SECS, 1);
+    news_advance(&n, 50);
+    ck_assert_ptr_nonnull(news_queue(&n, "demo"));
+    ck_assert_int_eq(broker_delete_queue(n.w.b, TEXT("delay"), &batch), ST_OK);
+    news_advance(&n, 50);
+    ck_assert_ptr_null(news_queue(&n, "demo"));
+}
+END_TEST
+
 START_TEST(a_draining_move_has_the_same_plan_from_each_member)
 {
     static struct fence_group group, again;
@@ -549,6 +618,8 @@ suite_exchanges(void)
     tcase_add_test(tc, a_search_finds_and_removes_only_the_routes_that_lose_a_permission);
     tcase_add_test(tc, a_permitted_key_that_repeats_a_route_becomes_its_creator);
     tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
+    tcase_add_loop_test(tc, a_move_does_not_separate_a_queue_from_one_that_forwards_by_key, 0, 6);
+    tcase_add_loop_test(tc, the_destination_of_a_delay_queue_is_not_deleted_as_unused, 0, 3);
     tcase_add_test(tc, a_draining_move_has_the_same_plan_from_each_member);
     suite_add_tcase(suite, tc);
     return suite;
