@@ -234,6 +234,37 @@ can_overlap(const struct subscription *sub)
     return sub->queue != NULL && !sub->is_subscriber;
 }
 
+/* Returns true if the subscription has yet to read the last message of x, and will select it. The
+ * message is in the archive, so the filter is evaluated against the schedule's definition. */
+static bool
+will_read(const struct broker *b, const struct schedule *x, struct subscription *sub)
+{
+    const struct schedule_definition *d = &x->fields.definition;
+    const struct schedule_progress *p = &x->fields.progress;
+    if (sub->topic->topic->end.sequence - subscription_lag(sub) > p->last_sequence)
+        return false;
+    struct bytes attributes = {0};
+    struct filter_view view;
+    put_attributes(&attributes, x->fields.name, (struct occasion){.scheduled_ms = p->done_ms});
+    filter_view_init(
+        &view, (struct message_source){.kind = d->kind,
+                                       .subject = d->subject,
+                                       .body = d->body,
+                                       .attributes = slice_of(attributes.data, attributes.size),
+                                       .body_type = BODY_RAW_TEXT,
+                                       .attributes_kind = ATTRIBUTES_JSON,
+                                       .key = d->key,
+                                       .received_ms = p->done_ms,
+                                       .priority = message_fields_default().priority,
+                                       .durability = 2});
+    bool is_match = sub->fields.options.language == FILTER_NONE ||
+                    predicate_matches(subscription_predicate(sub), &view);
+    work_charge(b, WORK_DECISION_STEPS + view.steps);
+    filter_view_fini(&view);
+    bytes_fini(&attributes);
+    return is_match;
+}
+
 static enum status
 find_last_message(struct broker *b, struct schedule *x)
 {
@@ -247,10 +278,10 @@ find_last_message(struct broker *b, struct schedule *x)
         if (can_overlap(t->subscriptions[i]) && is_still_paged_out(x, t->subscriptions[i]->queue))
             return ST_OK;
     for (uint32_t i = 0; i < t->subscription_count && status == ST_NOTFOUND; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+        struct subscription *sub = t->subscriptions[i];
         if (!can_overlap(sub))
             continue;
-        if (t->end.sequence - subscription_lag(sub) <= p->last_sequence)
+        if (will_read(b, x, sub))
             return ST_OK;
         status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
     }

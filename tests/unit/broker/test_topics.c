@@ -3,6 +3,7 @@
 #include "base/crc32c.h"
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/topic/archive.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
@@ -328,6 +329,25 @@ START_TEST(an_empty_queue_with_a_lag_is_not_deleted_as_unused)
 }
 END_TEST
 
+/* The filter of the paused subscription selects the schedule's message only if _i is 1. */
+START_TEST(a_schedule_waits_only_for_a_lag_that_has_its_message)
+{
+    struct schedule_fields f = {.name = slice_from_text("s"),
+                                .definition = {.every_secs = 1,
+                                               .skips_overlap = true,
+                                               .body = slice_from_text("1"),
+                                               .kind = slice_from_text(_i == 1 ? "mail" : "tick")}};
+    ck_assert_uint_eq(news_set_filter(&n, (struct filter){.kinds = "mail"}), 0);
+    set_paused(true);
+    f.progress.done_ms = f.progress.next_ms = broker_cluster_time_ms(n.w.b);
+    f.progress.next_ms = occurrence_after(n.w.b, &f, f.progress.done_ms);
+    schedules_change(n.w.b, news_queue(&n, "news"), EVENT_SCHEDULE_CREATE, &f);
+    news_advance(&n, 35);
+    ck_assert_uint_eq(schedule_after(news_queue(&n, "news"), 0)->fields.progress.published,
+                      _i == 1 ? 1 : 3);
+}
+END_TEST
+
 START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
 {
     /* This simulates a delete-unused-secs value from holdfast.conf. */
@@ -395,6 +415,7 @@ suite_topics(void)
     tcase_add_test(tc, the_lag_is_kept_during_the_delay_of_its_queue);
     tcase_add_loop_test(tc, the_lag_is_kept_during_the_delay_of_its_publisher, 0, 2);
     tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
+    tcase_add_loop_test(tc, a_schedule_waits_only_for_a_lag_that_has_its_message, 0, 2);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
     tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_work);
