@@ -11,6 +11,7 @@
 #include "filter/bindings.h"
 #include "queue/events.h"
 #include "queue/fence.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata_fields.h"
@@ -27,6 +28,8 @@
 /* One event covers a reader's further reads of a queue for this time, so that a client that polls
  * causes few fsyncs. */
 #define READ_EVERY_MS     (UINT64_C(3600) * 1000)
+/* The deletion of a queue records this many of its schedules, so that it fits in a log entry. */
+#define SCHEDULES_MAX     100
 
 /* An event under construction. */
 struct draft {
@@ -95,7 +98,7 @@ is_routine(const struct broker *b, const struct record_event *event)
             action == EVENT_TOPIC_CREATE || action == EVENT_TOPIC_DELETE ||
             action == EVENT_SUBSCRIPTION_CREATE) &&
            (event->via == VIA_AMQP || event->actor_kind == ACTOR_CLUSTER) && q != NULL &&
-           q->is_transient;
+           q->is_transient && q->schedules == NULL;
 }
 
 static void
@@ -257,6 +260,10 @@ static void
 audit_deletion(struct broker *b, const struct queue *q)
 {
     struct draft d;
+    /* The schedules of a queue that has moved continue in the other cluster. */
+    const struct schedule *x = queue_is_fenced(q) ? NULL : schedule_after(q, 0);
+    for (int i = 0; x != NULL && i < SCHEDULES_MAX; i++, x = schedule_after(q, x->number))
+        audit_schedule(b, q, EVENT_SCHEDULE_DELETE, &x->fields);
     if (q->topic != NULL) {
         begin(b, &d, EVENT_TOPIC_DELETE, q);
         put_unless_zero(&d, "subscriptions", q->topic->subscription_count);
