@@ -6,23 +6,29 @@
  * Messages are written in delivery order by merging sorted sequences. The resident
  * (in-memory) messages are one sequence, and each backlog segment of paged-out messages is
  * another. For the merge, a tree stores only the sort key and the file offset of each
- * segment's next message. */
+ * segment's next message.
+ *
+ * An export under another name is a copy, which must do nothing by itself. Its stream omits
+ * everything that would connect it to another queue or topic, or delete it or its messages. */
 #include "backup/export.h"
 
 #include "backup/load.h"
 #include "base/mem.h"
+#include "base/text/plural.h"
 #include "base/version.h"
 #include "queue/backlog/backlog.h"
+#include "queue/forward_fields.h"
 #include "queue/import.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
-#include "queue/metadata_fields.h"
+#include "queue/metadata.h"
 #include "queue/snapshot/digest.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/routing_fields.h"
 #include "queue/topic/subscription.h"
 
 #include <errno.h>
@@ -30,6 +36,20 @@
 #include <string.h>
 
 #define FLUSH_BYTES (256u << 10)
+
+/* A copy has the standard values of these settings, with which they do nothing. */
+static const enum setting_id ACTIVE_SETTINGS[] = {
+    SETTING_DEAD_LETTER_QUEUE, SETTING_RETENTION_SECS,     SETTING_DLQ_RETENTION_SECS,
+    SETTING_MESSAGE_TTL_MS,    SETTING_MAX_LENGTH,         SETTING_MAX_LENGTH_BYTES,
+    SETTING_ON_OVERFLOW,       SETTING_DELETE_UNUSED_SECS,
+};
+
+/* A copy lacks these attributes. The last four are the declared forms of ACTIVE_SETTINGS. */
+static const char *const ACTIVE_ATTRIBUTES[] = {
+    METADATA_FORWARD_EXCHANGE, METADATA_FORWARD_PREFIX, METADATA_FORWARD_KEY, METADATA_ALTERNATE,
+    METADATA_ALTERNATE_TOPIC,  METADATA_ROUTE_CREATOR,  METADATA_AUTO_DELETE, METADATA_EXPIRES_MS,
+    "x-message-ttl",           "x-max-length",          "x-max-length-bytes", "x-overflow",
+};
 
 struct exporter {
     const struct backup_options *options;
@@ -135,7 +155,7 @@ name_of(const struct exporter *e, uint64_t number)
 }
 
 static bool
-is_renamed(const struct exporter *e)
+is_copy(const struct exporter *e)
 {
     return strcmp(e->names[0], e->queues[0]->name) != 0;
 }
@@ -177,14 +197,25 @@ compare_cursors(const struct tree_node *x, const struct tree_node *y)
     return order != 0 ? order : (a->end > b->end) - (a->end < b->end);
 }
 
-/* Writes the stored message in e->scratch, which belongs to e->queues[index]. */
+/* Writes a message of e->queues[index], whose stored form is `encoded`.
+ *
+ * The original would forward a message whose own time to live ends, but a copy would delete it. A
+ * copy therefore holds such a message as a dead letter of the original, which does not expire. */
 static void
-put_stored(struct exporter *e, uint8_t index, uint64_t segment, uint64_t source_queue)
+put_stored(struct exporter *e,
+           uint8_t index,
+           uint64_t segment,
+           const struct message *m,
+           struct slice encoded)
 {
-    struct import_frame frame = {.type = IMPORT_MESSAGE, .name = name_of(e, source_queue)};
+    struct import_frame frame = {.type = IMPORT_MESSAGE,
+                                 .name = name_of(e, m->delivery.source_queue)};
+    if (is_copy(e) && message_has_ttl(m) && m->state != MESSAGE_DEAD &&
+        queue_forwards(e->queues[index]))
+        frame.name = slice_from_text(e->queues[index]->name);
     frame.message.queue = index;
     frame.message.segment = segment;
-    frame.message.stored.encoded = slice_of(e->scratch.data, e->scratch.size);
+    frame.message.stored.encoded = encoded;
     put_frame(e, &frame);
 }
 
@@ -206,7 +237,7 @@ put_resident(struct exporter *e, uint8_t index, const struct message *original)
     e->scratch_offset = 0;
     bytes_clear(&e->scratch);
     (void)stored_message_put(&e->scratch, &m, 0, 0, 0);
-    put_stored(e, index, 0, m.delivery.source_queue);
+    put_stored(e, index, 0, &m, slice_of(e->scratch.data, e->scratch.size));
 }
 
 /* Reads and decodes the cursor's message. Returns false after an error. */
@@ -246,7 +277,7 @@ put_paged(struct exporter *e, uint8_t index, struct tree *cursors, const struct 
             CONTAINER_OF(tree_first(cursors), struct segment_cursor, in_cursors);
         if ((limit != NULL && compare_keys(&c->key, limit) >= 0) || !read_stored(e, c, &stored))
             return;
-        put_stored(e, index, c->segment->id, stored.message.delivery.source_queue);
+        put_stored(e, index, c->segment->id, &stored.message, stored.encoded);
         tree_remove(cursors, &c->in_cursors);
         c->offset += stored.encoded.size;
         schedule(e, cursors, c);
@@ -393,7 +424,7 @@ put_producers(struct exporter *e)
     }
 }
 
-/* The schedules of a renamed copy are paused, so that no job runs twice. */
+/* The schedules of a copy are paused, so that no job runs twice. */
 static void
 put_schedules(struct exporter *e)
 {
@@ -402,7 +433,7 @@ put_schedules(struct exporter *e)
     for (const struct schedule *x = schedule_after(q, 0); x != NULL;
          x = schedule_after(q, x->number)) {
         struct import_frame frame = {.type = IMPORT_SCHEDULE, .schedule = x->fields};
-        frame.schedule.progress.is_paused |= is_renamed(e);
+        frame.schedule.progress.is_paused |= is_copy(e);
         put_frame(e, &frame);
     }
 }
@@ -439,6 +470,19 @@ read_archived(struct exporter *e, uint64_t offset, struct record_publish *ret_pu
         return false;
     struct slice bytes = slice_of(e->scratch.data, e->scratch.size);
     return topic_read_message(&bytes, ret_publish) == ST_OK || fail_read(e, offset);
+}
+
+/* Writes an IMPORT_UNREAD frame. A copy has no subscription, so it gets an ordinary message. */
+static void
+put_unread_frame(struct exporter *e, struct import_frame *frame, struct slice encoded)
+{
+    frame->message.stored.encoded = encoded;
+    if (!is_copy(e))
+        put_frame(e, frame);
+    else if (stored_message_decode(encoded, 0, &frame->message.stored) == ST_OK)
+        put_stored(e, 0, 0, &frame->message.stored.message, encoded);
+    else
+        (void)fail_read(e, e->scratch_offset);
 }
 
 /* Writes the archived messages that the subscription, or `replay` if it is not NULL, has yet to
@@ -480,8 +524,7 @@ put_unread(struct exporter *e,
                 bytes_clear(&stored);
                 subscription_put_copy(&stored, sub, &publish, replay != NULL,
                                       e->state->timestamp_ms);
-                frame.message.stored.encoded = slice_of(stored.data, stored.size);
-                put_frame(e, &frame);
+                put_unread_frame(e, &frame, slice_of(stored.data, stored.size));
             }
             count += is_wanted;
             frame.sequence++;
@@ -496,9 +539,13 @@ put_binding(struct exporter *e, const struct subscription *sub)
 {
     struct import_frame frame = frame_of(e, IMPORT_BINDING, sub, NULL);
     frame.binding = sub->fields;
-    if (sub->topic != e->queues[0])
-        frame.binding.queue = slice_from_text(e->names[0]);
-    put_frame(e, &frame);
+    if (!is_copy(e))
+        put_frame(e, &frame);
+    else if (frame.missed > 0)
+        (void)fprintf(stderr,
+                      "holdfastd: the backup lacks %llu unread message%s of the topic '%s'\n",
+                      (unsigned long long)frame.missed, plural(frame.missed),
+                      name_plain_text(sub->topic->name));
 }
 
 /* Writes the exported queue's subscriptions and its replay, each after its unread messages. Returns
@@ -520,20 +567,18 @@ put_readers(struct exporter *e, bool is_dry)
     count += put_unread(e, sub, replay, is_dry);
     struct import_frame frame = frame_of(e, IMPORT_REPLAY, sub, replay);
     frame.replay = *replay;
-    if (!is_dry)
+    if (!is_dry && !is_copy(e))
         put_frame(e, &frame);
     return count;
 }
 
 /* Writes the subscriptions of the exported queue or topic, and the names of the queues
- * that send their dead letters to it. If the export renames a topic, its subscriptions
- * are omitted. If it renames a queue, those names are omitted. The other queues then
- * stay connected only to the original. */
+ * that send their dead letters to it. A copy gets only the unread messages. */
 static void
 put_references(struct exporter *e)
 {
     const struct queue *q = e->queues[0];
-    bool has_subscriptions = q->topic != NULL && !is_renamed(e);
+    bool has_subscriptions = q->topic != NULL && !is_copy(e);
     for (uint32_t i = 0; has_subscriptions && i < q->topic->subscription_count; i++)
         put_binding(e, q->topic->subscriptions[i]);
     const struct subscription *sub = subscription_first_of(e->state, slice_from_text(q->name));
@@ -542,7 +587,7 @@ put_references(struct exporter *e)
     (void)put_readers(e, false);
     LIST_FOREACH (node, &e->state->queues) {
         const struct queue *source = CONTAINER_OF(node, struct queue, in_state);
-        if (queue_dead_target(e->state, source) == q && !is_renamed(e))
+        if (queue_dead_target(e->state, source) == q && !is_copy(e))
             put_frame(e, &(struct import_frame){.type = IMPORT_DEAD_SOURCE,
                                                 .name = slice_from_text(source->name)});
     }
@@ -568,6 +613,31 @@ put_outcomes(struct exporter *e, bool is_dry)
 }
 
 /* --- The header --- */
+
+/* Removes the active settings and attributes from the copy of q. out->metadata then borrows from
+ * `map`. */
+static void
+deactivate(const struct queue *q, struct import_queue *out, struct bytes *map)
+{
+    /* Without its target, `auto` could delete the failed messages that q would have passed on. */
+    bool loses_target =
+        queue_forwards(q) || (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q));
+    if (loses_target && q->settings[SETTING_ON_REJECT] == POLICY_AUTO)
+        out->create.settings[SETTING_ON_REJECT] = POLICY_DEAD_LETTER;
+    if (loses_target && q->settings[SETTING_ON_EXHAUSTED] == POLICY_AUTO)
+        out->create.settings[SETTING_ON_EXHAUSTED] = POLICY_DEAD_LETTER;
+    for (size_t i = 0; i < sizeof ACTIVE_SETTINGS / sizeof ACTIVE_SETTINGS[0]; i++)
+        out->create.settings[ACTIVE_SETTINGS[i]] =
+            setting_default(TIER_STANDARD, ACTIVE_SETTINGS[i]);
+    out->dead_letter_queue = slice_from_text("");
+    bytes_put_slice(map, out->metadata);
+    for (size_t i = 0; i < sizeof ACTIVE_ATTRIBUTES / sizeof ACTIVE_ATTRIBUTES[0]; i++)
+        metadata_edit(map,
+                      &(struct metadata_entry){.kind = METADATA_ATTRIBUTE,
+                                               .name = slice_from_text(ACTIVE_ATTRIBUTES[i])},
+                      true);
+    out->metadata = slice_of(map->data, map->size);
+}
 
 static void
 describe(const struct exporter *e, uint8_t index, struct import_queue *out)
@@ -611,8 +681,12 @@ put_header(struct exporter *e)
     queue_number_put(&source, e->queues[0]->number);
     bytes_put_text(&source, version_text());
     header.source = slice_of(source.data, source.size);
-    for (uint8_t i = 0; i < header.count; i++)
+    struct bytes maps[2] = {{0}};
+    for (uint8_t i = 0; i < header.count; i++) {
         describe(e, i, &header.queues[i]);
+        if (is_copy(e))
+            deactivate(e->queues[i], &header.queues[i], &maps[i]);
+    }
     if (e->queues[0]->topic != NULL) {
         header.origin_ms = import_origin_ms(e->queues[0]);
         header.past_lag = import_past_lag_of(e->state, e->queues[0]);
@@ -621,6 +695,8 @@ put_header(struct exporter *e)
     import_header_put(&e->out, &header);
     flush(e);
     bytes_fini(&source);
+    bytes_fini(&maps[0]);
+    bytes_fini(&maps[1]);
 }
 
 /* Finds the queues to export and determines their new names. Returns an exit code. */

@@ -97,7 +97,7 @@ struct import_header {
 /* A frame after the header. The slices are borrowed. */
 struct import_frame {
     enum import_frame_type type;
-    /* For IMPORT_MESSAGE, the name of the queue that dead-lettered the message, or empty. For
+    /* For IMPORT_MESSAGE, the name of the queue whose dead letter the message is, or empty. For
      * IMPORT_DEAD_SOURCE, the queue's name. For a frame with a `topic`, its stored name. */
     struct slice name;
     /* The next three fields are for IMPORT_UNREAD, IMPORT_BINDING and IMPORT_REPLAY. */

@@ -394,7 +394,8 @@ add_message(struct import *x, const struct import_frame *frame)
     record.queue = q->number;
     record.import = (struct record_import){
         .order = ++task->moved, .segment = frame->message.segment, .stored = stored->encoded};
-    if (stored->message.delivery.source_queue != 0) {
+    if (stored->message.delivery.source_queue != 0 ||
+        (frame->type == IMPORT_MESSAGE && frame->name.size > 0)) {
         const struct queue *source = state_queue_by_name(b->state, frame->name);
         record.import.source_queue = source != NULL && source != q && source->topic == NULL
                                          ? source->number
@@ -664,8 +665,7 @@ place_binding(struct import *x,
         x->tasks[0].remaining[REMAINING_ARCHIVED] += count;
         note_messages(x, frame, "lacks up to", count,
                       topic == NULL
-                          ? ": restore that topic from the same backup, and do so before "
-                            "the queue if you use --as"
+                          ? ": restore that topic from the same backup"
                           : ": delete the queue and restore it again when it can be bound");
         if (needs_bookmark(frame))
             store_bookmark(x->b, x->queues[0], frame, at.sequence);

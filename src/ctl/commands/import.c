@@ -320,6 +320,26 @@ print_result(const struct options *o, const struct import_result *result)
     bytes_fini(&text);
 }
 
+/* Tells the operator what a copy lacks (backup/export.c), and how to use it. */
+static void
+explain_copy(const struct options *o, const char *original, const char *copy)
+{
+    if (name_is_topic(slice_from_text(copy)))
+        ctl_note(o,
+                 "the copy has no subscriptions or alternate exchange, and its schedules are "
+                 "paused. Connect it with 'subscription bind QUEUE --topic %s --from TIME' and "
+                 "'schedule resume'",
+                 name_plain_text(copy));
+    else
+        ctl_note(o,
+                 "the copy does nothing by itself: it has no subscriptions, bindings, dead-letter "
+                 "target, retention, time to live, length limit or limited lifetime, and its "
+                 "schedules are paused. Return its messages with 'msg move --queue %s --to %s', or "
+                 "connect it with 'subscription bind %s --topic TOPIC', 'queue set' and "
+                 "'schedule resume'",
+                 copy, original, copy);
+}
+
 enum ctl_exit
 ctl_restore_queue(const struct options *o, int argc, char **argv)
 {
@@ -346,5 +366,7 @@ ctl_restore_queue(const struct options *o, int argc, char **argv)
         code = import_finish(o, &result);
     if (code == CTL_DONE)
         print_result(o, &result);
+    if (code == CTL_DONE && strcmp(name, result.name) != 0)
+        explain_copy(o, name, result.name);
     return code;
 }

@@ -212,6 +212,24 @@ test("a topic returns with its archive and bindings, and a subscription catches 
   assert.deepEqual(await bindings("copy"), []);
 });
 
+test("a copy has the unread messages of the original, but not its subscription or retention", async () => {
+  await t.json("topic create feed");
+  await t.json("subscription create reader --topic feed retention-secs=3600");
+  await t.publish("feed", numbered(3));
+  await t.json("subscription pause reader");
+  await t.publish("feed", numbered(4));
+  const { out, err } = await t.ctl(`queue restore reader ${await backup()} --as reader-old`);
+  assert.match(out, /with 7 messages/);
+  assert.match(err, /does nothing by itself.*msg move --queue reader-old --to reader'/);
+  await t.publish("feed", numbered(1));
+  const copy = await t.show("reader-old");
+  assert.deepEqual([copy.messages, copy.settings["retention-secs"], (await bindings("feed")).length], [7, 0, 1]);
+  await t.json("subscription bind reader-old --topic feed");
+  await t.publish("feed", numbered(1));
+  t.made["reader-old"] = t.made.reader;
+  await t.consume("reader-old", 8);
+});
+
 async function subscribeWithSns(topic, queue) {
   const key = { id: queue, secret: (await t.ask(`key create ${queue} --allow *:admin`)).secret };
   const form = new URLSearchParams({

@@ -149,7 +149,7 @@ test("an export can be applied after a restore under another name", async () => 
   for (const name of ["shop.copy", "copy"]) ok("queue", "restore", "shop.q", backup, "--as", name);
   const all = exported();
   assert.equal(apply(all), "no changes\n");
-  assert.deepEqual(all.queues["shop.copy"].declaration, { ...all.queues["shop.q"].declaration, name: "copy" });
+  assert.deepEqual(all.queues["shop.copy"].declaration, { vhost: "shop", name: "copy", durable: true, arguments: {} });
 });
 
 test("a wrong declaration or binding changes nothing", () => {

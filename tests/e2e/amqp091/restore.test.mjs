@@ -65,6 +65,31 @@ test("a restored cluster forwards the pending dead letters, and routes and expir
   await declare();
 });
 
+test("a copy of a delay queue neither receives, forwards nor deletes anything", async () => {
+  const show = (name) => ctl(`queue show shop.${name}`);
+  await ch.assertExchange("later", "fanout");
+  await ch.assertQueue("work");
+  const target = { deadLetterExchange: "", deadLetterRoutingKey: "work" };
+  await ch.assertQueue("wait", { ...target, messageTtl: 4000, expires: 600000, maxLength: 100 });
+  await ch.bindQueue("wait", "later", "");
+  for (const [i, body] of BODIES.entries()) await publish(ch, "later", "", body, i % 2 ? { expiration: 3500 } : {});
+  ctl("backup --yes", path("waiting"));
+  ctl("queue restore shop.wait --as shop.copy", path("waiting"));
+  await publish(ch, "later", "", "new");
+  await until(() => show("wait").messages === 0);
+  assert.deepEqual([show("work").messages, show("copy").messages], [BODIES.length + 1, BODIES.length]);
+  await ch.assertQueue("copy");
+  assert.equal(show("copy").settings["on-reject"], "dead");
+  assert.equal(ctl("msg move --queue shop.copy --to shop.wait").moved, BODIES.length);
+  await until(() => show("work").messages === 2 * BODIES.length + 1);
+});
+
+test("a schedule that ends with its queue leaves an audit event", async () => {
+  await ch.assertQueue("brief", { expires: 3000 });
+  ctl("schedule create hourly --queue shop.brief --every 1h --body x");
+  await until(() => /schedule\.delete.*hourly/.test(printed("--socket", cluster.info.nodes[0].socket, "audit")));
+});
+
 test("an exclusive queue returns only if it is restored by name", async () => {
   await assert.rejects((await open()).checkQueue("private"), { code: 404 });
   ctl("queue restore shop.private", path("backup"));

@@ -95,8 +95,9 @@ test(
       assert.match((await t.ctl("audit --from", from)).out, /queue\.create.*brief/);
     });
     await context.test("a queue from a backup of the lag does not age early", async () => {
-      await t.json(`queue restore brief ${file} --as restored`);
-      const { messages, delayed } = await t.show("restored");
+      await t.json("queue delete brief --yes");
+      await t.json(`queue restore brief ${file}`);
+      const { messages, delayed } = await t.show("brief");
       assert.deepEqual({ messages, delayed }, { messages: 2, delayed: 1 });
     });
     await context.test("another cluster allows for the lag after the step and after a second export", async (sub) => {
