@@ -251,10 +251,12 @@ admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_c
     const struct tenant *t = q->tenant;
     uint64_t spare_bytes = memory_available(b, MEMORY_SPARE, t->account, q);
     uint64_t bytes = min_u64(spare_bytes, storage_quota_left(b, t));
-    /* The owner may also be the publisher, so even a starved queue leaves half of its quota. On a
-     * full disk, waits_for_disk() applies instead. */
+    /* Even a starved queue leaves half of its owner's quota, because the owner may also be the
+     * publisher, and half of the disk, because each subscription may have another owner. On a full
+     * disk, waits_for_disk() applies instead. */
     if (is_catch_up && !b->is_full && subscription_prefers_archive(sub) &&
-        !(storage_quota_is_within(b, t, q, 50) && is_starved(b, sub)))
+        !(storage_quota_is_within(b, t, q, 50) &&
+          b->state->backlog_bytes < disk_space_free_bytes(b, q) && is_starved(b, sub)))
         bytes = min_u64(
             bytes, left_of(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
     /* A delay queue has no consumers, but passes its messages on to those of other queues. */

@@ -275,6 +275,31 @@ START_TEST(a_starved_queue_leaves_half_of_the_quota_to_the_publisher)
 }
 END_TEST
 
+/* Each queue without an owner is a tenant with its own share of the disk. */
+START_TEST(starved_queues_leave_disk_space_to_the_publisher)
+{
+    const int64_t disk_bytes = 40 << 20;
+    begin_topic();
+    tenant_set_key(&w, "KEY", QUOTA_AUTO);
+    create_dedicated("demo", (struct subscription_options){.language = FILTER_NONE});
+    create_many(31, (struct subscription_options){.language = FILTER_NONE});
+    const struct topic *t = named("news")->topic;
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(w.b, kind, (struct disk_space){disk_bytes, 1u << 20});
+    for (uint32_t i = 0; i < COUNT; i++) {
+        for (uint32_t k = 0; i % 10 == 0 && k < t->subscription_count; k++) {
+            struct slice name = t->subscriptions[k]->fields.queue;
+            rpc_free(&await_reply(&w, api_request_new(API_RECEIVE, 2, name, 1))->rpc);
+        }
+        publish_large(i, 1, NULL, HOUR_SECS);
+        run_for(200, 20);
+    }
+    ck_assert_uint_lt(w.state->backlog_bytes, (uint64_t)disk_bytes / 8 * 5);
+    ck_assert_uint_eq(t->end.sequence, COUNT + 1);
+    ck_assert_uint_eq(tenant_send(&w, "KEY", "news", LARGE_BYTES, NULL), 0);
+}
+END_TEST
+
 START_TEST(the_number_of_waiting_messages_includes_the_lag)
 {
     begin_demo(true, KEY_MODE_NONE);
@@ -394,6 +419,7 @@ suite_lag(void)
     tcase_add_test(tc, a_replay_waits_for_the_paged_out_messages_that_it_repeats);
     tcase_add_loop_test(tc, copies_that_do_not_fit_make_subscriptions_fall_behind, 0, 4);
     tcase_add_test(tc, a_starved_queue_leaves_half_of_the_quota_to_the_publisher);
+    tcase_add_test(tc, starved_queues_leave_disk_space_to_the_publisher);
     tcase_add_test(tc, the_number_of_waiting_messages_includes_the_lag);
     tcase_add_loop_test(tc, a_promotion_covers_the_lag, 0, 3);
     tcase_add_loop_test(tc, a_promotion_reports_the_lag_of_a_full_or_paused_subscription, 0, 4);
