@@ -21,6 +21,7 @@
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
+#include "queue/topic/subscription.h"
 
 #include <assert.h>
 
@@ -180,7 +181,7 @@ client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsign
     struct drained *drained = mem_alloc(sizeof *drained);
     *drained = (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code, 0};
     if (c->link_options & LINK_IS_PASSIVE)
-        drained->ready_count = delays_count_ready(b, c->lq);
+        drained->ready_count = delays_count_ready(b, c->lq) + queue_lag(b->state, c->lq->queue);
     outbox_post(b, c, &drained->rpc, batch_required_for_read(b));
 }
 

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/delivery/standby.h"
 #include "broker/internal.h"
+#include "broker/topic/topics.h"
 #include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 
@@ -198,6 +199,21 @@ START_TEST(gets_see_every_message_in_order_after_a_requeue_to_disk)
 }
 END_TEST
 
+START_TEST(the_count_of_a_get_includes_the_lag)
+{
+    const struct subscription_options all = {.language = FILTER_NONE};
+    struct queue_spec spec;
+    world_spec(&spec, "news");
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    struct queue *topic = state_queue_or_topic(w.state, slice_from_text("news"));
+    ck_assert_uint_eq(broker_bind(w.b, topic, slice_from_text("demo"), &all, 0), 0);
+    set_setting(&w, SETTING_MAX_MESSAGES, MESSAGES);
+    publish_many((struct publication){MESSAGES, "news", .key = NULL}, 5);
+    attach(1, LINK_IS_PASSIVE, 0);
+    ck_assert_str_eq(get(1), "1:0 left44");
+}
+END_TEST
+
 START_TEST(a_get_fails_instead_of_calling_an_unreadable_queue_empty)
 {
     first_file()->is_unavailable = true;
@@ -326,6 +342,7 @@ suite_standby(void)
     tcase_add_test(tc, no_default_limits_delays_or_isolates_a_redelivery);
     tcase_add_test(tc, an_explicit_limit_counts_requeues_and_lost_links);
     tcase_add_test(tc, gets_see_every_message_in_order_after_a_requeue_to_disk);
+    tcase_add_test(tc, the_count_of_a_get_includes_the_lag);
     tcase_add_test(tc, a_get_fails_instead_of_calling_an_unreadable_queue_empty);
     tcase_add_test(tc, an_exclusive_consumer_conflicts_only_with_consumers);
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
