@@ -199,14 +199,10 @@ class Queue {
     }
   }
 
-  /** Waits until the dead, retrying, delayed and ready messages are on disk, except the next two to be delivered.
-   * A dedicated queue has only its dead letters on disk. */
+  /** Waits until the dead, retrying, delayed and ready messages are on disk, except the next two to be delivered. */
   pagedOut() {
     const paged = async (suffix) => (await this.on.ask(`queue show ${this.name}${suffix}`)).paged_messages;
-    return until(
-      async () =>
-        (await paged("")) + (this.dlq ? await paged(this.dlq) : 0) >= (this.dlq === ".dlq" ? EACH : 4 * EACH - 2),
-    );
+    return until(async () => (await paged("")) + (this.dlq ? await paged(this.dlq) : 0) >= 4 * EACH - 2);
   }
 
   /** Leases `count` messages and returns their labels. */
