@@ -485,6 +485,14 @@ is_wanted(struct backfill *f, const struct step *step, const struct record_publi
     return wants;
 }
 
+static bool
+next_fits(const struct backfill *f, const struct step *step)
+{
+    struct addition added = step->added;
+    added.is_delayed = f->next.is_delayed;
+    return check_limits(step->b, f->lq->queue, step->mode, added, f->next.length_bytes) == 0;
+}
+
 /* Adds a message to the step. Returns false if the subscription cannot accept it
  * now. */
 static bool
@@ -492,12 +500,13 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
 {
     if (!step->is_dry) {
         const struct queue *q = f->lq->queue;
-        step->added.is_delayed = q->settings[SETTING_DELAY_SECS] > 0 ||
-                                 message_fields_ready_ms(&publish->fields) > step->b->clock.time_ms;
-        if (!has_capacity(step->capacity) ||
-            check_limits(step->b, q, step->mode, step->added, publish->fields.body_size) != 0 ||
+        f->next.length_bytes = publish->fields.body_size;
+        f->next.is_delayed = q->settings[SETTING_DELAY_SECS] > 0 ||
+                             message_fields_ready_ms(&publish->fields) > step->b->clock.time_ms;
+        if (!has_capacity(step->capacity) || !next_fits(f, step) ||
             (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
             return false;
+        f->next = (struct backfill_next){0};
         /* A log record must not add the same message id twice, but an imported archive
          * can contain an id twice. End the record before a message whose id is not
          * greater than the previous id. */
@@ -628,6 +637,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     uint64_t now_ms = b->clock.time_ms;
     uint64_t pause_ms = min_u64((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
     step->b = b;
+    step->may_read = step->is_dry || (step->may_read && next_fits(f, step));
     f->is_full = !step->may_read;
     step->admitted_bytes =
         step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub, step->task == NULL);
@@ -731,8 +741,7 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         step.capacity.bytes =
             min_u64(step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
     f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
-    step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead &&
-                                    check_limits(b, q, step.mode, step.added, 1) == 0);
+    step.may_read = has_capacity(step.capacity) && !f->is_ahead;
     uint64_t pause_ms = advance(b, f, &step);
     return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
 }
@@ -796,6 +805,7 @@ catch_up_update(struct broker *b, const struct subscription *sub)
     catch_up->backfill.progress_ms = b->clock.time_ms;
     /* The cursor or the filter may have changed. */
     catch_up->backfill.refused_bytes = 0;
+    catch_up->backfill.next = (struct backfill_next){0};
     timer_set(b, &catch_up->timer, 0);
 }
 

@@ -42,6 +42,12 @@ struct backfill {
     uint32_t need_bytes;
     /* The memory that the next message needs, if it was not admitted. Otherwise 0. */
     uint64_t refused_bytes;
+    /* The next message if it did not fit into the queue, or else zero. The archive is not read again
+     * until it fits. */
+    struct backfill_next {
+        uint32_t length_bytes;
+        bool is_delayed;
+    } next;
     bool lacks_memory; /* True if the last step was not admitted. */
     bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
     bool is_rewound;   /* True if a catch-up is replaying messages (broker/topic/rewind.h). */

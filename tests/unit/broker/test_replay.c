@@ -408,6 +408,24 @@ START_TEST(a_replay_or_a_start_in_the_past_displaces_nothing)
 }
 END_TEST
 
+START_TEST(a_replay_whose_next_message_does_not_fit_stops_reading_and_reports_it)
+{
+    archive(5);
+    news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 2);
+    news_set(&n, "demo", SETTING_DELAY_SECS, 600);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_advance(&n, 10);
+    uint64_t read_bytes = n.read_bytes;
+    news_advance(&n, 50);
+    expect(TASK_RUNNING, 2, 0);
+    ck_assert_uint_eq(n.read_bytes, read_bytes);
+    const struct queue *q = world_queue(&n.w);
+    ck_assert_pstr_eq(broker_task_waits_for(n.w.b, q, task_by_age(q, 0)),
+                      "a consumer: the subscription is full");
+}
+END_TEST
+
 START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 {
     const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
@@ -475,6 +493,7 @@ suite_replay(void)
     tcase_add_test(tc, a_replay_does_not_need_the_segment_after_its_range);
     tcase_add_loop_test(tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
     tcase_add_loop_test(tc, a_replay_or_a_start_in_the_past_displaces_nothing, 0, 2);
+    tcase_add_test(tc, a_replay_whose_next_message_does_not_fit_stops_reading_and_reports_it);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
     suite_add_tcase(suite, tc);
