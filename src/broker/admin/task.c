@@ -54,6 +54,8 @@ struct task_runner {
     /* True if a message was skipped because its destination queue is unknown or
      * deleted. */
     bool has_strays;
+    /* True once a delayed message was chosen. Later messages must leave space for it. */
+    bool has_delayed;
     uint64_t source; /* The number of the queue that task_source() first returned. */
     /* The selected dead letters that a redrive had to skip, and the id of the last one. */
     uint64_t remaining[REMAINING_KINDS];
@@ -246,8 +248,9 @@ check_capacity(const struct step *step,
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
-    added->is_delayed = step->task->kind != TASK_PROMOTE && m->state == MESSAGE_WAITING &&
-                        m->ready_ms > step->b->clock.time_ms;
+    step->task_runner->has_delayed |=
+        m->state == MESSAGE_WAITING && m->ready_ms > step->b->clock.time_ms;
+    added->is_delayed = step->task->kind != TASK_PROMOTE && step->task_runner->has_delayed;
     return admission_check_limits(step->b, leader_queue_of(to), ADMIT_OPERATOR, added) != 0
                ? FAILURE_TARGET_FULL
                : 0;

@@ -300,7 +300,7 @@ START_TEST(moved_messages_do_not_displace_each_other_when_their_delays_end)
     begin(&w, TASK_MOVE, 0);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &limit, &batch), ST_OK);
     for (int i = 0; i < 5; i++)
-        send_text(&w, "later", 2);
+        send_text(&w, "later", _i == 0 || i < 2 ? 2 : 0);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
     advance(&w, 40, 100);
     expect(&w, "demo", TASK_RUNNING, 2);
@@ -472,7 +472,7 @@ suite_tasks(void)
     tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_loop_test(tc, a_task_waits_at_a_length_limit_and_displaces_nothing, 0, 12);
-    tcase_add_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end);
+    tcase_add_loop_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end, 0, 2);
     tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
     tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
                         2);
