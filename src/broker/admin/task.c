@@ -845,14 +845,18 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     return 0;
 }
 
-bool
+enum status
 broker_promote(struct broker *b, struct message *m)
 {
     const struct queue *q = m->queue;
     uint64_t now_ms = b->clock.time_ms;
     assert(b->is_leading && !queue_is_fenced(q));
     if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
-        return false;
+        return ST_EXISTS;
+    const struct addition added = {
+        .size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)}};
+    if (admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &added) != 0)
+        return ST_RANGE;
     struct step step = {.b = b, .timestamp_ms = now_ms};
     batch_pin(b);
     promote(b, m, &step);
@@ -863,7 +867,7 @@ broker_promote(struct broker *b, struct message *m)
     audit_message(b, q, EVENT_PROMOTE, &m->id);
     batch_unpin(b);
     bytes_fini(&step.moves);
-    return true;
+    return ST_OK;
 }
 
 void

@@ -70,10 +70,11 @@ enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST
 unsigned
 broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *id) MUST_USE;
 
-/* Ends the delay of the resident message m, whose queue must not be fenced. Returns false if m has
- * no delay. This starts no task, so it neither conflicts with a running task nor evicts an ended
- * one. Leader only. A reply must wait for broker_barrier(). */
-bool broker_promote(struct broker *b, struct message *m);
+/* Ends the delay of the resident message m, whose queue must not be fenced. Returns ST_EXISTS if m
+ * has no delay, or ST_RANGE if the queue is at a length limit. This starts no task, so it neither
+ * conflicts with a running task nor evicts an ended one. Leader only. A reply must wait for
+ * broker_barrier(). */
+enum status broker_promote(struct broker *b, struct message *m);
 
 /* If `task` is a running replay that has made no progress for at least a second,
  * returns a static text that names what it waits for. Returns NULL otherwise, or if the

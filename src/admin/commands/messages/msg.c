@@ -313,7 +313,14 @@ promote_one(struct command *command, const struct queue *q)
                      command->args[0], q->name);
         return;
     }
-    bool is_promoted = broker_promote(b, m);
+    enum status st = broker_promote(b, m);
+    if (st == ST_RANGE) {
+        command_refuse(command, FAILURE_LENGTH_LIMIT,
+                       "cannot promote the message: the queue has reached max-length or "
+                       "max-length-bytes");
+        return;
+    }
+    bool is_promoted = st == ST_OK;
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);

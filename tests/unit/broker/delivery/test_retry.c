@@ -203,14 +203,27 @@ START_TEST(a_promotion_ends_each_delay_once_across_a_failover)
 }
 END_TEST
 
+START_TEST(a_promotion_by_id_displaces_nothing)
+{
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    struct uuid first = send_text(&w, "first", 600);
+    struct uuid second = send_text(&w, "second", 600);
+    ck_assert_int_eq(broker_promote(w.b, queue_message(world_queue(&w), &first)), ST_OK);
+    ck_assert_int_eq(broker_promote(w.b, queue_message(world_queue(&w), &second)), ST_RANGE);
+    commit();
+    ck_assert(!is_delayed(&first) && is_delayed(&second));
+}
+END_TEST
+
 START_TEST(a_promotion_by_id_is_independent_of_tasks)
 {
     struct uuid first = send_text(&w, "first", 600);
     struct uuid second = send_text(&w, "second", 600);
     start_promotion(1);
-    ck_assert(broker_promote(w.b, queue_message(world_queue(&w), &first)));
+    ck_assert_int_eq(broker_promote(w.b, queue_message(world_queue(&w), &first)), ST_OK);
     commit();
-    ck_assert(broker_promote(w.b, queue_message(world_queue(&w), &second)));
+    ck_assert_int_eq(broker_promote(w.b, queue_message(world_queue(&w), &second)), ST_OK);
     world_stop(&w); /* Rolls the second promotion back. */
     world_lead(&w);
     ck_assert(!is_delayed(&first) && is_delayed(&second));
@@ -699,6 +712,7 @@ suite_retry(void)
     tcase_add_test(tc, a_snooze_lasts_at_least_a_second_and_is_no_failure);
     tcase_add_test(tc, a_promotion_keeps_the_used_attempts);
     tcase_add_test(tc, a_promotion_ends_each_delay_once_across_a_failover);
+    tcase_add_test(tc, a_promotion_by_id_displaces_nothing);
     tcase_add_test(tc, a_promotion_by_id_is_independent_of_tasks);
     tcase_add_test(tc, requeue_and_unseen_use_up_no_attempts);
     tcase_add_test(tc, the_limit_auto_counts_across_a_failover);
