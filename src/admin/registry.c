@@ -103,6 +103,16 @@ replace_original_names(struct command *command, const struct command_def *def)
         command->args[0] = stored;
 }
 
+/* The keyring follows the state only once per iteration. Until then, a revoked key could still make
+ * changes, such as a route that the search of `key delete` has already passed. */
+static bool
+awaits_keyring(const struct command *command, const struct command_def *def)
+{
+    const struct node *n = command->node;
+    return command->caller != NULL && def->routing == COMMAND_AT_LEADER &&
+           n->keyring.version != replica_state(n->replica)->access_version;
+}
+
 void
 command_run(struct command *command)
 {
@@ -112,6 +122,8 @@ command_run(struct command *command)
         command_fail(command, EXIT_USAGE, "there is no command '%s %s'",
                      command->argc > 0 ? command->argv[0] : "",
                      command->argc > 1 ? command->argv[1] : "");
+    } else if (awaits_keyring(command, def)) {
+        command_yield(command);
     } else if (caller_admit(command, &def->permission) && command_parse(command, def)) {
         replace_original_names(command, def);
         command->node->command_handlers->bindings[def - COMMANDS].run_cb(command);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
 import { until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
@@ -307,6 +308,23 @@ test("a subscription outlives its key unless the operator removes it", async () 
   assert.deepEqual(bodies(await t.consume("watcher", 2)), topics);
   assert.equal((await run("key set heir --allow watcher:manage --unbind")).routes_removed, 1);
   assert.deepEqual(await creators(), ["spy"]);
+});
+
+test("--unbind leaves no route that the key creates at the same time", async () => {
+  const topics = Array.from({ length: 8 }, (_, i) => `raced-${i}`);
+  for (const topic of topics) await run(`topic create ${topic}`);
+  await run("queue create racer");
+  for (let round = 0; round < 10; round++) {
+    const name = `racer${round}`;
+    const nodeId = (round % 3) + 1;
+    const key = await run(`key create ${name} --allow`, "race*:manage");
+    const [operator, racer] = [new Api(t.cluster, nodeId), new Api(t.cluster, nodeId, key)];
+    await Promise.all([
+      operator.ok("key/delete", { name, unbind: true }),
+      ...topics.map((topic) => racer.status("subscription/bind", { name: "racer", topic })),
+    ]);
+    assert.deepEqual(await topicsOf("racer"), []);
+  }
 });
 
 test("pub on the control socket applies and checks the delay-secs of the queue", async () => {
