@@ -374,9 +374,8 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
                      (const char *)key->id.data, phrase_duration(wall_ms - key->expires_ms).text);
     if (count > 1)
         bytes_printf(&s->text, " In total, %u keys have just expired or will soon.", count);
-    bytes_put_text(
-        &s->cause,
-        "The clients of an expired key are rejected, and its schedules and subscriptions stop.");
+    bytes_put_text(&s->cause,
+                   "The clients of an expired key are rejected, and its schedules stop.");
     bytes_put_text(
         &s->next,
         "See 'holdfastctl key list'. Extend a key with 'holdfastctl key set KEY --expires 90d', "

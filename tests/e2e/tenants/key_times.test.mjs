@@ -80,7 +80,7 @@ test("only a key with admin on * can outlast its expiry", async () => {
   await operator.ok("key/set", { name: "operator", expires: "never" });
 });
 
-test("an expired key's binding and schedule stop, and continue without a loss when it is extended", async () => {
+test("an expired key's binding continues, and its schedule stops until the key is extended", async () => {
   const app = await create("app", "app*:publish,manage,admin");
   await app.ok("topic/create", { name: "app-news" });
   await app.ok("queue/create", { name: "app" });
@@ -88,7 +88,8 @@ test("an expired key's binding and schedule stop, and continue without a loss wh
   await app.ok("schedule/create", { name: "app", queue: "app", every: "1d", body: "x" });
   const failure = async () => (await api.ok("schedule/show", { name: "app" })).failure;
   const messages = async () => (await api.ok("queue/show", { name: "app" })).messages;
-  await expire("app", "now");
+  const { routes_kept, schedules_stopped } = await expire("app", "now");
+  assert.deepEqual([routes_kept, schedules_stopped], [1, 1]);
   assert.match(await until(failure), /expired/);
   await until(async () => (await app.status("key/self")) === 401);
   assert.equal(
@@ -97,7 +98,7 @@ test("an expired key's binding and schedule stop, and continue without a loss wh
     403,
   );
   await api.administer("app-news", { cmd: "addmsg", body: "x", durability: 1 });
-  assert.equal(await messages(), 0);
+  assert.equal(await messages(), 1);
   await expire("app", "30d");
   await until(async () => (await messages()) === 1 && !(await failure()));
   await app.ok("key/self");
