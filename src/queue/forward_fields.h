@@ -12,6 +12,8 @@
 #define METADATA_FORWARD_EXCHANGE "deadLetterExchange"
 #define METADATA_FORWARD_PREFIX   "deadLetterPrefix"
 #define METADATA_FORWARD_KEY      "deadLetterRoutingKey"
+/* Exists if the declaration has asked for a delivery limit. See queue_dead_route(). */
+#define METADATA_DELIVERY_LIMIT   "deliveryLimit"
 
 /* Each text has at most 255 bytes of UTF-8. */
 struct forward_target {

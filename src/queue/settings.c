@@ -121,7 +121,8 @@ static const struct setting_info table[SETTING_COUNT] = {
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, POLICY_DEAD_LETTER, POLICY_AUTO, POLICY_AUTO, POLICY_AUTO,
         "Whether a message that has used up its deliveries is dead-lettered or discarded. auto "
-        "discards it only in a declared queue without a dead-letter queue or exchange."},
+        "discards it only if the queue was declared with a delivery limit, and has no dead-letter "
+        "queue or exchange."},
     [SETTING_ON_REJECT] = {"on-reject", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_QUEUES, IN_SESSIONS,
         GUARD_MANAGE, POLICY_DEAD_LETTER, POLICY_AUTO, POLICY_AUTO, POLICY_AUTO,

@@ -23,6 +23,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/events.h"
+#include "queue/forward_fields.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -50,13 +51,13 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
     if (reason != DEAD_MOVED && queue_forwards(q))
         return (struct dead_route){DEAD_TO_EXCHANGE, NULL};
     struct slice map = metadata_slice(q->metadata);
-    /* No protocol demands max-deliveries=auto, so no convention deletes a message at that limit. */
     bool has_convention =
-        reason == DEAD_NACK || q->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO;
-    bool is_deleted = policy == POLICY_AUTO && has_convention &&
-                      q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 &&
-                      (metadata_has(map, METADATA_HOST) ||
-                       (reason == DEAD_NACK && metadata_has(map, METADATA_DROPS_REJECTED)));
+        reason == DEAD_NACK
+            ? metadata_has(map, METADATA_HOST) || metadata_has(map, METADATA_DROPS_REJECTED)
+            : metadata_has(map, METADATA_DELIVERY_LIMIT) &&
+                  q->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO;
+    bool is_deleted =
+        policy == POLICY_AUTO && has_convention && q->settings[SETTING_DEAD_LETTER_QUEUE] == 0;
     return (struct dead_route){is_deleted || is_trimmed ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
 }
 

@@ -20,8 +20,9 @@ struct dead_route {
  * 1. on-reject or on-exhausted deletes it, if the value is `discard`.
  * 2. It goes to the dead-letter queue or exchange. Only an exchange takes expired and dropped
  *    messages, which are otherwise deleted.
- * 3. If the value is `auto` and no destination was ever named, a declared queue deletes it. A queue
- *    with METADATA_DROPS_REJECTED does so after a rejection.
+ * 3. If the value is `auto` and no destination was ever named, the creator's convention applies. A
+ *    declared queue, or one with METADATA_DROPS_REJECTED, deletes a rejected message. A queue with
+ *    METADATA_DELIVERY_LIMIT deletes an exhausted one, except at max-deliveries=auto.
  * 4. It stays. */
 struct dead_route queue_dead_route(const struct queue *q, enum dead_reason reason);
 

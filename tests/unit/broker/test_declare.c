@@ -1,5 +1,6 @@
 /* Tests declarations: their names, arguments, permissions and lifetimes. */
 #include "base/mem.h"
+#include "queue/message/requeue.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 
@@ -215,6 +216,17 @@ START_TEST(invalid_arguments_are_rejected)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         ck_assert_ptr_nonnull(declaration_put_queue(r, &cases[i]).name);
     rpc_free(&r->rpc);
+}
+END_TEST
+
+START_TEST(only_a_declared_delivery_limit_deletes_messages)
+{
+    w.b->queue_settings[SETTING_MAX_DELIVERIES] = 5;
+    ck_assert_uint_eq(declare("p", PLAIN), 0);
+    ck_assert_uint_eq(queue_delivery_limit(find("p")), 5);
+    ck_assert_int_eq(queue_dead_route(find("p"), DEAD_ATTEMPTS).form, DEAD_STAYS);
+    ck_assert_uint_eq(declare("q", with("x-delivery-limit", 3, NULL)), 0);
+    ck_assert_int_eq(queue_dead_route(find("q"), DEAD_ATTEMPTS).form, DEAD_IS_DELETED);
 }
 END_TEST
 
@@ -490,6 +502,7 @@ suite_declare(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, stored_names_are_valid_and_stay_in_their_host);
     tcase_add_test(tc, invalid_arguments_are_rejected);
+    tcase_add_test(tc, only_a_declared_delivery_limit_deletes_messages);
     tcase_add_test(tc, a_repeated_declaration_compares_the_arguments_and_writes_nothing);
     tcase_add_test(tc, only_the_declaring_key_purges_and_deletes_with_consume);
     tcase_add_test(tc, transient_queues_are_not_configuration_changes);

@@ -13,6 +13,7 @@
 #include "broker/topic/topics.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/content.h"
+#include "queue/forward_fields.h"
 #include "queue/message/requeue.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
@@ -723,8 +724,11 @@ END_TEST
 START_TEST(a_declared_queue_keeps_its_dead_letters_if_its_dead_letter_queue_is_deleted)
 {
     uint64_t batch;
+    const struct slice limit = slice_from_text("1");
+    struct api_request *r = routed_queue("work", NULL, NULL);
     begin(0, 0, KEY_MODE_NONE);
-    declare(routed_queue("work", NULL, NULL));
+    declaration_put(r, METADATA_DELIVERY_LIMIT, &limit);
+    declare(r);
     ck_assert_int_eq(queue_dead_route(named("work"), DEAD_ATTEMPTS).form, DEAD_STAYS);
     set_in("work", SETTING_MAX_DELIVERIES, 2);
     ck_assert_int_eq(queue_dead_route(named("work"), DEAD_ATTEMPTS).form, DEAD_IS_DELETED);
