@@ -201,8 +201,7 @@ successor_admit(struct broker *b,
                                     name_of(q),
                                     m->dead_reason,
                                     m->dead_ms,
-                                    .was_moved = m->delivery.renewed_secs != 0 &&
-                                                 m->delivery.source_queue == 0};
+                                    .was_moved = m->delivery.renewed_secs != 0};
     bool is_repeated = forwarding_is_repeated(&forwarding);
     if (!target.has_key)
         target.key = forwarding_routing_key(&forwarding);

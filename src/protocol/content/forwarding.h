@@ -2,8 +2,8 @@
  * an AMQP 0-9-1 message with the header x-death, whatever the protocol of the original was.
  *
  * The message also carries its trail: the queues that have forwarded it since a consumer last
- * rejected it or an operator last moved it. A return to such a queue would be a cycle that nobody
- * takes part in. Any thread. */
+ * rejected it, it last entered a dead-letter-queue, or an operator last moved it. A return to such
+ * a queue would be a cycle that nobody takes part in. Any thread. */
 #ifndef HF_PROTOCOL_CONTENT_FORWARDING_H
 #define HF_PROTOCOL_CONTENT_FORWARDING_H
 
@@ -18,7 +18,7 @@ struct forwarding {
     struct slice queue; /* The original name of the queue. */
     enum dead_reason reason;
     uint64_t dead_ms;
-    bool was_moved; /* True if a move or redrive has put the message into the queue. */
+    bool was_moved; /* True after a move, redrive or replay, and in a dead-letter-queue. */
     /* The results of forwarding_build(). */
     struct amqp091_trail trail;
     size_t history_bytes; /* The size of the headers that forwarding has added. */
@@ -28,9 +28,9 @@ struct forwarding {
 struct slice forwarding_routing_key(const struct forwarding *f);
 /* Returns true if the dead letter is itself the result of forwarding. */
 bool forwarding_is_repeated(const struct forwarding *f);
-/* Fills the zeroed *ret with the new message. `exchange` and `key` have at most 255 bytes. The caller owns ret->body, also on failure. Returns
- * ST_NOMEM, or ST_RANGE if the message has completed a cycle, is too large or would lose
- * attributes. */
+/* Fills the zeroed *ret with the new message. `exchange` and `key` have at most 255 bytes. The
+ * caller owns ret->body, also on failure. Returns ST_NOMEM, or ST_RANGE if the message has
+ * completed a cycle, is too large or would lose attributes. */
 enum status forwarding_build(struct forwarding *f,
                              struct slice exchange,
                              struct slice key,

@@ -669,6 +669,21 @@ settle_plain(enum outcome outcome)
     tick(1);
 }
 
+START_TEST(a_retry_loop_through_a_dead_letter_queue_is_no_cycle)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(routed_queue("work", NULL, NULL));
+    declare(expiring("retry", "", "work", 100));
+    set_in("work", SETTING_DEAD_LETTER_QUEUE, named("retry")->number);
+    send_to("", "work", 1);
+    for (unsigned round = 0; round < 3; round++) {
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+        run_for(2000, 50);
+        ck_assert_uint_eq(named("work")->counts.messages, 1);
+    }
+}
+END_TEST
+
 START_TEST(a_queue_with_an_ack_is_no_delay_queue)
 {
     begin(0, 0, KEY_MODE_NONE);
@@ -888,6 +903,7 @@ suite_forward(void)
     tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
+    tcase_add_test(c, a_retry_loop_through_a_dead_letter_queue_is_no_cycle);
     tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
     tcase_add_loop_test(c, a_setting_wins_over_the_convention_of_the_queues_creator, 0,
                         sizeof ROUTES / sizeof ROUTES[0]);
