@@ -82,10 +82,9 @@ lacks_disk_space(const struct broker *b, const struct queue *q)
     return q->counts.paged > 0 && !disk_space_allows(b, q, 0);
 }
 
-/* Returns true if q is a dedicated queue whose dead-letter queue has reached one of its limits or
- * its share of the disk (broker/tenant/disk_space.h). A full dead-letter queue still accepts
- * dead letters, so the dedicated queue must stop accepting messages to bound its
- * growth. */
+/* Returns true if q is a dedicated queue whose dead-letter queue has used up its share of the disk
+ * (broker/tenant/disk_space.h). Only the leader knows that, so dead letters still move there, and
+ * the dedicated queue must stop accepting messages to bound their growth. */
 static bool
 has_full_dlq(const struct broker *b, const struct queue *q)
 {
@@ -97,8 +96,7 @@ has_full_dlq(const struct broker *b, const struct queue *q)
         lq->dlq_version = b->state->queue_cache_version;
         lq->dlq = queue_dead_target(b->state, q);
     }
-    return lq->dlq != NULL &&
-           (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES, 1) || lacks_disk_space(b, lq->dlq));
+    return lq->dlq != NULL && lacks_disk_space(b, lq->dlq);
 }
 
 static bool

@@ -47,7 +47,7 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
         return (struct dead_route){policy == POLICY_DISCARD ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
     struct queue *to = queue_dead_target(q->state, q);
     if (to != NULL && !is_trimmed)
-        return (struct dead_route){queue_owns_dlq(q) ? DEAD_TO_OWN_QUEUE : DEAD_TO_QUEUE, to};
+        return (struct dead_route){DEAD_TO_QUEUE, to};
     if (reason != DEAD_MOVED && queue_forwards(q))
         return (struct dead_route){DEAD_TO_EXCHANGE, NULL};
     struct slice map = metadata_slice(q->metadata);
@@ -314,12 +314,9 @@ message_dead_letter(struct state *s,
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, m, reason);
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
-     * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its
-     * dead letters always move, because its subscriptions stop adding messages while its
-     * dead-letter queue is full (broker/topic/backfill.c). */
+     * that queue's limits. */
     if (to == NULL || copy != NULL ||
-        (route.form == DEAD_TO_QUEUE &&
-         queue_is_full_for(to, message_cost_bytes(m), message_length_bytes(m)))) {
+        queue_is_full_for(to, message_cost_bytes(m), message_length_bytes(m))) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }

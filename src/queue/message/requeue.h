@@ -7,10 +7,9 @@
 struct dead_route {
     enum dead_form {
         DEAD_IS_DELETED,
-        DEAD_STAYS,        /* In the queue's own list of dead letters. */
-        DEAD_TO_OWN_QUEUE, /* To NAME.dlq of a dedicated queue. */
-        DEAD_TO_QUEUE,     /* To the dead-letter-queue, which other queues may share. */
-        DEAD_TO_EXCHANGE,  /* Through the queue's own list (broker/delivery/forward.h). */
+        DEAD_STAYS,       /* In the queue's own list of dead letters. */
+        DEAD_TO_QUEUE,    /* To the dead-letter-queue, or to NAME.dlq of a dedicated queue. */
+        DEAD_TO_EXCHANGE, /* Through the queue's own list (broker/delivery/forward.h). */
     } form;
     struct queue *queue; /* The destination if it is a queue, and otherwise NULL. */
 };

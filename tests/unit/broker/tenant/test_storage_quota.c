@@ -3,6 +3,7 @@
 #include "broker/tenant/storage_quota.h"
 
 #include "broker/admin/audit.h"
+#include "broker/admin/task.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/topic/topics.h"
@@ -471,23 +472,32 @@ START_TEST(dead_letters_stay_in_their_queue_while_the_target_is_full)
 }
 END_TEST
 
-START_TEST(a_subscription_waits_in_the_archive_while_its_dead_letter_queue_is_full)
+START_TEST(a_full_dead_letter_queue_does_not_stop_its_subscription)
 {
     news_begin(&n);
     create_keys();
     const struct queue *q = world_queue(&n.w);
     set_setting(&n.w, SETTING_MAX_DELIVERIES, 1);
     news_set(&n, "demo.dlq", SETTING_MAX_MESSAGES, 2);
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < 3; i++) {
         send_several("FLOOD", "news", 1);
         fail_next();
     }
+    ck_assert_uint_eq(news_queue(&n, "demo.dlq")->counts.messages, 2);
+    ck_assert_uint_eq(q->counts.dead, 1);
     send_several("FLOOD", "news", 2);
+    ck_assert_str_eq(news_consume(&n), "4 5");
+
+    /* Its own dead letters bound the subscription, and a redrive returns them too. */
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 1);
+    send_several("FLOOD", "news", 1);
     news_advance(&n, 10);
-    ck_assert_uint_eq(q->counts.messages, 0);
-    news_set(&n, "demo.dlq", SETTING_MAX_MESSAGES, 3);
+    ck_assert_uint_eq(q->counts.messages, 1);
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 100);
     news_advance(&n, 20);
-    ck_assert_str_eq(news_consume(&n), "3 4");
+    ck_assert_uint_eq(broker_start_task(n.w.b, q, &(struct task_spec){.kind = TASK_REDRIVE}), 0);
+    news_advance(&n, 20);
+    ck_assert_str_eq(news_consume(&n), "6 1 2 3");
 }
 END_TEST
 
@@ -512,7 +522,7 @@ suite_storage_quota(void)
     tcase_add_test(tc, a_flood_of_many_topics_trims_only_the_flooders_archives);
     tcase_add_test(tc, a_flood_of_many_paused_topics_is_rejected_before_other_keys);
     tcase_add_loop_test(tc, dead_letters_stay_in_their_queue_while_the_target_is_full, 0, 2);
-    tcase_add_test(tc, a_subscription_waits_in_the_archive_while_its_dead_letter_queue_is_full);
+    tcase_add_test(tc, a_full_dead_letter_queue_does_not_stop_its_subscription);
     suite_add_tcase(suite, tc);
     return suite;
 }
