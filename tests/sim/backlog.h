@@ -43,6 +43,7 @@ struct deep_message {
     struct message_fields fields; /* The fields with which the message was sent. */
     uint64_t confirmed_us;
     uint64_t first_ready_ms; /* The ready time at its first delivery, or 0. */
+    uint64_t rescheduled_ms; /* The latest due time that a leader has accepted for it, or 0. */
     uint64_t gone_us;        /* When a delete was confirmed, or 0. */
     bool is_cancelled;       /* True if that delete was the cancellation or replacement of a job. */
     uint32_t job;            /* The number in the job id, or 0 if there is none. */

@@ -146,9 +146,15 @@ check_fair(const struct message *m, uint64_t now_ms)
                           count_leased(m), count_leased(other));
 }
 
+static struct deep_message *
+deep_message_of(const struct message *m)
+{
+    return &world->deep->messages[get_u32(m->body->data)];
+}
+
 /* Retention and the time to live start when the message is accepted, or at most a second after its
- * last redrive. A promotion restarts only the retention. If a full history has dropped such an
- * event, the first event after the gap bounds its time. */
+ * last redrive. A promotion or rescheduling restarts only the retention. If a full history has
+ * dropped such an event, the first event after the gap bounds its time. */
 static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
@@ -169,17 +175,13 @@ check_retention(const struct message *m, uint64_t now_ms)
         if (e->kind == MSG_HISTORY_PROMOTED || (follows_gap && m->delivery.postponed_secs > 0))
             since_ms = e->at_ms + 1000;
     }
+    if (is_deep && deep_message_of(m)->rescheduled_ms != 0)
+        since_ms = max_u64(since_ms, deep_message_of(m)->rescheduled_ms + 1000);
     if (m->fields.ttl_ms != 0 && now_ms > ttl_since_ms + m->fields.ttl_ms)
         sim_violation(world, "not-late: a message is delivered after its time to live");
     if (keep_ms != 0 && now_ms > since_ms + keep_ms)
         sim_violation(world, "not-late: a message is delivered %llu ms after its retention ended",
                       (unsigned long long)(now_ms - since_ms - keep_ms));
-}
-
-static struct deep_message *
-deep_message_of(const struct message *m)
-{
-    return &world->deep->messages[get_u32(m->body->data)];
 }
 
 WRAPPED(message_lease);

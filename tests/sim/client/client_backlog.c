@@ -236,9 +236,14 @@ change_job(struct sim *s, struct sim_node *n)
     d->rescheduling = st == ST_AGAIN ? number : 0;
     if (change.at_ms != 0) /* The request has its own reason to page the job in. */
         d->messages[number].was_shared = false;
-    if (st != ST_OK || change.code != 0 || change.at_ms != 0)
+    if (st != ST_OK || change.code != 0)
         return;
-    d->messages[number].may_be_gone = true;
+    struct deep_message *m = &d->messages[number];
+    if (change.at_ms != 0) {
+        m->rescheduled_ms = max_u64(m->rescheduled_ms, change.at_ms);
+        return;
+    }
+    m->may_be_gone = true;
     await_cancel(d, n, number, 0);
 }
 
