@@ -285,9 +285,17 @@ is_tightened(const struct queue *q, const uint64_t *values, enum setting_id id)
 }
 
 static bool
-deletes_exhausted(const struct queue *q)
+deletes(const struct queue *q, enum dead_reason reason)
 {
-    return queue_dead_route(q, DEAD_ATTEMPTS).form == DEAD_IS_DELETED;
+    return queue_dead_route(q, reason).form == DEAD_IS_DELETED;
+}
+
+static bool
+lowers_delivery_limit(const struct queue *q, const uint64_t *values)
+{
+    return values[SETTING_MAX_DELIVERIES] == MAX_DELIVERIES_AUTO
+               ? q->settings[SETTING_MAX_DELIVERIES] > LIMIT_AUTO_FAILURES
+               : is_tightened(q, values, SETTING_MAX_DELIVERIES);
 }
 
 static bool
@@ -336,9 +344,11 @@ command_deletion_warning(const struct state *s, const struct queue *q, const uin
         return "with on-overflow=drop-head, the length limit may remove pending messages";
     struct queue changed = *q;
     changed.settings = values;
-    if (deletes_exhausted(&changed) &&
-        (!deletes_exhausted(q) || is_tightened(q, values, SETTING_MAX_DELIVERIES)))
+    if (deletes(&changed, DEAD_ATTEMPTS) &&
+        (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))
         return "pending messages that reach the delivery limit will be deleted";
+    if (deletes(&changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
+        return "pending messages that a consumer rejects will be deleted";
     return NULL;
 }
 

@@ -854,6 +854,7 @@ test("a change of settings that may delete messages asks only on a terminal", { 
     "queue set asked message-ttl-ms=5",
     "queue set asked max-length=1 on-overflow=drop-head",
     "queue set asked on-exhausted=discard",
+    "queue set asked on-reject=discard",
     "subscription set asked.sub retention-secs=1h",
     "topic set asking archive-max-bytes=0",
     `definitions apply ${file}`,
@@ -875,6 +876,8 @@ test("a change of settings that may delete messages asks only on a terminal", { 
   assert.match(run("audit asked --json"), /"retention-secs": ?7200/);
   run(`definitions apply ${file}`);
   assert.equal(retention(), 3600);
+  run("queue set asked on-exhausted=discard max-deliveries=unlimited");
+  assert.match(run("queue set asked max-deliveries=auto"), /warning: .* reach the delivery limit/);
   for (const line of ["queue delete asked", "subscription delete asked.sub", "topic delete asking"])
     run(`${line} --yes`);
 });
