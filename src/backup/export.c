@@ -200,7 +200,8 @@ compare_cursors(const struct tree_node *x, const struct tree_node *y)
 /* Writes a message of e->queues[index], whose stored form is `encoded`.
  *
  * The original would forward a message whose own time to live ends, but a copy would delete it. A
- * copy therefore holds such a message as a dead letter of the original, which does not expire. */
+ * copy therefore holds such a message as a dead letter, which does not expire. The copy's own name
+ * makes the source unknown, because a return to the source would end the message's delay. */
 static void
 put_stored(struct exporter *e,
            uint8_t index,
@@ -212,7 +213,7 @@ put_stored(struct exporter *e,
                                  .name = name_of(e, m->delivery.source_queue)};
     if (is_copy(e) && message_has_ttl(m) && m->state != MESSAGE_DEAD &&
         queue_forwards(e->queues[index]))
-        frame.name = slice_from_text(e->queues[index]->name);
+        frame.name = slice_from_text(e->names[index]);
     frame.message.queue = index;
     frame.message.segment = segment;
     frame.message.stored.encoded = encoded;

@@ -84,6 +84,19 @@ test("a copy of a delay queue neither receives, forwards nor deletes anything", 
   await until(() => show("work").messages === 2 * BODIES.length + 1);
 });
 
+test("a message that a copy has held keeps its delay when it is moved back", async () => {
+  await ch.assertExchange("delayed", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
+  await ch.assertQueue("due", { deadLetterExchange: "Shop:Dead" });
+  await ch.bindQueue("due", "delayed", "");
+  await publish(ch, "delayed", "", "m", { expiration: 600000, headers: { "x-delay": 300000 } });
+  ctl("backup --yes", path("delayed"));
+  await ch.deleteQueue("due");
+  await ch.assertQueue("due", { deadLetterExchange: "Shop:Dead" });
+  ctl("queue restore shop.due --as shop.due-old", path("delayed"));
+  assert.equal(ctl("msg move --queue shop.due-old --to shop.due").moved, 1);
+  assert.equal(ctl("queue show shop.due").delayed, 1);
+});
+
 test("a schedule that ends with its queue leaves an audit event", async () => {
   await ch.assertQueue("brief", { expires: 3000 });
   ctl("schedule create hourly --queue shop.brief --every 1h --body x");
