@@ -11,6 +11,7 @@
 #include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
+#include "broker/topic/route.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 
@@ -144,16 +145,15 @@ put_attributes(struct bytes *out, struct slice name, struct occasion at)
     bytes_put_text(out, at.is_manual ? "\",\"manual\":\"true\"}" : "\"}");
 }
 
-/* Builds and admits a message. Returns 0 or an error code. The caller releases publish->body.
+/* Builds a message. Returns false if memory is short. The caller releases publish->body.
  *
  * Of the queue's defaults, only the delay applies. content-dedup would drop every message after the
  * first, and a lower durability could lose one. */
-static unsigned
-prepare_message(struct broker *b,
-                const struct schedule *x,
-                struct tenant *tenant,
-                struct occasion at,
-                struct publish_fields *publish)
+static bool
+build_message(const struct broker *b,
+              const struct schedule *x,
+              struct occasion at,
+              struct publish_fields *publish)
 {
     const struct schedule_definition *d = &x->fields.definition;
     struct bytes attributes = {0};
@@ -169,12 +169,9 @@ prepare_message(struct broker *b,
     publish->fields.delay_secs = (uint32_t)x->queue->settings[SETTING_DELAY_SECS];
     publish->counted_bytes = (uint32_t)d->body.size;
     work_charge(b, 4 * WORK_DECISION_STEPS + d->body.size / WORK_STEP_BYTES);
-    const struct admission how = {.tenant = tenant};
-    unsigned code = publish_set_parts(publish, &parts)
-                        ? admission_check(b, leader_queue_of(x->queue), publish, &how).code
-                        : FAILURE_NO_MEMORY;
+    bool is_built = publish_set_parts(publish, &parts);
     bytes_fini(&attributes);
-    return code != 0 ? code : publish_rate_admit(b, tenant, 1, publish->body->size, false);
+    return is_built;
 }
 
 /* Logs a message and the progress in f in one entry, and charges the message to f.owner. Returns 0,
@@ -189,7 +186,12 @@ publish_and_advance(struct broker *b,
     struct tenant *tenant = tenant_of_owner(b, q, f.owner);
     struct publish_fields publish = {.body = NULL};
     uint64_t batch;
-    unsigned code = prepare_message(b, x, tenant, at, &publish);
+    const struct admission how = {.tenant = tenant};
+    unsigned code = build_message(b, x, at, &publish)
+                        ? admission_check(b, leader_queue_of(q), &publish, &how).code
+                        : FAILURE_NO_MEMORY;
+    if (code == 0)
+        code = publish_rate_admit(b, tenant, 1, publish.body->size, false);
     if (code != 0) {
         blob_put(publish.body);
         return code;
@@ -265,6 +267,25 @@ will_read(const struct broker *b, const struct schedule *x, struct subscription 
     return is_match;
 }
 
+/* Searches the queues that the schedule's exchange reaches only through other exchanges. */
+static enum status
+find_behind_exchanges(struct broker *b, struct schedule *x)
+{
+    const struct schedule_progress *p = &x->fields.progress;
+    const struct admission how = {.tenant = tenant_of_owner(b, x->queue, x->fields.owner)};
+    struct publish_fields publish = {.body = NULL};
+    enum status status = ST_NOTFOUND;
+    bool is_routed = build_message(b, x, (struct occasion){.scheduled_ms = p->done_ms}, &publish) &&
+                     route_check(b, leader_queue_of(x->queue), &publish, &how) == 0;
+    blob_put(publish.body);
+    for (uint32_t i = 0; is_routed && i < route_latest(b)->count && status == ST_NOTFOUND; i++) {
+        const struct queue *q = route_destination(b, i)->queue;
+        if (subscription_find(x->queue, slice_from_text(q->name)) == NULL)
+            status = is_still_paged_out(x, q) ? ST_OK : find_in_queue(b, x, q, p->last_id);
+    }
+    return status;
+}
+
 static enum status
 find_last_message(struct broker *b, struct schedule *x)
 {
@@ -285,7 +306,8 @@ find_last_message(struct broker *b, struct schedule *x)
             return ST_OK;
         status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
     }
-    return status;
+    return status == ST_NOTFOUND && topic_is_exchange(x->queue) ? find_behind_exchanges(b, x)
+                                                                : status;
 }
 
 /* --- Occurrences --- */

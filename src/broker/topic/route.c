@@ -224,9 +224,10 @@ route_result(const struct broker *b)
 
 /* --- The latest route --- */
 
-static const struct route_destination *
-destination_at(const struct router *r, uint32_t i)
+const struct route_destination *
+route_destination(const struct broker *b, uint32_t i)
 {
+    const struct router *r = b->router;
     return (const struct route_destination *)(void *)r->destinations.data + r->latest.first + i;
 }
 
@@ -239,7 +240,7 @@ route_latest(const struct broker *b)
 struct queue *
 route_queue(const struct broker *b, uint32_t i)
 {
-    const struct route_destination *d = destination_at(b->router, i);
+    const struct route_destination *d = route_destination(b, i);
     return d->code == 0 ? d->queue : NULL;
 }
 
@@ -249,7 +250,7 @@ route_count(struct broker *b, struct queue *topic)
     const struct route *route = &b->router->latest;
     bool has_copies = route->copies > 0;
     for (uint32_t i = 0; i < route->count && route->copies < route->count; i++) {
-        const struct route_destination *d = destination_at(b->router, i);
+        const struct route_destination *d = route_destination(b, i);
         if (d->code != 0)
             rejections_add(b, d->queue, d->code, 1);
     }
@@ -264,7 +265,7 @@ route_log(struct broker *b, struct leader_queue *lq)
     uint64_t order = 1;
     bytes_clear(&r->encoded);
     for (uint32_t i = 0; i < r->latest.count; i++) {
-        const struct route_destination *d = destination_at(r, i);
+        const struct route_destination *d = route_destination(b, i);
         if (route_queue(b, i) == NULL)
             continue;
         route_entry_put(&r->encoded, (struct route_entry){d->queue->number, d->delay_ms});

@@ -30,7 +30,7 @@ unsigned route_overflow_code(const struct queue *q, unsigned code);
 /* Counts an unroutable message for a queue or topic that does not exist. `name` is its stored name. */
 void route_count_missing(struct broker *b, struct slice name);
 
-/* --- For broker/publish and broker/topic/fanout.c. The functions use the latest route --- */
+/* --- For the modules that publish. The functions use the latest route --- */
 
 struct route_destination {
     struct queue *queue;
@@ -62,6 +62,8 @@ unsigned route_check(const struct broker *b,
 struct admission_result route_result(const struct broker *b);
 /* Returns the latest route. */
 const struct route *route_latest(const struct broker *b);
+/* Returns destination i, also if its queue gets no copy. */
+const struct route_destination *route_destination(const struct broker *b, uint32_t i);
 /* Returns the queue of destination i if that gets a copy, or else NULL. */
 struct queue *route_queue(const struct broker *b, uint32_t i);
 /* Counts the message as unroutable or rejected where that applies. Returns true if it must be

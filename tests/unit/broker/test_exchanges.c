@@ -1,13 +1,16 @@
 /* Tests the bindings of exchanges: their records, lifetimes, permissions, limits and moves. */
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
+#include "broker/admin/operate.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedules.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/exchanges.h"
 #include "encoding/amqp091_table.h"
 #include "filter/bindings.h"
 #include "queue/events.h"
+#include "queue/message/bulk.h"
 #include "queue/tenant/access.h"
 #include "rpc/api_subscription.h"
 #include "rpc/exchange.h"
@@ -576,6 +579,31 @@ START_TEST(the_destination_of_a_delay_queue_is_not_deleted_as_unused)
 }
 END_TEST
 
+/* The message reaches "demo" through a binding between exchanges, or through an alternate. */
+START_TEST(a_schedule_waits_for_its_message_behind_another_exchange)
+{
+    struct schedule_fields f = {
+        .name = TEXT("s"),
+        .definition = {.every_secs = 1, .skips_overlap = true, .body = TEXT("1")}};
+    const struct bulk purge = {.states = BULK_STATE_WAITING};
+    struct bulk_result result;
+    declare("b", false);
+    ck_assert_uint_eq(declare_alternate("a", "b"), 0);
+    if (_i == 0)
+        BIND("a", "topics/b", "");
+    BIND("b", "demo", "");
+    f.progress.done_ms = f.progress.next_ms = broker_cluster_time_ms(n.w.b);
+    f.progress.next_ms = occurrence_after(n.w.b, &f, f.progress.done_ms);
+    schedules_change(n.w.b, topic("a"), EVENT_SCHEDULE_CREATE, &f);
+    for (uint64_t published = 1; published <= 2; published++) {
+        news_advance(&n, 35);
+        ck_assert_uint_eq(schedule_after(topic("a"), 0)->fields.progress.published, published);
+        ck_assert_int_eq(broker_bulk(n.w.b, TEXT("demo"), &purge, false, &result), ST_OK);
+        ck_assert_uint_eq(result.count, 1);
+    }
+}
+END_TEST
+
 START_TEST(a_draining_move_has_the_same_plan_from_each_member)
 {
     static struct fence_group group, again;
@@ -620,6 +648,7 @@ suite_exchanges(void)
     tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
     tcase_add_loop_test(tc, a_move_does_not_separate_a_queue_from_one_that_forwards_by_key, 0, 6);
     tcase_add_loop_test(tc, the_destination_of_a_delay_queue_is_not_deleted_as_unused, 0, 3);
+    tcase_add_loop_test(tc, a_schedule_waits_for_its_message_behind_another_exchange, 0, 2);
     tcase_add_test(tc, a_draining_move_has_the_same_plan_from_each_member);
     suite_add_tcase(suite, tc);
     return suite;
