@@ -5,6 +5,7 @@
 #include "queue/forward_fields.h"
 #include "queue/metadata.h"
 #include "queue/topic/subscription.h"
+#include "queue/work_steps.h"
 
 #define BY_KEY_HASH  2   /* The hash of the queues that forward by key. All other hashes are odd. */
 #define UPSTREAM_MAX 256 /* The topics that senders_have_dead_letters_for() examines. */
@@ -101,6 +102,7 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
 {
     const struct slice name = slice_from_text(to->name);
     struct forward_target t;
+    from->state->work_steps += WORK_DECISION_STEPS;
     if (from->forward_hash != BY_KEY_HASH || from == to ||
         !forward_target_get(metadata_slice(from->metadata), &t))
         return false;
@@ -116,7 +118,9 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
         enum routing_type type = sub->topic->topic->routing.type;
         may_match = (type != ROUTING_DIRECT && type != ROUTING_PATTERN) ||
                     predicate_matches(subscription_predicate(sub), &view);
+        from->state->work_steps += WORK_VISIT_STEPS;
     }
+    from->state->work_steps += view.steps;
     filter_view_fini(&view);
     return may_match;
 }
@@ -131,6 +135,7 @@ struct upstream {
 static bool
 add_upstream(struct upstream *u, const struct queue *topic)
 {
+    topic->state->work_steps += WORK_VISIT_STEPS + u->count;
     for (uint32_t i = 0; i < u->count; i++)
         if (u->all[i] == topic)
             return true;

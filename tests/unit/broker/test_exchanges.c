@@ -11,6 +11,7 @@
 #include "filter/bindings.h"
 #include "queue/events.h"
 #include "queue/message/bulk.h"
+#include "queue/senders.h"
 #include "queue/tenant/access.h"
 #include "rpc/api_subscription.h"
 #include "rpc/exchange.h"
@@ -604,6 +605,17 @@ START_TEST(a_schedule_waits_for_its_message_behind_another_exchange)
 }
 END_TEST
 
+START_TEST(the_search_for_senders_counts_as_work)
+{
+    declare("a", false);
+    declare_delay_queue("", NULL);
+    BIND("a", "delay", "");
+    uint64_t steps = n.w.state->work_steps;
+    ck_assert(senders_have_dead_letters_for(n.w.state, world_queue(&n.w)));
+    ck_assert_uint_ge(n.w.state->work_steps, steps + WORK_DECISION_STEPS);
+}
+END_TEST
+
 START_TEST(a_draining_move_has_the_same_plan_from_each_member)
 {
     static struct fence_group group, again;
@@ -649,6 +661,7 @@ suite_exchanges(void)
     tcase_add_loop_test(tc, a_move_does_not_separate_a_queue_from_one_that_forwards_by_key, 0, 6);
     tcase_add_loop_test(tc, the_destination_of_a_delay_queue_is_not_deleted_as_unused, 0, 3);
     tcase_add_loop_test(tc, a_schedule_waits_for_its_message_behind_another_exchange, 0, 2);
+    tcase_add_test(tc, the_search_for_senders_counts_as_work);
     tcase_add_test(tc, a_draining_move_has_the_same_plan_from_each_member);
     suite_add_tcase(suite, tc);
     return suite;
