@@ -16,8 +16,8 @@ enum close_effect {
     CLOSE_REQUEUES,     /* The deliveries count, but none of them has failed. */
     CLOSE_FAILS_OLDEST, /* The deliveries count, and the oldest one may have failed. */
     CLOSE_RELEASES,     /* The deliveries do not count. */
-    /* The deliveries count, and the messages return to their old positions. The same applies if
-     * the consumer is lost. */
+    /* The messages return to their old positions, and at least the oldest one has failed. The same
+     * applies if the consumer is lost. */
     CLOSE_RESTORES,
 };
 

@@ -16,6 +16,7 @@
 #include "broker/tenant/authz.h"
 #include "broker/timer.h"
 #include "queue/message/message_history.h"
+#include "queue/metadata_fields.h"
 
 #include <assert.h>
 
@@ -363,16 +364,22 @@ return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
-/* Requeues the messages that a consumer with CLOSE_RESTORES may have received. */
+/* Requeues the messages that a consumer with CLOSE_RESTORES may have received. Only the oldest one
+ * uses an attempt, because the others may only have been prefetched. In a declared queue, all do, as
+ * its clients expect. */
 static void
 return_all_restored(struct broker *b, const struct session *x, uint8_t kind)
 {
     enum return_cause cause =
         queue_delivery_limit(x->queue) > 0 ? RETURN_RELEASED : RETURN_INTERRUPTED;
+    bool is_declared = metadata_has(metadata_slice(x->queue->metadata), METADATA_HOST);
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-        if (!m->is_unseen)
-            (void)requeue_at_position(b, m, cause, kind);
+        if (m->is_unseen)
+            continue;
+        (void)requeue_at_position(b, m, cause, kind);
+        if (!is_declared)
+            cause = RETURN_NODE_LOSS;
     }
 }
 

@@ -4,6 +4,7 @@
 #include "tests/unit/broker/support/paging_helpers.h"
 
 #include "base/mem.h"
+#include "broker/admin/metadata.h"
 #include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/topic/topics.h"
@@ -160,8 +161,24 @@ START_TEST(no_default_limits_delays_or_isolates_a_redelivery)
 }
 END_TEST
 
-START_TEST(an_explicit_limit_counts_requeues_and_lost_links)
+START_TEST(restarts_use_up_no_attempts_of_prefetched_messages)
 {
+    static const char *const expected[] = {"1:0 1:1 1:2", "1:0r 1:1r 1:2r", "1:1r 1:2r 1:3",
+                                           "1:1r 1:2r 1:3r", "1:2r 1:3r 1:4"};
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    for (unsigned i = 0; i < 5; i++) {
+        attach(1, 0, 3);
+        ck_assert_str_eq(output(), expected[i]);
+        ck_assert_uint_eq(demo()->counts.dead, i / 2);
+        lose(1);
+    }
+}
+END_TEST
+
+START_TEST(the_limit_of_a_declared_queue_counts_requeues_and_lost_links)
+{
+    broker_metadata_set_attribute(w.b, demo(), METADATA_HOST, slice_from_text("/"));
+    set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DEAD_LETTER);
     set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     attach(1, 0, 2);
     ck_assert_str_eq(output(), "1:0 1:1");
@@ -340,7 +357,8 @@ suite_standby(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, each_settlement_frees_a_place_in_the_window);
     tcase_add_test(tc, no_default_limits_delays_or_isolates_a_redelivery);
-    tcase_add_test(tc, an_explicit_limit_counts_requeues_and_lost_links);
+    tcase_add_test(tc, restarts_use_up_no_attempts_of_prefetched_messages);
+    tcase_add_test(tc, the_limit_of_a_declared_queue_counts_requeues_and_lost_links);
     tcase_add_test(tc, gets_see_every_message_in_order_after_a_requeue_to_disk);
     tcase_add_test(tc, the_count_of_a_get_includes_the_lag);
     tcase_add_test(tc, a_get_fails_instead_of_calling_an_unreadable_queue_empty);
