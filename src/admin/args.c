@@ -72,9 +72,9 @@ command_lookup(const struct command *command, const char *name)
 }
 
 bool
-command_refuse_fenced(struct command *command, const struct queue *q)
+command_refuse_frozen(struct command *command, const struct queue *q)
 {
-    if (!queue_is_fenced(q))
+    if (!queue_is_frozen(q))
         return false;
     command_refuse(command, FAILURE_MOVING, "%s %s", q->name, command_fence_text(q));
     return true;
@@ -107,7 +107,7 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
     bool is_seen = command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
     if (!is_seen && !caller_require(command, ACCESS_TO_SEE, stored))
         return NULL;
-    if (q != NULL && !command->allows_fenced && command_refuse_fenced(command, q))
+    if (q != NULL && !command->allows_frozen && command_refuse_frozen(command, q))
         return NULL;
     if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q) ||
                       (kind == KIND_SUBSCRIPTION && q->subscription_count > 0)))
@@ -236,10 +236,10 @@ bool
 command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
 {
     const struct broker *b = replica_broker(command->node->replica);
-    uint64_t lag_ms = replica_state(command->node->replica)->time_lag.ms;
+    uint64_t offset_ms = replica_state(command->node->replica)->time_offset.ms;
     /* A follower's cluster time advances only with log entries, so a follower uses its
      * wall clock. */
-    uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) + lag_ms : node_wall_ms();
+    uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) + offset_ms : node_wall_ms();
     uint64_t ms = 0;
     if (text != NULL && calendar_parse(text, now_ms, &ms) != ST_OK) {
         command_fail(command, EXIT_USAGE,

@@ -67,7 +67,7 @@ uint64_t command_integer(const char *text);
 /* Parses a UUID. Returns false if text is not a UUID. */
 bool command_read_id(const char *text, struct uuid *ret_id);
 /* Parses a time in a format of base/text/calendar.h into milliseconds since 1970. On the
- * leader, relative times use cluster time plus its lag. The result is 0 only if text is NULL. On
+ * leader, relative times use cluster time plus its offset. The result is 0 only if text is NULL. On
  * failure, sends an error reply, frees the command and returns false. */
 bool command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
 #define COMMAND_TIME_BYTES 32
@@ -75,10 +75,10 @@ bool command_read_time(struct command *command, const char *text, uint64_t *ret_
 /* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);
 
-/* If q is fenced (broker/admin/fence.h), sends an error reply, frees the command and returns
+/* If q is frozen (broker/admin/fence.h), sends an error reply, frees the command and returns
  * true. */
-bool command_refuse_fenced(struct command *command, const struct queue *q) MUST_USE;
-/* Returns a static text that explains the state of a fenced or draining queue. The text continues a
+bool command_refuse_frozen(struct command *command, const struct queue *q) MUST_USE;
+/* Returns a static text that explains the state of a frozen or draining queue. The text continues a
  * sentence that begins with the queue's name. */
 const char *command_fence_text(const struct queue *q);
 

@@ -37,14 +37,14 @@ static void
 command_free(struct command *command)
 {
     if (command->node->replica != NULL) /* It is NULL if the node is stopping. */
-        admin_job_end(replica_broker(command->node->replica), &command->charge);
+        admin_op_end(replica_broker(command->node->replica), &command->charge);
     for (size_t i = 0; i < command->argc; i++)
         mem_free_secret(command->argv[i]);
     bytes_fini(&command->json);
     bytes_fini(&command->text);
     bytes_fini(&command->grant.checks);
     control_stream_free(command->stream);
-    mem_free(command->job);
+    mem_free(command->context);
     mem_free_secret(command->login);
     mem_free(command);
 }

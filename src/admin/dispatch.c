@@ -257,7 +257,7 @@ command_wait_batch(struct command *command, uint64_t batch)
 }
 
 bool
-command_begin_job(struct command *command)
+command_begin_op(struct command *command)
 {
     struct broker *b = replica_broker(command->node->replica);
     const struct state *s = replica_state(command->node->replica);
@@ -265,13 +265,13 @@ command_begin_job(struct command *command)
     if (command->charge.owner != 0)
         return true;
     broker_set_actor(b, &command->actor);
-    struct tenant *t = admin_job_tenant(b, state_queue_by_name(s, slice_from_text(own)));
-    unsigned code = admin_job_admit(b, t);
+    struct tenant *t = admin_op_tenant(b, state_queue_by_name(s, slice_from_text(own)));
+    unsigned code = admin_op_admit(b, t);
     if (code != 0) {
         command_fail_code(command, code);
         return false;
     }
-    admin_job_begin(b, &command->charge, t);
+    admin_op_begin(b, &command->charge, t);
     return true;
 }
 
@@ -295,7 +295,7 @@ command_has_scanned(struct command *command,
         command_refuse(command, code, "%s", failure_text(code));
         return false;
     }
-    if (!command_begin_job(command))
+    if (!command_begin_op(command))
         return false;
     bytes_clear(&command->json);
     bytes_clear(&command->text);

@@ -117,7 +117,7 @@ void
 command_run(struct command *command)
 {
     const struct command_def *def = command_definition(command);
-    command->allows_fenced = def != NULL && def->allows_fenced;
+    command->allows_frozen = def != NULL && def->allows_frozen;
     if (def == NULL) { /* holdfastctl matches this message to detect an older node. */
         command_fail(command, EXIT_USAGE, "there is no command '%s %s'",
                      command->argc > 0 ? command->argv[0] : "",

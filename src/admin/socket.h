@@ -18,7 +18,7 @@
 #define HF_ADMIN_SOCKET_H
 
 #include "base/exit_code.h"
-#include "broker/tenant/admin_jobs.h"
+#include "broker/tenant/admin_ops.h"
 #include "command/table.h"
 #include "node/node.h"
 
@@ -78,7 +78,7 @@ struct command {
     /* A mask of permissions. Unless it is 0, command_find() requires the caller to have
      * one of them on the queue that it finds. */
     uint8_t queue_permissions;
-    bool allows_fenced; /* See command_def.allows_fenced. */
+    bool allows_frozen; /* See command_def.allows_frozen. */
     /* True if a WebSocket caller requested text in addition to JSON. */
     bool wants_text;
     struct bytes json;
@@ -95,8 +95,8 @@ struct command {
     uint64_t batch;
     /* Called when the batch commits. If it is NULL, the command completes then. */
     void (*then_cb)(struct command *command);
-    struct admin_job charge; /* See command_begin_job(). */
-    void *job;               /* The handler's private data, which is freed with the command. */
+    struct admin_op charge; /* See command_begin_op(). */
+    void *context;          /* The handler's private data, which is freed with the command. */
     /* The data that follows the reply, or NULL. The command owns it. */
     struct control_stream *stream;
     void (*done_cb)(void *ctx, struct command *command);
@@ -151,10 +151,10 @@ void control_request_peer(struct node *n,
                           const char *line,
                           void (*done_cb)(void *ctx, struct command *command),
                           void *done_ctx);
-/* Counts the command against its caller's quota max-admin-jobs (broker/tenant/admin_jobs.h)
+/* Counts the command against its caller's quota max-admin-operations (broker/tenant/admin_ops.h)
  * until it completes. Does nothing if the command is already counted. If the quota is
  * exhausted, sends an error reply, frees the command and returns false. */
-bool command_begin_job(struct command *command) MUST_USE;
+bool command_begin_op(struct command *command) MUST_USE;
 /* Returns true if the command's client is known to have disconnected. That is never known for a
  * command that another node has forwarded. */
 bool command_is_abandoned(const struct command *command);
@@ -162,7 +162,7 @@ bool command_is_abandoned(const struct command *command);
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
 /* Discards the output of a command that has changed nothing, and runs the command again in a later
- * iteration. Keeps command->job. Takes ownership of the command. */
+ * iteration. Keeps command->context. Takes ownership of the command. */
 void command_yield(struct command *command);
 /* Handles `status`, the result of a scan of messages (broker/backlog/scan.h). Returns true if
  * the command's handler can continue. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,

@@ -673,7 +673,7 @@ put_header(struct exporter *e)
     const struct loaded_backup *l = e->loaded;
     struct import_header header = {.format_version = e->state->format_version,
                                    .time_ms = e->state->timestamp_ms,
-                                   .time_lag_ms = e->state->time_lag.ms,
+                                   .time_offset_ms = e->state->time_offset.ms,
                                    .count = e->queues[1] != NULL ? 2 : 1};
     struct bytes source = {0};
     bytes_put(&source, l->info.cluster_id, sizeof l->info.cluster_id);
@@ -690,7 +690,7 @@ put_header(struct exporter *e)
     }
     if (e->queues[0]->topic != NULL) {
         header.origin_ms = import_origin_ms(e->queues[0]);
-        header.past_lag = import_past_lag_of(e->state, e->queues[0]);
+        header.past_offset = import_past_offset_of(e->state, e->queues[0]);
     }
     header.queues[0].messages += put_readers(e, true);
     import_header_put(&e->out, &header);

@@ -95,7 +95,7 @@ broker_free(struct broker *b)
     broker_stop_leading(b);
     batches_fini(&b->batches);
     router_free(b->router);
-    bytes_fini(&b->disk.overflows.found);
+    bytes_fini(&b->disk.spools.found);
     bytes_fini(&b->disk.archives.found);
     map_fini(&b->clients);
     map_fini(&b->polls);
@@ -170,7 +170,7 @@ broker_stop_leading(struct broker *b)
     authz_drop_keys(b);
     scan_windows_drop(b);
     broker_recovery_cancel(b);
-    b->disk.overflows.next = 0; /* A later leadership must not use the results of this search. */
+    b->disk.spools.next = 0; /* A later leadership must not use the results of this search. */
     leader_queues_end(b);
     assert(b->clients.count == 0 && list_is_empty(&b->dirty));
     batches_drop(&b->batches);
@@ -319,7 +319,7 @@ broker_deadline(const struct broker *b)
     uint64_t at = scheduler_deadline(b);
     if (b->is_quiet)
         at = max_u64(at, b->clock.mono_ms + 1);
-    if (b->pager.has_work || b->disk.overflows.next != 0 || b->disk.archives.next != 0)
+    if (b->pager.has_work || b->disk.spools.next != 0 || b->disk.archives.next != 0)
         at = min_u64(at, b->clock.mono_ms + 1);
     uint64_t deferred_until_ms = batch_deferred_until(b);
     return deferred_until_ms != 0 && deferred_until_ms < at ? deferred_until_ms : at;

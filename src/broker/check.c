@@ -4,8 +4,8 @@
 
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/session.h"
-#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "queue/message/leased.h"
 #include "queue/message/waiting.h"
@@ -117,8 +117,8 @@ check_clients(const struct leader_queue *lq)
     }
     LIST_FOREACH (node, &lq->copy_subscribers)
         copies--;
-    if (queue_is_fenced(lq->queue) && (!list_is_empty(&lq->clients) || lq->poll_count > 0))
-        return "a fenced queue has a client or a long poll";
+    if (queue_is_frozen(lq->queue) && (!list_is_empty(&lq->clients) || lq->poll_count > 0))
+        return "a frozen queue has a client or a long poll";
     if (copies != 0)
         return "the list of copy subscribers contains another queue's clients";
     if (tasks != lq->tasks || memcmp(logged_in, lq->logged_in, sizeof logged_in) != 0)
@@ -135,7 +135,7 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
         return NULL;
     /* A lease that has already expired is handled in the next iteration. */
     uint64_t at_ms = first->until_ms > b->clock.time_ms ? first->until_ms : b->clock.time_ms + 1;
-    return timer_is_set(timer) && (timer->node.at <= at_ms || queue_is_fenced(lq->queue))
+    return timer_is_set(timer) && (timer->node.at <= at_ms || queue_is_frozen(lq->queue))
                ? NULL
                : "the lease timer is not set for the first lease to expire";
 }
@@ -172,7 +172,7 @@ check_leader_queue(const struct broker *b, const struct leader_queue *lq)
     if (fault == NULL)
         fault = check_clients(lq);
     if (fault == NULL)
-        fault = standby_check(lq);
+        fault = roles_check(lq);
     if (fault == NULL)
         fault = selective_check(b, lq);
     return fault != NULL ? fault : check_idle(b, lq);

@@ -13,7 +13,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/segments.h \
-	src/broker/time_lag.c src/broker/time_lag.h \
+	src/broker/time_offset.c src/broker/time_offset.h \
 	src/broker/timer.c src/broker/timer.h src/broker/timers.def \
 	src/broker/work.c src/broker/work.h \
 	src/broker/admin/admin.c src/broker/admin/admin.h \
@@ -83,7 +83,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/selective_internal.h src/broker/delivery/selective_rules.c \
 	src/broker/delivery/session.c src/broker/delivery/session.h \
 	src/broker/delivery/settle.c src/broker/delivery/settle.h \
-	src/broker/delivery/standby.c src/broker/delivery/standby.h \
+	src/broker/delivery/roles.c src/broker/delivery/roles.h \
 	src/broker/delivery/throttle.c src/broker/delivery/throttle.h \
 	src/broker/delivery/trim.c src/broker/delivery/trim.h \
 	src/broker/jobs/pending.c src/broker/jobs/pending.h \
@@ -98,7 +98,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/publish/successor.c src/broker/publish/successor.h \
 	src/broker/publish/transaction.c src/broker/publish/transaction.h \
 	src/broker/tenant/access.c src/broker/tenant/access.h \
-	src/broker/tenant/admin_jobs.c src/broker/tenant/admin_jobs.h \
+	src/broker/tenant/admin_ops.c src/broker/tenant/admin_ops.h \
 	src/broker/tenant/authz.c src/broker/tenant/authz.h \
 	src/broker/tenant/change_rate.c src/broker/tenant/change_rate.h \
 	src/broker/tenant/client_share.c src/broker/tenant/client_share.h \
@@ -114,7 +114,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/topic/backfill.c src/broker/topic/backfill.h \
 	src/broker/topic/exchanges.c src/broker/topic/exchanges.h \
 	src/broker/topic/fanout.c src/broker/topic/fanout.h \
-	src/broker/topic/overflow.c src/broker/topic/overflow.h \
+	src/broker/topic/spool.c src/broker/topic/spool.h \
 	src/broker/topic/rewind.c src/broker/topic/rewind.h \
 	src/broker/topic/route.c src/broker/topic/route.h \
 	src/broker/topic/topics.c src/broker/topic/topics.h

@@ -77,7 +77,7 @@ struct leader_queue {
      * drop. Those that stay for a congested consumer do not count. */
     uint16_t surplus_mib;
     uint32_t passive_links;           /* The sessions that do not count as consumers. */
-    struct consumer *oldest_consumer; /* See broker/delivery/standby.h. May be NULL. */
+    struct consumer *oldest_consumer; /* See broker/delivery/roles.h. May be NULL. */
     struct list clients;              /* All clients of this queue, in any phase. */
     struct list client_shares;        /* See broker/tenant/client_share.h. */
     struct list copy_subscribers;     /* Logged-in copy subscribers. */
@@ -256,7 +256,7 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
-    bool is_standby; /* See broker/delivery/standby.h. */
+    bool is_inactive; /* See broker/delivery/roles.h. */
     /* How often the consumer has stalled since it last responded
      * (broker/delivery/ack_timeout.h). */
     uint8_t stalls;
@@ -364,7 +364,7 @@ struct broker {
     struct parking parking;
     struct contention contention;
     struct scans scans;
-    uint32_t admin_jobs; /* The jobs of all tenants (broker/tenant/admin_jobs.h). */
+    uint32_t admin_ops; /* The sum over all tenants (broker/tenant/admin_ops.h). */
     /* Limits the rate at which the segments of large queues are read to find expired
      * messages (broker/backlog/backlog_expiry.h). Earlier reads have used up the rate until
      * this cluster time. */
@@ -423,7 +423,7 @@ struct broker {
     struct {
         uint64_t max_ms;
         uint64_t confirmed_ms;
-    } schedule_lag; /* See schedules_set_lag(). */
+    } schedule_offset; /* See schedules_set_offset(). */
 };
 
 /* Returns the message memory of all queues, including unsent presettled deliveries. */

@@ -130,7 +130,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     schedules_recheck(b, lq);
     catch_ups_begin(b, lq);
     stats_begin(b, lq);
-    if (q->counts.dead > 0 || queue_is_fenced(q))
+    if (q->counts.dead > 0 || queue_is_frozen(q))
         forward_all(b, lq);
     return lq;
 }

@@ -28,7 +28,7 @@ enum timer_kind {
 enum timer_flag {
     /* The handler can make messages ready, so dispatch() follows it. Only for a queue's timers. */
     TIMER_DISPATCHES = 1,
-    /* The handler changes messages or producers, so it is postponed while the queue is fenced. Only
+    /* The handler changes messages or producers, so it is postponed while the queue is frozen. Only
      * for a queue's timers. */
     TIMER_WAITS_IN_FENCE = 2,
     /* The timer uses its tenant's run queue for selectors and browsers. */

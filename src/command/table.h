@@ -75,7 +75,7 @@ struct command_def {
     /* True if the command may operate on a queue that is closed for a move or import
      * (broker/admin/fence.h). If false, command_find() rejects such a queue. False is the
      * default, so that a new command cannot change such a queue by mistake. */
-    bool allows_fenced;
+    bool allows_frozen;
     bool allows_websocket; /* True if WebSocket clients may run it. */
     /* True if the command may run on a WebSocket control connection. It must then be
      * idempotent, because it is repeated after a failover. */

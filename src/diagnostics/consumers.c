@@ -5,9 +5,9 @@
 
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/selective.h"
 #include "broker/delivery/session.h"
-#include "broker/delivery/standby.h"
 #include "diagnostics/declared.h"
 #include "diagnostics/sample.h"
 #include "queue/message/leased.h"
@@ -145,7 +145,7 @@ consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now
     declared_put_alias(w, "original_name", x != NULL ? x->queue : row->poller->queue);
     if (x != NULL) {
         uint64_t prefetch;
-        put_known(w, "role", standby_describe(x, &prefetch));
+        put_known(w, "role", roles_describe(x, &prefetch));
         json_put_u64(w, "session", x->number);
         json_put_u64(w, "capacity", prefetch > 0 ? min_u64(prefetch, x->capacity) : x->capacity);
         json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));

@@ -90,7 +90,7 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "Cluster time is %s %s the clocks of a majority of the nodes.",
                  phrase_duration((uint64_t)llabs(skew_ms)).text,
                  skew_ms > 0 ? "ahead of" : "behind");
-    if (skew_ms < 0 && of->cluster->time_lag_ms != 0) {
+    if (skew_ms < 0 && of->cluster->time_offset_ms != 0) {
         bytes_put_text(&s->cause, "The cluster started with a slow clock. Cluster time stays "
                                   "behind, so that no delay or retention period ends early.");
         bytes_put_text(&s->next,

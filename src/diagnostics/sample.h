@@ -166,7 +166,7 @@ struct cluster_sample {
     bool has_disk_space; /* True if a quorum has free disk space. */
     /* Cluster time minus the wall clock time on a majority of the nodes. */
     int64_t time_skew_ms;
-    uint64_t time_lag_ms; /* See state.time_lag.ms. */
+    uint64_t time_offset_ms; /* See state.time_offset.ms. */
     struct backup_status backup;
     uint32_t voters;
     uint32_t voters_connected;

@@ -211,7 +211,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         .is_serving = status->is_serving && !n->is_split,
         .has_disk_space = status->log.has_capacity,
         .time_skew_ms = status->cluster_skew_ms,
-        .time_lag_ms = replica_state(n->replica)->time_lag.ms,
+        .time_offset_ms = replica_state(n->replica)->time_offset.ms,
         .backup = replica_state(n->replica)->backup,
         .node_count = members.count,
     };

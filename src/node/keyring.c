@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "base/minmax.h"
 
-/* A smaller change of the measured lag does not cause a new copy. */
-#define LAG_JITTER_MS 100
+/* A smaller change of the measured offset does not cause a new copy. */
+#define OFFSET_JITTER_MS 100
 
 void
 keyring_init(struct keyring *k)
@@ -17,7 +17,7 @@ keyring_init(struct keyring *k)
     k->has_logged_suspension = false;
     /* A newly created replicated state also has no keys and an access_version of 0. */
     k->version = 0;
-    k->time_lag_ms = 0;
+    k->time_offset_ms = 0;
 }
 
 void
@@ -43,11 +43,12 @@ log_suspension(struct keyring *k, bool is_suspended)
 }
 
 void
-keyring_set_time_lag(struct keyring *k, uint64_t lag_ms)
+keyring_set_time_offset(struct keyring *k, uint64_t offset_ms)
 {
-    if (max_u64(lag_ms, k->time_lag_ms) - min_u64(lag_ms, k->time_lag_ms) <= LAG_JITTER_MS)
+    if (max_u64(offset_ms, k->time_offset_ms) - min_u64(offset_ms, k->time_offset_ms) <=
+        OFFSET_JITTER_MS)
         return;
-    k->time_lag_ms = lag_ms;
+    k->time_offset_ms = offset_ms;
     k->version = UINT64_MAX;
 }
 
@@ -56,12 +57,12 @@ static struct access_keys *
 copy_keys(const struct keyring *k, const struct state *s, uint64_t wall_ms)
 {
     struct access_keys *set =
-        access_keys_of(s, excess_u64(wall_ms, k->time_lag_ms), k->time_lag_ms);
+        access_keys_of(s, excess_u64(wall_ms, k->time_offset_ms), k->time_offset_ms);
     if (set->expires_ms != UINT64_MAX)
-        set->expires_ms += k->time_lag_ms;
+        set->expires_ms += k->time_offset_ms;
     for (uint32_t i = 0; i < set->count; i++)
         if (set->keys[i].until_ms != 0)
-            set->keys[i].until_ms += k->time_lag_ms;
+            set->keys[i].until_ms += k->time_offset_ms;
     return set;
 }
 

@@ -16,7 +16,7 @@ struct keyring {
     /* True if keys.suspended was logged and keys.resumed has not followed yet. Core
      * thread only. */
     bool has_logged_suspension;
-    uint64_t time_lag_ms; /* See keyring_set_time_lag(). */
+    uint64_t time_offset_ms; /* See keyring_set_time_offset(). */
 };
 
 /* Initializes a keyring that is suspended, so it accepts no access key yet. */
@@ -25,8 +25,8 @@ void keyring_init(struct keyring *k);
 /* Releases the keyring. References from keyring_get() remain valid. */
 void keyring_fini(struct keyring *k);
 
-/* Sets how far cluster time lags behind this node's wall clock, for the next keyring_sync(). */
-void keyring_set_time_lag(struct keyring *k, uint64_t lag_ms);
+/* Sets how far cluster time is behind this node's wall clock, for the next keyring_sync(). */
+void keyring_set_time_offset(struct keyring *k, uint64_t offset_ms);
 /* Updates the copy of the access keys that the network threads use, and returns true if
  * it has changed. The copy changes with the keys in the replicated state, with
  * may_be_old and is_suspended (see struct access_keys), and when a key or a rotated secret has

@@ -197,12 +197,12 @@ state_raise_format_version(struct state *s, uint32_t version)
 }
 
 void
-state_set_time_lag(struct state *s, struct time_lag lag)
+state_set_time_offset(struct state *s, struct time_offset offset)
 {
-    struct undo_record *undo = undo_log_add(s, UNDO_TIME_LAG);
+    struct undo_record *undo = undo_log_add(s, UNDO_TIME_OFFSET);
     if (undo != NULL)
-        undo->old_time_lag = s->time_lag;
-    s->time_lag = lag;
+        undo->old_time_offset = s->time_offset;
+    s->time_offset = offset;
 }
 
 void

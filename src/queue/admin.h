@@ -43,8 +43,8 @@ void queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);
 /* Raises the format version. Does nothing if version is not above the current one. */
 void state_raise_format_version(struct state *s, uint32_t version);
-/* Sets s->time_lag. */
-void state_set_time_lag(struct state *s, struct time_lag lag);
+/* Sets s->time_offset. */
+void state_set_time_offset(struct state *s, struct time_offset offset);
 /* Sets s->backup. */
 void state_set_backup_status(struct state *s, struct backup_status status);
 /* Applies a new leader's EPOCH record. Marks every session as saved, which means

@@ -111,9 +111,9 @@ import_header_put(struct bytes *out, const struct import_header *header)
     bytes_put_block(out, header->source);
     bytes_put_u64(out, header->origin_ms);
     bytes_put_u64(out, header->time_ms);
-    bytes_put_u64(out, header->time_lag_ms);
-    bytes_put_u64(out, header->past_lag.ms);
-    bytes_put_u64(out, header->past_lag.before_ms);
+    bytes_put_u64(out, header->time_offset_ms);
+    bytes_put_u64(out, header->past_offset.ms);
+    bytes_put_u64(out, header->past_offset.before_ms);
     bytes_put_u8(out, header->count);
     for (uint8_t i = 0; i < header->count; i++)
         put_queue(out, &header->queues[i]);
@@ -197,9 +197,9 @@ import_header_get(struct slice frame, struct import_header *ret_header)
     ret_header->source = read_block(&r, SOURCE_MAX_BYTES);
     ret_header->origin_ms = read_u64(&r);
     ret_header->time_ms = read_u64(&r);
-    ret_header->time_lag_ms = read_u64(&r);
-    ret_header->past_lag.ms = read_u64(&r);
-    ret_header->past_lag.before_ms = read_u64(&r);
+    ret_header->time_offset_ms = read_u64(&r);
+    ret_header->past_offset.ms = read_u64(&r);
+    ret_header->past_offset.before_ms = read_u64(&r);
     ret_header->count = read_u8(&r);
     if (ret_header->count < 1 || ret_header->count > 2)
         return ST_CORRUPT;
@@ -416,12 +416,12 @@ import_earliest_archived_ms(const struct queue *topic, uint64_t time_ms)
         return time_ms;
     uint64_t early_ms = excess_u64(time_ms, task->shift_ms);
     if (early_ms < task->before_ms)
-        early_ms = excess_u64(early_ms, task->import.past_lag_ms);
+        early_ms = excess_u64(early_ms, task->import.past_offset_ms);
     return task->state == TASK_RUNNING || early_ms <= task->import.last_ms ? early_ms : time_ms;
 }
 
 static void
-add_past_lag(struct import_past_lag *sum, uint64_t ms, uint64_t before_ms)
+add_past_offset(struct import_past_offset *sum, uint64_t ms, uint64_t before_ms)
 {
     if (ms == 0)
         return;
@@ -429,16 +429,16 @@ add_past_lag(struct import_past_lag *sum, uint64_t ms, uint64_t before_ms)
     sum->before_ms = max_u64(sum->before_ms, before_ms);
 }
 
-struct import_past_lag
-import_past_lag_of(const struct state *s, const struct queue *topic)
+struct import_past_offset
+import_past_offset_of(const struct state *s, const struct queue *topic)
 {
     const struct queue_task *task = import_task_of(topic);
-    struct import_past_lag sum = {0};
-    if (topic->created_ms <= s->time_lag.stepped_to_ms)
-        add_past_lag(&sum, s->time_lag.stepped_ms, s->time_lag.stepped_to_ms + 1);
+    struct import_past_offset sum = {0};
+    if (topic->created_ms <= s->time_offset.stepped_to_ms)
+        add_past_offset(&sum, s->time_offset.stepped_ms, s->time_offset.stepped_to_ms + 1);
     if (task != NULL) {
-        add_past_lag(&sum, task->shift_ms, task->import.last_ms + task->shift_ms + 1);
-        add_past_lag(&sum, task->import.past_lag_ms, task->before_ms + task->shift_ms);
+        add_past_offset(&sum, task->shift_ms, task->import.last_ms + task->shift_ms + 1);
+        add_past_offset(&sum, task->import.past_offset_ms, task->before_ms + task->shift_ms);
     }
     return sum;
 }

@@ -71,9 +71,9 @@ struct import_queue {
     uint64_t removed[REMOVAL_REASONS]; /* The removals in the queue's ledger. */
 };
 
-/* The lags of cluster time that have ended, but have left early timestamps in a topic's archive.
+/* The offsets of cluster time that have ended, but have left early timestamps in a topic's archive.
  * Both fields are 0 if there are none. */
-struct import_past_lag {
+struct import_past_offset {
     uint64_t ms;        /* Their sum. */
     uint64_t before_ms; /* They only affect messages that were accepted before this time. */
 };
@@ -84,10 +84,10 @@ struct import_header {
      * import resumes only with the same stream. Two streams with the same header must
      * be identical byte for byte. */
     struct slice source;
-    uint64_t origin_ms;   /* For a topic, see struct import_topic. */
-    uint64_t time_ms;     /* The cluster time of the exported state. */
-    uint64_t time_lag_ms; /* How far that time may have been behind the clocks. */
-    struct import_past_lag past_lag;
+    uint64_t origin_ms;      /* For a topic, see struct import_topic. */
+    uint64_t time_ms;        /* The cluster time of the exported state. */
+    uint64_t time_offset_ms; /* How far that time may have been behind the clocks. */
+    struct import_past_offset past_offset;
     /* 2 for a dedicated queue (queue/topic/subscription.h), whose NAME.dlq is then the second
      * element of `queues`. Otherwise 1. */
     uint8_t count;
@@ -154,11 +154,12 @@ uint64_t import_shifted_ms(const struct queue_task *task, uint64_t time_ms);
 
 /* Returns the earliest timestamp that a topic's message can have if it was accepted at or after
  * time_ms. An imported archive keeps its timestamps, which may be too early by shift_ms and
- * by its past lag. */
+ * by its past offset. */
 uint64_t import_earliest_archived_ms(const struct queue *topic, uint64_t time_ms);
 
-/* Returns the past lag of a topic, which comes from steps of cluster time and from its import. */
-struct import_past_lag import_past_lag_of(const struct state *s, const struct queue *topic);
+/* Returns the past offset of a topic, which comes from steps of cluster time and from its
+ * import. */
+struct import_past_offset import_past_offset_of(const struct state *s, const struct queue *topic);
 
 /* Returns import_topic.origin_ms for a topic. */
 uint64_t import_origin_ms(const struct queue *topic);

@@ -473,7 +473,7 @@ message_shared_bytes(const struct message *m)
 /* Returns true if neither clients nor the leader's timers may change the queue's messages
  * (broker/admin/fence.h), because the queue is moving or is being imported. */
 static inline bool
-queue_is_fenced(const struct queue *q)
+queue_is_frozen(const struct queue *q)
 {
     return q->fence.phase >= FENCE_CLOSED || (q->tasks != NULL && queue_is_importing(q));
 }

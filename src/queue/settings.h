@@ -116,7 +116,7 @@ enum dispatch_mode {
     DISPATCH_FIRST_AVAILABLE,
     DISPATCH_ROUND_ROBIN, /* The consumers that have spare capacity take turns. */
     DISPATCH_AUTO,        /* Each consumer's policy decides (broker/delivery/consumer_policy.h). */
-    DISPATCH_SINGLE_ACTIVE, /* Only the oldest consumer (broker/delivery/standby.h). */
+    DISPATCH_SINGLE_ACTIVE, /* Only the oldest consumer (broker/delivery/roles.h). */
 };
 
 /* The messages among which a deduplication id must be unique. */

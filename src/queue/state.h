@@ -151,7 +151,7 @@ struct state {
      * that a new leader writes first. Together with epoch_leader, it identifies the
      * current leader's tenure. */
     uint64_t epoch_floor_ms;
-    struct time_lag time_lag;
+    struct time_offset time_offset;
     struct backup_status backup;
     /* The undo log for rolling back uncommitted changes (queue/undo.h). NULL except on
      * the leader. */

@@ -308,7 +308,7 @@ code_task(struct record_codec c, struct queue_task *task)
         code_import(c, &task->import);
         CODE_U64(c, task->remaining[REMAINING_ARCHIVED]);
         if (task->before_ms != 0)
-            CODE_U64(c, task->import.past_lag_ms);
+            CODE_U64(c, task->import.past_offset_ms);
     }
     if (task->kind == TASK_PROMOTE)
         CODE_U8(c, task->scope);

@@ -254,7 +254,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_ROW:
     case UNDO_EPOCH:
     case UNDO_FORMAT_VERSION:
-    case UNDO_TIME_LAG:
+    case UNDO_TIME_OFFSET:
     case UNDO_BACKUP_STATUS:
     case UNDO_MSG_HISTORY:
         break;
@@ -425,8 +425,8 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_FORMAT_VERSION:
         s->format_version = undo->format_version.old;
         break;
-    case UNDO_TIME_LAG:
-        s->time_lag = undo->old_time_lag;
+    case UNDO_TIME_OFFSET:
+        s->time_offset = undo->old_time_offset;
         break;
     case UNDO_BACKUP_STATUS:
         s->backup = undo->old_backup;

@@ -39,7 +39,7 @@ enum undo_kind {
     UNDO_TRIM, /* Stats history rows were sealed or trimmed. */
     UNDO_EPOCH,
     UNDO_FORMAT_VERSION,
-    UNDO_TIME_LAG,
+    UNDO_TIME_OFFSET,
     UNDO_BACKUP_STATUS,
     UNDO_MSG_HISTORY,  /* An event was added to a message history. */
     UNDO_TEXT,         /* A message's failure reason changed. */
@@ -141,7 +141,7 @@ struct undo_record {
         struct {
             uint32_t old;
         } format_version;
-        struct time_lag old_time_lag;
+        struct time_offset old_time_offset;
         struct backup_status old_backup;
         /* The added or removed event. The undo record borrows it for UNDO_EVENT_NEW and
          * owns it for UNDO_EVENT_GONE. */

@@ -118,7 +118,7 @@ cluster_clock_put(const struct cluster_clock *t,
     put_u64(out + 8, extrapolate(t->wall, now_ms));
     put_u64(out + 16, cluster_clock_time_ms(t, now_ms));
     put_u64(out + 24, t->term);
-    put_u64(out + 32, t->lag_ms);
+    put_u64(out + 32, t->offset_ms);
 }
 
 /* Returns the cluster time of a frame, corrected for a short network delay. The frame counts as
@@ -166,15 +166,16 @@ cluster_clock_receive(struct cluster_clock *t, uint64_t peer, struct slice body,
     uint64_t wall_ms = read_u64(&r);
     uint64_t time_ms = read_u64(&r);
     uint64_t term = read_u64(&r);
-    uint64_t lag_ms = read_u64(&r);
+    uint64_t offset_ms = read_u64(&r);
     if (!reader_done(&r) || version != TIME_VERSION || leads > 1 || (zero | zeros) != 0 ||
-        wall_ms >= RECORD_TIME_LIMIT || time_ms >= RECORD_TIME_LIMIT || lag_ms >= RECORD_TIME_LIMIT)
+        wall_ms >= RECORD_TIME_LIMIT || time_ms >= RECORD_TIME_LIMIT ||
+        offset_ms >= RECORD_TIME_LIMIT)
         return ST_INVALID;
     uint32_t i = find(t, peer);
     if (i < t->count)
         t->peers[i].wall = (struct clock_sample){wall_ms, now_ms};
     if (time_ms != 0 && adopt_time(t, term, time_ms, leads != 0, now_ms))
-        t->lag_ms = lag_ms;
+        t->offset_ms = offset_ms;
     return ST_OK;
 }
 
@@ -221,39 +222,40 @@ significant_ms(uint64_t difference_ms)
 }
 
 void
-cluster_clock_restore_lag(struct cluster_clock *t, uint64_t lag_ms)
+cluster_clock_restore_offset(struct cluster_clock *t, uint64_t offset_ms)
 {
     if (t->time.ms == 0)
-        t->lag_ms = lag_ms;
+        t->offset_ms = offset_ms;
 }
 
 uint64_t
-cluster_clock_confirmed_lag_ms(const struct cluster_clock *t, uint64_t now_ms)
+cluster_clock_confirmed_offset_ms(const struct cluster_clock *t, uint64_t now_ms)
 {
     int64_t skew_ms = cluster_clock_cluster_skew_ms(t, now_ms);
-    return skew_ms < 0 ? significant_ms(min_u64(t->lag_ms, (uint64_t)-skew_ms)) : 0;
+    return skew_ms < 0 ? significant_ms(min_u64(t->offset_ms, (uint64_t)-skew_ms)) : 0;
 }
 
 uint64_t
-cluster_clock_remove_lag(struct cluster_clock *t, uint64_t now_ms)
+cluster_clock_remove_offset(struct cluster_clock *t, uint64_t now_ms)
 {
-    uint64_t step_ms = cluster_clock_confirmed_lag_ms(t, now_ms);
+    uint64_t step_ms = cluster_clock_confirmed_offset_ms(t, now_ms);
     t->time.ms += step_ms;
-    t->lag_ms = significant_ms(t->lag_ms - step_ms);
+    t->offset_ms = significant_ms(t->offset_ms - step_ms);
     return step_ms;
 }
 
-/* Reduces the lag if a majority agrees that cluster time is not so far behind. A delayed frame makes a clock appear earlier, so the agreement must last for CLUSTER_CLOCK_CONFIRM_MS. */
+/* Reduces the offset if a majority agrees that cluster time is not so far behind. A delayed frame
+ * makes a clock appear earlier, so the agreement must last for CLUSTER_CLOCK_CONFIRM_MS. */
 static void
-reduce_lag(struct cluster_clock *t, uint64_t now_ms)
+reduce_offset(struct cluster_clock *t, uint64_t now_ms)
 {
     uint64_t behind_ms = excess_u64(majority_interval(t, now_ms).max_ms, t->time.ms);
     t->behind_max_ms = max_u64(t->behind_max_ms, behind_ms);
     if (elapsed_ms(t->behind_since_ms, now_ms) < CLUSTER_CLOCK_CONFIRM_MS ||
         now_ms < t->stale_until_ms)
         return;
-    if (significant_ms(excess_u64(t->lag_ms, t->behind_max_ms)) != 0)
-        t->lag_ms = significant_ms(t->behind_max_ms);
+    if (significant_ms(excess_u64(t->offset_ms, t->behind_max_ms)) != 0)
+        t->offset_ms = significant_ms(t->behind_max_ms);
     t->behind_max_ms = behind_ms;
     t->behind_since_ms = now_ms;
 }
@@ -263,10 +265,10 @@ cluster_clock_lead(struct cluster_clock *t, uint64_t term, uint64_t floor_ms, ui
 {
     uint64_t time_ms = max_u64(cluster_clock_time_ms(t, now_ms), floor_ms);
     struct clock_interval majority = majority_interval(t, now_ms);
-    time_ms = max_u64(time_ms, excess_u64(majority.min_ms, t->lag_ms));
+    time_ms = max_u64(time_ms, excess_u64(majority.min_ms, t->offset_ms));
     if (t->time.ms == 0)
-        t->lag_ms = significant_ms(excess_u64(majority.max_ms, time_ms));
-    t->behind_max_ms = t->lag_ms;
+        t->offset_ms = significant_ms(excess_u64(majority.max_ms, time_ms));
+    t->behind_max_ms = t->offset_ms;
     t->behind_since_ms = now_ms;
     t->time = (struct clock_sample){time_ms, now_ms};
     t->term = term;
@@ -287,10 +289,10 @@ correct_time(struct cluster_clock *t, uint64_t now_ms)
 {
     t->time = (struct clock_sample){cluster_clock_time_ms(t, now_ms), now_ms};
     int64_t skew_ms = cluster_clock_cluster_skew_ms(t, now_ms);
-    if (t->lag_ms != 0)
-        reduce_lag(t, now_ms);
+    if (t->offset_ms != 0)
+        reduce_offset(t, now_ms);
     if (skew_ms < 0)
-        skew_ms = -(int64_t)excess_u64((uint64_t)-skew_ms, t->lag_ms);
+        skew_ms = -(int64_t)excess_u64((uint64_t)-skew_ms, t->offset_ms);
     int side = skew_ms < -CLUSTER_CLOCK_SKEW_MS ? -1 : skew_ms > CLUSTER_CLOCK_AHEAD_MS;
     if (side != t->side) {
         t->side = side;

@@ -21,9 +21,9 @@
  *
  * After a restart of all nodes, cluster time starts at min_ms, although the true time may be as
  * late as max_ms. A later step to the true time would shorten every duration that began in between.
- * The leader therefore keeps the difference as the lag, and corrects cluster time only if it is
- * behind by more than the lag (decision 183). The lag shrinks if max_ms proves to have been too
- * late, and cluster_clock_remove_lag() makes the postponed step.
+ * The leader therefore keeps the difference as the time offset, and corrects cluster time only if
+ * it is behind by more than the offset (decision 183). The offset shrinks if max_ms proves to have
+ * been too late, and cluster_clock_remove_offset() makes the postponed step.
  *
  * Invariants:
  *  T1 A leader's cluster time never decreases, and starts at or after the last timestamp
@@ -41,7 +41,7 @@
  *   8      8    the sender's wall clock, UNIX time in ms, below 2^48
  *   16     8    cluster time in ms, below 2^48; 0 if the sender does not know it
  *   24     8    the term of the leader from which that cluster time comes
- *   32     8    the lag of that cluster time in ms, below 2^48
+ *   32     8    the offset of that cluster time in ms, below 2^48
  *
  * now_ms is always monotonic time. The module reads no clock itself. Core thread only. */
 #ifndef HF_REPLICA_CLOCK_H
@@ -97,7 +97,7 @@ struct cluster_clock {
     /* The term of the leader from which the cluster time in `time` comes. */
     uint64_t term;
     bool is_leader;
-    uint64_t lag_ms; /* How far cluster time may stay behind the majority interval. */
+    uint64_t offset_ms; /* How far cluster time may stay behind the majority interval. */
     /* The most that cluster time has been behind the end of the majority interval since the monotonic time behind_since_ms. */
     uint64_t behind_max_ms;
     uint64_t behind_since_ms;
@@ -159,12 +159,13 @@ struct clock_event cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, 
  * If this process has just been suspended and its own clock is ahead of the others, it also waits
  * for the peers' next frames, which takes little more than CLUSTER_CLOCK_EVERY_MS. */
 bool cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms);
-/* Adopts the lag from the replicated state, unless this node knows cluster time and thus a newer lag. Call it before cluster_clock_lead(). */
-void cluster_clock_restore_lag(struct cluster_clock *t, uint64_t lag_ms);
+/* Adopts the offset from the replicated state, unless this node knows cluster time and thus a newer
+ * offset. Call it before cluster_clock_lead(). */
+void cluster_clock_restore_offset(struct cluster_clock *t, uint64_t offset_ms);
 /* Makes this node, as the leader of `term`, the source of cluster time. Sets cluster
  * time to the latest of these values, and returns it:
  * - The cluster time that this node already knows.
- * - The latest time that the clocks of a majority of the voters have reached, minus the lag.
+ * - The latest time that the clocks of a majority of the voters have reached, minus the offset.
  * - floor_ms. */
 uint64_t
 cluster_clock_lead(struct cluster_clock *t, uint64_t term, uint64_t floor_ms, uint64_t now_ms);
@@ -172,10 +173,11 @@ cluster_clock_lead(struct cluster_clock *t, uint64_t term, uint64_t floor_ms, ui
  * cluster time, and its copy continues at normal speed. */
 void cluster_clock_follow(struct cluster_clock *t);
 
-/* Returns the part of the lag that a majority of the clocks confirms, or 0 if that is at most CLUSTER_CLOCK_AHEAD_MS. */
-uint64_t cluster_clock_confirmed_lag_ms(const struct cluster_clock *t, uint64_t now_ms);
-/* Steps the leader's cluster time forward by the confirmed lag, and returns the step in ms. */
-uint64_t cluster_clock_remove_lag(struct cluster_clock *t, uint64_t now_ms);
+/* Returns the part of the offset that a majority of the clocks confirms, or 0 if that is at most
+ * CLUSTER_CLOCK_AHEAD_MS. */
+uint64_t cluster_clock_confirmed_offset_ms(const struct cluster_clock *t, uint64_t now_ms);
+/* Steps the leader's cluster time forward by the confirmed offset, and returns the step in ms. */
+uint64_t cluster_clock_remove_offset(struct cluster_clock *t, uint64_t now_ms);
 
 /* Returns cluster time, or 0 if this node does not know it. */
 uint64_t cluster_clock_time_ms(const struct cluster_clock *t, uint64_t now_ms);

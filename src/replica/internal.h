@@ -74,7 +74,7 @@ struct replica {
     /* The value of rlog_members_generation() when the voters were last copied to the
      * cluster clock. */
     uint64_t voters_version;
-    uint64_t step_time_at_ms; /* When the leader next tries to remove the lag of cluster time. */
+    uint64_t step_time_at_ms; /* When the leader next tries to remove the offset of cluster time. */
     uint64_t last_iteration_ms;
     uint64_t term;
     uint64_t leader;
@@ -198,8 +198,9 @@ bool replica_is_settling(const struct replica *r);
 /* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
  * frames. wall_ms is this node's UNIX time. */
 void replica_tick_clock(struct replica *r, uint64_t wall_ms);
-/* Replicates the cluster clock's lag if it has changed. Serving leader only. step_ms is the part of the lag that a step has removed. */
-void replica_store_time_lag(struct replica *r, uint64_t step_ms);
+/* Replicates the cluster clock's offset if it has changed. Serving leader only. step_ms is the part
+ * of the offset that a step has removed. */
+void replica_store_time_offset(struct replica *r, uint64_t step_ms);
 /* Compares this node's applied hash with those of its peers, and calls fatal_cb if this
  * node must stop (consistency.h). Also sends the hash to the peers periodically. Call
  * it at the end of each event loop iteration. */

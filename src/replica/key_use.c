@@ -9,7 +9,7 @@
 static bool
 is_due(const struct replica *r, uint32_t number)
 {
-    uint64_t wall_ms = cluster_clock_time_ms(&r->time, r->now_ms) + replica_time_lag_ms(r);
+    uint64_t wall_ms = cluster_clock_time_ms(&r->time, r->now_ms) + replica_time_offset_ms(r);
     return access_is_use_due(r->state, number, wall_ms);
 }
 

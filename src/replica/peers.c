@@ -2,7 +2,7 @@
  * them. */
 #include "base/minmax.h"
 #include "broker/broker.h"
-#include "broker/time_lag.h"
+#include "broker/time_offset.h"
 #include "raft/rlog.h"
 #include "raft/wire.h"
 #include "replica/internal.h"
@@ -40,48 +40,49 @@ log_clock_event(struct replica *r, struct clock_event event)
 }
 
 void
-replica_store_time_lag(struct replica *r, uint64_t step_ms)
+replica_store_time_offset(struct replica *r, uint64_t step_ms)
 {
-    struct time_lag lag = r->state->time_lag;
-    if (r->time.lag_ms == lag.ms)
+    struct time_offset offset = r->state->time_offset;
+    if (r->time.offset_ms == offset.ms)
         return;
-    lag.ms = r->time.lag_ms;
+    offset.ms = r->time.offset_ms;
     if (step_ms != 0) {
-        lag.stepped_to_ms = cluster_clock_time_ms(&r->time, r->now_ms);
-        lag.stepped_ms = min_u64(lag.stepped_ms + step_ms, lag.stepped_to_ms);
+        offset.stepped_to_ms = cluster_clock_time_ms(&r->time, r->now_ms);
+        offset.stepped_ms = min_u64(offset.stepped_ms + step_ms, offset.stepped_to_ms);
     }
-    broker_set_time_lag(r->broker, lag);
+    broker_set_time_offset(r->broker, offset);
 }
 
 uint64_t
-replica_time_lag_ms(const struct replica *r)
+replica_time_offset_ms(const struct replica *r)
 {
-    if (r->time.lag_ms == 0)
+    if (r->time.offset_ms == 0)
         return 0;
     int64_t skew_ms = cluster_clock_node_skew_ms(&r->time, r->now_ms);
-    return skew_ms > 0 ? min_u64(r->time.lag_ms, (uint64_t)skew_ms) : 0;
+    return skew_ms > 0 ? min_u64(r->time.offset_ms, (uint64_t)skew_ms) : 0;
 }
 
 uint64_t
 replica_step_time(struct replica *r)
 {
-    uint64_t step_ms = cluster_clock_remove_lag(&r->time, r->now_ms);
+    uint64_t step_ms = cluster_clock_remove_offset(&r->time, r->now_ms);
     if (step_ms == 0)
         return 0;
     log_clock_event(r, (struct clock_event){"clock.stepped", -(int64_t)step_ms});
-    replica_store_time_lag(r, step_ms);
+    replica_store_time_offset(r, step_ms);
     r->time.sent_ms = 0;
     return step_ms;
 }
 
-/* Replicates a reduced lag, and removes the lag if that is harmless. */
+/* Replicates a reduced offset, and removes the offset if that is harmless. */
 static void
-watch_time_lag(struct replica *r)
+watch_time_offset(struct replica *r)
 {
     if (replica_is_transferring(r))
         return;
-    replica_store_time_lag(r, 0);
-    if (r->now_ms < r->step_time_at_ms || cluster_clock_confirmed_lag_ms(&r->time, r->now_ms) == 0)
+    replica_store_time_offset(r, 0);
+    if (r->now_ms < r->step_time_at_ms ||
+        cluster_clock_confirmed_offset_ms(&r->time, r->now_ms) == 0)
         return;
     r->step_time_at_ms = r->now_ms + CLUSTER_CLOCK_EVERY_MS;
     if (broker_may_step_time(r->broker))
@@ -95,8 +96,8 @@ replica_tick_clock(struct replica *r, uint64_t wall_ms)
     struct clock_event event = cluster_clock_tick(&r->time, r->now_ms, wall_ms);
     if (event.name != NULL)
         log_clock_event(r, event);
-    if (r->phase == PHASE_LEADING && (r->time.lag_ms != 0 || r->state->time_lag.ms != 0))
-        watch_time_lag(r);
+    if (r->phase == PHASE_LEADING && (r->time.offset_ms != 0 || r->state->time_offset.ms != 0))
+        watch_time_offset(r);
     if (r->time.sent_ms != 0 && r->now_ms - r->time.sent_ms < CLUSTER_CLOCK_EVERY_MS)
         return;
     r->time.sent_ms = r->now_ms;

@@ -95,7 +95,7 @@ try_epoch(struct replica *r)
         return;
     if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
-    cluster_clock_restore_lag(&r->time, r->state->time_lag.ms);
+    cluster_clock_restore_offset(&r->time, r->state->time_offset.ms);
     entry_begin(&entry, r->state->format_version,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
     /* Every release replays a log from the same empty state, so a new cluster raises its version. */
@@ -126,8 +126,9 @@ begin_leading(struct replica *r)
     r->last_iteration_ms = r->now_ms;
     broker_lead(r->broker, r->now_ms,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
-    /* The lag must precede every decision of this leader in the log. If it has shrunk, the previous leader may have made a step whose record was lost. */
-    replica_store_time_lag(r, excess_u64(r->state->time_lag.ms, r->time.lag_ms));
+    /* The offset must precede every decision of this leader in the log. If it has shrunk, the
+     * previous leader may have made a step whose record was lost. */
+    replica_store_time_offset(r, excess_u64(r->state->time_offset.ms, r->time.offset_ms));
     /* Make the next iteration send the new cluster time to the peers. */
     r->time.sent_ms = 0;
     replica_event(r, "leader.serving", r->last_applied);
@@ -365,8 +366,9 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     try_epoch(r);
     replica_watch_space(r);
     broker_set_quiet(r->broker, replica_is_settling(r));
-    schedules_set_lag(r->broker, r->time.lag_ms,
-                      r->time.lag_ms == 0 ? 0 : cluster_clock_confirmed_lag_ms(&r->time, now_ms));
+    schedules_set_offset(
+        r->broker, r->time.offset_ms,
+        r->time.offset_ms == 0 ? 0 : cluster_clock_confirmed_offset_ms(&r->time, now_ms));
     if (r->phase == PHASE_LEADING && !replica_is_transferring(r)) {
         broker_set_slowed(r->broker, r->time.is_slowed);
         broker_tick(r->broker, now_ms, cluster_clock_time_ms(&r->time, now_ms));

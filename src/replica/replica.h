@@ -102,9 +102,10 @@ enum status replica_open(const struct replica_options *options,
 /* Stops leading, closes the log and frees the replica. r may be NULL. */
 void replica_close(struct replica *r);
 
-/* Returns how much of the lag of cluster time (replica/clock.h) this node's wall clock shows. */
-uint64_t replica_time_lag_ms(const struct replica *r);
-/* Removes the lag of cluster time (replica/clock.h), although that can end durations early. Returns the size of the step in ms, which may be 0. The replica must be accepting requests. */
+/* Returns how much of the offset of cluster time (replica/clock.h) this node's wall clock shows. */
+uint64_t replica_time_offset_ms(const struct replica *r);
+/* Removes the offset of cluster time (replica/clock.h), although that can end durations early.
+ * Returns the size of the step in ms, which may be 0. The replica must be accepting requests. */
 uint64_t replica_step_time(struct replica *r);
 /* Starts a leadership transfer to the node `target`, or to the best peer if `target` is
  * 0. Durability-0 messages, which exist only in the leader's memory, are lost if it

@@ -368,8 +368,8 @@ enum failure_kind {
       QUOTA_TEXT("max-publish-rate", "Publish more slowly"))                           \
     X(FAILURE_QUOTA_PUBLISH_BYTES_RATE, 676, 1, FULL,                                  \
       QUOTA_TEXT("max-publish-bytes-rate", "Publish more slowly"))                     \
-    X(FAILURE_QUOTA_ADMIN_JOBS, 677, 1, FULL,                                          \
-      QUOTA_TEXT("max-admin-jobs", "Wait for earlier commands to finish"))            \
+    X(FAILURE_QUOTA_ADMIN_OPS, 677, 1, FULL,                                          \
+      QUOTA_TEXT("max-admin-operations", "Wait for earlier commands to finish"))            \
     /* Imports */ \
     X(FAILURE_IMPORT_DATA, 679, 1, REQUEST, \
       "The imported data is invalid or incomplete. Delete the incomplete queue or " \
@@ -420,7 +420,7 @@ enum failure { FAILURES(FAILURE_LINE) };
 #define FAILURE_END                1000
 
 #define FAILURE_QUOTA_FIRST FAILURE_QUOTA_CONNECTIONS
-#define FAILURE_QUOTA_LAST  FAILURE_QUOTA_ADMIN_JOBS
+#define FAILURE_QUOTA_LAST  FAILURE_QUOTA_ADMIN_OPS
 
 /* Returns the error code for an exceeded quota, which is an enum quota_id. */
 static inline unsigned

@@ -39,7 +39,7 @@ enum link_option {
     LINK_KEEPS_ORDER = 1 << 9,
     /* The link only polls with drains, or was cancelled. It does not count as a consumer. */
     LINK_IS_PASSIVE = 1 << 10,
-    /* The link is its queue's only consumer (broker/delivery/standby.h). */
+    /* The link is its queue's only consumer (broker/delivery/roles.h). */
     LINK_IS_EXCLUSIVE = 1 << 11,
     /* The link is a browser, which receives copies of messages (broker/delivery/browser.h). */
     LINK_IS_BROWSER = 1 << 13,

@@ -212,7 +212,7 @@ sync_keys(struct node *n, uint64_t wall_ms)
         rlog_get_status(replica_rlog(n->replica), &log);
         may_be_old = log.applied_index < log.commit_index;
     }
-    keyring_set_time_lag(&n->keyring, replica_time_lag_ms(n->replica));
+    keyring_set_time_offset(&n->keyring, replica_time_offset_ms(n->replica));
     if (keyring_sync(&n->keyring, replica_state(n->replica), wall_ms, may_be_old,
                      replica_is_isolated(n->replica)))
         net_check_access(n->net);

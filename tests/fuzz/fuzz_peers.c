@@ -59,7 +59,7 @@ check_clock(struct slice body)
     cluster_clock_up(&clock, PEER);
     (void)cluster_clock_tick(&clock, now_ms, WALL_MS);
     if (cluster_clock_receive(&clock, PEER, body, now_ms) != ST_OK) {
-        require((clock.peers[0].wall.ms | clock.time.ms | clock.term | clock.lag_ms) == 0);
+        require((clock.peers[0].wall.ms | clock.time.ms | clock.term | clock.offset_ms) == 0);
         return;
     }
     require(cluster_clock_receive(&clock, PEER, body, now_ms) == ST_OK);

@@ -113,7 +113,7 @@ enum broken {
     BROKEN_CREDIT,          /* An AMQP link has one credit too many. */
     BROKEN_LINK_WINDOW,     /* A reattached link has no window. */
     BROKEN_LINK_CANCEL,     /* A reattached link is no longer cancelled. */
-    BROKEN_LINK_STANDBY,    /* A reattached link is never on standby. */
+    BROKEN_LINK_INACTIVE,   /* A reattached link is never inactive. */
     BROKEN_UNSEEN,          /* The last delivery of an AMQP link is not counted. */
     BROKEN_TAKE,            /* A presettled delivery is sent before the commit. */
     BROKEN_TEMPORARY_LEAK,  /* A new leader never deletes an inherited temporary queue. */
@@ -134,9 +134,9 @@ enum broken {
     BROKEN_CLOCK_SLOW,
     BROKEN_CLOCK_BACK,
     BROKEN_CLOCK_RESTART,
-    BROKEN_CLOCK_LAG,
-    BROKEN_CLOCK_LAG_FAILOVER,
-    BROKEN_CLOCK_LAG_KEPT,
+    BROKEN_CLOCK_OFFSET,
+    BROKEN_CLOCK_OFFSET_FAILOVER,
+    BROKEN_CLOCK_OFFSET_KEPT,
     BROKEN_BACKUP_STATUS,
 
     BROKEN_FILTER, /* The topic mutants, which tests/sim/mutant/mutant.c describes. */
@@ -187,7 +187,7 @@ enum broken {
     BROKEN_LOST_IN_SILENCE,
     BROKEN_SKIPPED_ACK,
     BROKEN_LOST_DELIVERY,
-    BROKEN_OVERFLOW,
+    BROKEN_SPOOL,
     BROKEN_BLIND,
     BROKEN_RESEND,
     BROKEN_UNSENT,

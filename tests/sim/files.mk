@@ -106,14 +106,14 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach,--wrap=outbox_probe \
 	-Wl,--wrap=gateway_abandon_requests,--wrap=gateway_score_requests,--wrap=outbox_close_sender \
-	-Wl,--wrap=state_new,--wrap=overflow_archive_max_bytes \
+	-Wl,--wrap=state_new,--wrap=spool_archive_max_bytes \
 	-Wl,--wrap=gateway_failover,--wrap=gateway_receive,--wrap=channel_receive \
 	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
 	-Wl,--wrap=api_new_release,--wrap=message_return \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
 	-Wl,--wrap=broker_close_origin,--wrap=fence_postpones,--wrap=api_handle \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
-	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=standby_add_options,--wrap=standby_has_successor \
+	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=roles_add_options,--wrap=roles_has_successor \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=connection_set_chain,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before,--wrap=expiry_drop,--wrap=trim_spares \
 	-Wl,--wrap=admin_revoke,--wrap=pager_drop_segments \

@@ -28,7 +28,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/delivery/test_forward.c \
 	tests/unit/broker/support/routed_requests.c tests/unit/broker/support/routed_requests.h \
 	tests/unit/broker/delivery/test_keys.c \
-	tests/unit/broker/delivery/test_standby.c \
+	tests/unit/broker/delivery/test_roles.c \
 	tests/unit/broker/delivery/test_throttle.c \
 	tests/unit/broker/delivery/test_trim.c \
 	tests/unit/broker/delivery/test_late_delete.c \
@@ -54,7 +54,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/delivery/test_dispatch.c \
 	tests/unit/broker/delivery/test_retry.c \
 	tests/unit/broker/jobs/test_schedules.c \
-	tests/unit/broker/tenant/test_admin_jobs.c \
+	tests/unit/broker/tenant/test_admin_ops.c \
 	tests/unit/broker/test_scan.c \
 	tests/unit/broker/publish/test_admission.c \
 	tests/unit/broker/admin/test_stats.c \

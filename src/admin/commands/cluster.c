@@ -123,24 +123,24 @@ handle_cluster_leader(struct command *command)
     command_done(command);
 }
 
-struct digest_job {
+struct digest_context {
     uint64_t min_index;
     uint64_t progress;
     uint64_t progress_ms; /* The time at which `progress` last changed. */
 };
 
 static void
-wait_for_digest(struct command *command, struct digest_job *job, uint64_t progress)
+wait_for_digest(struct command *command, struct digest_context *context, uint64_t progress)
 {
     uint64_t now_ms = node_now_ms();
-    if (progress != job->progress) {
-        job->progress = progress;
-        job->progress_ms = now_ms;
+    if (progress != context->progress) {
+        context->progress = progress;
+        context->progress_ms = now_ms;
     }
     command->deadline_ms = now_ms + CONTROL_DEADLINE_MS;
     if (command_is_abandoned(command))
         command_fail(command, EXIT_FAILED, "the client has disconnected");
-    else if (now_ms >= job->progress_ms + DIGEST_STALL_MS)
+    else if (now_ms >= context->progress_ms + DIGEST_STALL_MS)
         command_fail(command, EXIT_FAILED,
                      "cannot compute the digest: the node has waited %d s for its disk or for a "
                      "quorum",
@@ -155,19 +155,19 @@ void
 handle_cluster_digest(struct command *command)
 {
     struct replica *replica = command->node->replica;
-    struct digest_job *job = command->job;
+    struct digest_context *context = command->context;
     struct replica_digest digest;
     struct json_writer w;
     char text[17];
-    if (job == NULL) {
+    if (context == NULL) {
         struct replica_status s;
         replica_get_status(replica, &s);
-        command->job = job = mem_calloc(1, sizeof *job);
-        job->min_index = min_u64(s.log.applied_index, replica_state(replica)->applied);
-        job->progress_ms = node_now_ms();
+        command->context = context = mem_calloc(1, sizeof *context);
+        context->min_index = min_u64(s.log.applied_index, replica_state(replica)->applied);
+        context->progress_ms = node_now_ms();
     }
-    if (!replica_poll_digest(replica, job->min_index, &digest)) {
-        wait_for_digest(command, job, digest.progress);
+    if (!replica_poll_digest(replica, context->min_index, &digest)) {
+        wait_for_digest(command, context, digest.progress);
         return;
     }
     (void)snprintf(text, sizeof text, "%016llx", (unsigned long long)digest.value);
@@ -192,7 +192,7 @@ handle_cluster_step_time(struct command *command)
     json_put_u64(&w, "step_ms", step_ms);
     json_object_end(&w);
     if (step_ms == 0) {
-        bytes_put_text(&command->text, "cluster time does not lag behind a majority of the clocks");
+        bytes_put_text(&command->text, "cluster time is not behind a majority of the clocks");
         command_reply_query(command);
         return;
     }

@@ -354,8 +354,8 @@ handle_declare(struct command *command)
                        "there is no %s '%.200s', and creating it requires the admin "
                        "permission on that name",
                        command_kind_name(kind), name);
-    else if (q != NULL && queue_is_fenced(q))
-        (void)!command_refuse_fenced(command, q);
+    else if (q != NULL && queue_is_frozen(q))
+        (void)!command_refuse_frozen(command, q);
     else if (q != NULL && command_kind_of(command, q) != kind)
         command_refuse(
             command, FAILURE_NAME_TAKEN, "cannot declare the %s '%s': that name belongs to a %s",

@@ -141,9 +141,9 @@ put_recent_tasks(struct command *command, struct report *r)
 static bool
 has_surveyed(struct command *command, struct report *r, const char *match)
 {
-    if (command->job == NULL)
-        command->job = mem_calloc(1, sizeof(struct survey));
-    r->survey = command->job;
+    if (command->context == NULL)
+        command->context = mem_calloc(1, sizeof(struct survey));
+    r->survey = command->context;
     /* A new leader must first have visited every queue. */
     if (r->monitor->at_ms != 0 && report_survey(r, match))
         return true;
@@ -502,7 +502,7 @@ handle_msg_search(struct command *command)
     search.filter = &filter;
     search.text = &command->text;
     search.queue = find_readable(command, command->options.queue);
-    if (search.queue == NULL || !command_begin_job(command))
+    if (search.queue == NULL || !command_begin_op(command))
         return;
     search.may_read_shared = caller_may_read_shared(command, search.queue);
     struct report r = begin(command);
@@ -531,7 +531,7 @@ static bool
 search_copies(const struct command *command, const struct uuid *id)
 {
     const struct state *s = replica_state(command->node->replica);
-    struct copy_search *search = command->job;
+    struct copy_search *search = command->context;
     struct name_walk walk = {
         .broker = replica_broker(command->node->replica),
         .viewer = command->caller,
@@ -563,7 +563,7 @@ static const struct queue *
 next_with(const struct command *command, const struct uuid *id, uint32_t *at)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct copy_search *search = command->job;
+    const struct copy_search *search = command->context;
     while (*at < search->count) {
         const struct queue *q = state_queue(s, search->queues[(*at)++]);
         if (q != NULL && reads_cb(command, q) && message_history_find(s, q, id) != NULL)
@@ -627,9 +627,9 @@ has_searched(struct command *command, const struct uuid *id, struct inspection *
 {
     struct broker *b = replica_broker(command->node->replica);
     bool is_everywhere = found->queue == NULL;
-    if (command->job == NULL)
-        command->job = mem_calloc(1, sizeof(struct copy_search));
-    struct copy_search *search = command->job;
+    if (command->context == NULL)
+        command->context = mem_calloc(1, sizeof(struct copy_search));
+    struct copy_search *search = command->context;
     if (!search->has_yielded) /* A short search starts again after each wait for the disk. */
         *search = (struct copy_search){.count = 0};
     if ((is_everywhere || search->has_yielded) && !search_copies(command, id)) {

@@ -69,7 +69,7 @@ put_members(struct json_writer *w, const struct command *command, const struct f
     for (uint32_t i = 0; i < group->count; i++) {
         const struct queue *q = group->members[i];
         in_flight += q->counts.in_flight;
-        is_settled = is_settled && queue_is_fenced(q) && fence_is_settled(q);
+        is_settled = is_settled && queue_is_frozen(q) && fence_is_settled(q);
         json_object_begin(w, NULL);
         json_put_string(w, "name", q->name);
         json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
@@ -127,7 +127,7 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      "%s belongs to an AMQP client of this cluster. Let its consumer empty it "
                      "and unsubscribe or disconnect first",
                      member);
-    else if (obstacle.kind == OBSTACLE_FENCED)
+    else if (obstacle.kind == OBSTACLE_FROZEN)
         bytes_printf(out, "%s is part of another move or of a restore. Finish or cancel that first",
                      member);
     else if (obstacle.kind == OBSTACLE_ADDED)
@@ -178,11 +178,13 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      other);
 }
 
-/* Returns true if the target cluster would take the group's archived messages for older than they are, because their timestamps come from a lagging cluster time (decision 183). An import corrects only the messages in queues. */
+/* Returns true if the target cluster would take the group's archived messages for older than they
+ * are, because their timestamps come from a cluster time with an offset (decision 183). An import
+ * corrects only the messages in queues. */
 static bool
 would_age(const struct state *s, const struct fence_group *group)
 {
-    for (uint32_t i = 0; i < group->count && s->time_lag.ms > CLUSTER_CLOCK_SKEW_MS; i++) {
+    for (uint32_t i = 0; i < group->count && s->time_offset.ms > CLUSTER_CLOCK_SKEW_MS; i++) {
         const struct queue *q = group->members[i];
         if (q->topic != NULL && q->topic->count > 0)
             return true;
@@ -203,10 +205,11 @@ plan(struct command *command, const struct queue *q, struct fence_group *ret_gro
     if (obstacle.kind != OBSTACLE_NONE)
         describe_obstacle(&text, obstacle);
     else
-        bytes_printf(&text,
-                     "cluster time lags by up to %llu s, so its archive could expire early in the "
-                     "target cluster. Correct the clocks and run 'cluster step-time'",
-                     (unsigned long long)(s->time_lag.ms / 1000));
+        bytes_printf(
+            &text,
+            "cluster time is behind by up to %llu s, so its archive could expire early in the "
+            "target cluster. Correct the clocks and run 'cluster step-time'",
+            (unsigned long long)(s->time_offset.ms / 1000));
     command_refuse(command, FAILURE_NOT_NOW, "cannot move %s: %.*s", q->name, (int)text.size,
                    (const char *)text.data);
     bytes_fini(&text);

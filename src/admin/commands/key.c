@@ -248,9 +248,9 @@ describe_key(struct command *command, const struct record_access *key)
                access_has_expired(key, wall_ms(command)) ? "\nEXPIRED    " : "\nexpires    ",
                key->expires_ms);
     key_quotas_show(command, &w, tenant_find(replica_state(command->node->replica), key->id));
-    if (command->job != NULL) {
-        key_change_put(command->job, &w);
-        key_change_print(command->job, &command->text);
+    if (command->context != NULL) {
+        key_change_put(command->context, &w);
+        key_change_print(command->context, &command->text);
     }
     json_object_end(&w);
 }
@@ -355,10 +355,10 @@ reply_deleted_cb(struct command *command)
 {
     struct json_writer w;
     bytes_printf(&command->text, "key %s is deleted", command->args[0]);
-    key_change_print(command->job, &command->text);
+    key_change_print(command->context, &command->text);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    key_change_put(command->job, &w);
+    key_change_put(command->context, &w);
     json_object_end(&w);
     command_reply(command);
 }
@@ -366,7 +366,7 @@ reply_deleted_cb(struct command *command)
 static void
 reply_missing_cb(struct command *command)
 {
-    if (key_change_has_results(command->job))
+    if (key_change_has_results(command->context))
         reply_deleted_cb(command);
     else
         command_fail(command, EXIT_NOT_FOUND, "there is no key '%s'", command->args[0]);

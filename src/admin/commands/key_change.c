@@ -65,9 +65,9 @@ begin(struct key_change *c,
 struct key_change *
 key_change_prepare(struct command *command, struct slice id, const struct slice *rules)
 {
-    if (command->job == NULL)
-        command->job = mem_calloc(1, sizeof(struct key_change));
-    struct key_change *c = command->job;
+    if (command->context == NULL)
+        command->context = mem_calloc(1, sizeof(struct key_change));
+    struct key_change *c = command->context;
     if (!c->is_preparing)
         begin(c, command, id, rules);
     if (c->is_preparing && !grants_search_step(broker_of(command), &c->search))
@@ -109,7 +109,7 @@ key_change_check(const struct key_change *c, struct command *command)
 bool
 key_change_search_again(struct command *command)
 {
-    struct key_change *c = command->job;
+    struct key_change *c = command->context;
     if (!c->is_relevant || c->is_new || c->is_dry_run)
         return true;
     if (c->search.next == 0 && c->needs_choice)
@@ -122,7 +122,7 @@ key_change_search_again(struct command *command)
 static void
 continue_cb(struct command *command)
 {
-    struct key_change *c = command->job;
+    struct key_change *c = command->context;
     bool is_done = key_change_search_again(command);
     command->then_cb = is_done ? NULL : continue_cb;
     if (is_done)
@@ -134,7 +134,7 @@ continue_cb(struct command *command)
 void
 key_change_finish(struct command *command, void (*done_cb)(struct command *command))
 {
-    ((struct key_change *)command->job)->done_cb = done_cb;
+    ((struct key_change *)command->context)->done_cb = done_cb;
     continue_cb(command);
 }
 

@@ -4,7 +4,7 @@
  * A command calls key_change_prepare(), key_change_check(), changes the key and then calls
  * key_change_finish(). The first search lets the command refuse. The second one finds the routes that
  * the key has added during the first. With --unbind, both remove routes, so that a command that a
- * failover has interrupted can be repeated. The state is in command->job. */
+ * failover has interrupted can be repeated. The state is in command->context. */
 #ifndef HF_ADMIN_COMMANDS_KEY_CHANGE_H
 #define HF_ADMIN_COMMANDS_KEY_CHANGE_H
 
@@ -17,7 +17,7 @@ struct key_change;
 
 /* Searches before the key `id` gets these rules, or before its deletion or expiry if `rules` is NULL.
  * Returns NULL if the turn has ended first, in which case the command must yield and call it again.
- * The result is command->job. */
+ * The result is command->context. */
 struct key_change *
 key_change_prepare(struct command *command, struct slice id, const struct slice *rules);
 

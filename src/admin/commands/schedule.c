@@ -131,7 +131,7 @@ find_schedule(struct command *command, uint8_t permissions)
                      "both %s and %s have a schedule '%s': add --queue or --topic", x->queue->name,
                      other->queue->name, command->args[0]);
     else if ((is_own(command, x) || caller_require(command, permissions, x->queue->name)) &&
-             (command->allows_fenced || !command_refuse_fenced(command, x->queue)))
+             (command->allows_frozen || !command_refuse_frozen(command, x->queue)))
         return x;
     return NULL;
 }

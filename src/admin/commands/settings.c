@@ -91,7 +91,7 @@ command_read_target(struct command *command, const char *name, uint64_t *ret_num
                      name);
         return false;
     }
-    if (q != NULL && command_refuse_fenced(command, q))
+    if (q != NULL && command_refuse_frozen(command, q))
         return false;
     if (q != NULL && q->topic != NULL) {
         command_refuse(command, FAILURE_IS_TOPIC,

@@ -8,7 +8,7 @@
 #include "admin/commands/task.h"
 #include "admin/page.h"
 #include "base/text/plural.h"
-#include "broker/time_lag.h"
+#include "broker/time_offset.h"
 #include "broker/topic/topics.h"
 #include "diagnostics/declared.h"
 

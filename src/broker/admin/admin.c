@@ -372,7 +372,7 @@ check_dead_letters(struct broker *b, const struct client *c, struct admin_fields
     }
     if (!is_allowed)
         return FAILURE_DENIED;
-    if (dlq != NULL && queue_is_fenced(dlq) && changes_queue(fields->command))
+    if (dlq != NULL && queue_is_frozen(dlq) && changes_queue(fields->command))
         return FAILURE_MOVING;
     struct json_writer w;
     bytes_clear(&fields->members); /* A request that waits for the disk is checked again. */
@@ -388,7 +388,7 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
         refuse(b, c, r, lowest(r, FAILURE_DENIED));
         return;
     }
-    if (queue_is_fenced(c->lq->queue) && changes_queue(r->admin->command)) {
+    if (queue_is_frozen(c->lq->queue) && changes_queue(r->admin->command)) {
         refuse(b, c, r, lowest(r, FAILURE_MOVING));
         return;
     }

@@ -261,7 +261,7 @@ audit_deletion(struct broker *b, const struct queue *q)
 {
     struct draft d;
     /* The schedules of a queue that has moved continue in the other cluster. */
-    const struct schedule *x = queue_is_fenced(q) ? NULL : schedule_after(q, 0);
+    const struct schedule *x = queue_is_frozen(q) ? NULL : schedule_after(q, 0);
     for (int i = 0; x != NULL && i < SCHEDULES_MAX; i++, x = schedule_after(q, x->number))
         audit_schedule(b, q, EVENT_SCHEDULE_DELETE, &x->fields);
     if (q->topic != NULL) {

@@ -410,7 +410,7 @@ bulk_execute(struct broker *b,
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
     if (range.is_dead && !bulk->is_expiry && (is_dry || !bulk->is_redrive))
         range = scan_range_of_all_dead(b->state, lq->queue);
-    if ((queue_is_fenced(lq->queue) || queue_is_fenced(range.queue)) && !is_dry)
+    if ((queue_is_frozen(lq->queue) || queue_is_frozen(range.queue)) && !is_dry)
         return ST_CLOSED;
     struct bulk_result result = {.last = bulk->last};
     if (bulk->only != NULL)

@@ -8,7 +8,7 @@
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
-#include "broker/time_lag.h"
+#include "broker/time_offset.h"
 #include "queue/events.h"
 
 #include <assert.h>

@@ -1,5 +1,5 @@
 /* Implements broker/admin/fence.h. It determines which queues must move to another cluster
- * together and changes the phase of their move. It also ends the sessions of fenced queues. */
+ * together and changes the phase of their move. It also ends the sessions of frozen queues. */
 #include "broker/admin/fence.h"
 
 #include "base/mem.h"
@@ -180,11 +180,11 @@ check_member(const struct state *s, const struct queue *root, const struct queue
     if (q->purpose != PURPOSE_ORDINARY || metadata_has(map, METADATA_CONNECTION) ||
         (q->topic == NULL && metadata_has(map, METADATA_HAD_CONSUMER)))
         return (struct fence_obstacle){OBSTACLE_RESERVED, q, NULL};
-    if (queue_is_fenced(q))
-        return (struct fence_obstacle){OBSTACLE_FENCED, q, NULL};
+    if (queue_is_frozen(q))
+        return (struct fence_obstacle){OBSTACLE_FROZEN, q, NULL};
     if (uuid_compare(&q->fence.move, &root->fence.move) != 0)
         return (struct fence_obstacle){
-            q->fence.phase == FENCE_NONE ? OBSTACLE_ADDED : OBSTACLE_FENCED, q, NULL};
+            q->fence.phase == FENCE_NONE ? OBSTACLE_ADDED : OBSTACLE_FROZEN, q, NULL};
     if (q->counts.messages > q->counts.durable)
         return (struct fence_obstacle){OBSTACLE_VOLATILE, q, NULL};
     for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
@@ -417,7 +417,7 @@ broker_set_fence(struct broker *b, const struct fence_group *group, const struct
 }
 
 /* Creates the empty queue or topic that reserves the name of one that has moved. This
- * placeholder has the default settings. It needs no passwords, because a login to a fenced
+ * placeholder has the default settings. It needs no passwords, because a login to a frozen
  * queue is rejected before the password is checked. */
 static void
 create_placeholder(struct broker *b, const char *name, const struct queue_fence *fence)
@@ -459,12 +459,12 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     return ST_OK;
 }
 
-/* --- Fenced queues --- */
+/* --- Frozen queues --- */
 
 unsigned
 fence_check_attach(const struct queue *q)
 {
-    if (q == NULL || !queue_is_fenced(q))
+    if (q == NULL || !queue_is_frozen(q))
         return 0;
     const struct queue_task *task = task_running(q, TASK_IMPORT);
     return task != NULL && !task->import.is_move ? FAILURE_RESTORING : FAILURE_MOVING;
@@ -474,7 +474,7 @@ bool
 fence_blocks_name(const struct state *s, struct slice name)
 {
     const struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
-    return q != NULL && queue_is_fenced(q);
+    return q != NULL && queue_is_frozen(q);
 }
 
 bool
@@ -489,7 +489,7 @@ fence_postpones(struct broker *b, struct timer *timer)
     if (!timer_has_flag(timer, TIMER_WAITS_IN_FENCE))
         return false;
     const struct leader_queue *lq = timer->owner;
-    if (!queue_is_fenced(lq->queue))
+    if (!queue_is_frozen(lq->queue))
         return false;
     timer_set(b, timer, b->clock.time_ms + POSTPONE_MS);
     return true;

@@ -7,7 +7,7 @@
  * never cross the fence, and applying a record need not check it. All members of a group change
  * their phase in one log entry.
  *
- * While a queue is fenced (queue_is_fenced()):
+ * While a queue is frozen (queue_is_frozen()):
  * - It has no clients. Logins, API requests and transactions get FAILURE_MOVING.
  * - Its leases, messages and producers do not expire.
  * - No task, bulk operation or admin command changes its messages.
@@ -39,7 +39,7 @@ enum fence_obstacle_kind {
     OBSTACLE_NONE,
     OBSTACLE_SIZE,         /* The group has more than FENCE_GROUP_MAX members. */
     OBSTACLE_RESERVED,     /* `member` belongs to an AMQP client. */
-    OBSTACLE_FENCED,       /* `member` is part of another move or of an import. */
+    OBSTACLE_FROZEN,       /* `member` is part of another move or of an import. */
     OBSTACLE_ADDED,        /* `member` joined the group after the move had begun. */
     OBSTACLE_DEAD_LETTERS, /* The queue `other` sends its dead letters to `member`. */
     /* The queue `other` forwards by key (queue/senders.h), and can do so to `member`. */
@@ -73,7 +73,7 @@ void fence_members(const struct state *s, const struct uuid *move, struct fence_
 void broker_set_fence(struct broker *b,
                       const struct fence_group *group,
                       const struct queue_fence *fence);
-/* Returns true if the fenced queue q has no sessions, so that its messages no longer change. */
+/* Returns true if the frozen queue q has no sessions, so that its messages no longer change. */
 bool fence_is_settled(const struct queue *q);
 /* Deletes the members of the group, and creates an empty placeholder in the phase FENCE_MOVED
  * under each name. A placeholder keeps clients that still connect to this cluster from creating a
@@ -84,14 +84,14 @@ enum status broker_finish_move(struct broker *b, const struct fence_group *group
 
 /* --- Private to src/broker --- */
 
-/* Returns true if the queue or topic with this stored name exists and is fenced. */
+/* Returns true if the queue or topic with this stored name exists and is frozen. */
 bool fence_blocks_name(const struct state *s, struct slice name);
-/* Returns the error code for a link that attaches to q, which may be NULL, or 0 if q is not fenced.
+/* Returns the error code for a link that attaches to q, which may be NULL, or 0 if q is not frozen.
  * FAILURE_MOVING makes the client reconnect, so that it follows a move. A restore gives
  * FAILURE_RESTORING, which leaves the client's other links working. */
 unsigned fence_check_attach(const struct queue *q) MUST_USE;
 /* Postpones a timer that is due, if its handler would change the messages or producers of a
- * fenced queue. Returns true if the timer was postponed. */
+ * frozen queue. Returns true if the timer was postponed. */
 bool fence_postpones(struct broker *b, struct timer *timer);
 
 #endif

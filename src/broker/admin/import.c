@@ -265,10 +265,11 @@ static void
 begin_queue(struct import *x, const struct import_header *header, int index, uint64_t fingerprint)
 {
     struct broker *b = x->b;
-    /* The lag is only an upper bound, so the shift must not move the backup into the future. */
-    uint64_t shift_ms = min_u64(header->time_lag_ms, excess_u64(b->clock.time_ms, header->time_ms));
-    /* A lag that ends in the future would keep the archive beyond archive-days until then. */
-    uint64_t before_ms = min_u64(header->past_lag.before_ms, b->clock.time_ms + 1);
+    /* The offset is only an upper bound, so the shift must not move the backup into the future. */
+    uint64_t shift_ms =
+        min_u64(header->time_offset_ms, excess_u64(b->clock.time_ms, header->time_ms));
+    /* An offset that ends in the future would keep the archive beyond archive-days until then. */
+    uint64_t before_ms = min_u64(header->past_offset.before_ms, b->clock.time_ms + 1);
     const struct import_queue *from = &header->queues[index];
     bool is_dedicated = header->count == 2 && index == 0;
     bool is_topic = name_is_topic(from->create.name);
@@ -300,7 +301,7 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
                                           .cursor.sequence = fingerprint};
     x->tasks[index].import =
         (struct task_import){.origin_ms = header->origin_ms,
-                             .past_lag_ms = min_u64(header->past_lag.ms, before_ms),
+                             .past_offset_ms = min_u64(header->past_offset.ms, before_ms),
                              .is_move = x->move != NULL};
     if (x->move != NULL)
         memcpy(x->tasks[index].id.b, x->move->b, IMPORT_MOVE_ID_BYTES);
@@ -513,7 +514,7 @@ add_archived(struct import *x, const struct record_publish *archived)
     publish->fields.account = q->tenant->account;
     publish->dedup = slice_of(NULL, 0);
     publish->producer = (struct producer_sequence){0};
-    /* Without an archive, the messages are the topic's overflow (broker/topic/overflow.h). */
+    /* Without an archive, the messages are the topic's spool (broker/topic/spool.h). */
     uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
     publish->location = topic_next_location_within(t, max_bytes > 0 ? max_bytes : UINT64_MAX,
                                                    publish->fields.received_ms);

@@ -39,7 +39,7 @@ import_can_read_later(const struct queue *q,
         topic_seek_sequence(topic->topic, sequence).sequence != sequence)
         return false;
     const struct subscription *sub = subscription_find(topic, slice_from_text(q->name));
-    /* An overflow keeps nothing for a subscription that does not exist yet. */
+    /* A spool keeps nothing for a subscription that does not exist yet. */
     bool has_archive = topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
     if (frame->unread == UNREAD_REPLAY)
         return has_archive && sub != NULL && !sub->fields.position.is_paused;

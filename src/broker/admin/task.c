@@ -19,7 +19,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
-#include "broker/tenant/admin_jobs.h"
+#include "broker/tenant/admin_ops.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
@@ -64,7 +64,7 @@ struct task_runner {
     enum { OWN_PASS_NONE, OWN_PASS_RUNNING, OWN_PASS_DONE } own_pass;
     struct uuid resume;
     struct backfill backfill;
-    struct admin_job job;
+    struct admin_op op;
 };
 
 /* The parameters and progress of one step. */
@@ -116,7 +116,7 @@ task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_ta
     task_runner->lq = lq;
     task_runner->kind = task->kind;
     task_runner->source = task_source(b->state, lq->queue, task->kind)->number;
-    admin_job_begin(b, &task_runner->job, admin_job_task_tenant(b, lq->queue, task->credential));
+    admin_op_begin(b, &task_runner->op, admin_op_task_tenant(b, lq->queue, task->credential));
     task_runner->backfill = (struct backfill){.lq = lq,
                                               .topic = task->topic,
                                               .timer = &task_runner->timer,
@@ -132,7 +132,7 @@ task_runner_free(struct broker *b, struct task_runner *task_runner)
         return;
     timer_cancel(b, &task_runner->timer);
     backfill_fini(b, &task_runner->backfill);
-    admin_job_end(b, &task_runner->job);
+    admin_op_end(b, &task_runner->op);
     task_runner->lq->task_runners[task_runner->kind] = NULL;
     mem_free(task_runner);
 }
@@ -243,7 +243,7 @@ check_capacity(const struct step *step,
                const struct queue *to,
                struct addition *added)
 {
-    if (queue_is_fenced(to))
+    if (queue_is_frozen(to))
         return FAILURE_MOVING;
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
@@ -799,14 +799,14 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     if (code != 0)
         return code;
     const struct queue *from = task_source(b->state, q, task.kind);
-    if (queue_is_fenced(q) || queue_is_fenced(from) || fence_blocks_name(b->state, spec->target))
+    if (queue_is_frozen(q) || queue_is_frozen(from) || fence_blocks_name(b->state, spec->target))
         return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)
         return FAILURE_TASK_RUNNING;
     /* A redrive or move stores nothing new, and may be the only way to drain a full disk. */
     if (b->is_full && task_is_replay(task.kind))
         return FAILURE_NO_DISK_SPACE;
-    code = admin_job_admit(b, admin_job_task_tenant(b, q, spec->credential));
+    code = admin_op_admit(b, admin_op_task_tenant(b, q, spec->credential));
     if (code != 0)
         return code;
     const struct queue *limited = limited_queue(b, q, task.kind);
@@ -850,7 +850,7 @@ broker_promote(struct broker *b, struct message *m)
 {
     const struct queue *q = m->queue;
     uint64_t now_ms = b->clock.time_ms;
-    assert(b->is_leading && !queue_is_fenced(q));
+    assert(b->is_leading && !queue_is_frozen(q));
     if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
         return ST_EXISTS;
     const struct addition added = {

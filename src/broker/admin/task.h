@@ -50,7 +50,7 @@ struct task_spec {
 
 /* Starts a task, which becomes the queue's newest task. The errors are:
  * - FAILURE_NO_TARGET, FAILURE_TASK_RUNNING or FAILURE_NO_DISK_SPACE.
- * - FAILURE_QUOTA_ADMIN_JOBS if the tenant of the task's credential has too many jobs.
+ * - FAILURE_QUOTA_ADMIN_OPS if the tenant of the task's credential has too many admin operations.
  * - FAILURE_PAUSED or FAILURE_DAY_LIMIT for a replay, a dedicated queue or a dedicated
  *   queue's dead-letter queue.
  * - FAILURE_NO_SUBSCRIPTION for a replay if the queue has no such subscription.
@@ -70,7 +70,7 @@ enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST
 unsigned
 broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *id) MUST_USE;
 
-/* Ends the delay of the resident message m, whose queue must not be fenced. Returns ST_EXISTS if m
+/* Ends the delay of the resident message m, whose queue must not be frozen. Returns ST_EXISTS if m
  * has no delay, or ST_RANGE if the queue is at a length limit. This starts no task, so it neither
  * conflicts with a running task nor evicts an ended one. Leader only. A reply must wait for
  * broker_barrier(). */

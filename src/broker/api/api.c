@@ -88,19 +88,19 @@ api_target(const struct broker *b, const struct api_request *request)
     return q;
 }
 
-/* Returns true if the request must be rejected because it involves a fenced queue,
+/* Returns true if the request must be rejected because it involves a frozen queue,
  * which is closed to clients during a move or import. The request involves q, and any
  * queue that it names as a dead-letter queue or as the target of a move task. A request
  * that lists queues or topics is exempt. */
 static bool
-is_fenced(const struct broker *b, const struct queue *q, const struct api_request *request)
+is_frozen(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
     enum api_operation operation = request->operation;
     if (operation == API_QUEUE_LIST || operation == API_TOPIC_LIST)
         return false;
     bool has_target =
         operation == API_QUEUE_CREATE || operation == API_QUEUE_SET || operation == API_MOVE_START;
-    return (q != NULL && queue_is_fenced(q)) ||
+    return (q != NULL && queue_is_frozen(q)) ||
            (has_target &&
             fence_blocks_name(b->state, slice_of(request->target, request->target_size)));
 }
@@ -127,7 +127,7 @@ api_handle(struct broker *b, struct api_request *request)
 {
     const struct queue *q = api_target(b, request);
     unsigned code = api_authorize(b, q, request);
-    if (code == 0 && is_fenced(b, q, request))
+    if (code == 0 && is_frozen(b, q, request))
         code = FAILURE_MOVING;
     if (code != 0) {
         api_refuse(b, request, code);

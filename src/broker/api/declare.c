@@ -7,7 +7,7 @@
 #include "broker/api/api.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/client/temporary.h"
-#include "broker/delivery/standby.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/authz.h"
@@ -177,7 +177,7 @@ declare_execute(struct broker *b, struct api_request *r)
     const struct queue *q = state_queue_by_name(b->state, name_of(r));
     if (q == NULL)
         return create(b, r);
-    unsigned code = queue_is_fenced(q) ? FAILURE_MOVING : compare(b, q, r);
+    unsigned code = queue_is_frozen(q) ? FAILURE_MOVING : compare(b, q, r);
     if (code != 0)
         return code;
     if (!(r->flags & API_IS_PASSIVE) && metadata_has(metadata_slice(q->metadata), METADATA_HOST) &&

@@ -10,7 +10,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
-#include "broker/tenant/admin_jobs.h"
+#include "broker/tenant/admin_ops.h"
 #include "broker/tenant/authz.h"
 
 #include <assert.h>
@@ -30,14 +30,14 @@ struct parked {
     struct list_node in_parking;
     struct rpc_msg *rpc; /* NULL while the request is being handled. */
     uint64_t queue;
-    uint64_t owner; /* The requester's tenant, as admin_job_owner() identifies it. */
+    uint64_t owner; /* The requester's tenant, as admin_op_owner() identifies it. */
     uint64_t pass;  /* The last pass that has reached this request. */
     /* The logged-in client, or NULL for an API request or an operator's request. */
     struct client *client;
     struct list behind; /* The client's later requests. */
     struct actor actor;
     struct stats_query *stats_query; /* The progress of stats_read(), or NULL. */
-    struct admin_job job;            /* Zeroed for an API request. */
+    struct admin_op op;              /* Zeroed for an API request. */
     uint64_t arrival_ms;             /* In cluster time. */
     uint64_t arrival_mono_ms;        /* In monotonic time. */
     uint64_t received_mono_ms;       /* Earlier if the request has waited behind another. */
@@ -73,7 +73,7 @@ pop_behind(struct parked *p)
 static void
 parked_free(struct broker *b, struct parked *p)
 {
-    admin_job_end(b, &p->job);
+    admin_op_end(b, &p->op);
     stats_query_free(b, p->stats_query);
     if (p->client != NULL)
         p->client->parked = NULL;
@@ -125,19 +125,19 @@ park(struct broker *b,
     struct parked *p = parking->current_rpc == rpc ? parking->current : NULL;
     if (p == NULL) {
         bool is_admin = rpc->kind == RPC_ADMIN;
-        struct tenant *t = is_admin ? admin_job_tenant(b, lq->queue) : NULL;
+        struct tenant *t = is_admin ? admin_op_tenant(b, lq->queue) : NULL;
         bool is_operator = is_admin && t == NULL;
-        unsigned code = admin_job_admit(b, t);
+        unsigned code = admin_op_admit(b, t);
         if (code != 0)
             return code;
-        uint64_t owner = admin_job_owner(
+        uint64_t owner = admin_op_owner(
             is_admin ? t
                      : tenant_of_key(b->state, CONTAINER_OF(rpc, struct api_request, rpc)->key,
                                      lq->queue));
         if (!is_operator && is_full(parking, lq->queue->number, owner, c != NULL))
             return FAILURE_BACKLOG_SEARCH;
         p = mem_calloc(1, sizeof *p);
-        admin_job_begin(b, &p->job, t);
+        admin_op_begin(b, &p->op, t);
         p->queue = lq->queue->number;
         p->owner = owner;
         p->client = c;

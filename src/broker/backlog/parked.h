@@ -44,12 +44,12 @@ void parked_init(struct parking *parking);
 
 /* Parks the admin request that is being handled for c, takes ownership of it and returns 0.
  * Otherwise leaves the request with the caller and returns an error code. That is
- * FAILURE_QUOTA_ADMIN_JOBS, or FAILURE_BACKLOG_SEARCH if the request has waited for PARKED_MAX_MS
+ * FAILURE_QUOTA_ADMIN_OPS, or FAILURE_BACKLOG_SEARCH if the request has waited for PARKED_MAX_MS
  * or too many requests are parked. */
 unsigned park_admin(struct broker *b, struct client *c, struct request *r) MUST_USE;
 
 /* Works like park_admin() for an API request, which may wait for max_ms in total and is not an
- * admin job. Returns true if the request was parked. */
+ * admin operation. Returns true if the request was parked. */
 bool park_api(struct broker *b,
               const struct leader_queue *lq,
               struct api_request *request,

@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
-#include "broker/tenant/admin_jobs.h"
+#include "broker/tenant/admin_ops.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -82,7 +82,7 @@ struct scan_window {
     bool needs_only_one;
     unsigned slot;
     /* The tenant that first requested this scan window, as returned by
-     * admin_job_owner(), or 0 for the operator. */
+     * admin_op_owner(), or 0 for the operator. */
     uint64_t owner;
     struct timer timer;
     /* ST_AGAIN while the scan window is being filled, ST_OK once it is complete, or the
@@ -764,7 +764,7 @@ scan_window_request_narrow(struct broker *b,
             next_segment(b->state, s, narrowing.min_ready_ms, NULL) == NULL)
             return ST_OK;
         const struct queue *q = state_queue(b->state, s->requester != 0 ? s->requester : s->queue);
-        uint64_t owner = admin_job_owner(admin_job_tenant(b, q));
+        uint64_t owner = admin_op_owner(admin_op_tenant(b, q));
         unsigned slot = may_take_slot(b, s, owner) ? take_slot(b, s) : WINDOW_SLOTS;
         if (slot == WINDOW_SLOTS)
             return ST_AGAIN;

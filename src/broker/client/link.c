@@ -13,8 +13,8 @@
 #include "broker/delivery/browser.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/retry.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/session.h"
-#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/access.h"
@@ -57,7 +57,7 @@ adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
     set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
     if (name_is_topic(name)) {
         settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
-        /* The overflow (broker/topic/overflow.h) keeps messages as long as a durable subscriber
+        /* The spool (broker/topic/spool.h) keeps messages as long as a durable subscriber
          * does. */
         settings[SETTING_ARCHIVE_DAYS] =
             max_u64(settings[SETTING_ARCHIVE_DAYS], DURABLE_RETENTION_SECS / 86400);
@@ -150,7 +150,7 @@ link_check_target(struct broker *b,
         return FAILURE_DLQ_PERMISSION;
     if (!is_still_permitted(b, link, role, link->options))
         return FAILURE_DENIED;
-    if (found != NULL && queue_is_fenced(found))
+    if (found != NULL && queue_is_frozen(found))
         return FAILURE_MOVING;
     /* A browser whose access key may only inspect the queue must not create it. */
     if (found == NULL && !is_still_permitted(b, link, role, 0))
@@ -273,7 +273,7 @@ link_attach(struct broker *b, struct request *login)
     if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
         code = FAILURE_IS_TOPIC;
     if (code == 0 && login->login->role == ROLE_SUBSCRIBER)
-        code = standby_admit(b, lq, link->options);
+        code = roles_admit(b, lq, link->options);
     if (code != 0) {
         reply_refuse(b, NULL, login, code, batch_required_for_read(b));
         return;
@@ -284,7 +284,7 @@ link_attach(struct broker *b, struct request *login)
     } else if (c->role == ROLE_SUBSCRIBER) {
         session_begin(b, c, identity_name(&login->login->identity), capacity_of(c));
         c->consumer->is_presettled = login->login->link.is_presettled;
-        standby_add_options(b, c->consumer, c->link_options);
+        roles_add_options(b, c->consumer, c->link_options);
         c->consumer->round_robin_seq = ++lq->round_robin_seq;
         selective_set_selector(b, c->consumer, login->login->link.selector);
         login->reply.id = c->consumer->session->id;
@@ -310,7 +310,7 @@ link_credit(struct broker *b, struct client *c, struct request *r)
     link_set_credit(b, consumer, r->credit);
     if (r->credit.cancels) {
         c->link_options |= LINK_IS_PASSIVE;
-        standby_add_options(b, consumer, LINK_IS_PASSIVE);
+        roles_add_options(b, consumer, LINK_IS_PASSIVE);
     }
     if (consumer_is_passive(consumer))
         temporary_use(b, c->lq);

@@ -29,7 +29,7 @@
  * reply. For such a client, this function closes the connection without a reply, as the
  * broker does when a queue is at its max-tasks limit. */
 static void
-refuse_fenced(struct broker *b, struct request *r)
+refuse_frozen(struct broker *b, struct request *r)
 {
     explicit_bzero(r->login->password, sizeof r->login->password);
     if (r->login->is_extended) {
@@ -70,8 +70,8 @@ login_handle(struct broker *b, struct request *r)
         rpc_free(&r->rpc);
         return;
     }
-    if (queue_is_fenced(q)) {
-        refuse_fenced(b, r);
+    if (queue_is_frozen(q)) {
+        refuse_frozen(b, r);
         return;
     }
     struct client *c = client_log_in(b, leader_queue_of(q), r);

@@ -21,8 +21,8 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/session.h"
-#include "broker/delivery/standby.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/publish/producer.h"
@@ -134,7 +134,7 @@ attach_session(struct broker *b,
         consumer->is_presettled = a->state.is_presettled;
         if (consumer->is_presettled)
             client_set_presettled_bytes(b, c, excess_u64(c->charged, c->sent));
-        standby_add_options(b, consumer, c->link_options);
+        roles_add_options(b, consumer, c->link_options);
         consumer->round_robin_seq = ++c->lq->round_robin_seq;
         link_set_credit(b, consumer, a->state.credit);
         selective_restore_groups(b, consumer);
@@ -164,7 +164,7 @@ restore_client(struct broker *b, const struct reattach *a, enum end_reason *ret_
         return false;
     }
     *ret_reason = END_MOVING;
-    if (queue_is_fenced(q))
+    if (queue_is_frozen(q))
         return false;
     /* The previous leader may have revoked the credential and failed before the client was closed. */
     const struct credential credential = {s->login_token.key, s->login_token.generation};

@@ -7,7 +7,7 @@
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/link.h"
 #include "broker/delivery/forward.h"
-#include "broker/delivery/standby.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -265,7 +265,7 @@ unused_left_ms(const struct broker *b, const struct leader_queue *lq)
 static uint64_t
 left_ms(struct broker *b, const struct leader_queue *lq)
 {
-    if (queue_is_fenced(lq->queue))
+    if (queue_is_frozen(lq->queue))
         return CHECK_MS;
     if (lq->queue->purpose >= PURPOSE_SUBSCRIBER)
         return subscriber_left_ms(b, lq);
@@ -334,7 +334,7 @@ temporary_check(struct broker *b, struct leader_queue *lq)
 {
     (void)subscriber_unbind_orphan(b, lq->queue);
     watch_owner(b, lq);
-    if (queue_is_fenced(lq->queue) || lq->poll_count > 0)
+    if (queue_is_frozen(lq->queue) || lq->poll_count > 0)
         renew(b, lq->lifetime);
     uint64_t wait_ms = left_ms(b, lq);
     if (wait_ms == NEVER || (wait_ms == 0 && temporary_delete_if_ended(b, lq)))

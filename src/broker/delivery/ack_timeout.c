@@ -7,7 +7,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
-#include "broker/delivery/standby.h"
+#include "broker/delivery/roles.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "queue/message/message_history.h"
@@ -153,7 +153,7 @@ expire_silent(struct broker *b, struct consumer *consumer)
     uint64_t deadline_ms = consumer->timed_out_ms + timeout_ms(lq);
     if (deadline_ms > b->clock.time_ms)
         return deadline_ms;
-    if (consumer_is_ready(consumer) || !standby_has_successor(b, consumer))
+    if (consumer_is_ready(consumer) || !roles_has_successor(b, consumer))
         return b->clock.time_ms + timeout_ms(lq);
     give_way(b, consumer->client);
     return UINT64_MAX;
@@ -172,8 +172,7 @@ expire_consumer(struct broker *b, struct consumer *consumer)
             return deadline_ms;
         time_out(b, consumer, m);
         consumer_update(b, consumer);
-        if (consumer->stalls > 0 && consumer->client != NULL &&
-            standby_has_successor(b, consumer)) {
+        if (consumer->stalls > 0 && consumer->client != NULL && roles_has_successor(b, consumer)) {
             give_way(b, consumer->client);
             return UINT64_MAX;
         }

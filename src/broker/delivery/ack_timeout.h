@@ -9,8 +9,8 @@
  * and the delivery counts as lost (broker/delivery/isolation.h). A stalled consumer would let every
  * further message time out too. Until it responds again, it is therefore served last and gets one
  * message at a time. If the queue has a working consumer, the stalled one is also suspended for a
- * time that doubles with each stall. If another consumer is on standby for it (broker/delivery/standby.h),
- * it is disconnected instead. */
+ * time that doubles with each stall. If an inactive consumer waits for it
+ * (broker/delivery/roles.h), it is disconnected instead. */
 #ifndef HF_BROKER_ACK_TIMEOUT_H
 #define HF_BROKER_ACK_TIMEOUT_H
 

@@ -13,8 +13,8 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/isolation.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/settle.h"
-#include "broker/delivery/standby.h"
 #include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -158,7 +158,7 @@ wants_more(const struct consumer *consumer)
     const struct session *x = consumer->session;
     if ((consumer->restriction != RESTRICTION_NONE &&
          consumer->restriction != RESTRICTION_UNSENT) ||
-        consumer->is_standby || (consumer->stalls > 0 && x->unacked_count > 0))
+        consumer->is_inactive || (consumer->stalls > 0 && x->unacked_count > 0))
         return false;
     return x->unacked_count < x->capacity &&
            (!consumer->policy->is_link ||
@@ -316,7 +316,7 @@ takes_turns(const struct consumer *consumer)
 void
 dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
 {
-    standby_update_all(b, lq);
+    roles_update_all(b, lq);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN)
         return;
     work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);

@@ -10,7 +10,7 @@
 #include "broker/client/temporary.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
-#include "broker/delivery/standby.h"
+#include "broker/delivery/roles.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
@@ -32,7 +32,7 @@ consumer_new(struct leader_queue *lq, struct session *x)
     consumer->restriction_end =
         (struct timer){.kind = TIMER_RESTRICTION, .owner = consumer, .tenant = lq->queue->tenant};
     x->leader = consumer;
-    standby_add(consumer);
+    roles_add(consumer);
     return consumer;
 }
 
@@ -113,7 +113,7 @@ session_identity(const struct session *x)
 uint64_t
 session_deadline_ms(const struct session *x)
 {
-    if (x->is_link || queue_is_fenced(x->queue) ||
+    if (x->is_link || queue_is_frozen(x->queue) ||
         (consumer_of(x) != NULL && consumer_of(x)->expires_at_once))
         return x->saved_ms;
     return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
@@ -408,7 +408,7 @@ return_all_sent(struct broker *b, const struct consumer *consumer, enum session_
     bool has_detached = consumer->link_end == LINK_END_DETACHED;
     if (consumer->is_revoked)
         return_all_interrupted(b, x, MSG_HISTORY_REVOKED);
-    else if (queue_is_fenced(x->queue))
+    else if (queue_is_frozen(x->queue))
         return_all_interrupted(b, x, MSG_HISTORY_CLOSED);
     else if (on_close == CLOSE_RELEASES && (x->is_link ? has_detached : ending == ENDING_LOGOUT))
         mark_all_unseen(x);
@@ -446,7 +446,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
     selective_end(b, consumer);
-    standby_remove(b, consumer);
+    roles_remove(b, consumer);
     x->leader = NULL;
     mem_free(consumer);
     if (ending == ENDING_BY_OPERATOR)

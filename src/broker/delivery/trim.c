@@ -382,7 +382,7 @@ trim(struct broker *b, struct leader_queue *lq, bool is_complete)
     uint64_t dead = q->counts.dead;
     lq->surplus_mib = 0;
     lq->pager.is_trimming = false;
-    if (queue_is_fenced(q)) {
+    if (queue_is_frozen(q)) {
         repeat_at(&p, p.now_ms + CHECK_MS);
     } else {
         find_fronts(&p);
@@ -406,7 +406,7 @@ trim(struct broker *b, struct leader_queue *lq, bool is_complete)
 void
 trim_step(struct broker *b, struct leader_queue *lq)
 {
-    if (!queue_is_fenced(lq->queue) &&
+    if (!queue_is_frozen(lq->queue) &&
         (lq->offered.order != lq->queue->next_order || has_waiting_consumer(b, lq)))
         dispatch_soon(b, lq);
     if (trim(b, lq, !list_is_linked(&lq->in_dirty) && !timer_is_set(&lq->timers[TIMER_DISPATCH])))

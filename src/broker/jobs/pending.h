@@ -44,7 +44,7 @@ void pending_job_delete(struct broker *b,
                         struct slice job_id,
                         enum removal_reason removal);
 
-/* Cancels or reschedules a job of a queue that is not fenced, and stores the result in *change.
+/* Cancels or reschedules a job of a queue that is not frozen, and stores the result in *change.
  * The reply must wait for broker_barrier(), also if change->code is not 0. Returns an error of
  * scan_range() if a paged-out job cannot be rescheduled now. */
 enum status

@@ -24,8 +24,8 @@
 #define RETRY_MAX_MS     30000
 /* The time after which a schedule looks again whether a read or a commit has finished. */
 #define WAIT_MS          20
-/* A smaller growth of the confirmed lag is not worth a visit of all schedules. */
-#define LAG_JITTER_MS    250
+/* A smaller growth of the confirmed offset is not worth a visit of all schedules. */
+#define OFFSET_JITTER_MS 250
 /* The failure of a schedule whose time zone this leader lacks. No publish has this error. */
 #define FAILURE_ZONE     FAILURE_ARGUMENT
 
@@ -44,13 +44,13 @@ schedules_configure(struct broker *b, uint64_t started_ms, uint64_t election_ms)
 }
 
 void
-schedules_set_lag(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms)
+schedules_set_offset(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms)
 {
-    if (max_ms == b->schedule_lag.max_ms &&
-        confirmed_ms <= b->schedule_lag.confirmed_ms + LAG_JITTER_MS)
+    if (max_ms == b->schedule_offset.max_ms &&
+        confirmed_ms <= b->schedule_offset.confirmed_ms + OFFSET_JITTER_MS)
         return;
-    b->schedule_lag.max_ms = max_ms;
-    b->schedule_lag.confirmed_ms = confirmed_ms;
+    b->schedule_offset.max_ms = max_ms;
+    b->schedule_offset.confirmed_ms = confirmed_ms;
     /* Access keys also expire by the calendar. */
     if (b->is_leading && timer_is_set(&b->secret_expiry))
         timer_advance(b, &b->secret_expiry, b->clock.time_ms);
@@ -62,22 +62,22 @@ schedules_set_lag(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms)
 }
 
 static uint64_t
-lag_ms(const struct broker *b, const struct schedule_fields *f)
+offset_ms(const struct broker *b, const struct schedule_fields *f)
 {
-    return f->definition.every_secs == 0 ? b->schedule_lag.confirmed_ms : 0;
+    return f->definition.every_secs == 0 ? b->schedule_offset.confirmed_ms : 0;
 }
 
 uint64_t
 schedules_now_ms(const struct broker *b, const struct schedule_fields *f)
 {
-    return b->clock.time_ms + lag_ms(b, f);
+    return b->clock.time_ms + offset_ms(b, f);
 }
 
 /* Returns the cluster time of the next occurrence. */
 static uint64_t
 due_ms(const struct broker *b, const struct schedule_fields *f)
 {
-    return excess_u64(f->progress.next_ms, lag_ms(b, f));
+    return excess_u64(f->progress.next_ms, offset_ms(b, f));
 }
 
 const char *
@@ -120,7 +120,7 @@ propose(struct broker *b,
     struct record record = {.type = type, .queue = q->number, .schedule = *f};
     state_apply_record(b->state, &record, batch_begin(b, true));
     batch_add(b, NULL, &record);
-    if (lag_ms(b, f) != 0 && type != RECORD_SCHEDULE_DELETE && !f->progress.is_paused)
+    if (offset_ms(b, f) != 0 && type != RECORD_SCHEDULE_DELETE && !f->progress.is_paused)
         schedule_set_wake(schedule_find(q, f->name), due_ms(b, f));
     uint64_t *recent = b->schedule_batches;
     if (recent[SCHEDULE_BATCHES_MAX - 1] != batch_open_number(b)) {

@@ -19,13 +19,13 @@ struct leader_queue;
  * started, and its election timeout. Also works on a follower. */
 void schedules_configure(struct broker *b, uint64_t started_ms, uint64_t election_ms);
 
-/* Sets the lag of cluster time (replica/clock.h), and the part of it that a majority of the clocks
- * confirms. A confirmation holds until max_ms changes, so that the loss of a node does not stop the
- * schedules. Call it before broker_tick(), also on a follower. */
-void schedules_set_lag(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms);
+/* Sets the offset of cluster time (replica/clock.h), and the part of it that a majority of the
+ * clocks confirms. A confirmation holds until max_ms changes, so that the loss of a node does not
+ * stop the schedules. Call it before broker_tick(), also on a follower. */
+void schedules_set_offset(struct broker *b, uint64_t max_ms, uint64_t confirmed_ms);
 
 /* Returns the current time for the progress of a schedule. That is cluster time for an interval. A
- * cron expression names times of day, so the confirmed lag is added for it. */
+ * cron expression names times of day, so the confirmed offset is added for it. */
 uint64_t schedules_now_ms(const struct broker *b, const struct schedule_fields *f);
 
 /* Returns true if a schedule with this owner may publish to q. */

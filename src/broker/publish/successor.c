@@ -6,7 +6,7 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
-#include "broker/topic/overflow.h"
+#include "broker/topic/spool.h"
 #include "protocol/content/forwarding.h"
 #include "queue/forward_fields.h"
 #include "queue/snapshot/digest.h"
@@ -118,7 +118,7 @@ may_overdraw(struct successor *s, const struct survey *v, unsigned code)
 {
     const struct broker *b = v->b;
     const struct queue *to = s->to->queue;
-    bool is_archived = to->topic != NULL && overflow_archive_max_bytes(b, to) > 0;
+    bool is_archived = to->topic != NULL && spool_archive_max_bytes(b, to) > 0;
     if (code == FAILURE_QUOTA_STORED_BYTES && v->destinations == 1 && !is_archived &&
         !memory_is_short(b) && storage_quota_is_within(b, s->tenant, to, MOVE_PERCENT))
         return true;
@@ -207,7 +207,7 @@ successor_admit(struct broker *b,
         target.key = forwarding_routing_key(&forwarding);
     if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, ret))
         return SUCCESSOR_UNROUTABLE;
-    if (queue_is_fenced(ret->to->queue) ||
+    if (queue_is_frozen(ret->to->queue) ||
         (is_repeated &&
          (is_early_retry(b, m) || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;

@@ -50,18 +50,18 @@ expired_keys_of(const struct state *s, uint64_t wall_ms, uint32_t count)
 }
 
 struct access_keys *
-access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
+access_keys_of(const struct state *s, uint64_t now_ms, uint64_t offset_ms)
 {
     struct access_keys *set = access_keys_new((uint32_t)s->access.count);
     struct access_key *key = set->keys;
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
         struct record_access fields = CONTAINER_OF(n, struct stored_access, in_access)->fields;
-        if (access_has_expired(&fields, now_ms + lag_ms)) {
+        if (access_has_expired(&fields, now_ms + offset_ms)) {
             set->count--;
             continue;
         }
         if (fields.expires_ms != 0)
-            set->expires_ms = min_u64(set->expires_ms, fields.expires_ms - lag_ms);
+            set->expires_ms = min_u64(set->expires_ms, fields.expires_ms - offset_ms);
         if (fields.until_ms <= now_ms)
             fields.secrets[1].size = 0;
         else if (fields.until_ms < set->expires_ms)
@@ -69,7 +69,8 @@ access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
         access_fill_key(key++, &fields);
     }
     if (set->count < s->access.count)
-        set->expired = expired_keys_of(s, now_ms + lag_ms, (uint32_t)s->access.count - set->count);
+        set->expired =
+            expired_keys_of(s, now_ms + offset_ms, (uint32_t)s->access.count - set->count);
     access_keys_sort(set);
     return set;
 }
@@ -159,7 +160,7 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
 uint64_t
 broker_access_time_ms(const struct broker *b)
 {
-    return b->clock.time_ms + b->schedule_lag.confirmed_ms;
+    return b->clock.time_ms + b->schedule_offset.confirmed_ms;
 }
 
 bool

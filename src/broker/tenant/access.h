@@ -13,9 +13,9 @@ struct broker;
  * permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
 /* Returns a new set with all access keys in the replicated state, without the keys and previous
- * secrets that have expired at the cluster time now_ms, which is lag_ms behind UNIX time. The caller
- * owns one reference. Works on any node. */
-struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms, uint64_t lag_ms)
+ * secrets that have expired at the cluster time now_ms, which is offset_ms behind UNIX time. The
+ * caller owns one reference. Works on any node. */
+struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms, uint64_t offset_ms)
     __attribute__((returns_nonnull));
 
 /* Returns true if `access` updates an existing access key and has the same secret as

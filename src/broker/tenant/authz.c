@@ -31,7 +31,7 @@ static const struct access_keys *
 keys_of(struct broker *b)
 {
     if (b->keys == NULL) {
-        b->keys = access_keys_of(b->state, b->clock.time_ms, b->schedule_lag.confirmed_ms);
+        b->keys = access_keys_of(b->state, b->clock.time_ms, b->schedule_offset.confirmed_ms);
         if (b->keys->expires_ms != UINT64_MAX)
             timer_set(b, &b->secret_expiry, b->keys->expires_ms);
     }

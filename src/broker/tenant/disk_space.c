@@ -12,7 +12,7 @@
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
-#include "broker/topic/overflow.h"
+#include "broker/topic/spool.h"
 #include "queue/backlog/backlog.h"
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
@@ -279,7 +279,7 @@ void
 disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
 {
     b->disk.archived_bytes += (int64_t)size_bytes;
-    if (overflow_archived(b, topic, size_bytes))
+    if (spool_archived(b, topic, size_bytes))
         b->disk.is_trim_due = true;
     if (!b->disk.is_trim_due && is_over_threshold(b, topic))
         b->disk.is_trim_due = has_unneeded_segment(topic->topic, protected_from(b, topic));
@@ -433,7 +433,7 @@ count_missed(struct broker *b, const struct queue *topic)
 {
     const struct topic *t = topic->topic;
     struct cursor first = topic_seek(t, 0);
-    if (queue_is_fenced(topic) || queue_is_importing(topic))
+    if (queue_is_frozen(topic) || queue_is_importing(topic))
         return;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
@@ -543,7 +543,7 @@ report_trims(struct broker *b)
 void
 disk_space_trim(struct broker *b)
 {
-    b->disk.is_trim_due = (b->disk.archives.next == 0 && overflow_trim(b)) || trim_largest(b);
+    b->disk.is_trim_due = (b->disk.archives.next == 0 && spool_trim(b)) || trim_largest(b);
     if (b->disk.has_unreported_trims)
         report_trims(b);
 }

@@ -61,7 +61,7 @@ struct trim_search {
 };
 
 struct disk_budget {
-    struct trim_search overflows;
+    struct trim_search spools;
     struct trim_search archives;
     struct disk_space space[STORE_KINDS];
     /* For each element of `space`, the value of backlog_file_bytes() + archived_bytes at
@@ -72,8 +72,8 @@ struct disk_budget {
     int64_t archived_bytes;
     uint64_t trimmed_bytes;
     uint64_t full_since_ms; /* Valid while broker.is_full is set. */
-    /* An upper bound of the overflows' abandoned bytes at the last trim, plus all appends since. */
-    uint64_t overflow_bytes;
+    /* An upper bound of the spools' abandoned bytes at the last trim, plus all appends since. */
+    uint64_t spool_bytes;
     bool is_trim_due;
     bool has_unreported_trims; /* False if leader_queue.trim_bytes is 0 for every topic. */
 };
@@ -129,7 +129,7 @@ trim_search_next(const struct broker *b, struct trim_search *search, const struc
  * topics. */
 uint64_t disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count);
 
-/* Trims the overflows (broker/topic/overflow.h), and then segments for the rest of the turn, each
+/* Trims the spools (broker/topic/spool.h), and then segments for the rest of the turn, each
  * from the largest archive that is too large and has a segment that no subscription needs. Call it
  * from broker_tick() if is_trim_due is set. */
 void disk_space_trim(struct broker *b);

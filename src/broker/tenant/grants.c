@@ -169,14 +169,14 @@ static bool
 is_being_moved(const struct subscription *sub)
 {
     const struct queue *to = subscription_receiver(sub);
-    return queue_is_fenced(sub->topic) || (to != NULL && queue_is_fenced(to));
+    return queue_is_frozen(sub->topic) || (to != NULL && queue_is_frozen(to));
 }
 
 void
 grants_repeat_target(struct broker *b, const struct queue *q)
 {
     const struct target t = target_of(b->state, q);
-    if (t.kind != NULL && may_replace(b, creator_of_target(q)) && !queue_is_fenced(q) &&
+    if (t.kind != NULL && may_replace(b, creator_of_target(q)) && !queue_is_frozen(q) &&
         actor_allows_target(b, q->name, &t))
         grants_record_target(b, q);
 }
@@ -303,7 +303,7 @@ search_target(struct broker *b, struct grants_search *search, const struct queue
         (search->after.rule_count > 0 && (allows_target(b->state, &search->after, q->name, &t) ||
                                           !allows_target(b->state, &search->before, q->name, &t))))
         return;
-    bool removes = search->removes && !queue_is_fenced(q);
+    bool removes = search->removes && !queue_is_frozen(q);
     if (removes || search->lists_rest)
         add_route(search, t.kind, q, t.name, removes);
     if (removes)

@@ -23,9 +23,9 @@
 #include "broker/internal.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
-#include "broker/time_lag.h"
-#include "broker/topic/overflow.h"
+#include "broker/time_offset.h"
 #include "broker/topic/rewind.h"
+#include "broker/topic/spool.h"
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
 #include "queue/message/capacity.h"
@@ -174,7 +174,7 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
 {
     const struct queue *q = sub->queue;
     if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
-        (overflow_serves(sub) && overflow_replaces_backlog(b, sub)))
+        (spool_serves(sub) && spool_replaces_backlog(b, sub)))
         return 0;
     uint64_t bytes = left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
                              memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);

@@ -102,7 +102,9 @@ void backfills_on_publish(struct broker *b,
 /* Returns true if the topic's archive reaches back far enough for a replay or a new
  * subscription to start at from_ms, and from_ms is not in the future. */
 bool topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
-/* Returns the timestamp at which such a replay or subscription starts. It is earlier than from_ms, a wall clock time, if cluster time has lagged. That correction stops at the start of the archive. */
+/* Returns the timestamp at which such a replay or subscription starts. It is earlier than from_ms,
+ * a wall clock time, if cluster time has had an offset. That correction stops at the start of the
+ * archive. */
 uint64_t topic_start_ms(const struct broker *b, const struct queue *topic, uint64_t from_ms);
 /* Returns true if the subscription has a dedicated queue and its topic has an archive. Such a
  * subscription leaves a large backlog in the archive, which stores each message once for all

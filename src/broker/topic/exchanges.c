@@ -152,7 +152,7 @@ exchange_unbind(struct broker *b, const struct binding_spec *spec)
     const struct subscription *sub = find_subscription(b, &e);
     if (sub == NULL || e.to.queue == NULL || sub->fields.options.language != FILTER_BINDINGS)
         return 0;
-    if (queue_is_fenced(e.from.queue) || queue_is_fenced(e.to.queue))
+    if (queue_is_frozen(e.from.queue) || queue_is_frozen(e.to.queue))
         return FAILURE_MOVING;
     if (bindings_remove(sub->fields.options.filter, (struct binding){spec->key, spec->arguments},
                         &text) != ST_OK)

@@ -18,8 +18,8 @@
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive.h"
 #include "broker/topic/backfill.h"
-#include "broker/topic/overflow.h"
 #include "broker/topic/route.h"
+#include "broker/topic/spool.h"
 #include "queue/import.h"
 #include "queue/message/message_source.h"
 #include "queue/tenant/tenant.h"
@@ -57,14 +57,14 @@ prefetch_after(const struct topic *t, uint32_t index)
 static bool
 can_catch_up(const struct subscription *sub)
 {
-    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 || overflow_serves(sub);
+    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 || spool_serves(sub);
 }
 
 /* Returns the rate limit (broker/tenant/filter_pace.h) of the tenant that pays for evaluating the
  * subscription's filter, or NULL if the publisher pays.
  *
  * A JMS subscriber needs only the consume permission, so it must not be able to throttle the
- * publishers. The messages wait in the topic's archive or overflow while
+ * publishers. The messages wait in the topic's archive or spool while
  * the subscriber exceeds its rate limit. */
 static uint64_t *
 subscriber_pace(const struct subscription *sub)
@@ -292,7 +292,7 @@ check_copies(const struct broker *b,
     return 0;
 }
 
-/* A subscription with a full queue catches up later from the archive or the overflow. If it has
+/* A subscription with a full queue catches up later from the archive or the spool. If it has
  * neither, it would lose the message, so the publish is rejected.
  *
  * fanout_publish() normally follows immediately, and reuses the result of the filters. */
@@ -454,7 +454,7 @@ fanout_publish(struct broker *b,
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
                                  subscriber_container_to_archive(b, q), slice_from_text(""));
     p->fields.envelope_size = (uint16_t)p->envelope.size;
-    uint64_t max_bytes = overflow_archive_max_bytes(b, q);
+    uint64_t max_bytes = spool_archive_max_bytes(b, q);
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
 
     batch_begin(b, p->fields.durability == 2);
@@ -543,12 +543,12 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
 {
     struct queue *q = lq->queue;
     const struct topic *t = q->topic;
-    bool is_overflow = q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0;
-    if (is_overflow && queue_is_importing(q))
-        return; /* The subscribers that need the overflow are imported after it. */
-    /* overflow_trim() limits the size of an overflow. */
-    uint64_t max_bytes = is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
-    uint64_t needed_from = max_u64(is_overflow ? overflow_needed_from(q) : 0, expired_before(b, q));
+    bool is_spool = q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0;
+    if (is_spool && queue_is_importing(q))
+        return; /* The subscribers that need the spool are imported after it. */
+    /* spool_trim() limits the size of a spool. */
+    uint64_t max_bytes = is_spool ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    uint64_t needed_from = max_u64(is_spool ? spool_needed_from(q) : 0, expired_before(b, q));
     uint32_t count = 0;
     for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
         const struct archive_segment *segment = &t->segments[t->first + count];

@@ -23,7 +23,7 @@ uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
 /* Performs the part of admission_check() that concerns the copies of a topic message, and charges the
  * work of the topic's filters to the publishing tenant. The errors are FAILURE_FILTER_WORK,
  * FAILURE_FILTER_RATE, and those of memory_admit() or storage_quota_check_disk() for all copies
- * together. A matching subscription that is full and cannot catch up later (broker/topic/overflow.h)
+ * together. A matching subscription that is full and cannot catch up later (broker/topic/spool.h)
  * gives the error of subscription_admit(). */
 struct admission_result fanout_check(const struct broker *b,
                                      const struct leader_queue *lq,
@@ -53,8 +53,8 @@ void fanout_publish(struct broker *b,
 /* Drops the oldest count segments of a topic with one record, and returns their total size.
  * count is 1 to LIMIT_BULK_MESSAGES. */
 uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count);
-/* Drops the segments that exceed archive-days or archive-max-bytes, and those of an overflow
- * (broker/topic/overflow.h) that all subscribers have read. A segment outlasts archive-days while a
+/* Drops the segments that exceed archive-days or archive-max-bytes, and those of a spool
+ * (broker/topic/spool.h) that all subscribers have read. A segment outlasts archive-days while a
  * subscription has yet to read it, unless the retention of that queue has also ended. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 

@@ -92,7 +92,7 @@ add_topic(struct walk *w, struct queue *topic, uint32_t delay_ms)
 {
     if (!reach(w, topic))
         return;
-    if (queue_is_fenced(topic))
+    if (queue_is_frozen(topic))
         w->code = FAILURE_MOVING;
     if (topic->topic->routing.is_delayed && topic != w->start)
         delay_ms = bindings_delay_ms(&w->view);
@@ -121,7 +121,7 @@ add_queue(struct walk *w, struct route_destination to)
     if (admission.result == SEND_UNROUTABLE)
         return;
     unsigned code = admission.result == SEND_OVERFLOWED ? admission.code : 0;
-    if (queue_is_fenced(q))
+    if (queue_is_frozen(q))
         w->code = FAILURE_MOVING;
     else if (admission.result == SEND_FAILED)
         w->code = admission.code;

@@ -95,7 +95,7 @@ admit_bytes(const struct broker *b, uint64_t growth_bytes)
 static bool
 is_blocked(const struct queue *q, bool is_import)
 {
-    return q != NULL && queue_is_fenced(q) && !(is_import && queue_is_importing(q));
+    return q != NULL && queue_is_frozen(q) && !(is_import && queue_is_importing(q));
 }
 
 /* Stores the options and their cost in `fields`. If `payer` is NULL, the account stays the same.

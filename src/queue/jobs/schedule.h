@@ -22,7 +22,7 @@ struct schedule {
     struct queue *queue;
     uint64_t number; /* Orders the schedules of a queue by their creation. It is above 0. */
     /* The cluster time at which the leader next looks at the schedule. This is next_ms, unless the
-     * schedule is paused or waits for a retry, or cluster time lags. Not replicated. */
+     * schedule is paused or waits for a retry, or cluster time has an offset. Not replicated. */
     uint64_t wake_ms;
     /* The segment in which this node last found the message last_id or a copy of it, or 0, and the
      * message's number there. No other message ever gets that place (invariant P4 in

@@ -359,7 +359,7 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_TRANSFER:
-    case RECORD_TIME_LAG:
+    case RECORD_TIME_OFFSET:
     case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
@@ -415,8 +415,8 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         s->is_transferring = false;
         return;
     }
-    if (record->type == RECORD_TIME_LAG) {
-        state_set_time_lag(s, record->time_lag);
+    if (record->type == RECORD_TIME_OFFSET) {
+        state_set_time_offset(s, record->time_offset);
         return;
     }
     if (record->type == RECORD_BACKUP_STATUS) {

@@ -285,11 +285,11 @@ code_backup_status(struct record_codec c, struct backup_status *status)
 }
 
 static void
-code_time_lag(struct record_codec c, struct time_lag *lag)
+code_time_offset(struct record_codec c, struct time_offset *offset)
 {
-    CODE_U64(c, lag->ms);
-    CODE_U64(c, lag->stepped_ms);
-    CODE_U64(c, lag->stepped_to_ms);
+    CODE_U64(c, offset->ms);
+    CODE_U64(c, offset->stepped_ms);
+    CODE_U64(c, offset->stepped_to_ms);
 }
 
 static void
@@ -341,8 +341,8 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_BACKUP_STATUS:
         code_backup_status(c, &record->backup);
         return ST_OK;
-    case RECORD_TIME_LAG:
-        code_time_lag(c, &record->time_lag);
+    case RECORD_TIME_OFFSET:
+        code_time_offset(c, &record->time_offset);
         return ST_OK;
     case RECORD_FORMAT_VERSION:
         CODE_U32(c, record->format_version);

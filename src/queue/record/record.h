@@ -37,9 +37,9 @@ struct record {
     enum record_type type;
     uint64_t queue; /* The queue number, or 0 if record_has_queue() is false. */
     union {
-        uint64_t leader;          /* For EPOCH, the leader's node id. */
-        uint32_t format_version;  /* For FORMAT_VERSION. */
-        struct time_lag time_lag; /* For TIME_LAG. */
+        uint64_t leader;                /* For EPOCH, the leader's node id. */
+        uint32_t format_version;        /* For FORMAT_VERSION. */
+        struct time_offset time_offset; /* For TIME_OFFSET. */
         /* For DEDUPS_FORGET and TOPIC_TRIM, the number of ids or segments to remove. */
         uint32_t count;
         uint8_t is_paused;       /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */

@@ -304,9 +304,9 @@ fields_are_valid(const struct record *record)
     case RECORD_BACKUP_STATUS:
         return is_time(record->backup.last_ms) && is_time(record->backup.max_age_ms) &&
                is_time(record->backup.expected_ms);
-    case RECORD_TIME_LAG:
-        return is_time(record->time_lag.ms) && is_time(record->time_lag.stepped_ms) &&
-               is_time(record->time_lag.stepped_to_ms);
+    case RECORD_TIME_OFFSET:
+        return is_time(record->time_offset.ms) && is_time(record->time_offset.stepped_ms) &&
+               is_time(record->time_offset.stepped_to_ms);
     case RECORD_FORMAT_VERSION:
         return record->format_version > 0;
     case RECORD_EVENT:

@@ -49,10 +49,10 @@ struct record_producer {
     uint64_t account; /* Used only if the record creates the producer. */
 };
 
-/* The fields of TIME_LAG, which say how much too early timestamps may be. Normally all are 0. */
-struct time_lag {
+/* The fields of TIME_OFFSET, which say how much too early timestamps may be. Normally all are 0. */
+struct time_offset {
     uint64_t ms;            /* How far cluster time may stay behind the clocks (replica/clock.h). */
-    uint64_t stepped_ms;    /* The sum of all steps that have removed a lag. */
+    uint64_t stepped_ms;    /* The sum of all steps that have removed an offset. */
     uint64_t stepped_to_ms; /* The cluster time after the last such step. */
 };
 
@@ -259,7 +259,7 @@ struct record_access {
     /* The key's permission rules as text, for access_rules_parse(). */
     struct slice rules;
     struct quotas quotas;
-    /* These three are UNIX times, so they include the lag of cluster time. */
+    /* These three are UNIX times, so they include the offset of cluster time. */
     uint64_t created_ms;
     uint64_t used_ms;    /* The last recorded use (replica/key_use.h), or 0. */
     uint64_t expires_ms; /* 0 if the key does not expire. */
@@ -324,7 +324,7 @@ struct task_import {
     /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
     uint64_t origin_ms;
     uint64_t last_ms;
-    uint64_t past_lag_ms; /* For a topic, import_past_lag.ms. It is 0 if before_ms is 0. */
+    uint64_t past_offset_ms; /* For a topic, import_past_offset.ms. It is 0 if before_ms is 0. */
     /* For a queue, `sequence` and `missed` of the first IMPORT_UNREAD frame that was skipped for
      * the next subscription or replay in the stream. Both are 0 if none was skipped. */
     uint64_t skipped_from;
@@ -369,12 +369,13 @@ struct queue_task {
     /* The task selects only messages from before this time. A redrive compares the time
      * of dead-lettering, a move the arrival time, and a replay the time at which the
      * message was accepted. A promotion compares the start of the delay.
-     * For an import, this is import_past_lag.before_ms. */
+     * For an import, this is import_past_offset.before_ms. */
     uint64_t before_ms;
     union {
         /* For a replay, messages that were accepted before this time are skipped. */
         uint64_t from_ms;
-        /* An import adds this to the imported times, to undo the lag of the source's cluster time. */
+        /* An import adds this to the imported times, to undo the offset of the source's cluster
+         * time. */
         uint64_t shift_ms;
     };
     /* For a replay, the position reached in the topic's archive. For an import,

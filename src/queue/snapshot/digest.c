@@ -134,9 +134,9 @@ digest_frame(const struct state *s)
     h = digest_mix(h, s->epoch_floor_ms);
     h = digest_mix(h, (s->next_queue << 32 | s->next_queue >> 32) ^ s->queue_count);
     h = digest_mix(h, s->format_version);
-    if ((s->time_lag.ms | s->time_lag.stepped_ms | s->time_lag.stepped_to_ms) != 0)
-        h = digest_mix(digest_mix(digest_mix(h, s->time_lag.ms), s->time_lag.stepped_ms),
-                       s->time_lag.stepped_to_ms);
+    if ((s->time_offset.ms | s->time_offset.stepped_ms | s->time_offset.stepped_to_ms) != 0)
+        h = digest_mix(digest_mix(digest_mix(h, s->time_offset.ms), s->time_offset.stepped_ms),
+                       s->time_offset.stepped_to_ms);
     if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->backup.last_ms), s->backup.max_age_ms),
                        s->backup.expected_ms);

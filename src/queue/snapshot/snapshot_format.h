@@ -59,7 +59,7 @@ enum snapshot_frame {
     SNAPSHOT_METADATA = 26,    /* The tags and stored attributes of the preceding queue. */
     SNAPSHOT_JOB = 29,         /* An entry of the index of job ids. */
     SNAPSHOT_FENCE = 30,       /* The fence of the preceding queue. */
-    SNAPSHOT_TIME_LAG = 31,    /* Contains state.time_lag, and is omitted if that is 0. */
+    SNAPSHOT_TIME_OFFSET = 31, /* Contains state.time_offset, and is omitted if that is 0. */
     SNAPSHOT_SCHEDULE = 32,    /* A schedule of any earlier queue. */
     SNAPSHOT_OUTCOMES = 40,    /* A chunk of outcomes. Those of one queue are in order. */
     SNAPSHOT_HORIZON = 41,     /* Contains state.outcomes.horizon_ms, unless that is 0. */

@@ -250,14 +250,14 @@ load_backup_status(struct backup_status *status, struct reader *r)
 }
 
 static enum status
-load_time_lag(struct state *s, struct reader *r)
+load_time_offset(struct state *s, struct reader *r)
 {
-    struct time_lag *lag = &s->time_lag;
-    bool is_first = (lag->ms | lag->stepped_ms | lag->stepped_to_ms) == 0;
-    lag->ms = read_u64(r);
-    lag->stepped_ms = read_u64(r);
-    lag->stepped_to_ms = read_u64(r);
-    uint64_t max_ms = max_u64(lag->ms, max_u64(lag->stepped_ms, lag->stepped_to_ms));
+    struct time_offset *offset = &s->time_offset;
+    bool is_first = (offset->ms | offset->stepped_ms | offset->stepped_to_ms) == 0;
+    offset->ms = read_u64(r);
+    offset->stepped_ms = read_u64(r);
+    offset->stepped_to_ms = read_u64(r);
+    uint64_t max_ms = max_u64(offset->ms, max_u64(offset->stepped_ms, offset->stepped_to_ms));
     bool is_valid = max_ms != 0 && max_ms < RECORD_TIME_LIMIT;
     return reader_done(r) && is_first && is_valid ? ST_OK : ST_CORRUPT;
 }
@@ -626,8 +626,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_metadata_get(l->state, l->queue, &r);
     case SNAPSHOT_BACKUP:
         return load_backup_status(&l->state->backup, &r);
-    case SNAPSHOT_TIME_LAG:
-        return load_time_lag(l->state, &r);
+    case SNAPSHOT_TIME_OFFSET:
+        return load_time_offset(l->state, &r);
     case SNAPSHOT_NEXT_KEY:
         return load_next_key(l->state, &r);
     case SNAPSHOT_ACCESS:

@@ -312,11 +312,11 @@ write_header(struct snapshot *snapshot, const struct state *s)
     assert(b->size == SNAPSHOT_HEADER_BYTES);
     write_bytes(snapshot, b->data, b->size);
     bytes_clear(b);
-    if ((s->time_lag.ms | s->time_lag.stepped_ms | s->time_lag.stepped_to_ms) != 0) {
-        bytes_put_u64(b, s->time_lag.ms);
-        bytes_put_u64(b, s->time_lag.stepped_ms);
-        bytes_put_u64(b, s->time_lag.stepped_to_ms);
-        write_frame(snapshot, SNAPSHOT_TIME_LAG, slice_of(NULL, 0));
+    if ((s->time_offset.ms | s->time_offset.stepped_ms | s->time_offset.stepped_to_ms) != 0) {
+        bytes_put_u64(b, s->time_offset.ms);
+        bytes_put_u64(b, s->time_offset.stepped_ms);
+        bytes_put_u64(b, s->time_offset.stepped_to_ms);
+        write_frame(snapshot, SNAPSHOT_TIME_OFFSET, slice_of(NULL, 0));
     }
     if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0) {
         bytes_put_u64(b, s->backup.last_ms);

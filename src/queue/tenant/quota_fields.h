@@ -36,7 +36,7 @@
     X(QUOTA_STORED_BYTES, 1, "max-stored-bytes", true, false, "bytes that the key has published and that are still stored") \
     X(QUOTA_PUBLISH_RATE, 1, "max-publish-rate", false, true, "published messages per second") \
     X(QUOTA_PUBLISH_BYTES_RATE, 1, "max-publish-bytes-rate", true, true, "published bytes per second") \
-    X(QUOTA_ADMIN_JOBS, 1, "max-admin-jobs", false, false, "running tasks, purges, searches and archive scans")
+    X(QUOTA_ADMIN_OPS, 1, "max-admin-operations", false, false, "running tasks, purges, searches and archive scans")
 
 enum quota_id {
 #define X(constant, since, name, is_bytes, is_rate, help) constant,

@@ -331,7 +331,7 @@ for (const [name, archiveBytes] of [
   });
 }
 
-test("no-local applies to the messages that a subscriber reads from the overflow", async () => {
+test("no-local applies to the messages that a subscriber reads from the spool", async () => {
   const [local, remote] = [await open({ key: alice }), await open({ key: bob })];
   ctl("topic", "create", "news14", "archive-max-bytes=0", "max-messages=1");
   const [foreign, all] = [await subscribe(local, "news14", { filter: NO_LOCAL }), await subscribe(local, "news14")];
@@ -351,7 +351,7 @@ test("no-local applies to the messages that a subscriber reads from the overflow
 });
 
 for (const order of [["topic"], ["queue"], ["topic", "queue"], ["queue", "topic"]]) {
-  test(`a subscriber gets its overflow once after a restore of its ${order.join(" and ")}`, async () => {
+  test(`a subscriber gets its spool once after a restore of its ${order.join(" and ")}`, async () => {
     const name = `news15-${order.join("-")}`;
     const connection = await open({ key: alice, container_id: name });
     ctl("topic", "create", name, "archive-max-bytes=0", "max-messages=1");
@@ -445,7 +445,7 @@ test("an incomplete restore refuses links, and their connection stays open", asy
   }
 });
 
-test("a lost overflow fails a default backup, but a lost archive that nobody needs does not", async () => {
+test("a lost spool fails a default backup, but a lost archive that nobody needs does not", async () => {
   const connection = await open({ key: alice, container_id: "lost" });
   const backup = () => ctl("backup", `${cluster.dir}/lost.backup`, "--yes");
   const loseSegments = async (name) => {

@@ -119,7 +119,7 @@ test("consumers, tags and link states survive the loss of the leader", async () 
   const channel = await channelWith(1);
   const cancelled = await consume(channel, single);
   const active = await consume(channel, single);
-  const standby = await consume(channel, single);
+  const inactive = await consume(channel, single);
   const [first] = await cancelled.take();
   await channel.cancel(cancelled.consumerTag);
   const [second] = await active.take();
@@ -138,7 +138,7 @@ test("consumers, tags and link states survive the loss of the leader", async () 
   channel.ack(second);
   assert.equal(show(await active.take()), "6:0r");
   await channel.cancel(active.consumerTag);
-  assert.equal(show(await standby.take()), "7:4");
+  assert.equal(show(await inactive.take()), "7:4");
   await publish(main, "", call.properties.replyTo, "pong");
   assert.equal(show(await replies.take()), "8:pong");
   await channel.close();

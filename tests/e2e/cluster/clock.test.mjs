@@ -65,7 +65,7 @@ test(
     setClock(cluster, 1, OUTAGE_SECS);
     // The cluster holds a message, so only an operator may step cluster time.
     await until(async () => (await problems()).some((p) => JSON.stringify(p).includes("cluster step-time")));
-    await context.test("a replay from a wall clock time includes the messages of the lag", () => replay(from, 2));
+    await context.test("a replay from a wall clock time allows for the time offset", () => replay(from, 2));
     await context.test("a cron schedule follows the corrected clocks without a step", () =>
       until(async () => (await t.json("schedule show hourly")).next_ms > Date.parse(from)),
     );
@@ -73,7 +73,7 @@ test(
       assert.match(await planMove(nodes[0], `topics/${topic}`), /cannot move \S+ cluster time/);
       assert.match(await planMove(nodes[0], "demo"), /"exit":0/);
     });
-    const file = `${cluster.dir}/lagging.backup`;
+    const file = `${cluster.dir}/offset.backup`;
     await t.json("backup --queue brief", file);
     await t.json("backup --with-archive", `${file}.all`);
     assert.ok(Math.abs((await t.json("cluster step-time --yes")).step_ms / 1000 - OUTAGE_SECS) < 60);
@@ -87,20 +87,20 @@ test(
     for (const client of [consumer, publisher]) await client.drop();
     await t.publish(topic, numbered(3));
     await t.consume("news", 3);
-    await context.test("time ranges include the lag after the step", async () => {
+    await context.test("time ranges include the offset after the step", async () => {
       await replay(from, 5);
       await replay("10m ago", 5);
       await t.json(`subscription create late --topic ${topic} --from`, from);
       await t.consume("late", 5);
       assert.match((await t.ctl("audit --from", from)).out, /queue\.create.*brief/);
     });
-    await context.test("a queue from a backup of the lag does not age early", async () => {
+    await context.test("a queue from a backup with an offset does not age early", async () => {
       await t.json("queue delete brief --yes");
       await t.json(`queue restore brief ${file}`);
       const { messages, delayed } = await t.show("brief");
       assert.deepEqual({ messages, delayed }, { messages: 2, delayed: 1 });
     });
-    await context.test("another cluster allows for the lag after the step and after a second export", async (sub) => {
+    await context.test("another cluster allows for the offset after the step and a second export", async (sub) => {
       await t.json(`topic restore ${topic} ${file}.all --as copy`);
       await t.json("backup --with-archive", `${file}.stepped`);
       const target = await Topics.up(1);

@@ -24,7 +24,7 @@ const LAYOUTS = {
   full: { dlq: ".dlq", topic: [], lag: "full" },
   bound: { topic: [], lag: "full" },
   paused: { topic: [], lag: "paused" },
-  overflow: { topic: ["archive-max-bytes=0"], lag: "paused" },
+  spool: { topic: ["archive-max-bytes=0"], lag: "paused" },
 };
 const PAGED_LAYOUTS = ["plain", "shared", "dedicated", "bound"]; // The others page out in the same ways.
 

@@ -99,7 +99,7 @@ test("the concurrent archive scans of a key and the operator all complete", asyn
   );
 });
 
-test("max-admin-jobs applies to searches, purges, tasks and archive scans", async () => {
+test("max-admin-operations applies to searches, purges, tasks and archive scans", async () => {
   const worker = await api.withKey("worker", "a-*:manage victim:manage"); // "victim" is the dead-letter queue.
   const queue = "a-queue";
   const requests = [
@@ -113,11 +113,11 @@ test("max-admin-jobs applies to searches, purges, tasks and archive scans", asyn
     [1, 200],
     [0, 429],
   ]) {
-    cluster.ctl(leader, "key", "set", "worker", `max-admin-jobs=${limit}`);
+    cluster.ctl(leader, "key", "set", "worker", `max-admin-operations=${limit}`);
     for (const request of requests) {
       const { status, json } = await worker.ask(...request);
       assert.equal(status, expected, request[0]);
-      if (status === 429) assert.match(json.error, /max-admin-jobs/);
+      if (status === 429) assert.match(json.error, /max-admin-operations/);
     }
   }
   await worker.ok("queue/show", { name: queue });

@@ -461,7 +461,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_TRANSFER:
-    case RECORD_TIME_LAG:
+    case RECORD_TIME_OFFSET:
     case RECORD_BACKUP_STATUS:
     case RECORD_FORMAT_VERSION:
     case RECORD_EVENT:
@@ -492,7 +492,7 @@ bool
 fit_record(struct fit *fit, struct record *record)
 {
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
-        record->type == RECORD_TIME_LAG || record->type == RECORD_BACKUP_STATUS ||
+        record->type == RECORD_TIME_OFFSET || record->type == RECORD_BACKUP_STATUS ||
         record->type == RECORD_ACCESS_USED || record->type == RECORD_TRANSFER)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {

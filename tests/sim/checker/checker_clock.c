@@ -4,11 +4,11 @@
  *   clock-monotonic  A leader's time never decreases, and is not before the timestamps
  *                    in its log.
  *   clock-minority   Cluster time is never later than a majority of the clocks has been.
- *   clock-lost       Cluster time is never earlier than every clock has been, minus its lag.
+ *   clock-lost       Cluster time is never earlier than every clock has been, minus time_offset.
  *   clock-steady     While messages exist, a minority of wrong clocks causes no step, even if
  *                    cluster time has started from one of them.
  *   clock-converges  After the faults end, cluster time reaches the majority of the
- *                    clocks, minus its lag. If it is ahead, it runs at half speed until they
+ *                    clocks, minus time_offset. If it is ahead, it runs at half speed until they
  *                    catch up.
  *
  * All comparisons use offsets. An offset is a clock's time minus the true time. */
@@ -100,9 +100,9 @@ sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms)
 }
 
 static int64_t
-lag_ms_of(const struct sim_node *n)
+time_offset_ms_of(const struct sim_node *n)
 {
-    return (int64_t)replica_state(n->replica)->time_lag.ms;
+    return (int64_t)replica_state(n->replica)->time_offset.ms;
 }
 
 static void
@@ -146,7 +146,7 @@ sim_check_clock(struct sim *s, const struct sim_node *n)
     if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
         sim_violation(s, "clock-minority: cluster time is %lld ms ahead of the majority",
                       (long long)(offset_ms - s->clock.max_offset_ms));
-    if (offset_ms + lag_ms_of(n) < s->clock.min_skew_ms - 2 * LATE_MS)
+    if (offset_ms + time_offset_ms_of(n) < s->clock.min_skew_ms - 2 * LATE_MS)
         sim_violation(s, "clock-lost: cluster time is %lld ms behind every clock",
                       (long long)(s->clock.min_skew_ms - offset_ms));
 }
@@ -197,13 +197,13 @@ sim_check_convergence(struct sim *s)
     int64_t max_ms = largest(skews_ms, count, count - count / 2);
     if (correcting_ms < 0)
         return;
-    if (offset_ms + lag_ms_of(leader) < min_ms - LATE_MS)
+    if (offset_ms + time_offset_ms_of(leader) < min_ms - LATE_MS)
         sim_violation(s, "clock-converges: cluster time stays %lld ms behind",
                       (long long)(min_ms - offset_ms));
-    if (correcting_ms > CLUSTER_CLOCK_CONFIRM_MS && lag_ms_of(leader) > 0 &&
-        offset_ms + lag_ms_of(leader) > max_ms + CLUSTER_CLOCK_AHEAD_MS + LATE_MS)
-        sim_violation(s, "clock-converges: a lag of %lld ms remains without cause",
-                      (long long)lag_ms_of(leader));
+    if (correcting_ms > CLUSTER_CLOCK_CONFIRM_MS && time_offset_ms_of(leader) > 0 &&
+        offset_ms + time_offset_ms_of(leader) > max_ms + CLUSTER_CLOCK_AHEAD_MS + LATE_MS)
+        sim_violation(s, "clock-converges: an offset of %lld ms remains without cause",
+                      (long long)time_offset_ms_of(leader));
     if (offset_ms > max_ms + CLUSTER_CLOCK_AHEAD_MS + ROUNDING_MS &&
         offset_ms > c->stable_offset_ms - correcting_ms / 2 + LATE_MS)
         sim_violation(s, "clock-converges: cluster time stays %lld ms ahead",

@@ -14,8 +14,8 @@
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/retry.h"
+#include "broker/delivery/roles.h"
 #include "broker/delivery/session.h"
-#include "broker/delivery/standby.h"
 #include "broker/delivery/trim.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
@@ -197,19 +197,19 @@ check_gives_way(const struct broker *b, const struct leader_queue *lq)
         return;
     for (struct tree_node *n = &active->session->in_session_order; n != NULL; n = tree_next(n)) {
         const struct consumer *c = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
-        if (c->is_standby && c->client != NULL && !c->client->is_unresponsive)
+        if (c->is_inactive && c->client != NULL && !c->client->is_unresponsive)
             sim_violation(checker_world(), "gives-way: a stalled consumer stays active");
     }
 }
 
 /* --- Mutants --- */
 
-WRAPPED(standby_has_successor);
+WRAPPED(roles_has_successor);
 
 bool
-__wrap_standby_has_successor(struct broker *b, const struct consumer *consumer)
+__wrap_roles_has_successor(struct broker *b, const struct consumer *consumer)
 {
-    return !mutant_breaks(BROKEN_HUNG_ACTIVE) && __real_standby_has_successor(b, consumer);
+    return !mutant_breaks(BROKEN_HUNG_ACTIVE) && __real_roles_has_successor(b, consumer);
 }
 
 WRAPPED(dispatch);

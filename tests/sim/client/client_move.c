@@ -112,7 +112,7 @@ check_frozen(struct sim *s, const struct sim_node *n, const struct fence_group *
     if (closing->epoch == 0)
         *closing = now;
     if (closing->digest != now.digest)
-        sim_violation(s, "fence-frozen: the messages of a fenced queue have changed");
+        sim_violation(s, "fence-frozen: the messages of a frozen queue have changed");
 }
 
 /* Returns the phase to which the operator wants to change the fence of q now. */

@@ -3,7 +3,7 @@
  * without an archive instead, whose JMS subscriber is often full.
  * Others register with the leader and repeatedly declare an exclusive queue.
  *
- *   overflow         That subscriber has each message once or has yet to read it.
+ *   spool            That subscriber has each message once or has yet to read it.
  *   exclusive-kept   An exclusive queue and its owner stay the same while the connection lasts.
  *   temporary-ended  No temporary or exclusive queue remains after all clients have left.
  *
@@ -54,7 +54,7 @@ operate(struct sim *s, struct sim_node *n)
         return;
     uint64_t held = sub->queue->counts.messages;
     if (held + subscription_lag(sub) != topic->topic->end.sequence - 1)
-        sim_violation(s, "overflow: the subscriber has lost or repeated a message");
+        sim_violation(s, "spool: the subscriber has lost or repeated a message");
     if (sim_chance(s, 200))
         set_limit(b, 2 * held + 1);
 }

@@ -79,12 +79,12 @@ replay(struct sim *s, struct broker *b, const struct queue *q)
                              .from_ms = news->from_ms,
                              .before_ms = news->before_ms};
     /* The request has the wall clock time of that timestamp. After several steps there may be none, and the replay starts earlier. */
-    const struct time_lag *lag = &b->state->time_lag;
-    if (spec.from_ms + lag->stepped_ms <= lag->stepped_to_ms)
-        spec.from_ms += lag->stepped_ms;
-    else if (spec.from_ms <= lag->stepped_to_ms)
-        news->from_ms -= lag->stepped_ms;
-    spec.from_ms += lag->ms;
+    const struct time_offset *offset = &b->state->time_offset;
+    if (spec.from_ms + offset->stepped_ms <= offset->stepped_to_ms)
+        spec.from_ms += offset->stepped_ms;
+    else if (spec.from_ms <= offset->stepped_to_ms)
+        news->from_ms -= offset->stepped_ms;
+    spec.from_ms += offset->ms;
     (void)!broker_start_task(b, q, &spec);
 }
 

@@ -5,8 +5,8 @@
  *   window     A link never has more unsettled deliveries than its window.
  *   tag-valid  A delivery stays in flight until its client settles it, also across a failover.
  *   cancelled  A cancelled link gets no message, and no leader counts it as a consumer.
- *   standby    Only the oldest consumer gets messages if it is exclusive or single-active. */
-#include "broker/delivery/standby.h"
+ *   inactive   Only the oldest consumer gets messages if it is exclusive or single-active. */
+#include "broker/delivery/roles.h"
 #include "broker/internal.h"
 #include "rpc/client_batch.h"
 #include "tests/sim/client/client.h"
@@ -153,7 +153,7 @@ windows_check_assignment(struct sim *s, const struct session *to)
                        (w->options == LINK_IS_EXCLUSIVE && n == tree_first(&q->session_order));
         if (is_sole && !w->is_waiting && x->number < to->number &&
             !consumer_is_passive(consumer_of(to)))
-            sim_violation(s, "standby: link %llu gets a message", (unsigned long long)to->number);
+            sim_violation(s, "inactive: link %llu gets a message", (unsigned long long)to->number);
     }
 }
 
@@ -168,12 +168,12 @@ windows_mutate(struct reattach_state *state)
         state->link_options &= (uint16_t)~LINK_IS_PASSIVE;
 }
 
-WRAPPED(standby_add_options);
+WRAPPED(roles_add_options);
 
 void
-__wrap_standby_add_options(struct broker *b, struct consumer *consumer, uint16_t options)
+__wrap_roles_add_options(struct broker *b, struct consumer *consumer, uint16_t options)
 {
-    __real_standby_add_options(b, consumer, options);
-    if (b->is_awaiting_gateways && mutant_breaks(BROKEN_LINK_STANDBY))
-        consumer->is_standby = false;
+    __real_roles_add_options(b, consumer, options);
+    if (b->is_awaiting_gateways && mutant_breaks(BROKEN_LINK_INACTIVE))
+        consumer->is_inactive = false;
 }

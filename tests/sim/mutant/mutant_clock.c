@@ -24,10 +24,10 @@ __wrap_cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wal
     if ((mutant_breaks(BROKEN_CLOCK_STEP) && t->side < 0) ||
         (mutant_breaks(BROKEN_CLOCK_SLOW) && t->side > 0))
         t->side_since_ms = now_ms;
-    if (mutant_breaks(BROKEN_CLOCK_LAG) ||
-        (mutant_breaks(BROKEN_CLOCK_LAG_FAILOVER) && !t->is_leader))
-        t->lag_ms = 0;
-    if (mutant_breaks(BROKEN_CLOCK_LAG_KEPT))
+    if (mutant_breaks(BROKEN_CLOCK_OFFSET) ||
+        (mutant_breaks(BROKEN_CLOCK_OFFSET_FAILOVER) && !t->is_leader))
+        t->offset_ms = 0;
+    if (mutant_breaks(BROKEN_CLOCK_OFFSET_KEPT))
         t->behind_since_ms = now_ms;
     return __real_cluster_clock_tick(t, now_ms, wall_ms);
 }

@@ -3,7 +3,7 @@
  * wrapping. */
 #include "broker/internal.h"
 #include "broker/topic/backfill.h"
-#include "broker/topic/overflow.h"
+#include "broker/topic/spool.h"
 #include "broker/topic/topics.h"
 #include "queue/undo_records.h"
 #include "replica/archiving.h"
@@ -160,11 +160,11 @@ __wrap_subscription_edit(struct state *s,
         __real_subscription_edit(s, sub, edit);
 }
 
-WRAPPED(overflow_archive_max_bytes);
+WRAPPED(spool_archive_max_bytes);
 
 uint64_t
-__wrap_overflow_archive_max_bytes(const struct broker *b, const struct queue *topic)
+__wrap_spool_archive_max_bytes(const struct broker *b, const struct queue *topic)
 {
-    return mutant_breaks(BROKEN_OVERFLOW) ? topic->settings[SETTING_ARCHIVE_MAX_BYTES]
-                                          : __real_overflow_archive_max_bytes(b, topic);
+    return mutant_breaks(BROKEN_SPOOL) ? topic->settings[SETTING_ARCHIVE_MAX_BYTES]
+                                       : __real_spool_archive_max_bytes(b, topic);
 }

@@ -38,11 +38,11 @@ main(void)
     srunner_add_suite(runner, suite_scan());
     srunner_add_suite(runner, suite_browser());
     srunner_add_suite(runner, suite_schedules());
-    srunner_add_suite(runner, suite_admin_jobs());
+    srunner_add_suite(runner, suite_admin_ops());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_forward());
     srunner_add_suite(runner, suite_throttle());
-    srunner_add_suite(runner, suite_standby());
+    srunner_add_suite(runner, suite_roles());
     srunner_add_suite(runner, suite_trim());
     srunner_add_suite(runner, suite_deadlines());
     srunner_add_suite(runner, suite_link());

@@ -94,7 +94,7 @@ archive_bytes(void)
     return topic_archive_bytes(news_queue(&n, "news")->topic);
 }
 
-START_TEST(a_full_subscriber_catches_up_from_the_overflow)
+START_TEST(a_full_subscriber_catches_up_from_the_spool)
 {
     subscribe_without_archive();
     for (uint64_t held = 0; held < 30; held += 10) {
@@ -115,7 +115,7 @@ START_TEST(a_full_subscriber_catches_up_from_the_overflow)
 }
 END_TEST
 
-START_TEST(pausing_a_subscriber_keeps_its_overflow)
+START_TEST(pausing_a_subscriber_keeps_its_spool)
 {
     subscribe_without_archive();
     news_publish_many(&n, 6);
@@ -176,7 +176,7 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
 }
 END_TEST
 
-START_TEST(the_overflow_of_a_paused_subscription_is_not_trimmed_for_space)
+START_TEST(the_spool_of_a_paused_subscription_is_not_trimmed_for_space)
 {
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
     broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
@@ -257,7 +257,7 @@ abandon_subscriber(const char *topic)
                       0);
 }
 
-/* The overflow of "news" is the largest of all, but its owner has less than the other owner. */
+/* The spool of "news" is the largest of all, but its owner has less than the other owner. */
 START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
 {
     const unsigned topics = 32;
@@ -284,8 +284,8 @@ START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
 }
 END_TEST
 
-/* The smaller overflow is no longer needed, but the periodic sweep has not yet deleted it. */
-START_TEST(an_unneeded_overflow_is_dropped_before_an_unread_one)
+/* The smaller spool is no longer needed, but the periodic sweep has not yet deleted it. */
+START_TEST(an_unneeded_spool_is_dropped_before_an_unread_one)
 {
     subscribe_without_archive();
     abandon_subscriber("other");
@@ -369,15 +369,15 @@ suite_churn(void)
     TCase *tc = tcase_create("churn");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_loop_test(tc, a_flood_of_changes_throttles_only_its_tenant, 0, 2);
-    tcase_add_test(tc, a_full_subscriber_catches_up_from_the_overflow);
+    tcase_add_test(tc, a_full_subscriber_catches_up_from_the_spool);
     tcase_add_test(tc, a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
-    tcase_add_test(tc, the_overflow_of_a_paused_subscription_is_not_trimmed_for_space);
+    tcase_add_test(tc, the_spool_of_a_paused_subscription_is_not_trimmed_for_space);
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
-    tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);
+    tcase_add_test(tc, an_unneeded_spool_is_dropped_before_an_unread_one);
     tcase_add_loop_test(tc, a_slow_subscriber_loses_nothing_until_it_stops, 0, 2);
     tcase_add_test(tc, a_waiting_subscriber_with_an_empty_queue_is_not_trimmed);
     tcase_add_loop_test(tc, a_waiting_subscriber_is_trimmed_only_if_it_is_full, 0, 2);
-    tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
+    tcase_add_test(tc, pausing_a_subscriber_keeps_its_spool);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
     tcase_add_test(tc, a_delivery_count_does_not_wrap_around);

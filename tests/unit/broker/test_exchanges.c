@@ -498,7 +498,7 @@ START_TEST(a_permitted_key_that_repeats_a_route_becomes_its_creator)
 }
 END_TEST
 
-START_TEST(no_route_enters_a_fenced_queue_or_exchange)
+START_TEST(no_route_enters_a_frozen_queue_or_exchange)
 {
     static struct fence_group group = {.count = 1};
     declare("a", false);
@@ -657,7 +657,7 @@ suite_exchanges(void)
     tcase_add_test(tc, connected_exchanges_move_together_and_their_bindings_are_frozen);
     tcase_add_test(tc, a_search_finds_and_removes_only_the_routes_that_lose_a_permission);
     tcase_add_test(tc, a_permitted_key_that_repeats_a_route_becomes_its_creator);
-    tcase_add_loop_test(tc, no_route_enters_a_fenced_queue_or_exchange, 0, 2);
+    tcase_add_loop_test(tc, no_route_enters_a_frozen_queue_or_exchange, 0, 2);
     tcase_add_loop_test(tc, a_move_does_not_separate_a_queue_from_one_that_forwards_by_key, 0, 6);
     tcase_add_loop_test(tc, the_destination_of_a_delay_queue_is_not_deleted_as_unused, 0, 3);
     tcase_add_loop_test(tc, a_schedule_waits_for_its_message_behind_another_exchange, 0, 2);

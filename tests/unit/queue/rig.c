@@ -367,8 +367,8 @@ rig_sample(enum record_type type)
         record.leader = 3;
     } else if (type == RECORD_BACKUP_STATUS) {
         record.backup = (struct backup_status){9000, 7000, 5000};
-    } else if (type == RECORD_TIME_LAG) {
-        record.time_lag.ms = 40000;
+    } else if (type == RECORD_TIME_OFFSET) {
+        record.time_offset.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {
         record.format_version = FORMAT_VERSION_CURRENT;
     } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE ||

@@ -420,8 +420,8 @@ act_rare(struct rig *rig, struct queue *q)
         record.queue = q->number;
         rig_apply(rig, &record);
     } else if (choice == 2 && record.leader > 1) {
-        record = (struct record){.type = RECORD_TIME_LAG,
-                                 .time_lag = {40000 * (record.leader - 2), 7000, 9000}};
+        record = (struct record){.type = RECORD_TIME_OFFSET,
+                                 .time_offset = {40000 * (record.leader - 2), 7000, 9000}};
         rig_apply(rig, &record);
         record = (struct record){.type = RECORD_BACKUP_STATUS,
                                  .backup = {rig->a->backup.last_ms + 1, 7000, 5000}};

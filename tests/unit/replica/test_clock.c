@@ -79,7 +79,7 @@ START_TEST(the_frame_has_the_documented_layout)
                                .time = {0x0102, 5},
                                .term = 9,
                                .is_leader = true,
-                               .lag_ms = 0x0304};
+                               .offset_ms = 0x0304};
     cluster_clock_put(&t, 5, body);
     ck_assert_mem_eq(body, expected, sizeof body);
 }
@@ -267,28 +267,28 @@ start_with_wrong_clock(int64_t skew_ms)
     run(100, (const int64_t[5]){0, skew_ms, ABSENT});
     (void)cluster_clock_lead(&t, 1, 1, now_ms);
     run(20000, (const int64_t[5]){0, skew_ms, ABSENT});
-    ck_assert_uint_eq(cluster_clock_remove_lag(&t, now_ms), 0);
+    ck_assert_uint_eq(cluster_clock_remove_offset(&t, now_ms), 0);
     run(20000, (const int64_t[5]){0, skew_ms, 0});
 }
 
 START_TEST(cluster_time_does_not_step_after_a_start_from_a_slow_clock)
 {
-    const int64_t lag_ms = _i == 0 ? 1000 : HOUR_MS;
-    start_with_wrong_clock(-lag_ms);
-    run(4000, (const int64_t[5]){0, -lag_ms, -900}); /* Node 3's frames are delayed. */
+    const int64_t offset_ms = _i == 0 ? 1000 : HOUR_MS;
+    start_with_wrong_clock(-offset_ms);
+    run(4000, (const int64_t[5]){0, -offset_ms, -900}); /* Node 3's frames are delayed. */
     run(20000, CORRECT);
-    ck_assert_int_eq(error_ms(), -lag_ms);
-    ck_assert_uint_eq(cluster_clock_remove_lag(&t, now_ms), (uint64_t)lag_ms);
+    ck_assert_int_eq(error_ms(), -offset_ms);
+    ck_assert_uint_eq(cluster_clock_remove_offset(&t, now_ms), (uint64_t)offset_ms);
     ck_assert_int_eq(error_ms(), 0);
-    ck_assert_uint_eq(t.lag_ms, 0);
+    ck_assert_uint_eq(t.offset_ms, 0);
 }
 END_TEST
 
-START_TEST(a_fast_clock_at_the_start_leaves_no_lag)
+START_TEST(a_fast_clock_at_the_start_leaves_no_offset)
 {
     start_with_wrong_clock(HOUR_MS);
     ck_assert_int_eq(error_ms(), 0);
-    ck_assert_uint_eq(t.lag_ms, 0);
+    ck_assert_uint_eq(t.offset_ms, 0);
 }
 END_TEST
 
@@ -326,7 +326,7 @@ cluster_clock_suite(void)
     tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
     tcase_add_loop_test(tc, a_delayed_frame_does_not_set_a_follower_back, 0, 2);
     tcase_add_loop_test(tc, cluster_time_does_not_step_after_a_start_from_a_slow_clock, 0, 2);
-    tcase_add_test(tc, a_fast_clock_at_the_start_leaves_no_lag);
+    tcase_add_test(tc, a_fast_clock_at_the_start_leaves_no_offset);
     suite_add_tcase(suite, tc);
     return suite;
 }

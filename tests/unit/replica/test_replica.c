@@ -1,6 +1,6 @@
 /* Tests cluster time and messages of durability 0 across elections, outages and
  * leadership transfers. */
-#include "broker/time_lag.h"
+#include "broker/time_offset.h"
 #include "replica/replica.h"
 
 #include "base/bytes.h"
@@ -365,8 +365,8 @@ begin_grace_period(struct three *t)
         ST_OK);
 }
 
-/* With loop index 1, the second restart finds the lag in a snapshot instead of the log. */
-START_TEST(the_lag_from_a_slow_clock_survives_failovers_and_restarts)
+/* With loop index 1, the second restart finds the offset in a snapshot instead of the log. */
+START_TEST(the_offset_from_a_slow_clock_survives_failovers_and_restarts)
 {
     struct three t;
     three_start(&t);
@@ -390,7 +390,7 @@ START_TEST(the_lag_from_a_slow_clock_survives_failovers_and_restarts)
     reopen_all_after(&t, 24 * HOUR_MS); /* The grace period ends, so a step is harmless. */
     three_run(&t, 4000);
     assert_time_error(&t, 0, 5);
-    ck_assert_uint_eq(replica_state(t.nodes[0].replica)->time_lag.ms, 0);
+    ck_assert_uint_eq(replica_state(t.nodes[0].replica)->time_offset.ms, 0);
     /* Only times from before the step are corrected. */
     const struct broker *b = replica_broker(t.nodes[0].replica);
     uint64_t now_ms = cluster_time(three_leader(&t));
@@ -560,7 +560,7 @@ replica_suite(void)
                         2);
     tcase_add_test(t, cluster_time_follows_when_all_clocks_step_forward);
     tcase_add_test(t, cluster_time_runs_slower_until_clocks_that_stepped_back_catch_up);
-    tcase_add_loop_test(t, the_lag_from_a_slow_clock_survives_failovers_and_restarts, 0, 2);
+    tcase_add_loop_test(t, the_offset_from_a_slow_clock_survives_failovers_and_restarts, 0, 2);
     tcase_add_test(t, full_restarts_accumulate_no_error);
     tcase_add_loop_test(t, two_clocks_that_disagree_do_not_move_cluster_time, 0, 4);
     tcase_add_loop_test(t, one_wrong_clock_does_not_set_the_time_of_a_new_cluster, 0, 6);

@@ -68,7 +68,7 @@ item_check_code(struct item *item, unsigned code)
 bool
 item_check_open(struct item *item, const struct queue *q)
 {
-    return q == NULL || !command_refuse_fenced(item->command, q);
+    return q == NULL || !command_refuse_frozen(item->command, q);
 }
 
 /* --- Members --- */

@@ -112,7 +112,7 @@ run_item(const struct command *batch,
         .is_dry_run = batch->options.is_dry_run,
         .is_foreign = json_tree_has(request, "foreign"),
         .exported = json_tree_get(request, "exported"),
-        .key_change = batch->job,
+        .key_change = batch->context,
         .tally = tally,
         .w = w,
     };
@@ -154,11 +154,11 @@ static void
 reply_after_key_cb(struct command *command)
 {
     struct bytes list = {0};
-    if (!key_change_has_unseen(command->job)) {
+    if (!key_change_has_unseen(command->context)) {
         command_reply(command);
         return;
     }
-    key_change_print(command->job, &list);
+    key_change_print(command->context, &list);
     bytes_clear(&command->json);
     command_fail(command, EXIT_REFUSED,
                  "a key has been changed, but has just created routes that its new rules do not "
@@ -191,7 +191,7 @@ run_batch(struct command *command, const struct json_node *request)
         }
         bool is_done = run_item(command, item, tally, &w);
         awaits_key = has_key && is_done &&
-                     (!key_change_search_again(command) || key_change_has_unseen(command->job));
+                     (!key_change_search_again(command) || key_change_has_unseen(command->context));
         if (awaits_key || (!is_done && !command->options.is_dry_run) ||
             !work_may_continue(replica_broker(command->node->replica)))
             break;

@@ -19,7 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct bulk_job {
+struct bulk_context {
     struct bulk bulk;
     struct bulk_result result; /* The result of the last step. */
     uint64_t done;
@@ -118,36 +118,37 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
 }
 
 static void
-reply(struct command *command, const struct bulk_job *job)
+reply(struct command *command, const struct bulk_context *context)
 {
-    const char *verb = job->bulk.is_redrive ? "redriven" : "purged";
+    const char *verb = context->bulk.is_redrive ? "redriven" : "purged";
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", job->queue);
-    json_put_u64(&w, verb, job->done);
-    json_put_u64(&w, "records", job->records);
-    json_put_bool(&w, "dry_run", job->is_dry);
-    bytes_printf(&command->text, "%s%s: %llu message%s in queue %s", job->is_dry ? "would be " : "",
-                 verb, (unsigned long long)job->done, job->done == 1 ? "" : "s", job->queue);
-    if (job->skipped > 0) {
-        json_put_u64(&w, "skipped", job->skipped);
+    json_put_string(&w, "queue", context->queue);
+    json_put_u64(&w, verb, context->done);
+    json_put_u64(&w, "records", context->records);
+    json_put_bool(&w, "dry_run", context->is_dry);
+    bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
+                 context->is_dry ? "would be " : "", verb, (unsigned long long)context->done,
+                 context->done == 1 ? "" : "s", context->queue);
+    if (context->skipped > 0) {
+        json_put_u64(&w, "skipped", context->skipped);
         bytes_printf(&command->text, ", and %llu not yet read from a topic's archive",
-                     (unsigned long long)job->skipped);
+                     (unsigned long long)context->skipped);
     }
-    if (job->taken > 0) {
-        json_put_u64(&w, "remaining", job->taken);
+    if (context->taken > 0) {
+        json_put_u64(&w, "remaining", context->taken);
         bytes_printf(&command->text, "; remaining: %llu dead with the job id of a pending job",
-                     (unsigned long long)job->taken);
+                     (unsigned long long)context->taken);
     }
-    if (job->lag > 0) {
-        json_put_u64(&w, "remaining_archived", job->lag);
+    if (context->lag > 0) {
+        json_put_u64(&w, "remaining_archived", context->lag);
         bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
-                     (unsigned long long)job->lag);
+                     (unsigned long long)context->lag);
     }
     const struct state *s = replica_state(command->node->replica);
-    const struct queue *q = state_queue_by_name(s, slice_from_text(job->queue));
-    if (q != NULL && job->bulk.states == BULK_STATE_DEAD)
+    const struct queue *q = state_queue_by_name(s, slice_from_text(context->queue));
+    if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
     json_object_end(&w);
     command_done(command);
@@ -159,47 +160,47 @@ static void step(struct command *command);
 static void
 step_done_cb(struct command *command)
 {
-    struct bulk_job *job = command->job;
-    const struct bulk_result *result = &job->result;
-    if (!job->bulk.has_after) {
-        job->skipped = result->skipped;
-        job->lag = result->lag;
+    struct bulk_context *context = command->context;
+    const struct bulk_result *result = &context->result;
+    if (!context->bulk.has_after) {
+        context->skipped = result->skipped;
+        context->lag = result->lag;
     }
-    job->done += result->count;
-    job->taken += result->taken;
-    job->records += result->count > 0;
-    job->left -= (uint32_t)result->count;
-    if (!result->has_more || (!job->is_all && job->left == 0)) {
-        reply(command, job);
+    context->done += result->count;
+    context->taken += result->taken;
+    context->records += result->count > 0;
+    context->left -= (uint32_t)result->count;
+    if (!result->has_more || (!context->is_all && context->left == 0)) {
+        reply(command, context);
         return;
     }
-    job->bulk.after = result->seen;
-    job->bulk.last = result->last;
-    job->bulk.has_after = job->bulk.has_last = true;
+    context->bulk.after = result->seen;
+    context->bulk.last = result->last;
+    context->bulk.has_after = context->bulk.has_last = true;
     step(command);
 }
 
 static void
 step(struct command *command)
 {
-    struct bulk_job *job = command->job;
+    struct bulk_context *context = command->context;
     const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica), slice_from_text(job->queue));
+        state_queue_by_name(replica_state(command->node->replica), slice_from_text(context->queue));
     /* The queue can get another dead-letter queue between two steps. */
-    if (q != NULL && job->bulk.states == BULK_STATE_DEAD &&
+    if (q != NULL && context->bulk.states == BULK_STATE_DEAD &&
         !caller_require_shared(command, ACCESS_MANAGE, q))
         return;
-    job->bulk.max = job->is_all ? 0 : job->left;
+    context->bulk.max = context->is_all ? 0 : context->left;
     enum status st =
-        broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue), &job->bulk,
-                    job->is_dry, &job->result);
+        broker_bulk(replica_broker(command->node->replica), slice_from_text(context->queue),
+                    &context->bulk, context->is_dry, &context->result);
     if (!command_has_scanned(command, st, step))
         return;
     if (st == ST_RANGE) {
         command_refuse(command, FAILURE_LENGTH_LIMIT,
                        "the queue has reached max-length or max-length-bytes after %llu redriven "
                        "messages: repeat the command later, or use --all, which waits for space",
-                       (unsigned long long)job->done);
+                       (unsigned long long)context->done);
         return;
     }
     if (st != ST_OK) {
@@ -208,33 +209,34 @@ step(struct command *command)
     }
     command->then_cb = step_done_cb;
     command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
-    command_wait_batch(command, job->result.batch);
+    command_wait_batch(command, context->result.batch);
 }
 
-/* Creates the job and parses --filter. On failure, sends an error reply, frees the
+/* Creates the context and parses --filter. On failure, sends an error reply, frees the
  * command and returns NULL. */
-static struct bulk_job *
+static struct bulk_context *
 job_new(struct command *command, const struct queue *q, struct bulk bulk)
 {
     const struct options *o = &command->options;
-    struct bulk_job *job = mem_calloc(1, sizeof *job);
-    command->job = job; /* The command frees the job. */
-    job->bulk = bulk;
-    job->is_all = o->count == 0;
-    job->left = (uint32_t)o->count;
-    job->is_dry = o->is_dry_run;
-    (void)snprintf(job->queue, sizeof job->queue, "%s", q->name);
-    return command_read_bulk_filter(command, &job->bulk, &job->storage) ? job : NULL;
+    struct bulk_context *context = mem_calloc(1, sizeof *context);
+    command->context = context; /* The command frees the context. */
+    context->bulk = bulk;
+    context->is_all = o->count == 0;
+    context->left = (uint32_t)o->count;
+    context->is_dry = o->is_dry_run;
+    (void)snprintf(context->queue, sizeof context->queue, "%s", q->name);
+    return command_read_bulk_filter(command, &context->bulk, &context->storage) ? context : NULL;
 }
 
 void
 command_bulk(struct command *command, bool is_redrive, uint8_t states)
 {
     const struct queue *q = command_find_queue(command);
-    struct bulk_job *job = q == NULL ? NULL : job_new(command, q, (struct bulk){.states = states});
-    if (job == NULL || !command_begin_job(command))
+    struct bulk_context *context =
+        q == NULL ? NULL : job_new(command, q, (struct bulk){.states = states});
+    if (context == NULL || !command_begin_op(command))
         return;
-    job->bulk.is_redrive = is_redrive;
+    context->bulk.is_redrive = is_redrive;
     step(command);
 }
 
@@ -250,24 +252,24 @@ command_bulk_task(struct command *command, enum task_kind kind)
     if (kind == TASK_REDRIVE && o->count > 0 &&
         !command_has_scanned(command, broker_prepare_redrive(b, q), command_run))
         return;
-    const struct bulk_job *job =
+    const struct bulk_context *context =
         job_new(command, q, (struct bulk){.states = states, .is_promotion = kind == TASK_PROMOTE});
-    if (job == NULL)
+    if (context == NULL)
         return;
     struct task_spec spec = {
         .kind = kind,
         .credential = command->grant.credential,
         .rate = (uint32_t)o->rate,
         .target = slice_from_text(o->to != NULL ? o->to : ""),
-        .key = job->bulk.key,
-        .reasons = job->bulk.reasons,
-        .scope = job->bulk.scope,
-        .before_ms = job->bulk.before_ms,
+        .key = context->bulk.key,
+        .reasons = context->bulk.reasons,
+        .scope = context->bulk.scope,
+        .before_ms = context->bulk.before_ms,
         .max = (uint32_t)o->count,
-        .text = job->bulk.text,
+        .text = context->bulk.text,
     };
-    /* A command that had to read from the disk counts against max-admin-jobs. The new
+    /* A command that had to read from the disk counts against max-admin-operations. The new
      * task counts too, so release the command's charge first. */
-    admin_job_end(b, &command->charge);
+    admin_op_end(b, &command->charge);
     command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
 }

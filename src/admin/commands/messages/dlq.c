@@ -30,7 +30,7 @@ admit(struct command *command, const struct queue *q, uint8_t permissions)
         return false;
     if (dead_letters_are_foreign(s, q))
         command_fail_code(command, FAILURE_IS_DLQ);
-    else if (permissions == ACCESS_MANAGE && dlq != NULL && queue_is_fenced(dlq))
+    else if (permissions == ACCESS_MANAGE && dlq != NULL && queue_is_frozen(dlq))
         command_fail_code(command, FAILURE_MOVING);
     else
         return true;
@@ -45,9 +45,9 @@ redrive_one_as_task(struct command *command, const struct queue *q, struct messa
     struct broker *b = replica_broker(command->node->replica);
     const struct task_spec spec = {
         .kind = TASK_REDRIVE, .credential = command->grant.credential, .max = 1, .only = m};
-    /* A command that had to read from the disk counts against max-admin-jobs. A new
+    /* A command that had to read from the disk counts against max-admin-operations. A new
      * task counts too, so release the command's charge first. */
-    admin_job_end(b, &command->charge);
+    admin_op_end(b, &command->charge);
     if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,
                      "the message is not waiting in %s: check its state with 'msg "
@@ -165,7 +165,7 @@ handle_dlq_purge(struct command *command)
 
 /* --- Groups --- */
 
-struct groups_job {
+struct groups_context {
     uint64_t queue;    /* The queue's number. */
     uint64_t until_ms; /* When the scan stops, on the node's monotonic clock. */
     /* The current call of groups_step() ends when reasons.scanned reaches this
@@ -179,10 +179,10 @@ struct groups_job {
 static enum scan_action
 add_to_group_cb(void *ctx, struct message *m)
 {
-    struct groups_job *job = ctx;
-    if (job->reasons.scanned == job->step_end)
+    struct groups_context *context = ctx;
+    if (context->reasons.scanned == context->step_end)
         return SCAN_STOP;
-    reasons_add(&job->reasons, m);
+    reasons_add(&context->reasons, m);
     return SCAN_CONTINUE;
 }
 
@@ -217,7 +217,7 @@ print_groups(struct bytes *out, const struct queue *q, const struct reasons *rea
 static void
 reply_groups(struct command *command, const struct queue *q, bool is_complete)
 {
-    struct reasons *reasons = &((struct groups_job *)command->job)->reasons;
+    struct reasons *reasons = &((struct groups_context *)command->context)->reasons;
     struct json_writer w;
     /* Dead letters can come and go during the scan. */
     if (is_complete || reasons->total < reasons->scanned)
@@ -239,16 +239,16 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
 static void
 groups_step(struct command *command)
 {
-    struct groups_job *job = command->job;
+    struct groups_context *context = command->context;
     const struct state *s = replica_state(command->node->replica);
     struct broker *b = replica_broker(command->node->replica);
-    const struct queue *q = state_queue(s, job->queue);
+    const struct queue *q = state_queue(s, context->queue);
     struct scan_progress progress;
     if (q == NULL) {
         command_fail_status(command, ST_NOTFOUND, "the queue no longer exists");
         return;
     }
-    if (node_now_ms() >= job->until_ms || job->reasons.scanned >= GROUPS_SCANNED_MAX ||
+    if (node_now_ms() >= context->until_ms || context->reasons.scanned >= GROUPS_SCANNED_MAX ||
         command_is_abandoned(command)) {
         reply_groups(command, q, false);
         return;
@@ -257,18 +257,18 @@ groups_step(struct command *command)
         return;
     struct scan_range range = scan_range_of_all_dead(s, q);
     range.is_backward = true;
-    range.after = job->has_seen ? &job->seen : NULL;
-    job->step_end =
-        (uint32_t)min_u64(job->reasons.scanned + GROUPS_STEP_MESSAGES, GROUPS_SCANNED_MAX);
-    enum status st = scan_range(b, &range, add_to_group_cb, job, &progress);
+    range.after = context->has_seen ? &context->seen : NULL;
+    context->step_end =
+        (uint32_t)min_u64(context->reasons.scanned + GROUPS_STEP_MESSAGES, GROUPS_SCANNED_MAX);
+    enum status st = scan_range(b, &range, add_to_group_cb, context, &progress);
     if (st == ST_TIMEOUT || (st == ST_OK && progress.is_end)) {
         reply_groups(command, q, st == ST_OK);
         return;
     }
     if (!command_has_scanned(command, st, groups_step))
         return;
-    job->seen = progress.seen;
-    job->has_seen = true;
+    context->seen = progress.seen;
+    context->has_seen = true;
     command->then_cb = groups_step;
     command_wait_batch(command, broker_barrier(b));
 }
@@ -277,12 +277,12 @@ void
 handle_dlq_groups(struct command *command)
 {
     const struct queue *q = command_find_queue(command);
-    if (q == NULL || !admit(command, q, ACCESS_TO_READ) || !command_begin_job(command))
+    if (q == NULL || !admit(command, q, ACCESS_TO_READ) || !command_begin_op(command))
         return;
-    struct groups_job *job = mem_calloc(1, sizeof *job);
-    command->job = job; /* The command frees the job. */
-    job->queue = q->number;
-    job->until_ms = node_now_ms() + GROUPS_SCAN_MS;
-    job->reasons.total = queue_dead_letters(replica_state(command->node->replica), q);
+    struct groups_context *context = mem_calloc(1, sizeof *context);
+    command->context = context; /* The command frees the context. */
+    context->queue = q->number;
+    context->until_ms = node_now_ms() + GROUPS_SCAN_MS;
+    context->reasons.total = queue_dead_letters(replica_state(command->node->replica), q);
     groups_step(command);
 }

@@ -32,7 +32,7 @@ refuse_absent_cb(struct command *command)
 static void
 refuse_unknown_cb(struct command *command)
 {
-    const struct horizon_text *horizon = command->job;
+    const struct horizon_text *horizon = command->context;
     command_refuse(command, FAILURE_NO_JOB,
                    "the queue has no pending job '%s' and no outcome for it: %s", command->args[0],
                    horizon->text);
@@ -123,7 +123,7 @@ handle_job_show(struct command *command)
         put_finished(command, q, outcome);
     } else {
         const struct horizon_text horizon = command_describe_horizon(q);
-        command->job = mem_copy(&horizon, sizeof horizon);
+        command->context = mem_copy(&horizon, sizeof horizon);
         command->then_cb = refuse_unknown_cb;
     }
     command_wait_batch(command, broker_barrier(b));

@@ -348,7 +348,7 @@ handle_msg_promote(struct command *command)
         return;
     if (q->topic != NULL)
         command_fail_code(command, FAILURE_IS_TOPIC);
-    else if (queue_is_fenced(q))
+    else if (queue_is_frozen(q))
         command_fail_code(command, FAILURE_MOVING);
     else if (o->is_all)
         command_bulk_task(command, TASK_PROMOTE);

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "base/text/text.h"
-#include "broker/time_lag.h"
+#include "broker/time_offset.h"
 #include "queue/import.h"
 #include "queue/topic/envelope.h"
 #include "queue/topic/topic.h"

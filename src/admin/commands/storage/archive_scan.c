@@ -33,7 +33,7 @@ struct archive_scan {
     struct archive_scope scope;
     struct archive_scan_callbacks callbacks;
     enum task_stage stage;
-    /* The caller's tenant (admin_job_owner()), or 0 for the operator. */
+    /* The caller's tenant (admin_op_owner()), or 0 for the operator. */
     uint64_t owner;
     uint64_t lead_count;
     /* In TASK_COMMITTING, the batch whose commit the scan waits for. In TASK_WRITING,
@@ -262,7 +262,7 @@ archive_scan_begin(struct command *command,
                    const struct archive_scope *scope,
                    const struct archive_scan_callbacks *callbacks)
 {
-    if (!command_begin_job(command)) {
+    if (!command_begin_op(command)) {
         if (callbacks->free_cb != NULL)
             callbacks->free_cb(callbacks->ctx);
         return;

@@ -48,7 +48,7 @@ struct archive_scan_callbacks {
 };
 
 /* Starts a scan. Takes ownership of the command, and copies scope and callbacks. The
- * command fails if its caller has too many admin jobs, if its deadline passes before reading
+ * command fails if its caller has too many admin operations, if its deadline passes before reading
  * starts, or if the node stops. */
 void archive_scan_begin(struct command *command,
                         const struct archive_scope *scope,

@@ -485,7 +485,7 @@ export const ACTIONS = {
 
   // --- Shortages. A short run performs these last, so that the other actions are not rejected ---
 
-  // JMS topics have no archive, so the subscribers that never read fall behind into the overflows.
+  // JMS topics have no archive, so the subscribers that never read fall behind into the spools.
   async "topic stalled-subscribers"({ tenant, name, random, volume, width, repeat }) {
     const [prefix, size] = [name(`stalled${random.between(0, 1e6)}`), random.pick([250000, 900000, 900000])];
     const topics = Array.from({ length: random.between(3, 5) }, (_, i) => ({

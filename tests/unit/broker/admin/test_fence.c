@@ -67,7 +67,7 @@ START_TEST(a_dead_letter_queue_that_was_attached_while_draining_is_reported_as_a
 END_TEST
 
 /* If _i is 1, the move of "demo" has already begun too. */
-START_TEST(a_dead_letter_queue_of_another_move_is_reported_as_fenced)
+START_TEST(a_dead_letter_queue_of_another_move_is_reported_as_frozen)
 {
     create_queue(w, "dead");
     ck_assert_int_eq(plan("dead").kind, OBSTACLE_NONE);
@@ -77,7 +77,7 @@ START_TEST(a_dead_letter_queue_of_another_move_is_reported_as_fenced)
         set_phase(1, FENCE_DRAINING);
     send_dead_letters("demo", "dead");
     struct fence_obstacle obstacle = plan("demo");
-    ck_assert_int_eq(obstacle.kind, OBSTACLE_FENCED);
+    ck_assert_int_eq(obstacle.kind, OBSTACLE_FROZEN);
     ck_assert_str_eq(obstacle.member->name, "dead");
 }
 END_TEST
@@ -184,7 +184,7 @@ suite_fence(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(
         tc, a_dead_letter_queue_that_was_attached_while_draining_is_reported_as_added, 0, 2);
-    tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_fenced, 0, 2);
+    tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_frozen, 0, 2);
     tcase_add_test(tc, a_queue_of_durability_0_moves_only_when_drained_even_from_a_full_disk);
     tcase_add_test(tc, the_largest_group_moves_and_a_larger_one_is_rejected);
     tcase_add_test(tc, a_message_in_a_closed_queue_can_be_read_but_not_removed);

@@ -4,7 +4,7 @@
 #include "broker/admin/import.h"
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
-#include "broker/time_lag.h"
+#include "broker/time_offset.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/rewind.h"
@@ -29,8 +29,8 @@ struct stream {
     bool is_dedicated;
     const struct uuid *move;
     struct slice metadata;
-    uint64_t time_lag_ms;
-    struct import_past_lag past_lag;
+    uint64_t time_offset_ms;
+    struct import_past_offset past_offset;
 };
 
 static struct news n;
@@ -67,8 +67,8 @@ static void
 begin_named(struct stream *s, const char *name, const char *dead_letter_queue, uint64_t messages)
 {
     struct import_header header = {FORMAT_VERSION_FIRST, .time_ms = PAST_MS,
-                                   .time_lag_ms = s->time_lag_ms, .past_lag = s->past_lag,
-                                   .count = 1};
+                                   .time_offset_ms = s->time_offset_ms,
+                                   .past_offset = s->past_offset, .count = 1};
     struct import_queue *q = &header.queues[0];
     struct queue_spec spec;
     struct bytes out = {0};
@@ -144,10 +144,10 @@ START_TEST(a_huge_delivery_count_or_a_zero_id_is_rejected)
 }
 END_TEST
 
-START_TEST(an_import_adds_the_time_lag_up_to_the_age_of_the_backup)
+START_TEST(an_import_adds_the_time_offset_up_to_the_age_of_the_backup)
 {
     uint64_t expected_ms = _i == 0 ? PAST_MS + 5000 : w->b->clock.time_ms;
-    queue.time_lag_ms = _i == 0 ? 5000 : UINT64_MAX;
+    queue.time_offset_ms = _i == 0 ? 5000 : UINT64_MAX;
     begin(&queue, 1);
     put_message((struct message){.id = past_id(1)});
     finish(&queue);
@@ -155,9 +155,9 @@ START_TEST(an_import_adds_the_time_lag_up_to_the_age_of_the_backup)
 }
 END_TEST
 
-START_TEST(a_replay_allows_for_the_time_lag_of_an_imported_archive)
+START_TEST(a_replay_allows_for_the_time_offset_of_an_imported_archive)
 {
-    topic.time_lag_ms = 5000;
+    topic.time_offset_ms = 5000;
     begin(&topic, 1);
     put_position(&topic.frames, 1, PAST_MS);
     put_archived(&topic.frames, 1, 1, PAST_MS + 1000);
@@ -171,10 +171,10 @@ START_TEST(a_replay_allows_for_the_time_lag_of_an_imported_archive)
 }
 END_TEST
 
-START_TEST(a_past_lag_widens_only_earlier_ranges_and_is_exported_again)
+START_TEST(a_past_offset_widens_only_earlier_ranges_and_is_exported_again)
 {
-    topic.time_lag_ms = 100;
-    topic.past_lag = (struct import_past_lag){5000, PAST_MS + 7000};
+    topic.time_offset_ms = 100;
+    topic.past_offset = (struct import_past_offset){5000, PAST_MS + 7000};
     begin(&topic, 0);
     put_position(&topic.frames, 1, PAST_MS);
     put_position(&topic.frames, 1, PAST_MS + 9000);
@@ -186,17 +186,18 @@ START_TEST(a_past_lag_widens_only_earlier_ranges_and_is_exported_again)
 
     /* A step counts only if the topic existed at that time. */
     uint64_t step_at_ms = _i == 0 ? q->created_ms - 1 : q->created_ms;
-    broker_set_time_lag(w->b, (struct time_lag){.stepped_ms = 20, .stepped_to_ms = step_at_ms});
+    broker_set_time_offset(w->b,
+                           (struct time_offset){.stepped_ms = 20, .stepped_to_ms = step_at_ms});
     world_commit(w);
-    struct import_past_lag lag = import_past_lag_of(w->b->state, q);
-    ck_assert_uint_eq(lag.ms, _i == 0 ? 5100 : 5120);
-    ck_assert_uint_eq(lag.before_ms, _i == 0 ? PAST_MS + 9101 : step_at_ms + 1);
+    struct import_past_offset offset = import_past_offset_of(w->b->state, q);
+    ck_assert_uint_eq(offset.ms, _i == 0 ? 5100 : 5120);
+    ck_assert_uint_eq(offset.before_ms, _i == 0 ? PAST_MS + 9101 : step_at_ms + 1);
 }
 END_TEST
 
-START_TEST(a_past_lag_cannot_end_in_the_future)
+START_TEST(a_past_offset_cannot_end_in_the_future)
 {
-    topic.past_lag = (struct import_past_lag){UINT64_MAX, UINT64_MAX};
+    topic.past_offset = (struct import_past_offset){UINT64_MAX, UINT64_MAX};
     begin(&topic, 0);
     const struct queue *q = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
     uint64_t next_ms = w->b->clock.time_ms + 1;
@@ -204,12 +205,12 @@ START_TEST(a_past_lag_cannot_end_in_the_future)
 }
 END_TEST
 
-START_TEST(an_imported_archive_does_not_age_by_its_time_lag)
+START_TEST(an_imported_archive_does_not_age_by_its_time_offset)
 {
     struct queue_spec spec;
     world_spec(&spec, TOPIC);
     uint64_t old_ms = PAST_MS - spec.settings[SETTING_ARCHIVE_DAYS] * DAY_MS + HOUR_MS / 2;
-    topic.time_lag_ms = _i == 0 ? HOUR_MS : HOUR_MS / 4;
+    topic.time_offset_ms = _i == 0 ? HOUR_MS : HOUR_MS / 4;
     begin(&topic, 1);
     put_position(&topic.frames, 1, old_ms);
     put_archived(&topic.frames, 1, 1, old_ms);
@@ -407,8 +408,8 @@ START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
 {
     struct uuid producer = past_id(9);
     /* In the last run, the deduplication id would have expired without the correction. */
-    queue.time_lag_ms = _i == 2 ? HOUR_MS : 0;
-    uint64_t now_ms = w->b->clock.time_ms - queue.time_lag_ms;
+    queue.time_offset_ms = _i == 2 ? HOUR_MS : 0;
+    uint64_t now_ms = w->b->clock.time_ms - queue.time_offset_ms;
     const struct import_frame frames[] = {
         {.type = IMPORT_PUBLISHED,
          .published = {.id = past_id(1), .received_ms = now_ms, .dedup = slice_from_text("once")}},
@@ -882,7 +883,7 @@ START_TEST(a_disk_shortage_does_not_trim_an_archive_during_its_import)
 }
 END_TEST
 
-/* The lag is older than archive-days. In the second run, it is in an overflow. */
+/* The lag is older than archive-days. In the second run, it is in a spool. */
 START_TEST(an_imported_topic_keeps_the_lag_until_its_subscription_arrives)
 {
     struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
@@ -904,7 +905,7 @@ START_TEST(an_imported_topic_keeps_the_lag_until_its_subscription_arrives)
 }
 END_TEST
 
-START_TEST(an_overflow_is_not_abandoned_before_its_import_ends)
+START_TEST(a_spool_is_not_abandoned_before_its_import_ends)
 {
     topic.lacks_archive = true;
     begin(&topic, 1000);
@@ -962,11 +963,11 @@ suite_import(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, a_huge_delivery_count_or_a_zero_id_is_rejected, 0, 2);
     tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
-    tcase_add_loop_test(tc, an_import_adds_the_time_lag_up_to_the_age_of_the_backup, 0, 2);
-    tcase_add_test(tc, a_replay_allows_for_the_time_lag_of_an_imported_archive);
-    tcase_add_loop_test(tc, a_past_lag_widens_only_earlier_ranges_and_is_exported_again, 0, 2);
-    tcase_add_test(tc, a_past_lag_cannot_end_in_the_future);
-    tcase_add_loop_test(tc, an_imported_archive_does_not_age_by_its_time_lag, 0, 2);
+    tcase_add_loop_test(tc, an_import_adds_the_time_offset_up_to_the_age_of_the_backup, 0, 2);
+    tcase_add_test(tc, a_replay_allows_for_the_time_offset_of_an_imported_archive);
+    tcase_add_loop_test(tc, a_past_offset_widens_only_earlier_ranges_and_is_exported_again, 0, 2);
+    tcase_add_test(tc, a_past_offset_cannot_end_in_the_future);
+    tcase_add_loop_test(tc, an_imported_archive_does_not_age_by_its_time_offset, 0, 2);
     tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
@@ -996,7 +997,7 @@ suite_import(void)
     tcase_add_loop_test(tc, a_bookmark_does_not_apply_to_a_backup_of_another_cluster, 0, 3);
     tcase_add_test(tc, a_disk_shortage_does_not_trim_an_archive_during_its_import);
     tcase_add_loop_test(tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
-    tcase_add_test(tc, an_overflow_is_not_abandoned_before_its_import_ends);
+    tcase_add_test(tc, a_spool_is_not_abandoned_before_its_import_ends);
     tcase_add_test(tc, unread_messages_that_expire_before_the_binding_arrives_are_not_skipped);
     suite_add_tcase(suite, tc);
     return suite;

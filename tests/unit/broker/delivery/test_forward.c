@@ -314,7 +314,7 @@ remove_archive(const char *topic)
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(topic), &set, &batch), ST_OK);
 }
 
-/* Each round adds a copy: in a second retry queue, an overflow or an archive. */
+/* Each round adds a copy: in a second retry queue, a spool or an archive. */
 START_TEST(a_retry_loop_that_multiplies_stops_at_twice_the_quota)
 {
     begin(0, 0, KEY_MODE_NONE);
@@ -792,7 +792,7 @@ START_TEST(a_dead_letter_stays_if_its_successor_would_expire_during_a_delay)
 }
 END_TEST
 
-START_TEST(a_dead_letter_enters_an_overflow_only_if_a_subscription_will_read_it)
+START_TEST(a_dead_letter_enters_a_spool_only_if_a_subscription_will_read_it)
 {
     struct queue_spec spec;
     struct binding_spec binding = routed_binding("x", "demo", "wanted");
@@ -915,8 +915,7 @@ suite_forward(void)
     tcase_add_test(c, forwarding_continues_after_the_deletion_of_its_key);
     tcase_add_test(c, a_delay_queue_on_disk_is_read_once_and_forwarded_in_order);
     tcase_add_test(c, a_dead_letter_stays_if_its_successor_would_expire_during_a_delay);
-    tcase_add_loop_test(c, a_dead_letter_enters_an_overflow_only_if_a_subscription_will_read_it, 0,
-                        2);
+    tcase_add_loop_test(c, a_dead_letter_enters_a_spool_only_if_a_subscription_will_read_it, 0, 2);
     tcase_add_test(c, a_reject_loop_makes_one_round_per_second_on_a_full_disk);
     tcase_add_loop_test(c, a_reject_loop_backs_off_while_the_disk_stays_full, 0, 2);
     tcase_add_loop_test(c, a_selector_beyond_its_rate_does_not_count_as_a_destination, 0, 8);

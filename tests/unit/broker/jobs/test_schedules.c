@@ -245,12 +245,12 @@ START_TEST(an_occurrence_that_new_zone_rules_move_runs_once)
 }
 END_TEST
 
-START_TEST(a_cron_schedule_keeps_its_time_of_day_while_cluster_time_lags)
+START_TEST(a_cron_schedule_keeps_its_time_of_day_despite_a_time_offset)
 {
     create_nightly();
-    schedules_set_lag(w.b, 5 * HOUR_MS, 0);
+    schedules_set_offset(w.b, 5 * HOUR_MS, 0);
     run_for(HOUR_MS / 2, 60000);
-    schedules_set_lag(w.b, 5 * HOUR_MS, HOUR_MS);
+    schedules_set_offset(w.b, 5 * HOUR_MS, HOUR_MS);
     run_for(HOUR_MS / 2 - 60000, 60000);
     ck_assert_uint_eq(progress()->published, 0);
     tick(60000);
@@ -258,7 +258,7 @@ START_TEST(a_cron_schedule_keeps_its_time_of_day_while_cluster_time_lags)
     assert_last_has("01T02:00:00.000Z\"}");
 
     /* The confirming node is lost, or cluster time steps by the confirmed hour. */
-    schedules_set_lag(w.b, (_i == 2 ? 4 : 5) * HOUR_MS, 0);
+    schedules_set_offset(w.b, (_i == 2 ? 4 : 5) * HOUR_MS, 0);
     if (_i == 1)
         world_fail_over(&w);
     run_for((_i == 2 ? 24 : 23) * HOUR_MS, HOUR_MS);
@@ -322,7 +322,7 @@ suite_schedules(void)
     tcase_add_test(tc, a_snoozed_message_is_unfinished_and_needs_another_token);
     tcase_add_test(tc, a_leader_without_the_zone_reports_that_early_and_recovers);
     tcase_add_loop_test(tc, an_occurrence_that_new_zone_rules_move_runs_once, 0, 2);
-    tcase_add_loop_test(tc, a_cron_schedule_keeps_its_time_of_day_while_cluster_time_lags, 0, 3);
+    tcase_add_loop_test(tc, a_cron_schedule_keeps_its_time_of_day_despite_a_time_offset, 0, 3);
     tcase_add_test(tc, a_queue_with_a_schedule_becomes_idle_but_is_not_unused);
     tcase_add_test(tc, many_due_schedules_take_several_turns);
     tcase_add_test(tc, schedules_wait_while_nothing_commits);

@@ -415,7 +415,7 @@ START_TEST(the_number_of_keys_is_limited)
 }
 END_TEST
 
-/* In the second run, the calendar reaches the expiry because cluster time turns out to lag. */
+/* In the second run, the calendar reaches the expiry because a time offset is confirmed. */
 START_TEST(a_new_leader_closes_the_clients_of_a_key_when_it_expires)
 {
     struct world w;
@@ -437,7 +437,7 @@ START_TEST(a_new_leader_closes_the_clients_of_a_key_when_it_expires)
     ck_assert_uint_eq(closed_conns(&w), 0);
     ck_assert(schedules_allow_owner(w.b, world_queue(&w), key.id));
     if (_i == 1)
-        schedules_set_lag(w.b, 5000, 5000);
+        schedules_set_offset(w.b, 5000, 5000);
     world_tick(&w, 1);
     ck_assert_uint_eq(closed_conns(&w), 1u << 1);
     ck_assert(!schedules_allow_owner(w.b, world_queue(&w), key.id));

@@ -4,7 +4,7 @@
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/disk_space.h"
-#include "broker/topic/overflow.h"
+#include "broker/topic/spool.h"
 #include "queue/tenant/access.h"
 #include "rpc/error.h"
 #include "tests/unit/broker/suites.h"
@@ -291,10 +291,10 @@ END_TEST
 enum { TOPICS = 500 };
 static char names[TOPICS][16]; /* The largest topic comes first. */
 
-/* Each topic has one segment, whose size is unrelated to the order of creation. An overflow belongs
+/* Each topic has one segment, whose size is unrelated to the order of creation. A spool belongs
  * to an abandoned subscriber. */
 static void
-fill_disk_with_topics(bool is_overflow)
+fill_disk_with_topics(bool is_spool)
 {
     const struct slice subscriber = slice_from_text(DURABLE_PREFIX "app.d");
     struct broker *b = n.w.b;
@@ -304,9 +304,9 @@ fill_disk_with_topics(bool is_overflow)
         char *name = names[rank];
         (void)snprintf(name, sizeof names[0], "t%03u", rank);
         create_topic(name, false);
-        if (is_overflow && i == 0)
+        if (is_spool && i == 0)
             ck_assert_uint_eq(link_create(b, subscriber, 0, news_queue(&n, name)), 0);
-        if (is_overflow) {
+        if (is_spool) {
             news_set(&n, name, SETTING_ARCHIVE_MAX_BYTES, 0);
             ck_assert_uint_eq(broker_bind(b, news_queue(&n, name), subscriber,
                                           &(struct subscription_options){.form = FORM_NATIVE}, 0),
@@ -324,7 +324,7 @@ START_TEST(one_search_of_many_topics_trims_many_of_the_largest)
 {
     struct broker *b = n.w.b;
     fill_disk_with_topics(_i == 1);
-    /* The overflows may keep a quarter of the disk, so they need no third turn. */
+    /* The spools may keep a quarter of the disk, so they need no third turn. */
     for (unsigned turn = 1; turn <= (_i == 1 ? 2 : 3); turn++) {
         unsigned trimmed = 0;
         ck_assert(b->disk.is_trim_due);
@@ -365,27 +365,27 @@ END_TEST
 
 /* Returns when the search has seen the largest topic, but not all others. */
 static void
-begin_overflow_search(void)
+begin_spool_search(void)
 {
     fill_disk_with_topics(true);
     n.w.b->work.limits[WORK_STORAGE].turn_steps = 40000;
     work_start(n.w.b, WORK_STORAGE, "archive-trim");
-    ck_assert(overflow_trim(n.w.b));
-    ck_assert_uint_gt(n.w.b->disk.overflows.found.size, 0);
-    ck_assert_uint_ne(n.w.b->disk.overflows.next, 0);
+    ck_assert(spool_trim(n.w.b));
+    ck_assert_uint_gt(n.w.b->disk.spools.found.size, 0);
+    ck_assert_uint_ne(n.w.b->disk.spools.next, 0);
 }
 
 /* The topic is too small to be examined again at the end of the search. */
-START_TEST(an_overflow_that_is_deleted_during_the_search_is_skipped)
+START_TEST(a_spool_that_is_deleted_during_the_search_is_skipped)
 {
     struct broker *b = n.w.b;
     uint64_t batch;
-    begin_overflow_search();
+    begin_spool_search();
     ck_assert_int_eq(broker_delete_queue(b, slice_from_text("topics/t000"), &batch), ST_OK);
-    b->disk.overflow_bytes += UINT64_C(1) << 40; /* This makes all topics count as small. */
+    b->disk.spool_bytes += UINT64_C(1) << 40; /* This makes all topics count as small. */
     for (unsigned turns = 0; broker_trimmed_bytes(b) == 0; turns++) {
         work_start(b, WORK_STORAGE, "archive-trim");
-        ck_assert(overflow_trim(b) && turns < 30);
+        ck_assert(spool_trim(b) && turns < 30);
         world_commit(&n.w);
     }
     ck_assert_uint_eq(archive_bytes(names[1]), 0);
@@ -393,27 +393,27 @@ START_TEST(an_overflow_that_is_deleted_during_the_search_is_skipped)
 }
 END_TEST
 
-START_TEST(an_overflow_search_waits_at_a_topic_when_its_turn_is_over)
+START_TEST(a_spool_search_waits_at_a_topic_when_its_turn_is_over)
 {
     struct broker *b = n.w.b;
-    begin_overflow_search();
-    const struct trim_search before = b->disk.overflows;
+    begin_spool_search();
+    const struct trim_search before = b->disk.spools;
     work_start(b, WORK_STORAGE, "archive-trim");
     work_charge(b, b->work.limits[WORK_STORAGE].turn_steps);
-    ck_assert(overflow_trim(b));
-    ck_assert_uint_eq(b->disk.overflows.next, before.next);
-    ck_assert_uint_eq(b->disk.overflows.found.size, before.found.size);
+    ck_assert(spool_trim(b));
+    ck_assert_uint_eq(b->disk.spools.next, before.next);
+    ck_assert_uint_eq(b->disk.spools.found.size, before.found.size);
     work_start(b, WORK_STORAGE, "archive-trim");
-    ck_assert(overflow_trim(b));
-    ck_assert_uint_gt(b->disk.overflows.found.size, before.found.size);
+    ck_assert(spool_trim(b));
+    ck_assert_uint_gt(b->disk.spools.found.size, before.found.size);
 }
 END_TEST
 
-START_TEST(an_overflow_search_ends_with_the_leadership)
+START_TEST(a_spool_search_ends_with_the_leadership)
 {
-    begin_overflow_search();
+    begin_spool_search();
     world_stop(&n.w);
-    ck_assert_uint_eq(n.w.b->disk.overflows.next, 0);
+    ck_assert_uint_eq(n.w.b->disk.spools.next, 0);
     world_lead(&n.w);
 }
 END_TEST
@@ -424,7 +424,7 @@ START_TEST(a_paused_search_ends_in_a_state_that_never_had_a_topic)
     fixture_begin(&n.w);
     struct broker *b = n.w.b;
     /* The search has paused before a snapshot replaced the state. */
-    (_i == 0 ? &b->disk.archives : &b->disk.overflows)->next = 99;
+    (_i == 0 ? &b->disk.archives : &b->disk.spools)->next = 99;
     b->disk.is_trim_due = true;
     ck_assert(!b->state->has_had_topic);
     set_space(SPACE_BYTES);
@@ -453,9 +453,9 @@ suite_disk_space(void)
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
-    tcase_add_test(tc, an_overflow_that_is_deleted_during_the_search_is_skipped);
-    tcase_add_test(tc, an_overflow_search_waits_at_a_topic_when_its_turn_is_over);
-    tcase_add_test(tc, an_overflow_search_ends_with_the_leadership);
+    tcase_add_test(tc, a_spool_that_is_deleted_during_the_search_is_skipped);
+    tcase_add_test(tc, a_spool_search_waits_at_a_topic_when_its_turn_is_over);
+    tcase_add_test(tc, a_spool_search_ends_with_the_leadership);
     tcase_add_loop_test(tc, a_paused_search_ends_in_a_state_that_never_had_a_topic, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;

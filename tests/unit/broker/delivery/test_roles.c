@@ -1,11 +1,11 @@
-/* Tests the links of AMQP 0-9-1: windows, gets, requeues, and passive, exclusive and standby links.
- * The queue pages out after a few messages. */
+/* Tests the links of AMQP 0-9-1: windows, gets, requeues, and passive, exclusive and inactive
+ * links. The queue pages out after a few messages. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 
 #include "base/mem.h"
 #include "broker/admin/metadata.h"
-#include "broker/delivery/standby.h"
+#include "broker/delivery/roles.h"
 #include "broker/internal.h"
 #include "broker/topic/topics.h"
 #include "rpc/client_batch.h"
@@ -297,7 +297,7 @@ START_TEST(only_the_oldest_consumer_is_active_under_every_leader)
 END_TEST
 
 /* If _i is 1, the second consumer arrives after the first timeout. */
-START_TEST(a_hung_active_consumer_gives_way_to_the_standby)
+START_TEST(a_hung_active_consumer_gives_way_to_an_inactive_one)
 {
     set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
@@ -350,10 +350,10 @@ START_TEST(a_transaction_never_skips_the_ack_of_a_missing_consumer)
 END_TEST
 
 Suite *
-suite_standby(void)
+suite_roles(void)
 {
-    Suite *suite = suite_create("standby");
-    TCase *tc = tcase_create("standby");
+    Suite *suite = suite_create("roles");
+    TCase *tc = tcase_create("roles");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, each_settlement_frees_a_place_in_the_window);
     tcase_add_test(tc, no_default_limits_delays_or_isolates_a_redelivery);
@@ -365,7 +365,7 @@ suite_standby(void)
     tcase_add_test(tc, an_exclusive_consumer_conflicts_only_with_consumers);
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
-    tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_the_standby, 0, 2);
+    tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_an_inactive_one, 0, 2);
     tcase_add_loop_test(tc, a_hung_active_consumer_without_credit_gives_way, 0, 2);
     tcase_add_loop_test(tc, a_transaction_never_skips_the_ack_of_a_missing_consumer, 0, 2);
     suite_add_tcase(suite, tc);

@@ -1,6 +1,6 @@
 /* Tracks the oldest consumer of each queue. A link never stops being passive, so the search for the
  * next consumer passes each session once. */
-#include "broker/delivery/standby.h"
+#include "broker/delivery/roles.h"
 
 #include "broker/client/temporary.h"
 #include "broker/internal.h"
@@ -18,7 +18,7 @@ is_single_active(const struct leader_queue *lq)
 }
 
 static bool
-must_stand_by(const struct consumer *consumer)
+must_be_inactive(const struct consumer *consumer)
 {
     const struct consumer *oldest = consumer->lq->oldest_consumer;
     return consumer != oldest && !consumer_is_passive(consumer) &&
@@ -42,9 +42,9 @@ next_consumer(struct broker *b, const struct consumer *consumer)
 static void
 update(struct broker *b, struct consumer *consumer)
 {
-    if (consumer->is_standby == must_stand_by(consumer))
+    if (consumer->is_inactive == must_be_inactive(consumer))
         return;
-    consumer->is_standby = !consumer->is_standby;
+    consumer->is_inactive = !consumer->is_inactive;
     consumer_update(b, consumer);
     dispatch_soon(b, consumer->lq);
 }
@@ -56,9 +56,9 @@ consumers_count(const struct leader_queue *lq)
 }
 
 /* A saved session causes no conflict, because its client may be the one that is reconnecting after
- * the loss of its node. The new link is on standby until that session ends. */
+ * the loss of its node. The new link is inactive until that session ends. */
 unsigned
-standby_admit(struct broker *b, const struct leader_queue *lq, uint16_t options)
+roles_admit(struct broker *b, const struct leader_queue *lq, uint16_t options)
 {
     const struct consumer *other = lq->oldest_consumer;
     if (options & LINK_IS_EXCLUSIVE) {
@@ -72,27 +72,27 @@ standby_admit(struct broker *b, const struct leader_queue *lq, uint16_t options)
 }
 
 bool
-standby_has_successor(struct broker *b, const struct consumer *consumer)
+roles_has_successor(struct broker *b, const struct consumer *consumer)
 {
     if (consumer != consumer->lq->oldest_consumer)
         return false;
     const struct consumer *next = consumer;
-    while ((next = next_consumer(b, next)) != NULL && next->is_standby)
+    while ((next = next_consumer(b, next)) != NULL && next->is_inactive)
         if (next->client != NULL && !next->client->is_unresponsive)
             return true;
     return false;
 }
 
 void
-standby_add(struct consumer *consumer)
+roles_add(struct consumer *consumer)
 {
     if (consumer->lq->oldest_consumer == NULL)
         consumer->lq->oldest_consumer = consumer;
-    consumer->is_standby = must_stand_by(consumer);
+    consumer->is_inactive = must_be_inactive(consumer);
 }
 
 void
-standby_add_options(struct broker *b, struct consumer *consumer, uint16_t options)
+roles_add_options(struct broker *b, struct consumer *consumer, uint16_t options)
 {
     struct leader_queue *lq = consumer->lq;
     if ((options & LINK_IS_PASSIVE) && !consumer_is_passive(consumer)) {
@@ -100,47 +100,47 @@ standby_add_options(struct broker *b, struct consumer *consumer, uint16_t option
         temporary_use(b, lq);
     }
     consumer->link_options |= options;
-    consumer->is_standby = must_stand_by(consumer);
+    consumer->is_inactive = must_be_inactive(consumer);
     if (consumer != lq->oldest_consumer)
         return;
     if (consumer_is_passive(consumer))
         lq->oldest_consumer = next_consumer(b, consumer);
     if (is_exclusive(consumer) || is_exclusive(lq->oldest_consumer))
-        standby_update_all(b, lq);
+        roles_update_all(b, lq);
     else if (lq->oldest_consumer != NULL)
         update(b, lq->oldest_consumer);
 }
 
 void
-standby_remove(struct broker *b, struct consumer *consumer)
+roles_remove(struct broker *b, struct consumer *consumer)
 {
-    standby_add_options(b, consumer, LINK_IS_PASSIVE);
+    roles_add_options(b, consumer, LINK_IS_PASSIVE);
     consumer->lq->passive_links--;
 }
 
 void
-standby_update_all(struct broker *b, struct leader_queue *lq)
+roles_update_all(struct broker *b, struct leader_queue *lq)
 {
     for (struct consumer *c = lq->oldest_consumer; c != NULL; c = next_consumer(b, c))
         update(b, c);
 }
 
 const char *
-standby_check(const struct leader_queue *lq)
+roles_check(const struct leader_queue *lq)
 {
     uint64_t count = 0;
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
         const struct consumer *c = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         if ((!consumer_is_passive(c) && count++ == 0) != (c == lq->oldest_consumer))
             return "the oldest consumer is wrong";
-        if (c->is_standby != must_stand_by(c))
-            return "the wrong consumers are on standby";
+        if (c->is_inactive != must_be_inactive(c))
+            return "the wrong consumers are inactive";
     }
     return count == consumers_count(lq) ? NULL : "the count of passive links is wrong";
 }
 
 const char *
-standby_describe(const struct session *x, uint64_t *ret_prefetch)
+roles_describe(const struct session *x, uint64_t *ret_prefetch)
 {
     const struct consumer *consumer = consumer_of(x);
     *ret_prefetch = 0;
@@ -149,5 +149,5 @@ standby_describe(const struct session *x, uint64_t *ret_prefetch)
     if (consumer_is_passive(consumer))
         return "passive";
     *ret_prefetch = consumer->credit.window;
-    return consumer->is_standby ? "standby" : is_exclusive(consumer) ? "exclusive" : "";
+    return consumer->is_inactive ? "standby" : is_exclusive(consumer) ? "exclusive" : "";
 }

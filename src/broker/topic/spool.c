@@ -1,5 +1,5 @@
-/* Derives the overflow from the positions of the subscriptions, so it has no replicated state. */
-#include "broker/topic/overflow.h"
+/* Derives the spool from the positions of the subscriptions, so it has no replicated state. */
+#include "broker/topic/spool.h"
 
 #include "base/container/heap.h"
 #include "base/mem.h"
@@ -11,8 +11,8 @@
 
 #include <stdlib.h>
 
-/* The parts of the disk for all overflows, and for the backlogs of all JMS subscribers. */
-#define OVERFLOW_DIVISOR 4
+/* The parts of the disk for all spools, and for the backlogs of all JMS subscribers. */
+#define SPOOL_DIVISOR    4
 #define BACKLOGS_DIVISOR 32
 /* A subscriber counts as reading for this long after an ack or a leader change. */
 #define READING_MS       60000
@@ -22,11 +22,11 @@
 static uint64_t
 total_max_bytes(const struct broker *b)
 {
-    return disk_space_total_bytes(b, STORE_ARCHIVE) / OVERFLOW_DIVISOR;
+    return disk_space_total_bytes(b, STORE_ARCHIVE) / SPOOL_DIVISOR;
 }
 
 bool
-overflow_replaces_backlog(const struct broker *b, const struct subscription *sub)
+spool_replaces_backlog(const struct broker *b, const struct subscription *sub)
 {
     const struct queue *q = sub->queue;
     return !leader_queue_has_demand(leader_queue_of(q)) &&
@@ -35,7 +35,7 @@ overflow_replaces_backlog(const struct broker *b, const struct subscription *sub
 }
 
 uint64_t
-overflow_needed_from(const struct queue *topic)
+spool_needed_from(const struct queue *topic)
 {
     const struct topic *t = topic->topic;
     uint64_t from = TOPIC_NOT_NEEDED;
@@ -48,10 +48,10 @@ overflow_needed_from(const struct queue *topic)
 }
 
 uint64_t
-overflow_archive_max_bytes(const struct broker *b, const struct queue *topic)
+spool_archive_max_bytes(const struct broker *b, const struct queue *topic)
 {
     uint64_t max_bytes = topic->settings[SETTING_ARCHIVE_MAX_BYTES];
-    if (max_bytes > 0 || overflow_needed_from(topic) == TOPIC_NOT_NEEDED)
+    if (max_bytes > 0 || spool_needed_from(topic) == TOPIC_NOT_NEEDED)
         return max_bytes;
     return total_max_bytes(b);
 }
@@ -59,7 +59,7 @@ overflow_archive_max_bytes(const struct broker *b, const struct queue *topic)
 /* --- The limit for all topics together --- */
 
 static uint64_t
-overflow_bytes(const struct queue *q)
+spool_bytes(const struct queue *q)
 {
     return q->topic != NULL && q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0
                ? topic_archive_bytes(q->topic)
@@ -67,12 +67,12 @@ overflow_bytes(const struct queue *q)
 }
 
 bool
-overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
+spool_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
 {
-    if (overflow_bytes(topic) == 0)
+    if (spool_bytes(topic) == 0)
         return false;
-    b->disk.overflow_bytes += size_bytes;
-    return b->disk.overflow_bytes > total_max_bytes(b);
+    b->disk.spool_bytes += size_bytes;
+    return b->disk.spool_bytes > total_max_bytes(b);
 }
 
 static bool
@@ -118,10 +118,10 @@ static void
 drop_unneeded(struct broker *b, struct queue *topic)
 {
     uint64_t before_bytes = UINT64_MAX;
-    while (overflow_bytes(topic) < before_bytes && work_may_continue(b)) {
-        before_bytes = overflow_bytes(topic);
+    while (spool_bytes(topic) < before_bytes && work_may_continue(b)) {
+        before_bytes = spool_bytes(topic);
         fanout_trim(b, leader_queue_of(topic));
-        if (overflow_bytes(topic) < before_bytes)
+        if (spool_bytes(topic) < before_bytes)
             work_charge(b, WORK_DECISION_STEPS);
     }
 }
@@ -159,12 +159,12 @@ set_rank(struct heap *h, struct heap_node *node, uint64_t size_bytes)
     heap_insert(h, node, UINT64_MAX - size_bytes);
 }
 
-/* Returns the current abandoned_bytes() of a candidate, or 0 if its topic has no overflow. */
+/* Returns the current abandoned_bytes() of a candidate, or 0 if its topic has no spool. */
 static uint64_t
 examine(struct broker *b, const struct candidate *c)
 {
     struct queue *q = state_queue(b->state, c->topic);
-    if (q == NULL || overflow_bytes(q) == 0)
+    if (q == NULL || spool_bytes(q) == 0)
         return 0;
     drop_unneeded(b, q);
     return abandoned_bytes(b, q);
@@ -183,13 +183,13 @@ trim_owner(struct broker *b, struct owner *o)
     else
         work_charge(b, WORK_DECISION_STEPS);
     o->abandoned_bytes = o->abandoned_bytes - c->abandoned_bytes + size_bytes;
-    b->disk.overflow_bytes = b->disk.overflow_bytes - c->abandoned_bytes + size_bytes;
+    b->disk.spool_bytes = b->disk.spool_bytes - c->abandoned_bytes + size_bytes;
     c->abandoned_bytes = size_bytes;
     set_rank(&o->topics, &c->in_owner, size_bytes);
 }
 
 /* Trims for one turn, always from the owner whose candidates are the largest in sum. The candidates
- * must be sorted by owner, and overflow_bytes must be their sum. */
+ * must be sorted by owner, and spool_bytes must be their sum. */
 static void
 trim_candidates(struct broker *b, struct candidate *candidates, size_t count, uint64_t max_bytes)
 {
@@ -204,7 +204,7 @@ trim_candidates(struct broker *b, struct candidate *candidates, size_t count, ui
             o->abandoned_bytes += c->abandoned_bytes;
         set_rank(&largest, &o->in_owners, o->abandoned_bytes);
     }
-    while (b->disk.overflow_bytes > max_bytes && work_may_continue(b)) {
+    while (b->disk.spool_bytes > max_bytes && work_may_continue(b)) {
         struct owner *o = CONTAINER_OF(heap_first(&largest), struct owner, in_owners);
         trim_owner(b, o);
         set_rank(&largest, &o->in_owners, o->abandoned_bytes);
@@ -215,67 +215,67 @@ trim_candidates(struct broker *b, struct candidate *candidates, size_t count, ui
     mem_free(owners);
 }
 
-/* Searches for abandoned segments for one turn, and adds their size to overflow_bytes. */
+/* Searches for abandoned segments for one turn, and adds their size to spool_bytes. */
 static void
 find_abandoned(struct broker *b, struct trim_search *search)
 {
     for (struct queue *q = NULL; (q = trim_search_next(b, search, q)) != NULL;) {
-        if (overflow_bytes(q) == 0)
+        if (spool_bytes(q) == 0)
             continue;
         drop_unneeded(b, q);
-        if (overflow_bytes(q) > 0 && !work_may_continue(b)) {
+        if (spool_bytes(q) > 0 && !work_may_continue(b)) {
             search->next = q->number; /* It may have more unneeded segments. */
             return;
         }
         const struct candidate c = {.topic = q->number,
                                     .abandoned_bytes = abandoned_bytes(b, q),
                                     .account = q->tenant->account};
-        b->disk.overflow_bytes += c.abandoned_bytes;
+        b->disk.spool_bytes += c.abandoned_bytes;
         if (c.abandoned_bytes > 0)
             bytes_put(&search->found, &c, sizeof c);
     }
 }
 
-/* Sorts the candidates by owner, sets overflow_bytes to their sum, and returns their new number.
+/* Sorts the candidates by owner, sets spool_bytes to their sum, and returns their new number.
  * Examining all of them again would take too long for one turn. */
 static size_t
 sum_candidates(struct broker *b, struct candidate *all, size_t found_count)
 {
-    uint64_t large_bytes = b->disk.overflow_bytes / LARGE_DIVISOR;
+    uint64_t large_bytes = b->disk.spool_bytes / LARGE_DIVISOR;
     size_t count = 0;
     qsort(all, found_count, sizeof *all, compare_by_owner);
-    b->disk.overflow_bytes = 0;
+    b->disk.spool_bytes = 0;
     for (struct candidate *c = all; c < all + found_count; c++) {
         /* A topic that has left the subset and entered it again may have been found twice. */
         if (count > 0 && all[count - 1].topic == c->topic)
             continue;
         if (c->abandoned_bytes > large_bytes)
             c->abandoned_bytes = examine(b, c);
-        b->disk.overflow_bytes += c->abandoned_bytes;
+        b->disk.spool_bytes += c->abandoned_bytes;
         all[count++] = *c;
     }
     return count;
 }
 
 bool
-overflow_trim(struct broker *b)
+spool_trim(struct broker *b)
 {
-    struct trim_search *search = &b->disk.overflows;
+    struct trim_search *search = &b->disk.spools;
     uint64_t max_bytes = total_max_bytes(b);
     if (search->next == 0) {
-        b->disk.overflow_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE];
-        if (b->disk.overflow_bytes <= max_bytes)
+        b->disk.spool_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE];
+        if (b->disk.spool_bytes <= max_bytes)
             return false;
-        b->disk.overflow_bytes = 0;
+        b->disk.spool_bytes = 0;
     }
     find_abandoned(b, search);
     if (search->next != 0)
         return true;
     struct candidate *candidates = (void *)search->found.data;
     size_t count = search->found.size / sizeof *candidates;
-    bool has_excess = count > 0 && b->disk.overflow_bytes > max_bytes;
+    bool has_excess = count > 0 && b->disk.spool_bytes > max_bytes;
     if (has_excess)
         trim_candidates(b, candidates, sum_candidates(b, candidates, count), max_bytes);
     bytes_fini(&search->found);
-    return has_excess && b->disk.overflow_bytes > max_bytes;
+    return has_excess && b->disk.spool_bytes > max_bytes;
 }

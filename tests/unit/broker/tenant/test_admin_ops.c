@@ -1,4 +1,4 @@
-/* Tests the quota and the scheduling of expensive admin work (broker/tenant/admin_jobs.h). */
+/* Tests the quota and the scheduling of expensive admin work (broker/tenant/admin_ops.h). */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
@@ -7,7 +7,7 @@
 #include "broker/admin/audit.h"
 #include "broker/admin/task.h"
 #include "broker/internal.h"
-#include "broker/tenant/admin_jobs.h"
+#include "broker/tenant/admin_ops.h"
 #include "queue/tenant/access.h"
 
 #define MESSAGES    (2 * WINDOW_SLOTS + 1)
@@ -95,10 +95,10 @@ search(unsigned count)
 START_TEST(the_number_of_waiting_admin_clients_is_limited)
 {
     enum { CLIENTS = PARKED_PER_QUEUE + 5 };
-    const unsigned max = _i == 0 ? ADMIN_JOBS_SHARED * 9 / 10 : PARKED_PER_QUEUE;
-    const unsigned code = _i == 0 ? FAILURE_QUOTA_ADMIN_JOBS : FAILURE_BACKLOG_SEARCH;
+    const unsigned max = _i == 0 ? ADMIN_OPS_SHARED * 9 / 10 : PARKED_PER_QUEUE;
+    const unsigned code = _i == 0 ? FAILURE_QUOTA_ADMIN_OPS : FAILURE_BACKLOG_SEARCH;
     struct tenant *t = world_queue(&w)->tenant;
-    quota_set(&t->quotas, QUOTA_ADMIN_JOBS, _i == 0 ? QUOTA_AUTO : QUOTA_UNLIMITED);
+    quota_set(&t->quotas, QUOTA_ADMIN_OPS, _i == 0 ? QUOTA_AUTO : QUOTA_UNLIMITED);
     unsigned rejected = 0;
     search(CLIENTS);
     for (unsigned i = 0; i < CLIENTS; i++) {
@@ -108,8 +108,8 @@ START_TEST(the_number_of_waiting_admin_clients_is_limited)
         rpc_free(&r->rpc);
     }
     ck_assert_uint_eq(rejected, CLIENTS - max);
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
-    ck_assert_uint_eq(w.b->admin_jobs, 0);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 0);
+    ck_assert_uint_eq(w.b->admin_ops, 0);
 }
 END_TEST
 
@@ -130,24 +130,24 @@ START_TEST(a_tenants_searches_leave_scan_windows_for_the_operator)
 }
 END_TEST
 
-START_TEST(a_running_task_is_an_admin_job)
+START_TEST(a_running_task_is_an_admin_op)
 {
     const struct credential password = {KEY_NONE, 1};
     const struct task_spec redrive = {.kind = TASK_REDRIVE, .credential = password, .rate = 1};
     struct task_spec move = {.kind = TASK_MOVE, .credential = password, .rate = 1};
     struct tenant *t = world_queue(&w)->tenant;
-    quota_set(&t->quotas, QUOTA_ADMIN_JOBS, 1);
+    quota_set(&t->quotas, QUOTA_ADMIN_OPS, 1);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &redrive), 0);
-    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), FAILURE_QUOTA_ADMIN_JOBS);
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), FAILURE_QUOTA_ADMIN_OPS);
     move.credential = (struct credential){0}; /* The operator. */
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), 0);
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 1);
     world_commit(&w);
     world_fail_over(&w);
     t = world_queue(&w)->tenant; /* The new leader has its own state. */
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 1);
     advance_ms(1100);
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 0);
 }
 END_TEST
 
@@ -184,14 +184,14 @@ START_TEST(the_stale_deletes_of_one_tenant_do_not_delay_those_of_another)
 END_TEST
 
 Suite *
-suite_admin_jobs(void)
+suite_admin_ops(void)
 {
-    Suite *suite = suite_create("admin_jobs");
-    TCase *tc = tcase_create("admin_jobs");
+    Suite *suite = suite_create("admin_ops");
+    TCase *tc = tcase_create("admin_ops");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_loop_test(tc, the_number_of_waiting_admin_clients_is_limited, 0, 2);
     tcase_add_test(tc, a_tenants_searches_leave_scan_windows_for_the_operator);
-    tcase_add_test(tc, a_running_task_is_an_admin_job);
+    tcase_add_test(tc, a_running_task_is_an_admin_op);
     tcase_add_loop_test(tc, the_stale_deletes_of_one_tenant_do_not_delay_those_of_another, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;

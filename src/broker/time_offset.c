@@ -1,13 +1,13 @@
-/* The broker's part in the lag of cluster time. */
-#include "broker/time_lag.h"
+/* The broker's part in the offset of cluster time. */
+#include "broker/time_offset.h"
 
 #include "broker/internal.h"
 #include "queue/tenant/access.h"
 
 void
-broker_set_time_lag(struct broker *b, struct time_lag lag)
+broker_set_time_offset(struct broker *b, struct time_offset offset)
 {
-    const struct record record = {.type = RECORD_TIME_LAG, .time_lag = lag};
+    const struct record record = {.type = RECORD_TIME_OFFSET, .time_offset = offset};
     state_apply_record(b->state, &record, batch_begin(b, true));
     batch_add(b, NULL, &record);
 }
@@ -15,9 +15,9 @@ broker_set_time_lag(struct broker *b, struct time_lag lag)
 uint64_t
 broker_earliest_timestamp_ms(const struct broker *b, uint64_t wall_ms)
 {
-    const struct time_lag *lag = &b->state->time_lag;
-    uint64_t ms = excess_u64(wall_ms, lag->ms);
-    return ms <= lag->stepped_to_ms ? excess_u64(ms, lag->stepped_ms) : ms;
+    const struct time_offset *offset = &b->state->time_offset;
+    uint64_t ms = excess_u64(wall_ms, offset->ms);
+    return ms <= offset->stepped_to_ms ? excess_u64(ms, offset->stepped_ms) : ms;
 }
 
 /* Every message counts, because finding those with a delay or a TTL would need a scan. */
