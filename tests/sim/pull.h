@@ -71,6 +71,9 @@ void pull_try_task(struct sim *s);
 bool pull_is_short(const struct sim *s);
 /* Checks a message whose lease ends without a delete and counts as an attempt. */
 void pull_attempt_counts(struct sim *s, const struct message *leased);
+/* Checks that only a full dead-letter queue lets a message of DEEP_QUEUE exceed its delivery limit.
+ * That is decided at each lease, or for a message with a job id when it is requeued. */
+void order_check_limit(const struct state *s, const struct message *m);
 /* Records that a delete or a lease change is about to be sent. */
 void pull_try(struct sim *s, const struct sim_client *c, const struct api_request *api_request);
 /* Returns the number of deliveries of the message so far. */

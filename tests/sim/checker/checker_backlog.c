@@ -113,7 +113,7 @@ reported_message(struct sim *s, const struct sim_client *c, const struct api_mes
         sim_violation(s, "cancelled: b%u was cancelled and is delivered", number_of(s, m));
     if (m->gone_us != 0 && m->gone_us < c->deep.asked_us)
         sim_violation(s, "stays-deleted: b%u was deleted and is delivered again", number_of(s, m));
-    /* With awaits_dead_space, check_limit() in checker_order.c checks each lease instead. */
+    /* With awaits_dead_space, order_check_limit() in checker_order.c checks each lease instead. */
     if (got->deliveries > DEEP_DELIVERIES && !s->deep->awaits_dead_space)
         sim_violation(s, "max-deliveries: b%u has delivery %u", number_of(s, m), got->deliveries);
     s->counts.drained++;

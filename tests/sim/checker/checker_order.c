@@ -186,9 +186,8 @@ check_retention(const struct message *m, uint64_t now_ms)
 
 WRAPPED(message_lease);
 
-/* Only a full dead-letter queue lets a message of DEEP_QUEUE exceed its delivery limit. */
-static void
-check_limit(const struct state *s, const struct message *m)
+void
+order_check_limit(const struct state *s, const struct message *m)
 {
     if (strcmp(m->queue->name, DEEP_QUEUE) != 0 || message_attempts(m) < DEEP_DELIVERIES)
         return;
@@ -206,8 +205,8 @@ __wrap_message_lease(struct state *s,
                      uint64_t now_ms)
 {
     uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
-    if (s->undo_log != NULL)
-        check_limit(s, m);
+    if (s->undo_log != NULL && m->fields.job_size == 0)
+        order_check_limit(s, m);
     if (s->undo_log != NULL && mode == KEY_MODE_NONE)
         check_order(m, now_ms);
     if (s->undo_log != NULL && mode != KEY_MODE_NONE && m->fields.key_size > 0)

@@ -158,6 +158,9 @@ __wrap_message_move(struct state *s,
         position.delivery.retries = 0;
     if (m->state == MESSAGE_LEASED && event != NULL && position.deliveries == m->deliveries)
         pull_attempt_counts(checker_world(), m);
+    if (m->state == MESSAGE_LEASED && to->state == MESSAGE_WAITING && to->queue == m->queue &&
+        to->deliveries == m->deliveries && m->fields.job_size > 0)
+        order_check_limit(s, m);
     struct queue *from = m->queue;
     bool is_run = event != NULL && event->kind == MSG_HISTORY_REDRIVEN && to->queue != from;
     if (is_run && mutant_breaks(BROKEN_TASK_RESET))
