@@ -66,11 +66,9 @@ struct delivery_info {
      * 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
     uint8_t shared_losses;
     uint8_t solo_losses;
-    /* The number of deliveries that ended because a node or a client library shut down, because a
-     * node failed, or because the target of a transaction was full or unavailable. They do not
-     * count towards max-deliveries. The number restarts at 0 in a dead-letter queue and
-     * after a redrive. */
-    uint8_t node_losses;
+    /* The number of deliveries that ended with RETURN_EXCUSED. They do not count towards
+     * max-deliveries. The number restarts at 0 in a dead-letter queue and after a redrive. */
+    uint8_t excused;
     /* True if another message owned this message's job id when it arrived. That happens only
      * after an operator has skipped log records (queue/record/record_skip.h). */
     bool has_lost_job_id;
@@ -505,7 +503,7 @@ static inline uint32_t
 message_attempts(const struct message *m)
 {
     uint32_t own = message_own_deliveries(m);
-    return own > m->delivery.node_losses ? own - m->delivery.node_losses : 0;
+    return own > m->delivery.excused ? own - m->delivery.excused : 0;
 }
 
 /* Returns the maximum number of unacknowledged messages that a consumer session may request.

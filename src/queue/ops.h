@@ -99,7 +99,7 @@ struct requeue {
     /* If set, the message was never sent or is snoozed, so the delivery does not count. */
     bool is_unseen;
     bool is_retry;       /* If set, the failure counts towards max-deliveries=auto. */
-    bool is_node_loss;   /* If set, the delivery does not count towards max-deliveries. */
+    bool is_excused;     /* If set, the delivery does not count towards max-deliveries. */
     bool never_discards; /* If set, METADATA_DROPS_REJECTED does not apply. */
     enum blame blame;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly

@@ -77,7 +77,7 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     record.queue = q->number;
     record.back = *back;
     record.back.dead_order = how.dead_order;
-    if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_NODE_LOSS)
+    if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_EXCUSED)
         how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
     if (back->cause == RETURN_SNOOZED)
         how.waits_cb = on_waiting; /* A snooze does not prolong a series of failures. */
@@ -123,7 +123,7 @@ requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
 void
 requeue_after_node_loss(struct broker *b, struct message *m)
 {
-    (void)requeue_at_position(b, m, RETURN_NODE_LOSS, MSG_HISTORY_NODE_LOST);
+    (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_NODE_LOST);
 }
 
 uint64_t

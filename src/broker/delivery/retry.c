@@ -46,8 +46,8 @@ retry_message(struct broker *b, struct message *m, const struct settle_fields *s
     /* A message that is undeliverable here goes to another consumer, which need not wait. */
     uint64_t delay_ms = settle->is_undeliverable_here ? 0 : backoff_ms(m, policy);
     if (m->awaits_target) {
-        cause = RETURN_NODE_LOSS;
-        delay_ms = min_u64(message_backoff_ms(m, BACKOFF_SECS, m->delivery.node_losses + 1u),
+        cause = RETURN_EXCUSED;
+        delay_ms = min_u64(message_backoff_ms(m, BACKOFF_SECS, m->delivery.excused + 1u),
                            TARGET_BACKOFF_MAX_MS);
         failures_add(m, MSG_HISTORY_RELEASED, now_ms);
     }
@@ -61,6 +61,6 @@ uint64_t
 retry_interrupted(struct broker *b, struct message *m)
 {
     m->was_retried = true;
-    return requeue_at_position(b, m, m->consumer->is_link ? RETURN_INTERRUPTED : RETURN_NODE_LOSS,
+    return requeue_at_position(b, m, m->consumer->is_link ? RETURN_INTERRUPTED : RETURN_EXCUSED,
                                MSG_HISTORY_RELEASED);
 }

@@ -379,7 +379,7 @@ return_all_restored(struct broker *b, const struct session *x, uint8_t kind)
             continue;
         (void)requeue_at_position(b, m, cause, kind);
         if (!is_declared)
-            cause = RETURN_NODE_LOSS;
+            cause = RETURN_EXCUSED;
     }
 }
 

@@ -207,7 +207,7 @@ message_redrive(
     position.deliveries = position.delivery.deliveries_before = 0;
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
-    position.delivery.node_losses = 0;
+    position.delivery.excused = 0;
     position_renew(&position, &m->fields, ready_ms);
     if (to != m->queue) {
         position.queue = to;

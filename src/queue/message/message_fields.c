@@ -473,8 +473,8 @@ static bool
 has_failure_details(const struct delivery_info *delivery)
 {
     return delivery->retries != 0 || delivery_flags(delivery) != 0 ||
-           delivery->shared_losses != 0 || delivery->solo_losses != 0 ||
-           delivery->node_losses != 0 || delivery->postponed_secs != 0;
+           delivery->shared_losses != 0 || delivery->solo_losses != 0 || delivery->excused != 0 ||
+           delivery->postponed_secs != 0;
 }
 
 bool
@@ -500,8 +500,8 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
         bytes_put_u8(out, m->delivery.shared_losses);
         bytes_put_u8(out, m->delivery.solo_losses);
     }
-    if (m->delivery.node_losses != 0 || m->delivery.postponed_secs != 0)
-        bytes_put_u8(out, m->delivery.node_losses);
+    if (m->delivery.excused != 0 || m->delivery.postponed_secs != 0)
+        bytes_put_u8(out, m->delivery.excused);
     if (m->delivery.postponed_secs != 0)
         bytes_put_u32(out, m->delivery.postponed_secs);
 }
@@ -525,7 +525,7 @@ snapshot_delivery_get(struct reader *r, struct message *m)
         m->delivery.solo_losses = read_u8(r);
     }
     if (reader_left(r) > 0)
-        m->delivery.node_losses = read_u8(r);
+        m->delivery.excused = read_u8(r);
     if (reader_left(r) > 0)
         m->delivery.postponed_secs = read_u32(r);
     if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0)
@@ -579,7 +579,7 @@ digest_message(const struct message *m)
         if (has_failure_details(&m->delivery))
             h = digest_mix(h, (uint64_t)m->delivery.retries << 40 |
                                   (uint64_t)delivery_flags(&m->delivery) << 32 |
-                                  (uint64_t)m->delivery.node_losses << 16 |
+                                  (uint64_t)m->delivery.excused << 16 |
                                   (uint64_t)m->delivery.shared_losses << 8 |
                                   m->delivery.solo_losses);
     }

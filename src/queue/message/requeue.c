@@ -167,8 +167,8 @@ count_loss(struct delivery_info *delivery, const struct requeue *how)
         delivery->solo_losses++;
     if (how->blame == BLAME_SHARED_LOSS && delivery->shared_losses < UINT8_MAX)
         delivery->shared_losses++;
-    if (how->is_node_loss && delivery->node_losses < UINT8_MAX)
-        delivery->node_losses++;
+    if (how->is_excused && delivery->excused < UINT8_MAX)
+        delivery->excused++;
     /* If the consumer itself has returned the message, the message did not crash it.
      * The message is then no longer blamed for the consumers that were lost earlier. */
     if (how->kind == MSG_HISTORY_SNOOZED ||
@@ -247,10 +247,9 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
-    /* A delivery that ended because a node was lost must not count towards max-deliveries.
-     * node_losses normally offsets it. If node_losses cannot grow any further, subtract the
-     * delivery instead. */
-    bool must_subtract = !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
+    /* An excused delivery must not count towards max-deliveries. delivery.excused normally offsets
+     * it. If that number cannot grow any further, subtract the delivery instead. */
+    bool must_subtract = !counts || (how->is_excused && m->delivery.excused == UINT8_MAX);
     /* The message's delivery count in this queue can be 0, because message_extend()
      * reinstates a lease without counting a delivery, unless is_blocked is set here. */
     position.delivery.is_blocked = how->is_unseen && m->state == MESSAGE_LEASED;
@@ -279,8 +278,8 @@ message_return(struct state *s,
     how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
     how->is_unseen = back->cause == RETURN_UNSEEN || back->cause == RETURN_SNOOZED;
     how->is_retry = back->cause == RETURN_RETRY;
-    how->is_node_loss = back->cause == RETURN_NODE_LOSS;
-    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED;
+    how->is_excused = back->cause == RETURN_EXCUSED;
+    bool is_blameless = how->is_excused || back->cause == RETURN_INTERRUPTED;
     how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
                  : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
                  : is_blameless                      ? BLAME_NONE
@@ -329,7 +328,7 @@ message_dead_letter(struct state *s,
     position.delivery.deliveries_before = m->deliveries;
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
-    position.delivery.node_losses = 0;
+    position.delivery.excused = 0;
     /* SQS specifies that the retention period of a standard message continues. */
     bool continues = q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
                      !keys_keep_order(q) && !queue_owns_dlq(q);

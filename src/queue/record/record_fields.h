@@ -212,10 +212,11 @@ enum return_cause {
     RETURN_SOLO_LOSS,
     /* The consumer was lost while it had other messages too, any of which may be the cause. */
     RETURN_SHARED_LOSS,
-    /* The node of an AMQP consumer shut down or failed, a client library shut down, or the
-     * target of a transaction was full or unavailable. The next consumer sees a higher delivery
-     * count, but the delivery does not count towards max-deliveries. */
-    RETURN_NODE_LOSS,
+    /* The next consumer sees a higher delivery count, but the delivery does not count towards
+     * max-deliveries. The node of an AMQP consumer shut down or failed, a client library shut down,
+     * the target of a transaction was full or unavailable, or the message may only have been
+     * prefetched by a consumer with CLOSE_RESTORES. */
+    RETURN_EXCUSED,
     /* The consumer has postponed the message, so the delivery does not count. */
     RETURN_SNOOZED,
     RETURN_CAUSES
