@@ -7,7 +7,6 @@
 #include "queue/undo.h"
 
 #include <assert.h>
-#include <string.h>
 
 #define RING_FIRST   16
 #define UNDO_LOG_KEY ((uint64_t)1 << 63)

@@ -69,7 +69,6 @@
 
 struct broker;
 struct leader_queue;
-struct batch;
 
 /* The state of one uncommitted batch. */
 struct batch_slot {

@@ -5,7 +5,6 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/roles.h"
-#include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "queue/message/leased.h"
 #include "queue/message/waiting.h"

@@ -456,6 +456,15 @@ leader_queue_of(const struct queue *q)
     return lq != NULL && list_is_linked(&lq->in_active) ? lq : leader_queue_activate(q);
 }
 
+/* Applies a record with state_apply_record(), and adds it to the open batch. The other parameters
+ * are those of batch_begin() and batch_add(). */
+static inline void
+batch_apply(struct broker *b, struct leader_queue *lq, bool is_sync, const struct record *record)
+{
+    state_apply_record(b->state, record, batch_begin(b, is_sync));
+    batch_add(b, lq, record);
+}
+
 /* Returns the credential with which the client logged in. */
 static inline struct credential
 client_credential(const struct client *c)

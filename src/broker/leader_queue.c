@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
-#include "broker/admin/fence.h"
 #include "broker/admin/import.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/task.h"
@@ -400,6 +399,5 @@ leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq, uint64_
                             .queue = lq->queue->number,
                             .ledger = ledger_take_volatile(lq->queue)};
     record.ledger.removed[REMOVED_LOST] += lost;
-    state_apply_record(b->state, &record, batch_begin(b, false));
-    batch_add(b, NULL, &record);
+    batch_apply(b, NULL, false, &record);
 }

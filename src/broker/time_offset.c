@@ -8,8 +8,7 @@ void
 broker_set_time_offset(struct broker *b, struct time_offset offset)
 {
     const struct record record = {.type = RECORD_TIME_OFFSET, .time_offset = offset};
-    state_apply_record(b->state, &record, batch_begin(b, true));
-    batch_add(b, NULL, &record);
+    batch_apply(b, NULL, true, &record);
 }
 
 uint64_t

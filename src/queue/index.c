@@ -30,7 +30,6 @@
 #include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
-#include "queue/topic/shared.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -85,25 +84,13 @@ count_waiting(struct queue *q, const struct message *m, uint64_t sign)
     }
 }
 
-static void
-count_message(struct queue *q, const struct message *m)
-{
-    add_counts(q, m, 1);
-}
-
-static void
-uncount_message(struct queue *q, const struct message *m)
-{
-    add_counts(q, m, UINT64_MAX);
-}
-
 void
 index_set_history_bytes(struct message *m, uint32_t bytes)
 {
     assert(m->state != MESSAGE_NONE);
-    uncount_message(m->queue, m);
+    add_counts(m->queue, m, UINT64_MAX);
     m->history_bytes = bytes;
-    count_message(m->queue, m);
+    add_counts(m->queue, m, 1);
 }
 
 static void
@@ -209,14 +196,14 @@ leave_queue(struct queue *q, struct message *m)
     remove_id(q, m);
     if (m->is_in_handle_index)
         handle_index_remove(q->state, m);
-    uncount_message(q, m);
+    add_counts(q, m, UINT64_MAX);
 }
 
 static void
 enter_queue(struct queue *q, struct message *m)
 {
     map_insert(&q->by_id, &m->in_by_id, map_hash(m->id.b, UUID_SIZE));
-    count_message(q, m);
+    add_counts(q, m, 1);
     if (m->fields.durability == 0)
         subset_add(q, SUBSET_VOLATILE);
 }

@@ -3,7 +3,6 @@
 
 #include "base/minmax.h"
 #include "queue/forward_fields.h"
-#include "queue/metadata.h"
 #include "queue/topic/subscription.h"
 #include "queue/work_steps.h"
 

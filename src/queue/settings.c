@@ -8,6 +8,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/text/quantity.h"
 #include "base/text/rate.h"
 #include "queue/number.h"
@@ -15,7 +16,6 @@
 
 #include <assert.h>
 #include <stdio.h>
-#include <string.h>
 
 #define KIB ((uint64_t)1 << 10)
 #define MIB ((uint64_t)1 << 20)
@@ -454,14 +454,6 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
     }
 }
 
-static uint64_t
-clamp(uint64_t value, uint64_t min, uint64_t max)
-{
-    if (value < min)
-        return min;
-    return value > max ? max : value;
-}
-
 uint64_t
 setting_default(enum queue_tier tier, enum setting_id id)
 {
@@ -475,7 +467,7 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
         ret_values[id] = setting_default(tier, id);
     if (tier != TIER_DEV)
         ret_values[SETTING_MAX_TASKS] =
-            clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
+            clamp_u64(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
 }
 
 _Static_assert(SETTING_COUNT < 64, "a set of settings must fit in 64 bits");

@@ -8,8 +8,7 @@ static void
 replicate(struct broker *b, struct backup_status status)
 {
     const struct record record = {.type = RECORD_BACKUP_STATUS, .backup = status};
-    state_apply_record(b->state, &record, batch_begin(b, true));
-    batch_add(b, NULL, &record);
+    batch_apply(b, NULL, true, &record);
 }
 
 void

@@ -31,7 +31,6 @@
 #include "queue/topic/subscription.h"
 
 #include <assert.h>
-#include <string.h>
 
 /* An operation concerns the named queue, and possibly its dead-letter queue. */
 enum { IN_QUEUE, IN_DLQ, PLACES };
@@ -376,9 +375,7 @@ run_step(struct broker *b,
 static bool
 begins_complete_purge(const struct bulk *bulk)
 {
-    return (bulk->states & BULK_STATE_WAITING) != 0 && !bulk->is_redrive && !bulk->is_expiry &&
-           !bulk->has_after && bulk->only == NULL && bulk->max == 0 && bulk->key.size == 0 &&
-           bulk->text == NULL && bulk->reasons == 0 && bulk->before_ms == 0;
+    return (bulk->states & BULK_STATE_WAITING) != 0 && !bulk->has_after && purges_all(bulk);
 }
 
 static void

@@ -3,7 +3,6 @@
 #include "broker/admin/fence.h"
 
 #include "base/mem.h"
-#include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
 #include "broker/api/api.h"
 #include "broker/backlog/backlog_expiry.h"

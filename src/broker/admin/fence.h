@@ -25,7 +25,6 @@
 #define FENCE_GROUP_MAX 1024
 
 struct broker;
-struct leader_queue;
 struct timer;
 
 /* The queues and topics that move together. The pointers are borrowed from the state. */

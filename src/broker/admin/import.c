@@ -21,7 +21,6 @@
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/leader_queue.h"
-#include "broker/publish/admission.h"
 #include "broker/publish/producer.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/topics.h"
@@ -103,8 +102,7 @@ find_import(struct import *x, const struct uuid *id)
 static void
 propose(struct broker *b, const struct record *record)
 {
-    state_apply_record(b->state, record, batch_begin(b, true));
-    batch_add(b, NULL, record);
+    batch_apply(b, NULL, true, record);
 }
 
 static void

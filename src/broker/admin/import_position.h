@@ -14,8 +14,6 @@
 #include "queue/import.h"
 #include "queue/topic/bookmark.h"
 
-struct broker;
-
 /* Returns true if `topic`, which may be NULL, gives the messages of the exported topic the same
  * sequence numbers. A topic that merely has the same name does not. */
 bool import_topic_continues(const struct queue *topic, const struct import_topic *exported);

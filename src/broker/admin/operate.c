@@ -6,7 +6,6 @@
  * record_check(). If that fails, it returns ST_CORRUPT or ST_VERSION and changes nothing. */
 #include "broker/admin/operate.h"
 
-#include "base/mem.h"
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/import.h"

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "broker/admin/metadata.h"
-#include "broker/admin/operate.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/trim.h"

@@ -22,7 +22,6 @@
 #include "queue/message/keys.h"
 #include "queue/message/waiting.h"
 
-#include <assert.h>
 #include <string.h>
 
 /* How long a receive request without a wait time is held if the queue has ready

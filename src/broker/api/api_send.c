@@ -2,7 +2,6 @@
  * settings. */
 #include "broker/api/api.h"
 
-#include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/publish/publish.h"

@@ -6,7 +6,6 @@
 #include "base/topic_name.h"
 #include "broker/admin/metadata.h"
 #include "broker/internal.h"
-#include "broker/tenant/access.h"
 #include "broker/tenant/name_walk.h"
 #include "broker/topic/topics.h"
 

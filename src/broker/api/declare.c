@@ -13,7 +13,6 @@
 #include "broker/tenant/authz.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
-#include "queue/metadata.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"

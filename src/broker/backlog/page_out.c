@@ -17,8 +17,6 @@
 #include "broker/gateways.h"
 #include "broker/internal.h"
 
-#include <assert.h>
-
 #define RECORD_BYTES       (1u << 20)
 /* The number of queues that one call of scan_queues() measures. */
 #define SCAN_QUEUES_MAX    512

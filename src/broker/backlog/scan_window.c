@@ -15,7 +15,6 @@
 #include "broker/internal.h"
 #include "broker/tenant/admin_ops.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,7 +7,6 @@
 #include "broker/client/link.h"
 #include "broker/client/temporary.h"
 #include "broker/delivery/browser.h"
-#include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"

@@ -5,7 +5,6 @@
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
-#include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/client/client.h"
 #include "broker/client/jms_subscriber.h"
@@ -21,7 +20,6 @@
 #include "broker/tenant/authz.h"
 #include "broker/tenant/client_share.h"
 #include "broker/tenant/quota.h"
-#include "broker/topic/topics.h"
 #include "queue/metadata.h"
 #include "queue/name_defaults.h"
 

@@ -21,7 +21,6 @@
 #include "broker/tenant/authz.h"
 #include "broker/tenant/client_share.h"
 
-#include <assert.h>
 #include <string.h>
 
 /* Rejects a login to a queue that is closed for a move or import (broker/admin/fence.h). A

@@ -12,7 +12,6 @@
  * A client that cannot be restored ends with END_LOST, unless the state proves another reason. */
 #include "broker/gateways.h"
 
-#include "base/mem.h"
 #include "broker/admin/admin.h"
 #include "broker/api/api.h"
 #include "broker/client/client.h"

@@ -7,7 +7,6 @@
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/selective.h"
 #include "broker/internal.h"
-#include "broker/outbox.h"
 #include "filter/predicate.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_source.h"

@@ -26,7 +26,6 @@
 
 struct broker;
 struct consumer;
-struct leader_queue;
 
 /* Returns true if the queue counts the deliveries that are lost with this consumer (see enum
  * isolation_rule). */

@@ -2,14 +2,12 @@
  * knows their leases. */
 #include "broker/delivery/lease.h"
 
-#include "broker/admin/audit.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/requeue.h"
 #include "broker/internal.h"
 #include "broker/timer.h"
 #include "queue/message/leased.h"
-#include "queue/message/message_history.h"
 
 #include <assert.h>
 

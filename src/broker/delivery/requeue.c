@@ -7,11 +7,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forward.h"
 #include "broker/internal.h"
-#include "broker/timer.h"
-#include "queue/message/leased.h"
 #include "queue/message/message_history.h"
-
-#include <assert.h>
 
 /* No limit ends a series of snoozes, so without a minimum it could be a busy loop. */
 #define SNOOZE_MIN_MS 1000
@@ -118,12 +114,6 @@ requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
 {
     m->was_retried = true;
     return requeue_at_position(b, m, RETURN_INTERRUPTED, kind);
-}
-
-void
-requeue_after_node_loss(struct broker *b, struct message *m)
-{
-    (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_NODE_LOST);
 }
 
 uint64_t

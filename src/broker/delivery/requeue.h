@@ -26,10 +26,6 @@ uint64_t requeue_in_place(struct broker *b, struct message *m);
  * dead-lettered. `kind` is the enum msg_history_kind to record. Returns the batch that
  * output about m must wait for. */
 uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);
-/* Requeues m at its old position, because the node of its AMQP consumer shut down or
- * failed. The delivery stays in the delivery count that consumers see, but does not count towards
- * max-deliveries. */
-void requeue_after_node_loss(struct broker *b, struct message *m);
 /* Requeues a message that its consumer released, at the end of the ready queue. The message
  * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns
  * the batch that the reply must wait for. m may be freed. The caller must call

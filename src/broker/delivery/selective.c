@@ -302,14 +302,6 @@ pass(struct searches *all, struct search_cursor *cursor, const struct message *m
     return waiting_from(m->queue, priority, cursor->end);
 }
 
-/* Returns the first backlog segment with paged-out messages that are due, or NULL. A
- * search must not deliver a resident message that sorts after those messages. */
-static const struct backlog_segment *
-first_segment(const struct queue *q, uint64_t now_ms)
-{
-    return q->counts.paged == 0 ? NULL : backlog_first_due(q, slice_of(NULL, 0), now_ms);
-}
-
 /* Returns true if the search of one priority must stop at m, because m is NULL, is
  * still delayed, or must wait for the paged-out messages in `segment`. */
 static bool
@@ -337,7 +329,7 @@ examine(struct broker *b, struct selective *s, uint64_t *steps, bool *ret_is_fin
 {
     const struct leader_queue *lq = s->consumer->lq;
     uint64_t now_ms = b->clock.time_ms;
-    const struct backlog_segment *segment = first_segment(lq->queue, now_ms);
+    const struct backlog_segment *segment = backlog_first_shared(lq->queue, now_ms);
     /* waiting_key_allows() charges its search of the delay segments directly. */
     uint64_t begun_steps = work_turn_steps(b);
     for (const struct message *first = waiting_first(lq->queue); first != NULL;
@@ -416,7 +408,7 @@ check_cursors(const struct broker *b, const struct selective *s)
 {
     const struct queue *q = s->consumer->lq->queue;
     uint64_t now_ms = b->clock.time_ms;
-    const struct backlog_segment *segment = first_segment(q, now_ms);
+    const struct backlog_segment *segment = backlog_first_shared(q, now_ms);
     /* One bit for each priority in which ends_search() has returned true. */
     uint32_t ended = 0;
     for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m)) {

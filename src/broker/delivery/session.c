@@ -346,7 +346,7 @@ return_all_of_lost_node(struct broker *b, const struct session *x)
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (!m->is_unseen)
-            requeue_after_node_loss(b, m);
+            (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_NODE_LOST);
     }
 }
 

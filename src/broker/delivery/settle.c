@@ -17,8 +17,6 @@
 #include "queue/message/outcomes.h"
 #include "queue/metadata_fields.h"
 
-#include <assert.h>
-
 /* Returns true if the request settles an earlier delivery of the in-flight message m, for
  * example one that timed out while the request was in transit. */
 static bool

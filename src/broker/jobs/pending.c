@@ -25,8 +25,7 @@ static void
 propose(struct broker *b, struct leader_queue *lq, bool is_sync, struct record *record)
 {
     record->queue = lq->queue->number;
-    state_apply_record(b->state, record, batch_begin(b, is_sync));
-    batch_add(b, lq, record);
+    batch_apply(b, lq, is_sync, record);
 }
 
 static enum job_state

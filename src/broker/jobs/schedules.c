@@ -118,8 +118,7 @@ propose(struct broker *b,
         const struct schedule_fields *f)
 {
     struct record record = {.type = type, .queue = q->number, .schedule = *f};
-    state_apply_record(b->state, &record, batch_begin(b, true));
-    batch_add(b, NULL, &record);
+    batch_apply(b, NULL, true, &record);
     if (offset_ms(b, f) != 0 && type != RECORD_SCHEDULE_DELETE && !f->progress.is_paused)
         schedule_set_wake(schedule_find(q, f->name), due_ms(b, f));
     uint64_t *recent = b->schedule_batches;

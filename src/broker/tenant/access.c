@@ -180,6 +180,5 @@ broker_record_access_use(struct broker *b, uint32_t number)
         .type = RECORD_ACCESS_USED,
         .access = {.id = access_find_number(b->state, number)->fields.id, .used_ms = wall_ms},
     };
-    state_apply_record(b->state, &record, batch_begin(b, true));
-    batch_add(b, NULL, &record);
+    batch_apply(b, NULL, true, &record);
 }

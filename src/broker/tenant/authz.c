@@ -17,8 +17,6 @@
 #include "queue/message/message_history.h"
 #include "queue/topic/subscription.h"
 
-#include <string.h>
-
 /* After a change of keys, the schedules and leases of this many active queues are checked
  * ahead of the pass over all queues. */
 #define AHEAD_OF_PASS_MAX 1024

@@ -28,7 +28,6 @@
 #include "broker/topic/spool.h"
 #include "queue/backlog/backlog.h"
 #include "queue/import.h"
-#include "queue/message/capacity.h"
 #include "queue/message/keys.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"

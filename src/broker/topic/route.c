@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "broker/internal.h"
-#include "broker/publish/publish.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/topic/exchanges.h"
 #include "filter/bindings.h"

@@ -20,7 +20,6 @@
 struct broker;
 struct leader_queue;
 struct queue;
-struct subscription;
 
 /* Returns the code of SEND_OVERFLOWED for a copy that q has rejected with `code`. It is
  * FAILURE_LENGTH_LIMIT, which a publisher may ignore, only if the declaration of q has asked for

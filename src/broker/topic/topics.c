@@ -18,7 +18,6 @@
 #include "broker/tenant/grants.h"
 #include "broker/tenant/quota.h"
 #include "broker/topic/exchanges.h"
-#include "broker/topic/rewind.h"
 #include "filter/bindings.h"
 #include "queue/record/record_check.h"
 
@@ -326,8 +325,7 @@ topics_import_binding(struct broker *b,
     fields->owner = from->owner;
     fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
     fields->creator = from->creator;
-    audit_subscribe(b, store(b, &record), false);
-    temporary_add_consumer(b, leader_queue_of(topic));
+    store_new(b, &record, false);
     return 0;
 }
 
@@ -377,8 +375,7 @@ static void
 store_edit(struct broker *b, const struct subscription *sub, struct record *record)
 {
     reduce_to_edit(sub->fields.options.filter, &record->subscription);
-    state_apply_record(b->state, record, batch_begin(b, true));
-    batch_add(b, NULL, record);
+    batch_apply(b, NULL, true, record);
     catch_up_update(b, sub);
 }
 

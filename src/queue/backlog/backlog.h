@@ -319,6 +319,14 @@ bool backlog_may_contain(const struct queue *q, const struct uuid *id);
  * only the shared segments, which may contain any keys. Ignores delay segments. */
 struct backlog_segment *backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms);
 
+/* Works like backlog_first_due() for the shared segments. A resident message that sorts after the
+ * front of the result must not be delivered yet. */
+static inline const struct backlog_segment *
+backlog_first_shared(const struct queue *q, uint64_t now_ms)
+{
+    return q->counts.paged == 0 ? NULL : backlog_first_due(q, slice_of(NULL, 0), now_ms);
+}
+
 /* Returns the most urgent delay segment whose front is due at now_ms, or NULL. */
 struct backlog_segment *backlog_first_due_delay(const struct queue *q, uint64_t now_ms);
 

@@ -608,14 +608,6 @@ is_behind_own_key(const struct queue *q, const struct message *m, uint64_t now_m
     return is_behind_key_segment(q, m, now_ms) || delay_before(q, m) != NULL;
 }
 
-/* Among the shared segments, which may contain any message keys, returns the one that
- * must be paged in first at now_ms. Returns NULL if none of them blocks a delivery. */
-static const struct backlog_segment *
-first_shared_segment(const struct queue *q, uint64_t now_ms)
-{
-    return q->counts.paged == 0 ? NULL : backlog_first_due(q, slice_of(NULL, 0), now_ms);
-}
-
 /* Moves a parked sub-queue back to the `eligible` tree if the segment `shared` no
  * longer precedes its first message. Does so for all sub-queues if `shared` is NULL. */
 static void
@@ -670,7 +662,7 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     if (q->keys == NULL)
         return NULL;
     const struct tree *eligible = &q->keys->eligible;
-    const struct backlog_segment *shared = first_shared_segment(q, now_ms);
+    const struct backlog_segment *shared = backlog_first_shared(q, now_ms);
     unpark(q->keys, shared);
     q->keys->is_interrupted = false;
     if (!keys_index_earlier(q)) {
@@ -726,7 +718,7 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
     struct message *beside = next == NULL ? NULL : message_of(next);
     if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
         return NULL;
-    bool is_behind_shared = backlog_precedes(first_shared_segment(q, now_ms), beside);
+    bool is_behind_shared = backlog_precedes(backlog_first_shared(q, now_ms), beside);
     return is_behind_shared || is_behind_own_key(q, beside, now_ms) ? NULL : beside;
 }
 

@@ -3,7 +3,6 @@
  * deliveries. */
 #include "queue/state.h"
 
-#include "base/limits.h"
 #include "queue/message/dedup.h"
 #include "queue/message/move.h"
 #include "queue/message/outcomes.h"

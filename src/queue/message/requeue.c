@@ -24,7 +24,6 @@
 #include "base/minmax.h"
 #include "queue/events.h"
 #include "queue/forward_fields.h"
-#include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"

@@ -5,7 +5,6 @@
  * assertion stops the node, so that it does not continue with a different state. */
 #include "queue/state.h"
 
-#include "base/mem.h"
 #include "queue/admin.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/events.h"
@@ -16,7 +15,6 @@
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"
-#include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/metadata.h"
@@ -30,7 +28,6 @@
 #include "queue/undo.h"
 
 #include <assert.h>
-#include <string.h>
 
 static struct message *
 need_message(const struct queue *q, const struct uuid *id)

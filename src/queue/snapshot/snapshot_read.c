@@ -41,7 +41,6 @@
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
-#include <assert.h>
 #include <string.h>
 
 /* Returns true if the session can accept another unacknowledged message whose

@@ -4,14 +4,13 @@
  * All copies of a publish share one blob (queue/topic/shared.h). A copy has its own delivery form
  * and delay, and may have its own id. A queue does not deduplicate the copies that it receives,
  * because the topic has already done so and has confirmed the message to its publisher. */
-#include "queue/message/capacity.h"
 #include "queue/topic/subscription.h"
 
 #include "base/minmax.h"
 #include "base/topic_name.h"
 #include "queue/backlog/stored_message.h"
-#include "queue/message/dedup.h"
-#include "queue/message/move.h"
+#include "queue/index.h"
+#include "queue/message/capacity.h"
 #include "queue/metadata_fields.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
@@ -19,7 +18,6 @@
 #include "queue/topic/topic.h"
 
 #include <assert.h>
-#include <string.h>
 
 #define ORIGIN_ENVELOPE_BYTES (ENVELOPE_BYTES + STORED_NAME_BYTES)
 
