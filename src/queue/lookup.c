@@ -44,9 +44,8 @@ has_prev_id(const void *key, const struct map_node *node)
 static int
 compare_number(const void *key, const struct tree_node *node)
 {
-    uint64_t number = CONTAINER_OF(node, struct session, in_session_order)->number;
-    uint64_t wanted = *(const uint64_t *)key;
-    return (wanted > number) - (wanted < number);
+    const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
+    return compare_u64(*(const uint64_t *)key, x->number);
 }
 
 struct queue *

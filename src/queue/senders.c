@@ -171,10 +171,8 @@ senders_have_dead_letters_for(const struct state *s, const struct queue *q)
 static int
 compare_dead_target(const void *key, const struct tree_node *node)
 {
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b =
-        CONTAINER_OF(node, struct queue, in_dead_sources)->settings[SETTING_DEAD_LETTER_QUEUE];
-    return (a > b) - (a < b);
+    const struct queue *q = CONTAINER_OF(node, struct queue, in_dead_sources);
+    return compare_u64(*(const uint64_t *)key, q->settings[SETTING_DEAD_LETTER_QUEUE]);
 }
 
 struct queue *

@@ -29,9 +29,8 @@ struct connection {
 static int
 compare_id(const void *key, const struct tree_node *node)
 {
-    uint64_t x = *(const uint64_t *)key;
-    uint64_t y = CONTAINER_OF(node, struct connection, in_by_id)->id;
-    return (x > y) - (x < y);
+    const struct connection *c = CONTAINER_OF(node, struct connection, in_by_id);
+    return compare_u64(*(const uint64_t *)key, c->id);
 }
 
 static int

@@ -49,9 +49,8 @@ pause_of(const struct tree_node *node)
 static int
 compare_tenant_cb(const void *key, const struct tree_node *node)
 {
-    uint64_t a = ((const struct tenant *)key)->account;
-    uint64_t b = pause_of(node)->timer.tenant->account;
-    return (a > b) - (a < b);
+    return compare_u64(((const struct tenant *)key)->account,
+                       pause_of(node)->timer.tenant->account);
 }
 
 static int

@@ -27,7 +27,6 @@
 /* What the routing of one successor must avoid, and what it has found. */
 struct survey {
     struct broker *b;
-    const struct queue *from;
     const struct publish_fields *publish;
     uint64_t account; /* The account of the original. */
     const struct forwarding *forwarding;
@@ -213,7 +212,7 @@ successor_admit(struct broker *b,
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + m->body->size / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);
-    struct survey survey = {b, q, &ret->publish, m->fields.account, .forwarding = &forwarding};
+    struct survey survey = {b, &ret->publish, m->fields.account, .forwarding = &forwarding};
     enum status status = forwarding_build(&forwarding, target.exchange, target.key, &ret->publish);
     enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)
                                      : status == ST_NOMEM ? SUCCESSOR_WAITS

@@ -69,12 +69,6 @@ struct capacity {
     uint64_t bytes;
 };
 
-static uint64_t
-left_of(uint64_t max, uint64_t used)
-{
-    return max - min_u64(max, used);
-}
-
 static bool
 lacks_disk_space(const struct broker *b, const struct queue *q)
 {
@@ -175,13 +169,13 @@ capacity_of(const struct broker *b, const struct subscription *sub, unsigned qua
     if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
         (spool_serves(sub) && spool_replaces_backlog(b, sub)))
         return 0;
-    uint64_t bytes = left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
-                             memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);
+    uint64_t bytes = excess_u64(memory_queue_max_bytes(b, q) / 4 * quarters,
+                                memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);
     if (!subscription_prefers_archive(sub))
         return bytes;
     uint64_t max_bytes =
         max_u64(BACKLOGS_BYTES / sub->topic->topic->subscription_count, SHORT_BYTES);
-    uint64_t left = left_of(max_bytes / 4 * quarters, subscription_backlog_bytes(q));
+    uint64_t left = excess_u64(max_bytes / 4 * quarters, subscription_backlog_bytes(q));
     return min_u64(bytes, left == 0 && is_starved(b, sub) ? SHORT_BYTES : left);
 }
 
@@ -255,7 +249,7 @@ admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_c
         !(storage_quota_is_within(b, t, q, 50) &&
           b->state->backlog_bytes < disk_space_free_bytes(b, q) && is_starved(b, sub)))
         bytes = min_u64(
-            bytes, left_of(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
+            bytes, excess_u64(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
     /* A delay queue has no consumers, but passes its messages on to those of other queues. */
     if (!has_consumers(b, q) && !queue_forwards(q))
         return bytes;
@@ -526,7 +520,7 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
         uint64_t cost_bytes = message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES;
         addition_add(&step->added, cost_bytes, publish->fields.body_size);
         step->capacity.messages--;
-        step->capacity.bytes = left_of(step->capacity.bytes, cost_bytes);
+        step->capacity.bytes = excess_u64(step->capacity.bytes, cost_bytes);
     }
     step->count++;
     return true;
@@ -726,7 +720,8 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         .is_dry = task->kind == TASK_DRY_REPLAY,
         /* A replay fills at most half of the subscription. The rest is for new
          * messages. */
-        .capacity = {min_u64(max, left_of(REPLAY_WAITING_MESSAGES, ready)), capacity_of(b, sub, 2)},
+        .capacity = {min_u64(max, excess_u64(REPLAY_WAITING_MESSAGES, ready)),
+                     capacity_of(b, sub, 2)},
         .mode = ADMIT_OPERATOR,
         .added = {.quarters = 2},
         .cursor = task->cursor,
@@ -736,7 +731,7 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
      * forever. */
     if (ready > 0)
         step.capacity.bytes =
-            min_u64(step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
+            min_u64(step.capacity.bytes, excess_u64(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
     f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
     step.may_read = has_capacity(step.capacity) && !f->is_ahead;
     uint64_t pause_ms = advance(b, f, &step);

@@ -23,9 +23,8 @@ producer_of(const struct tree_node *node)
 static int
 compare_number(const void *key, const struct tree_node *node)
 {
-    uint64_t number = *(const uint64_t *)key;
-    uint64_t other = CONTAINER_OF(node, struct producer, in_producers)->number;
-    return (number > other) - (number < other);
+    const struct producer *p = CONTAINER_OF(node, struct producer, in_producers);
+    return compare_u64(*(const uint64_t *)key, p->number);
 }
 
 static int

@@ -522,9 +522,8 @@ snapshot_before_rollback(struct snapshot *snapshot)
 static int
 compare_session(const void *key, const struct tree_node *node)
 {
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b = CONTAINER_OF(node, struct session, in_session_order)->number;
-    return (a > b) - (a < b);
+    const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
+    return compare_u64(*(const uint64_t *)key, x->number);
 }
 
 static bool
