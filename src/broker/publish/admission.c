@@ -8,7 +8,6 @@
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
-#include "queue/message/producer.h"
 
 /* Publishes wait while trimming has more than this to drop. It exceeds a segment, which trimming
  * can delete only as a whole. */
