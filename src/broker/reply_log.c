@@ -154,15 +154,6 @@ put_logged_reply(const struct broker *b, struct bytes *out, struct rpc_msg *rpc)
     encode_response(&c, rpc);
 }
 
-static void
-clear_buffered(struct client *c)
-{
-    c->buffered_from = 0;
-    if (c->buffered_replies.capacity > SPARE_BUFFER_BYTES)
-        bytes_fini(&c->buffered_replies);
-    bytes_clear(&c->buffered_replies);
-}
-
 /* Discards those of the client's buffered replies that its gateway has already
  * received. The request r names the client's oldest request that had no reply when r
  * was sent, so the replies to all earlier requests have arrived. */
@@ -201,7 +192,10 @@ add_logged_replies(struct broker *b, struct origin *o, struct client *c, struct 
     if (c != NULL && c->buffered_replies.size > 0) {
         bytes_put(&o->logged_replies, c->buffered_replies.data + c->buffered_from,
                   c->buffered_replies.size - c->buffered_from);
-        clear_buffered(c);
+        c->buffered_from = 0;
+        if (c->buffered_replies.capacity > SPARE_BUFFER_BYTES)
+            bytes_fini(&c->buffered_replies);
+        bytes_clear(&c->buffered_replies);
     }
     if (reply != NULL)
         put_logged_reply(b, &o->logged_replies, reply);

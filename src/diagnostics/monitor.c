@@ -187,14 +187,6 @@ update_slowest(struct queue_sample *f, const struct session *x, uint64_t now_ms)
     f->slowest_session = x->number;
 }
 
-static int
-session_by_number_cb(const void *key, const struct tree_node *node)
-{
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b = CONTAINER_OF(node, struct session, in_session_order)->number;
-    return (a > b) - (a < b);
-}
-
 /* Finds the queue's slowest consumer session, which has the oldest in-flight message,
  * and stores it in sq->sample. To bound the cost, it checks only the previous slowest
  * session and up to `max` others. Successive scans take those others in round-robin
@@ -207,7 +199,7 @@ find_slowest(struct monitored_queue *sq, const struct queue *q, uint32_t max, ui
         return;
     update_slowest(&sq->sample, queue_session_by_number(q, sq->sample.slowest_session), now_ms);
     const struct tree_node *node =
-        tree_lower(&q->session_order, &sq->last_session, true, session_by_number_cb);
+        tree_lower(&q->session_order, &sq->last_session, true, session_compare_number);
     for (; node != NULL && max > 0; node = tree_next(node), max--) {
         const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
         update_slowest(&sq->sample, x, now_ms);

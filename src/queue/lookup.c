@@ -41,8 +41,8 @@ has_prev_id(const void *key, const struct map_node *node)
     return uuid_compare(&x->prev_id, key) == 0;
 }
 
-static int
-compare_number(const void *key, const struct tree_node *node)
+int
+session_compare_number(const void *key, const struct tree_node *node)
 {
     const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
     return compare_u64(*(const uint64_t *)key, x->number);
@@ -213,6 +213,6 @@ queue_session(const struct queue *q, const struct uuid *id)
 struct session *
 queue_session_by_number(const struct queue *q, uint64_t number)
 {
-    struct tree_node *node = tree_find(&q->session_order, &number, compare_number);
+    struct tree_node *node = tree_find(&q->session_order, &number, session_compare_number);
     return node == NULL ? NULL : CONTAINER_OF(node, struct session, in_session_order);
 }

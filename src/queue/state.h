@@ -306,6 +306,8 @@ struct session *queue_session(const struct queue *q, const struct uuid *id);
 
 /* Returns the session with this number, or NULL. */
 struct session *queue_session_by_number(const struct queue *q, uint64_t number);
+/* Compares the uint64_t at `key` with the number of the session at a node of q->session_order. */
+int session_compare_number(const void *key, const struct tree_node *node);
 
 /* Returns a 64-bit hash of the replicated state, excluding leader-only data and
  * s->applied. Equal states have equal digests on every machine. Takes time linear in

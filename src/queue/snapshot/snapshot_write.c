@@ -519,18 +519,11 @@ snapshot_before_rollback(struct snapshot *snapshot)
 
 /* --- The cursor. Each visit function returns false if q has no further object of its kind --- */
 
-static int
-compare_session(const void *key, const struct tree_node *node)
-{
-    const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
-    return compare_u64(*(const uint64_t *)key, x->number);
-}
-
 static bool
 visit_session(struct snapshot *snapshot, struct queue *q)
 {
-    struct tree_node *node =
-        tree_lower(&q->session_order, &snapshot->last_number, snapshot->has_last, compare_session);
+    struct tree_node *node = tree_lower(&q->session_order, &snapshot->last_number,
+                                        snapshot->has_last, session_compare_number);
     if (node == NULL)
         return false;
     struct session *x = CONTAINER_OF(node, struct session, in_session_order);

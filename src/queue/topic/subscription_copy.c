@@ -63,13 +63,6 @@ add_origin(struct record_publish *publish,
     publish->fields.envelope_size = (uint16_t)publish->envelope.size;
 }
 
-/* Returns true if a copy needs an origin, because nothing else in it names its exchange. */
-static bool
-lacks_exchange(const struct record_publish *publish, const struct queue *topic)
-{
-    return topic_is_exchange(topic) && !attributes_have_exchange(publish->fields.attributes_kind);
-}
-
 /* Gives a copy the longer of the publish delay and the delay-secs of its queue. */
 static void
 set_delay(struct record_publish *copy, const struct record_publish *publish, const struct queue *q)
@@ -176,7 +169,8 @@ subscriptions_deliver(struct state *s,
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = *publish;
     if (t->route != NULL) {
-        if (lacks_exchange(publish, topic))
+        /* A copy needs an origin if nothing else in it names its exchange. */
+        if (topic_is_exchange(topic) && !attributes_have_exchange(publish->fields.attributes_kind))
             add_origin(&copy, topic, envelope);
         deliver_route(s, blob_slice(t->route), &copy, waits_cb, ctx);
         return;
