@@ -591,11 +591,9 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
   await send("f");
   await sns(...replay(afterB));
   assert.equal(await status(), "In Progress"); // The replay of f waits for the original.
-  await until(async () =>
-    (await sqsCall("GetQueueAttributes", name, { AttributeNames: ["ApproximateNumberOfMessages"] })).text.includes(
-      '"4"',
-    ),
-  );
+  await until(async () => (await t.json(`queue show ${name}`)).messages === 4);
+  const counted = await sqsCall("GetQueueAttributes", name, { AttributeNames: ["ApproximateNumberOfMessages"] });
+  assert.match(counted.text, /"5"/, "the count includes the lag");
   await send("g");
   await sns(...change(SubscriptionArn, "ReplayPolicy", "{}"));
   await consume("f", "c*", "d*", "e*", "g");
