@@ -480,7 +480,8 @@ static bool
 next_fits(const struct backfill *f, const struct step *step)
 {
     struct addition added = step->added;
-    added.is_delayed = f->next.is_delayed;
+    added.is_delayed = f->has_delayed || f->lq->queue->settings[SETTING_DELAY_SECS] > 0 ||
+                       f->next.ready_ms > step->b->clock.time_ms;
     return check_limits(step->b, f->lq->queue, step->mode, added, f->next.length_bytes) == 0;
 }
 
@@ -490,13 +491,12 @@ static bool
 add_message(struct backfill *f, struct step *step, const struct record_publish *publish)
 {
     if (!step->is_dry) {
-        const struct queue *q = f->lq->queue;
-        f->next.length_bytes = publish->fields.body_size;
-        f->next.is_delayed = q->settings[SETTING_DELAY_SECS] > 0 ||
-                             message_fields_ready_ms(&publish->fields) > step->b->clock.time_ms;
+        f->next = (struct backfill_next){publish->fields.body_size,
+                                         message_fields_ready_ms(&publish->fields)};
         if (!has_capacity(step->capacity) || !next_fits(f, step) ||
             (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
             return false;
+        f->has_delayed |= f->next.ready_ms > step->b->clock.time_ms;
         f->next = (struct backfill_next){0};
         /* A log record must not add the same message id twice, but an imported archive
          * can contain an id twice. End the record before a message whose id is not

@@ -46,8 +46,10 @@ struct backfill {
      * until it fits. */
     struct backfill_next {
         uint32_t length_bytes;
-        bool is_delayed;
+        uint64_t ready_ms;
     } next;
+    bool
+        has_delayed; /* True once a delayed message was added. Later ones must leave space for it. */
     bool lacks_memory; /* True if the last step was not admitted. */
     bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
     bool is_rewound;   /* True if a catch-up is replaying messages (broker/topic/rewind.h). */

@@ -426,6 +426,20 @@ START_TEST(a_replay_whose_next_message_does_not_fit_stops_reading_and_reports_it
 }
 END_TEST
 
+START_TEST(a_replay_keeps_space_for_the_delayed_messages_that_it_has_added)
+{
+    n.delay_secs = 600;
+    archive(2);
+    n.delay_secs = 0;
+    archive(2);
+    news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 2);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_advance(&n, 10);
+    expect(TASK_RUNNING, 2, 0);
+}
+END_TEST
+
 START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 {
     const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
@@ -494,6 +508,7 @@ suite_replay(void)
     tcase_add_loop_test(tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
     tcase_add_loop_test(tc, a_replay_or_a_start_in_the_past_displaces_nothing, 0, 2);
     tcase_add_test(tc, a_replay_whose_next_message_does_not_fit_stops_reading_and_reports_it);
+    tcase_add_test(tc, a_replay_keeps_space_for_the_delayed_messages_that_it_has_added);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
     suite_add_tcase(suite, tc);

@@ -103,6 +103,7 @@ news_publish_to(
         .labels = {slice_from_text(kind), slice_from_text(path)},
     };
     api_request->send[0].publish.fields.type = BODY_TEXT;
+    api_request->send[0].publish.fields.delay_secs = n->delay_secs;
     ck_assert(publish_set_parts(&api_request->send[0].publish, &parts));
     broker_handle(n->w.b, &api_request->rpc);
     /* The broker has not released the request yet, so it is safe to read. */

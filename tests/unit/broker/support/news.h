@@ -20,7 +20,8 @@ struct news {
     /* The number of archive reads that asked for the file to be verified after a
      * corrupt read. */
     unsigned suspects;
-    bool is_lost; /* If true, all archive reads fail. */
+    uint32_t delay_secs; /* The delay of the next publishes. */
+    bool is_lost;        /* If true, all archive reads fail. */
 };
 
 /* Starts a leader that has the topic and the subscription. */
