@@ -50,10 +50,12 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
     if (reason != DEAD_MOVED && queue_forwards(q))
         return (struct dead_route){DEAD_TO_EXCHANGE, NULL};
     struct slice map = metadata_slice(q->metadata);
+    /* A negative x-delivery-limit means that there is none. */
+    struct slice limit = metadata_attribute(map, METADATA_DELIVERY_LIMIT);
     bool has_convention =
         reason == DEAD_NACK
             ? metadata_has(map, METADATA_HOST) || metadata_has(map, METADATA_DROPS_REJECTED)
-            : metadata_has(map, METADATA_DELIVERY_LIMIT) &&
+            : limit.size > 0 && limit.data[0] != '-' &&
                   q->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO;
     bool is_deleted =
         policy == POLICY_AUTO && has_convention && q->settings[SETTING_DEAD_LETTER_QUEUE] == 0;

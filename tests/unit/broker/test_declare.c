@@ -227,6 +227,8 @@ START_TEST(only_a_declared_delivery_limit_deletes_messages)
     ck_assert_int_eq(queue_dead_route(find("p"), DEAD_ATTEMPTS).form, DEAD_STAYS);
     ck_assert_uint_eq(declare("q", with("x-delivery-limit", 3, NULL)), 0);
     ck_assert_int_eq(queue_dead_route(find("q"), DEAD_ATTEMPTS).form, DEAD_IS_DELETED);
+    ck_assert_uint_eq(declare("r", with("x-delivery-limit", -1, NULL)), 0);
+    ck_assert_int_eq(queue_dead_route(find("r"), DEAD_ATTEMPTS).form, DEAD_STAYS);
 }
 END_TEST
 
