@@ -271,7 +271,9 @@ static enum status
 find_behind_exchanges(struct broker *b, struct schedule *x)
 {
     const struct schedule_progress *p = &x->fields.progress;
-    const struct admission how = {.tenant = tenant_of_owner(b, x->queue, x->fields.owner)};
+    const struct admission how = {.tenant = tenant_of_owner(b, x->queue, x->fields.owner),
+                                  .mode = ADMIT_PROGRESS,
+                                  .allows_partial = true};
     struct publish_fields publish = {.body = NULL};
     enum status status = ST_NOTFOUND;
     bool is_routed = build_message(b, x, (struct occasion){.scheduled_ms = p->done_ms}, &publish) &&

@@ -580,7 +580,8 @@ START_TEST(the_destination_of_a_delay_queue_is_not_deleted_as_unused)
 }
 END_TEST
 
-/* The message reaches "demo" through a binding between exchanges, or through an alternate. */
+/* The message reaches "demo" through a binding between exchanges, or through an alternate. If _i is
+ * 2, it also fills that queue. */
 START_TEST(a_schedule_waits_for_its_message_behind_another_exchange)
 {
     struct schedule_fields f = {
@@ -593,12 +594,15 @@ START_TEST(a_schedule_waits_for_its_message_behind_another_exchange)
     if (_i == 0)
         BIND("a", "topics/b", "");
     BIND("b", "demo", "");
+    if (_i == 2)
+        news_set(&n, "demo", SETTING_MAX_LENGTH, 1);
     f.progress.done_ms = f.progress.next_ms = broker_cluster_time_ms(n.w.b);
     f.progress.next_ms = occurrence_after(n.w.b, &f, f.progress.done_ms);
     schedules_change(n.w.b, topic("a"), EVENT_SCHEDULE_CREATE, &f);
     for (uint64_t published = 1; published <= 2; published++) {
         news_advance(&n, 35);
         ck_assert_uint_eq(schedule_after(topic("a"), 0)->fields.progress.published, published);
+        ck_assert_uint_gt(schedule_after(topic("a"), 0)->fields.progress.skipped, published);
         ck_assert_int_eq(broker_bulk(n.w.b, TEXT("demo"), &purge, false, &result), ST_OK);
         ck_assert_uint_eq(result.count, 1);
     }
@@ -660,7 +664,7 @@ suite_exchanges(void)
     tcase_add_loop_test(tc, no_route_enters_a_frozen_queue_or_exchange, 0, 2);
     tcase_add_loop_test(tc, a_move_does_not_separate_a_queue_from_one_that_forwards_by_key, 0, 6);
     tcase_add_loop_test(tc, the_destination_of_a_delay_queue_is_not_deleted_as_unused, 0, 3);
-    tcase_add_loop_test(tc, a_schedule_waits_for_its_message_behind_another_exchange, 0, 2);
+    tcase_add_loop_test(tc, a_schedule_waits_for_its_message_behind_another_exchange, 0, 3);
     tcase_add_test(tc, the_search_for_senders_counts_as_work);
     tcase_add_test(tc, a_draining_move_has_the_same_plan_from_each_member);
     suite_add_tcase(suite, tc);
