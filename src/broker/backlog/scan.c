@@ -42,6 +42,16 @@ decode(const struct window_entry *entry)
     return stored;
 }
 
+/* Returns true if the message of this scan window entry is no longer in its segment. */
+static bool
+is_stale(const struct state *s, const struct tree_node *node)
+{
+    const struct window_entry *entry = CONTAINER_OF(node, struct window_entry, in_window);
+    const struct queue *q = state_queue(s, entry->queue);
+    const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, entry->segment);
+    return g == NULL || !backlog_has_message(g, entry->number);
+}
+
 /* Calls the scan's callback with a temporary copy of the paged-out message in this scan
  * window entry. Skips a message that is no longer in its segment. */
 static enum scan_action
@@ -50,8 +60,7 @@ visit_entry(struct visit *visit, const struct tree_node *node)
     const struct window_entry *entry = CONTAINER_OF(node, struct window_entry, in_window);
     struct state *s = visit->b->state;
     struct queue *q = state_queue(s, entry->queue);
-    const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, entry->segment);
-    if (g == NULL || !backlog_has_message(g, entry->number))
+    if (is_stale(s, node))
         return SCAN_CONTINUE;
     struct stored_message stored = decode(entry);
     uint64_t bytes =
@@ -302,7 +311,9 @@ merge(struct visit *visit,
                                       : visit->visit_cb(visit->ctx, resident_at(node, s));
         if (action == SCAN_STOP || action == SCAN_KEEP)
             return false;
-        *seen = id;
+        /* A message that was paged out again also has a current entry, which may come next. */
+        if (source != SOURCE_WINDOW || !is_stale(visit->b->state, node))
+            *seen = id;
         work_charge(visit->b, WORK_VISIT_STEPS);
     }
     return true;
