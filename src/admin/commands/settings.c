@@ -326,13 +326,9 @@ archive_warning(const struct queue *q, const uint64_t *values)
                : NULL;
 }
 
-const char *
-command_deletion_warning(const struct state *s, const struct queue *q, const uint64_t *values)
+static const char *
+pending_warning(const struct state *s, const struct queue *q, const uint64_t *values)
 {
-    if (q->topic != NULL)
-        return archive_warning(q, values);
-    if (dead_letters_count(s, q) > 0 && is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
-        return "the shorter dlq-retention-secs may delete existing dead letters";
     uint64_t lag = queue_lag(s, q);
     if (q->counts.messages - q->counts.dead + lag == 0)
         return NULL;
@@ -350,6 +346,18 @@ command_deletion_warning(const struct state *s, const struct queue *q, const uin
     if (deletes(&changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
         return "pending messages that a consumer rejects will be deleted";
     return NULL;
+}
+
+const char *
+command_deletion_warning(const struct state *s, const struct queue *q, const uint64_t *values)
+{
+    if (q->topic != NULL)
+        return archive_warning(q, values);
+    const char *pending = pending_warning(s, q, values);
+    if (dead_letters_count(s, q) == 0 || !is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
+        return pending;
+    return pending != NULL ? "these settings may delete both pending messages and dead letters"
+                           : "the shorter dlq-retention-secs may delete existing dead letters";
 }
 
 const char *
