@@ -333,7 +333,7 @@ explain_copy(const struct options *o, const char *original, const char *copy)
     else
         ctl_note(o,
                  "the copy does nothing by itself: it has no subscriptions, bindings, dead-letter "
-                 "target, retention, time to live, length limit or limited lifetime, and its "
+                 "target, retention, message-ttl-ms, length limit or limited lifetime, and its "
                  "schedules are paused. Return its messages with 'msg move --queue %s --to %s', or "
                  "connect it with 'subscription bind %s --topic TOPIC', 'queue set' and "
                  "'schedule resume'",
