@@ -19,8 +19,10 @@
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_ops.h"
+#include "queue/forward_fields.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
+#include "queue/message/waiting.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -243,15 +245,19 @@ check_capacity(const struct step *step,
 {
     if (queue_is_frozen(to))
         return FAILURE_MOVING;
+    /* With a time to live of 0, a queue has space only for the message that a consumer takes next. */
+    const struct leader_queue *lq = leader_queue_of(to);
+    if (to->settings[SETTING_MESSAGE_TTL_MS] == 0 && !queue_forwards(to) &&
+        (!leader_queue_has_demand(lq) || waiting_ready(to, step->b->clock.time_ms) != NULL))
+        return FAILURE_TARGET_FULL;
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
     step->task_runner->has_delayed |=
         m->state == MESSAGE_WAITING && m->ready_ms > step->b->clock.time_ms;
     added->is_delayed = step->task->kind != TASK_PROMOTE && step->task_runner->has_delayed;
-    return admission_check_limits(step->b, leader_queue_of(to), ADMIT_OPERATOR, added) != 0
-               ? FAILURE_TARGET_FULL
-               : 0;
+    return admission_check_limits(step->b, lq, ADMIT_OPERATOR, added) != 0 ? FAILURE_TARGET_FULL
+                                                                           : 0;
 }
 
 /* Lists m in the step's record. The step's batch is always fsynced, because it begins before it is

@@ -36,14 +36,18 @@ queue_exceeded_limit(const struct queue *q, struct queue_size size, unsigned qua
 }
 
 /* Returns true if the queue's durable messages and deduplication ids leave no space for a message
- * with this message_cost_bytes() and message_length_bytes(). Delayed messages count as waiting. */
+ * with this message_cost_bytes() and message_length_bytes(). Delayed messages count as waiting.
+ * If may_displace is set, a queue with on-overflow=drop-head has space at its length limits. */
 static inline bool
-queue_is_full_for(const struct queue *q, uint64_t cost_bytes, uint64_t length_bytes)
+queue_is_full_for(const struct queue *q,
+                  uint64_t cost_bytes,
+                  uint64_t length_bytes,
+                  bool may_displace)
 {
     const struct queue_counts *c = &q->counts;
     struct queue_size size = {c->durable + 1,
                               queue_memory_bytes(q) - c->volatile_bytes + cost_bytes, 0, 0};
-    if (!queue_drops_head(q)) {
+    if (!may_displace || !queue_drops_head(q)) {
         size.waiting = q->waiting.count + c->paged - c->paged_dead - c->volatile_waiting + 1;
         size.waiting_bytes = c->waiting_bytes - c->volatile_waiting_bytes + length_bytes;
     }

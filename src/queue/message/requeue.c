@@ -71,7 +71,7 @@ message_lacks_dead_space(const struct message *m)
     /* The history can still grow before message_dead_letter() checks the actual cost. */
     return route.form == DEAD_TO_QUEUE &&
            queue_is_full_for(route.queue, message_max_cost_bytes(m->body->size, true),
-                             message_length_bytes(m));
+                             message_length_bytes(m), false);
 }
 
 /* Returns true if the delivery that has just failed was the message's last attempt, and the message
@@ -316,7 +316,7 @@ message_dead_letter(struct state *s,
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
      * that queue's limits. */
     if (to == NULL || copy != NULL ||
-        queue_is_full_for(to, message_cost_bytes(m), message_length_bytes(m))) {
+        queue_is_full_for(to, message_cost_bytes(m), message_length_bytes(m), false)) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }

@@ -28,7 +28,8 @@ subscription_destination(const struct state *s, const struct subscription *sub)
         return sub->queue;
     struct slice name = sub->fields.options.fallback;
     struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
-    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES, 1) ? NULL : q;
+    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES, 1, true) ? NULL
+                                                                                              : q;
 }
 
 /* While a subscription's queue is missing, its messages go to a fallback queue, which other

@@ -193,7 +193,7 @@ order_check_limit(const struct state *s, const struct message *m)
         return;
     const struct queue *dlq = queue_dead_target(s, m->queue);
     if (dlq == NULL || !queue_is_full_for(dlq, message_max_cost_bytes(m->body->size, true),
-                                          message_length_bytes(m)))
+                                          message_length_bytes(m), false))
         sim_violation(world, "max-deliveries: delivery %u without a full dead-letter queue",
                       m->deliveries + 1);
 }

@@ -291,6 +291,22 @@ START_TEST(a_task_waits_at_a_length_limit_and_displaces_nothing)
 }
 END_TEST
 
+START_TEST(a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 5);
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 0);
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
+    advance(&w, 5, 100);
+    expect(&w, source(TASK_MOVE), TASK_RUNNING, 0);
+    subscribe(&w, 20);
+    advance(&w, 20, 100);
+    expect(&w, source(TASK_MOVE), TASK_FINISHED, 5);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 5);
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(moved_messages_do_not_displace_each_other_when_their_delays_end)
 {
     struct world w;
@@ -330,7 +346,10 @@ START_TEST(a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit)
     struct world w;
     uint64_t batch;
     const struct record_settings_set limit = {
-        1, {{_i ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH, _i ? 2 * strlen("poison") : 2}}};
+        2,
+        {{_i & 1 ? SETTING_MAX_LENGTH_BYTES : SETTING_MAX_LENGTH,
+          _i & 1 ? 2 * strlen("poison") : 2},
+         {SETTING_ON_OVERFLOW, _i & 2 ? ON_OVERFLOW_DROP_HEAD : ON_OVERFLOW_REJECT}}};
     begin(&w, TASK_MOVE, 0);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &limit, &batch), ST_OK);
     for (int i = 0; i < 3; i++) {
@@ -472,10 +491,11 @@ suite_tasks(void)
     tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_loop_test(tc, a_task_waits_at_a_length_limit_and_displaces_nothing, 0, 12);
+    tcase_add_test(tc, a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0);
     tcase_add_loop_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end, 0, 2);
     tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
     tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
-                        2);
+                        4);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
     tcase_add_test(tc, api_requests_start_list_and_cancel_moves);
