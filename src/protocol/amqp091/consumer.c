@@ -135,6 +135,9 @@ amqp091_link_update(struct amqp091_link *link)
         ch->is_suspended = false;
         link->phase = AMQP091_LINK_RETIRED;
     } else if (link->phase == AMQP091_LINK_DROPPED) {
+        /* kombu fails a queue.delete if basic.cancel precedes its reply. */
+        if (ch->method.size > 0 && ch->method_id == AMQP091_QUEUE_DELETE)
+            return;
         if (ch->connection->wants_cancel)
             amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_BASIC_CANCEL,
                                                       .consumer_tag = link->tag,
@@ -146,6 +149,18 @@ amqp091_link_update(struct amqp091_link *link)
     if (link->phase == AMQP091_LINK_RETIRED && link->unsettled == 0 && link->settlements == NULL &&
         link->client.pending_requests == 0)
         link_free(link);
+}
+
+void
+amqp091_announce_dropped(struct amqp091_channel *ch)
+{
+    if (ch->consumers == NULL)
+        return;
+    LIST_FOREACH_SAFE (node, &ch->consumers->links) {
+        struct amqp091_link *link = CONTAINER_OF(node, struct amqp091_link, in_links);
+        if (link->phase == AMQP091_LINK_DROPPED)
+            amqp091_link_update(link);
+    }
 }
 
 void

@@ -79,6 +79,8 @@ amqp091_method_cb amqp091_on_qos, amqp091_on_consume, amqp091_on_cancel, amqp091
 /* Announces the end of a consumer that has no more waiting deliveries, and frees a link that is no
  * longer needed. */
 void amqp091_link_update(struct amqp091_link *link);
+/* Sends each basic.cancel that has waited for the reply to the channel's queue.delete. */
+void amqp091_announce_dropped(struct amqp091_channel *ch);
 /* Frees the first waiting delivery of the link. */
 void amqp091_link_drop_first(struct amqp091_link *link);
 /* Schedules the held links if the shared prefetch limit allows a delivery. */

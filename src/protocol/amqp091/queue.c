@@ -4,6 +4,7 @@
 #include "base/minmax.h"
 #include "base/text/text.h"
 #include "encoding/amqp091_table.h"
+#include "protocol/amqp091/consumer.h"
 #include "rpc/declaration.h"
 
 #include <string.h>
@@ -173,6 +174,7 @@ removed_cb(struct amqp091_channel *ch, const struct amqp091_method *m, const str
         amqp091_refuse(ch, r->code, "queue", name);
     else if (!m->no_wait)
         amqp091_send(ch, &ok);
+    amqp091_announce_dropped(ch);
 }
 
 void

@@ -192,6 +192,16 @@ START_TEST(a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them)
 }
 END_TEST
 
+START_TEST(delete_ok_precedes_the_cancel_of_the_channels_own_consumer)
+{
+    SEND(r, 1, QUEUE_DECLARE, .queue = LITERAL("own"), .no_wait = true);
+    SEND(r, 1, BASIC_CONSUME, .queue = LITERAL("own"), TAG);
+    EXPECT("1:basic.consume-ok");
+    SEND(r, 1, QUEUE_DELETE, .queue = LITERAL("own"));
+    EXPECT("1:queue.delete-ok 1:basic.cancel");
+}
+END_TEST
+
 START_TEST(a_commit_succeeds_after_the_queue_is_deleted)
 {
     consume_both();
@@ -456,6 +466,7 @@ suite_consumers(void)
     tcase_add_loop_test(tc, a_commit_skips_a_deleted_message_but_not_a_dead_letter, 0, 2);
     tcase_add_loop_test(tc, a_hundred_acks_need_two_requests_and_no_credit, 0, 2);
     tcase_add_test(tc, a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them);
+    tcase_add_test(tc, delete_ok_precedes_the_cancel_of_the_channels_own_consumer);
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
     tcase_add_loop_test(tc, a_commit_fails_after_an_ack_timeout, 0, 3);
     tcase_add_test(tc, acks_of_both_deliveries_around_a_timeout_leave_the_channel_open);
