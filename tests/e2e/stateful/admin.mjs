@@ -396,6 +396,10 @@ export class Admin {
           pools.settings.set(setting, { initial, words: [initial, "1/h", "90/m", "10/s", "1000000/s"] });
           continue;
         }
+        if (error.includes("is not a number of deliveries")) {
+          pools.settings.set(setting, { initial, words: ["auto", "unlimited", "0", "1", "2", "5", "4294967296"] });
+          continue;
+        }
         const [min, max] = parseRange(error);
         const words = / of ([\w-]+(?:, [\w-]+)*,? (?:and|or) [\w-]+)/.exec(error)?.[1].split(/,? and |,? or |, /);
         if (initial !== "" && max === undefined && !words)
