@@ -16,6 +16,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_ops.h"
@@ -236,6 +237,22 @@ task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
 
 /* --- Steps --- */
 
+/* Returns true if a consumer would certainly take m at once. With a time to live of 0, the queue
+ * deletes any other message. */
+static bool
+is_delivered_next(const struct step *step, const struct message *m, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    uint64_t now_ms = step->b->clock.time_ms;
+    bool is_delayed =
+        step->task->kind != TASK_PROMOTE && m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
+    bool may_wait_for_key =
+        m->fields.key_size > 0 && (q->settings[SETTING_KEY_DELIVERY_RATE] != 0 ||
+                                   (keys_are_active(q) && q->counts.in_flight > 0));
+    return !is_delayed && !may_wait_for_key && leader_queue_accepts_any(lq) && queue_delivers(q) &&
+           throttle_allows(lq) && waiting_ready(q, now_ms) == NULL;
+}
+
 /* Adds m to *added, and checks that the queue `to` has space for the sum. */
 static unsigned
 check_capacity(const struct step *step,
@@ -245,10 +262,9 @@ check_capacity(const struct step *step,
 {
     if (queue_is_frozen(to))
         return FAILURE_MOVING;
-    /* With a time to live of 0, a queue has space only for the message that a consumer takes next. */
     const struct leader_queue *lq = leader_queue_of(to);
     if (to->settings[SETTING_MESSAGE_TTL_MS] == 0 && !queue_forwards(to) &&
-        (!leader_queue_has_demand(lq) || waiting_ready(to, step->b->clock.time_ms) != NULL))
+        !is_delivered_next(step, m, lq))
         return FAILURE_TARGET_FULL;
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)

@@ -1,5 +1,6 @@
 /* Tests redrive and move tasks (queue/task.h and broker/admin/task.h) and the API requests
  * that manage moves. */
+#include "base/text/rate.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
 
@@ -299,8 +300,11 @@ START_TEST(a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0)
     ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
     advance(&w, 5, 100);
     expect(&w, source(TASK_MOVE), TASK_RUNNING, 0);
+    uint64_t rate = 0;
+    ck_assert(_i == 0 || rate_parse(slice_from_text("1/s"), &rate));
+    set_setting(&w, SETTING_DELIVERY_RATE, rate);
     subscribe(&w, 20);
-    advance(&w, 20, 100);
+    advance(&w, 100, 100);
     expect(&w, source(TASK_MOVE), TASK_FINISHED, 5);
     ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 5);
     fixture_end(&w);
@@ -491,7 +495,7 @@ suite_tasks(void)
     tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_loop_test(tc, a_task_waits_at_a_length_limit_and_displaces_nothing, 0, 12);
-    tcase_add_test(tc, a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0);
+    tcase_add_loop_test(tc, a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0, 0, 2);
     tcase_add_loop_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end, 0, 2);
     tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
     tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
