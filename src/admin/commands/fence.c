@@ -26,9 +26,8 @@ put_id(struct json_writer *w, const char *name, const struct uuid *id)
     json_put_string(w, name, text);
 }
 
-/* Lists the access keys that may publish to or consume from any queue or topic in the group.
- * Keys that administer the whole cluster are omitted, because the target cluster has its own
- * administrator keys. */
+/* Lists the access keys that may publish to or consume from a member of the group. It omits the keys
+ * that administer the whole cluster, because the target cluster has its own. */
 static void
 put_keys(struct json_writer *w, const struct state *s, const struct fence_group *group)
 {
@@ -178,9 +177,9 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      other);
 }
 
-/* Returns true if the target cluster would take the group's archived messages for older than they
- * are, because their timestamps come from a cluster time with an offset (decision 183). An import
- * corrects only the messages in queues. */
+/* Returns true if the group's archived messages could expire early in the target cluster. Their
+ * timestamps come from a cluster time with an offset (decision 183), and an import corrects only
+ * the timestamps of messages in queues. */
 static bool
 would_age(const struct state *s, const struct fence_group *group)
 {

@@ -271,8 +271,8 @@ fanout_charge(const struct broker *b,
     return charge;
 }
 
-/* Checks that the tenant has memory and disk space for all copies of a message. The caller must
- * have evaluated the filters. Returns 0 or an error code. */
+/* Returns 0 if the tenant has memory and disk space for all copies of a message, and otherwise an
+ * error code. The caller must have evaluated the filters. */
 static unsigned
 check_copies(const struct broker *b,
              const struct leader_queue *lq,
@@ -292,8 +292,8 @@ check_copies(const struct broker *b,
     return 0;
 }
 
-/* A subscription with a full queue catches up later from the archive or the spool. If it has
- * neither, it would lose the message, so the publish is rejected.
+/* If a subscription's queue is full, the subscription catches up later from the archive or the
+ * spool. Without either, it would lose the message, so the publish is rejected.
  *
  * fanout_publish() normally follows immediately, and reuses the result of the filters. */
 struct admission_result

@@ -21,7 +21,7 @@ struct dead_route {
  *    messages, which are otherwise deleted.
  * 3. If the value is `auto` and no destination was ever named, the creator's convention applies. A
  *    declared queue, or one with METADATA_DROPS_REJECTED, deletes a rejected message. A queue with
- *    METADATA_DELIVERY_LIMIT deletes an exhausted one, except at max-deliveries=auto.
+ *    a non-negative METADATA_DELIVERY_LIMIT deletes an exhausted one, except at max-deliveries=auto.
  * 4. It stays. */
 struct dead_route queue_dead_route(const struct queue *q, enum dead_reason reason);
 

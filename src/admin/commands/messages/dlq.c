@@ -45,8 +45,8 @@ redrive_one_as_task(struct command *command, const struct queue *q, struct messa
     struct broker *b = replica_broker(command->node->replica);
     const struct task_spec spec = {
         .kind = TASK_REDRIVE, .credential = command->grant.credential, .max = 1, .only = m};
-    /* A command that had to read from the disk counts against max-admin-operations. A new
-     * task counts too, so release the command's charge first. */
+    /* Both a command that has read from the disk and a new task count against
+     * max-admin-operations, so the command releases its charge first. */
     admin_op_end(b, &command->charge);
     if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,

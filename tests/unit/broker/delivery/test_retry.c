@@ -1,5 +1,5 @@
-/* Tests what happens to a message whose delivery fails: the back-off, max-deliveries, the nacks that
- * do not count as retries, promotions, and the messages that it blocks. */
+/* Tests failed deliveries. The cases cover the back-off, max-deliveries, nacks that do not count as
+ * retries, promotions, and messages that wait behind a failed one. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
 
