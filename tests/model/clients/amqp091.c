@@ -1,0 +1,477 @@
+/* The AMQP 0-9-1 client. It has one connection with three channels, which it opens when a line
+ * needs them. An error closes only one channel, so a failed declaration or commit spares the
+ * consumer. */
+#include "protocol/amqp091/codec.h"
+#include "tests/model/clients/client.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define FRAME_MAX      131072
+#define ACCESS_REFUSED 403
+#define NOT_FOUND      404
+
+/* Appends a method, for example as SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = 1). */
+#define SEND(a, channel, ...)                                                                      \
+    amqp091_put_method(&(a)->connection.input, channel,                                            \
+                       &(struct amqp091_method){.id = AMQP091_##__VA_ARGS__})
+/* Works like SEND() for a method that has a reply. */
+#define REQUEST(a, channel, ...) (expect(a, channel), SEND(a, channel, __VA_ARGS__))
+
+enum channel {
+    CHANNEL_ZERO,
+    CHANNEL_MAIN, /* Has confirms, the consumer and the gets. */
+    CHANNEL_TRANSACTED,
+    CHANNEL_MANAGEMENT,
+    CHANNELS
+};
+
+struct amqp091_client {
+    struct client client;
+    struct connection connection;
+    bool is_open[CHANNELS];
+    enum channel awaited_channel;
+    /* The messages of the current line, the confirm number of the first, and that of the next. */
+    struct serials published;
+    uint64_t first_number, next_number;
+    /* The delivery whose frames are arriving. */
+    struct held delivery;
+    bool is_pushed;
+    uint64_t body_size;
+    struct bytes color, body;
+};
+
+static struct amqp091_client *
+amqp091_of(struct client *c)
+{
+    return CONTAINER_OF(c, struct amqp091_client, client);
+}
+
+/* --- From the server --- */
+
+static void
+on_confirm(struct amqp091_client *a, const struct amqp091_method *m)
+{
+    bool is_ack = m->id == AMQP091_BASIC_ACK;
+    if (m->delivery_tag < a->first_number || m->delivery_tag >= a->next_number)
+        fail_run("Protocol", "an AMQP 0-9-1 client has received a confirm without a publish");
+    unsigned last = a->published.first + (unsigned)(m->delivery_tag - a->first_number);
+    for (unsigned serial = m->multiple ? a->published.first : last; serial <= last; serial++) {
+        a->connection.awaited -= script_message(serial)->result == PUBLISH_UNKNOWN;
+        serials_set_result((struct serials){serial, serial + 1},
+                           is_ack ? PUBLISH_CONFIRMED : PUBLISH_REJECTED);
+    }
+    if (!is_ack)
+        (void)client_report(&a->client, RESULT_DONE, slice_from_text("basic.nack"));
+}
+
+static void
+on_channel_close(struct amqp091_client *a, enum channel channel, const struct amqp091_method *m)
+{
+    SEND(a, channel, CHANNEL_CLOSE_OK);
+    a->is_open[channel] = false;
+    if (channel == CHANNEL_MAIN)
+        client_end(&a->client, LOST_CHANNEL, true);
+    if (channel != a->awaited_channel || a->connection.awaited == 0)
+        return;
+    (void)client_report(&a->client, RESULT_FAILED, m->reply_text);
+    a->connection.awaited = 0;
+    /* After any other error, some of the messages may have been stored. */
+    if (m->reply_code == ACCESS_REFUSED || m->reply_code == NOT_FOUND)
+        serials_set_result(a->published, PUBLISH_REJECTED);
+}
+
+static void
+on_method(struct amqp091_client *a, enum channel channel, const struct amqp091_method *m)
+{
+    struct client *c = &a->client;
+    if (m->id == AMQP091_BASIC_DELIVER || m->id == AMQP091_BASIC_GET_OK) {
+        a->is_pushed = m->id == AMQP091_BASIC_DELIVER;
+        a->delivery.tag = m->delivery_tag;
+        a->delivery.id = connection_take_delivery_id(&a->connection);
+    } else if (m->id == AMQP091_BASIC_ACK || m->id == AMQP091_BASIC_NACK) {
+        on_confirm(a, m);
+    } else if (m->id == AMQP091_BASIC_CANCEL) {
+        client_end(c, LOST_CONSUMER, true);
+    } else if (m->id == AMQP091_CHANNEL_CLOSE) {
+        on_channel_close(a, channel, m);
+    } else if (m->id == AMQP091_CONNECTION_CLOSE) {
+        bool is_reply = m->failed_class != 0 || !a->is_open[CHANNEL_ZERO];
+        (void)client_report(c, is_reply ? RESULT_FAILED : RESULT_UNKNOWN, m->reply_text);
+        SEND(a, CHANNEL_ZERO, CONNECTION_CLOSE_OK);
+    } else if (m->id == AMQP091_CONNECTION_BLOCKED) {
+        (void)client_report(c, RESULT_DONE, m->reply_text);
+    } else if (m->id != AMQP091_CONNECTION_UNBLOCKED) {
+        if (a->connection.awaited-- == 0)
+            fail_run("Protocol", "an AMQP 0-9-1 client has received an unexpected %s",
+                     amqp091_method_info(m->id)->name);
+        a->is_open[channel] |=
+            m->id == AMQP091_CHANNEL_OPEN_OK || m->id == AMQP091_CONNECTION_OPEN_OK;
+        c->consumer.is_active |= m->id == AMQP091_BASIC_CONSUME_OK;
+        if (m->id == AMQP091_QUEUE_PURGE_OK)
+            c->result->count = m->message_count;
+    }
+}
+
+static void
+on_content(struct amqp091_client *a, const struct amqp091_frame *f)
+{
+    struct amqp091_header header;
+    struct amqp091_field color;
+    if (f->type == AMQP091_FRAME_BODY) {
+        bytes_put_slice(&a->body, f->payload);
+    } else if (f->type == AMQP091_FRAME_HEADER && amqp091_header_read(f->payload, &header)) {
+        a->body_size = header.body_size;
+        a->body.size = a->color.size = 0;
+        if (amqp091_table_find(header.properties.values[AMQP091_PROPERTY_HEADERS],
+                               slice_from_text("color"), &color))
+            bytes_put_slice(&a->color, color.data);
+    } else {
+        fail_run("Protocol", "an AMQP 0-9-1 client has received a malformed frame");
+    }
+    if (a->body.size < a->body_size)
+        return;
+    struct held delivery = a->delivery;
+    client_receive(&a->client, &delivery, slice_of_bytes(&a->body), slice_of_bytes(&a->color),
+                   a->is_pushed);
+    if (!a->is_pushed) {
+        a->connection.awaited--;
+        a->client.result->count++;
+    }
+}
+
+static size_t
+read_cb(struct connection *connection, struct slice output)
+{
+    struct amqp091_client *a = CONTAINER_OF(connection, struct amqp091_client, connection);
+    struct amqp091_frame f;
+    struct amqp091_method m;
+    if (amqp091_frame_read(output, UINT32_MAX / 2, &f) != AMQP091_FRAME_COMPLETE)
+        return 0;
+    if (f.type == AMQP091_FRAME_METHOD && f.channel < CHANNELS &&
+        amqp091_method_read(f.payload, &m))
+        on_method(a, (enum channel)f.channel, &m);
+    else if (f.type != AMQP091_FRAME_HEARTBEAT)
+        on_content(a, &f);
+    return f.size;
+}
+
+static void
+closed_cb(struct connection *connection)
+{
+    struct amqp091_client *a = CONTAINER_OF(connection, struct amqp091_client, connection);
+    if (a->is_open[CHANNEL_ZERO])
+        client_end(&a->client, LOST_CONNECTION, true);
+}
+
+/* --- To the server --- */
+
+static void
+expect(struct amqp091_client *a, enum channel channel)
+{
+    a->awaited_channel = channel;
+    a->connection.awaited++;
+}
+
+static bool
+await(struct amqp091_client *a)
+{
+    return client_await(&a->client, &a->connection);
+}
+
+static bool
+open_connection(struct amqp091_client *a)
+{
+    static const struct connection_handler handler = {ENDPOINT_AMQP091, read_cb, closed_cb};
+    struct bytes properties = {0}, response = {0};
+    size_t begin = amqp091_begin_table(&properties, "capabilities");
+    amqp091_put_bool(&properties, "connection.blocked", true);
+    amqp091_put_bool(&properties, "consumer_cancel_notify", true);
+    amqp091_put_bool(&properties, "authentication_failure_close", true);
+    amqp091_end_nested(&properties, begin);
+    bytes_printf(&response, "%c%s%c" KEY_SECRET, 0, a->client.key, 0);
+    memset(a->is_open, 0, sizeof a->is_open);
+    connection_open(&a->connection, &handler);
+    bytes_put(&a->connection.input, "AMQP\0\0\11\1", 8);
+    expect(a, CHANNEL_ZERO);
+    REQUEST(a, CHANNEL_ZERO, CONNECTION_START_OK, .arguments = slice_of_bytes(&properties),
+            .mechanism = slice_from_text("PLAIN"), .response = slice_of_bytes(&response));
+    SEND(a, CHANNEL_ZERO, CONNECTION_TUNE_OK, .frame_max = FRAME_MAX);
+    REQUEST(a, CHANNEL_ZERO, CONNECTION_OPEN, .virtual_host = slice_from_text("/"));
+    bytes_fini(&properties);
+    bytes_fini(&response);
+    return await(a);
+}
+
+static enum channel
+channel_for(const struct line *l)
+{
+    if (line_is(l, "publish"))
+        return line_has(l, "transaction") ? CHANNEL_TRANSACTED : CHANNEL_MAIN;
+    return line_is(l, "consume") || line_is(l, "receive") ? CHANNEL_MAIN : CHANNEL_MANAGEMENT;
+}
+
+/* Returns true if an option does not exist for this kind of object, or has too large a range. */
+static bool
+is_inexpressible(const struct line *l)
+{
+    uint64_t durability = line_number(l, "durability", 2);
+    if (durability < 1 || durability > 2 || line_number(l, "priority", 0) > UINT8_MAX ||
+        line_number(l, "prefetch", 0) > UINT16_MAX)
+        return true;
+    if (script_is_topic(l->words[1]))
+        return line_has(l, "exclusive") || line_has(l, "if-empty");
+    return line_has(l, "type") || line_has(l, "internal") ||
+           (line_is(l, "publish") && line_has(l, "route"));
+}
+
+static bool
+prepare(struct client *c, const struct line *l)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    enum channel channel = channel_for(l);
+    if (is_inexpressible(l))
+        return client_skip(c, "the protocol cannot express an option");
+    if (!a->connection.is_open && !open_connection(a))
+        return false;
+    if (!a->is_open[channel]) {
+        REQUEST(a, channel, CHANNEL_OPEN);
+        if (channel == CHANNEL_TRANSACTED)
+            REQUEST(a, channel, TX_SELECT);
+        if (channel == CHANNEL_MAIN) {
+            REQUEST(a, channel, CONFIRM_SELECT);
+            a->next_number = 1;
+        }
+    }
+    if (line_is(l, "consume"))
+        REQUEST(a, channel, BASIC_QOS, .prefetch_count = (uint16_t)line_number(l, "prefetch", 1));
+    return await(a);
+}
+
+static void
+send_message(struct amqp091_client *a, const struct line *l, const struct script_message *m)
+{
+    static struct bytes headers, encoded;
+    const uint8_t mode = (uint8_t)m->durability, priority = (uint8_t)m->priority;
+    struct amqp091_properties p = {.values[AMQP091_PROPERTY_DELIVERY_MODE] = {&mode, 1}};
+    bool is_exchange = script_is_topic(l->words[1]);
+    headers.size = encoded.size = 0;
+    if (m->color[0] != '\0')
+        amqp091_put_string(&headers, "color", slice_from_text(m->color));
+    if (m->delay_ms != NEVER)
+        amqp091_put_integer(&headers, "x-delay", (int64_t)m->delay_ms);
+    if (m->has_priority)
+        p.values[AMQP091_PROPERTY_PRIORITY] = slice_of(&priority, 1);
+    if (m->expiration_ms != NEVER)
+        p.values[AMQP091_PROPERTY_EXPIRATION] = slice_from_text(line_text(l, "expiration"));
+    amqp091_properties_put(&encoded, &p, slice_of_bytes(&headers));
+    SEND(a, channel_for(l), BASIC_PUBLISH,
+         .exchange = slice_from_text(is_exchange ? l->words[1] : ""),
+         .routing_key = slice_from_text(is_exchange ? m->route : l->words[1]));
+    amqp091_put_content(&a->connection.input, channel_for(l), FRAME_MAX, slice_of_bytes(&encoded),
+                        body_of(m));
+}
+
+/* Waits for the settlements that were sent, and for the end of the channel if one has failed. */
+static void
+await_settlements(struct amqp091_client *a)
+{
+    if (!client_await_broker(&a->client, &a->connection))
+        return;
+    if (a->is_open[CHANNEL_MAIN]) {
+        REQUEST(a, CHANNEL_MAIN, CHANNEL_FLOW, .active = true);
+        (void)await(a);
+    } else {
+        (void)client_report(&a->client, RESULT_FAILED, slice_from_text("the channel has ended"));
+    }
+}
+
+static void
+publish(struct client *c, const struct line *l)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    struct held acked;
+    a->published = serials_of(l);
+    serials_set_result(a->published, PUBLISH_UNKNOWN);
+    for (unsigned serial = a->published.first; serial < a->published.end; serial++)
+        send_message(a, l, script_message(serial));
+    if (line_has(l, "transaction")) {
+        REQUEST(a, CHANNEL_TRANSACTED, TX_COMMIT);
+        if (await(a))
+            serials_set_result(a->published, PUBLISH_CONFIRMED);
+    } else {
+        bool has_ack = client_take_ack(c, l, &acked);
+        if (has_ack)
+            SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = acked.tag);
+        a->awaited_channel = CHANNEL_MAIN;
+        a->connection.awaited = a->published.end - a->published.first;
+        a->first_number = a->next_number;
+        a->next_number += a->connection.awaited;
+        if (await(a) && has_ack)
+            await_settlements(a);
+    }
+    a->published = (struct serials){0, 0};
+    a->first_number = a->next_number;
+}
+
+static void
+consume(struct client *c, const struct line *l)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    REQUEST(a, CHANNEL_MAIN, BASIC_CONSUME, .queue = slice_from_text(l->words[1]),
+            .no_ack = c->consumer.is_presettled);
+    if (await(a))
+        (void)client_await_broker(c, &a->connection);
+}
+
+static void
+receive(struct client *c, const struct line *l)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    uint64_t sent = 0;
+    (void)snprintf(a->delivery.queue, sizeof a->delivery.queue, "%s", l->words[1]);
+    c->result->count = 0;
+    do
+        REQUEST(a, CHANNEL_MAIN, BASIC_GET, .queue = slice_from_text(l->words[1]));
+    while (await(a) && c->result->count == ++sent && sent < line_number(l, "count", 1));
+}
+
+static void
+put_arguments(const struct line *l, struct bytes *table)
+{
+    for (unsigned i = 2; i < l->count; i++) {
+        char name[LINE_BYTES], *end;
+        const char *value = option_split(l->words[i], name);
+        long long number = strtoll(value, &end, 10);
+        if (strncmp(name, "x-", 2) != 0 && strcmp(name, "alternate-exchange") != 0)
+            continue;
+        if (strcmp(value, "true") == 0 || strcmp(value, "false") == 0)
+            amqp091_put_bool(table, name, value[0] == 't');
+        else if (end > value && *end == '\0' && strstr(name, "routing-key") == NULL)
+            amqp091_put_integer(table, name, number);
+        else
+            amqp091_put_string(table, name, slice_from_text(value));
+    }
+}
+
+/* Sends a method on the management channel, and waits for its reply. */
+static void
+manage(struct client *c, const struct amqp091_method *m)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    expect(a, CHANNEL_MANAGEMENT);
+    amqp091_put_method(&a->connection.input, CHANNEL_MANAGEMENT, m);
+    (void)await(a);
+}
+
+/* Runs `create` and `inspect`. */
+static void
+declare(struct client *c, const struct line *l)
+{
+    struct bytes table = {0};
+    put_arguments(l, &table);
+    struct amqp091_method m = {.id = AMQP091_QUEUE_DECLARE,
+                               .queue = slice_from_text(l->words[1]),
+                               .arguments = slice_of_bytes(&table),
+                               .passive = line_is(l, "inspect"),
+                               .durable = true,
+                               .exclusive = line_has(l, "exclusive"),
+                               .auto_delete = line_has(l, "auto-delete"),
+                               .internal = line_has(l, "internal")};
+    if (script_is_topic(l->words[1])) {
+        m.id = AMQP091_EXCHANGE_DECLARE;
+        m.exchange = slice_from_text(l->words[1]);
+        m.type = slice_from_text(line_has(l, "type") ? line_text(l, "type") : "direct");
+    }
+    manage(c, &m);
+    bytes_fini(&table);
+}
+
+static void
+change_binding(struct client *c, const struct line *l)
+{
+    static const enum amqp091_method_id methods[2][2] = {
+        {AMQP091_QUEUE_UNBIND, AMQP091_QUEUE_BIND},
+        {AMQP091_EXCHANGE_UNBIND, AMQP091_EXCHANGE_BIND}};
+    struct bytes table = {0};
+    if (line_has(l, "color"))
+        amqp091_put_string(&table, "color", slice_from_text(line_text(l, "color")));
+    manage(c, &(struct amqp091_method){
+                  .id = methods[script_is_topic(l->words[1])][line_is(l, "bind")],
+                  .destination = slice_from_text(l->words[1]),
+                  .exchange = slice_from_text(line_text(l, "from")),
+                  .routing_key = slice_from_text(line_has(l, "route") ? line_text(l, "route") : ""),
+                  .arguments = slice_of_bytes(&table)});
+    bytes_fini(&table);
+}
+
+/* Runs `delete` and `purge`. */
+static void
+destroy(struct client *c, const struct line *l)
+{
+    enum amqp091_method_id deletion =
+        script_is_topic(l->words[1]) ? AMQP091_EXCHANGE_DELETE : AMQP091_QUEUE_DELETE;
+    manage(c, &(struct amqp091_method){.id = line_is(l, "purge") ? AMQP091_QUEUE_PURGE : deletion,
+                                       .queue = slice_from_text(l->words[1]),
+                                       .exchange = slice_from_text(l->words[1]),
+                                       .if_unused = line_has(l, "if-unused"),
+                                       .if_empty = line_has(l, "if-empty")});
+}
+
+static void
+settle(struct client *c, const struct settling *s)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    for (size_t i = 0; i < s->count; i++) {
+        uint64_t tag = s->deliveries[i].tag;
+        if (s->settlement == SETTLE_ACK)
+            SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = tag);
+        else if (s->settlement == SETTLE_REJECT)
+            SEND(a, CHANNEL_MAIN, BASIC_REJECT, .delivery_tag = tag);
+        else
+            SEND(a, CHANNEL_MAIN, BASIC_NACK, .delivery_tag = tag, .requeue = true);
+    }
+    if (!s->is_automatic)
+        await_settlements(a);
+}
+
+static bool
+disconnect(struct client *c, bool is_orderly)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    if (!a->connection.is_open)
+        return false;
+    client_end(c, LOST_CONNECTION, false);
+    if (is_orderly) {
+        REQUEST(a, CHANNEL_ZERO, CONNECTION_CLOSE, .reply_code = 200);
+        (void)await(a);
+    }
+    connection_drop(&a->connection);
+    return true;
+}
+
+static const struct operation operations[] = {
+    {"publish",
+     " first count size route color x-delay expiration priority durability transaction ack ",
+     publish},
+    {"consume", " prefetch auto-ack no-ack ", consume},
+    {"receive", " count ", receive},
+    {"create",
+     " type auto-delete exclusive internal alternate-exchange x-delayed-type x-queue-type x-expires"
+     " x-message-ttl x-max-length x-max-length-bytes x-overflow x-max-priority x-delivery-limit"
+     " x-single-active-consumer x-dead-letter-exchange x-dead-letter-routing-key ",
+     declare},
+    {"inspect", "", declare},
+    {"bind", " from route color ", change_binding},
+    {"unbind", " from route color ", change_binding},
+    {"delete", " if-unused if-empty ", destroy},
+    {"purge", "", destroy},
+    {"ack", "", NULL},
+    {"reject", "", NULL},
+    {"fail", "", NULL},
+    {"close", "", NULL},
+    {"drop", "", NULL},
+    {NULL, NULL, NULL}};
+
+const struct client_type amqp091_client = {
+    sizeof(struct amqp091_client), operations, false, prepare, settle, disconnect};

@@ -1,0 +1,112 @@
+/* Defines what the model learns about the server: the result of each line, and observations.
+ *
+ * The clients report what they send and receive. The observer (world/observer.c) reports each change
+ * that an operator could see by listing the messages of a queue. It reports a change exactly once,
+ * only after its commit, and before the replies and deliveries that depend on it. If a message passes
+ * from one queue to others, its departure comes before its arrivals. Paging, leader changes and a
+ * migration are not changes. Nothing here tells the model whether a change was right. */
+#ifndef HF_TESTS_MODEL_OBSERVATION_H
+#define HF_TESTS_MODEL_OBSERVATION_H
+
+#include "tests/model/script.h"
+
+enum observation_type {
+    /* --- From the observer. A message is identified by `queue` and `id` --- */
+    SAW_ARRIVAL,    /* It has entered the queue. Has ready_ms and the flags. */
+    SAW_ASSIGNMENT, /* It is now in flight. A presettled delivery has none. */
+    SAW_RETURN,     /* It was in flight, and is waiting again. Has ready_ms. */
+    SAW_RESCHEDULE, /* It was waiting, and has another ready_ms. */
+    SAW_DEATH,      /* It is now a dead letter in its own queue. Has `death`. */
+    SAW_REVIVAL,    /* It was a dead letter in its own queue, and is waiting again. Has ready_ms. */
+    SAW_DEPARTURE, /* It has left the queue. `removal` is the reason that the ledger has counted. */
+    SAW_DELETION,  /* The queue or topic is gone. Its messages have no departures. */
+    SAW_TASK_END,  /* Has `task`, is_finished, `count` and `remaining`. */
+    /* --- From the clients. All have `client` --- */
+    SAW_DELIVERY, /* Has `queue`, `id`, `color`, and serial 0 if the body is not a published one. */
+    SAW_SETTLEMENT, /* The client is sending one. Has `queue`, `id`, `settlement` and delay_ms. */
+    SAW_CONFIRMED_ACK, /* The server has replied that an ack or a delete has succeeded. */
+    /* The client is closing its connection, or has learned that the server has ended its connection,
+     * channel or consumer. Has is_connection and is_by_server. */
+    SAW_CONSUMER_END,
+    OBSERVATION_TYPES
+};
+
+enum removal {
+    LEFT_DELETED,
+    LEFT_EXPIRED, /* Delivered or not. */
+    LEFT_DISCARDED,
+    LEFT_MERGED,
+    LEFT_LOST,
+    LEFT_ACKED,
+    LEFT_MOVED,
+};
+
+enum death {
+    DIED_REJECTED,
+    DIED_EXHAUSTED,
+    DIED_BY_OPERATOR,
+    DIED_EXPIRED,
+    DIED_DROPPED,
+    DIED_OTHERWISE
+};
+
+enum settlement {
+    SETTLE_ACK,
+    SETTLE_REJECT,
+    SETTLE_FAIL,
+    SETTLE_RELEASE,
+    SETTLE_SNOOZE,
+    SETTLE_EXTEND
+};
+
+enum task_type { DO_REDRIVE, DO_MOVE, DO_PROMOTE, DO_REPLAY, TASK_TYPES };
+
+struct observation {
+    enum observation_type type;
+    uint64_t at_ms;         /* The cluster time at which the leader or the client has acted. */
+    char queue[NAME_BYTES]; /* The name, without "topics/". */
+    uint64_t id;            /* A nonzero hash of the message id. */
+    unsigned serial;        /* Set in every observation about a message. */
+    unsigned client;
+    uint64_t
+        ready_ms; /* The time from which the queue will deliver the message, which may be past. */
+    uint64_t delay_ms;
+    uint64_t count, remaining;
+    char color[NAME_BYTES]; /* "?" if the client's protocol shows no attributes. */
+    enum removal removal;
+    enum death death;
+    enum settlement settlement;
+    enum task_type task;
+    bool is_replayed, is_volatile, is_dead, is_finished, is_connection, is_by_server;
+};
+
+enum result_status {
+    RESULT_SKIPPED, /* Nothing was sent that could change anything. */
+    RESULT_DONE,    /* For a publish, script_message.result has the details. */
+    RESULT_FAILED,
+    RESULT_UNKNOWN, /* The client has dropped its connection, because no reply came. */
+};
+
+/* The reply to a line. */
+struct result {
+    enum result_status status;
+    /* The messages that the reply reports as purged, redriven, promoted, restored or received. NEVER
+     * if it has no such number. */
+    uint64_t count;
+    uint64_t lag;   /* The lag that the reply reports as skipped or discarded. */
+    char text[256]; /* The start of the reply or error, for people. */
+};
+
+/* Passes an observation to the model. The player holds it back until the current line has its
+ * result. */
+void observe(const struct observation *o);
+
+/* Ends the run with a failure. `property` is one word, such as "Excused". Failures count as the same
+ * if they have the same format. */
+_Noreturn void fail_run(const char *property, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* True if the run prints each line, observation and result. At 2 or more, the world adds its own details. */
+extern unsigned verbosity;
+
+#endif
