@@ -26,9 +26,11 @@
 #include <assert.h>
 
 /* How long the drain of a passive link waits for a page-in that makes no progress. */
-#define DRAIN_WAIT_MS           10000
+#define DRAIN_WAIT_MS 10000
 /* A queue may have this much in flight, however little memory is left for publishes. */
-#define PREFETCH_MIN_BYTES      (1u << 20)
+#ifndef PREFETCH_MIN_BYTES
+#define PREFETCH_MIN_BYTES (1u << 20)
+#endif
 #define MEMORY_RECHECK_MS       250
 /* The unsent bytes of a tenant's only presettled consumer while the cluster is contended. */
 #define PRESETTLED_WINDOW_BYTES (UINT64_C(192) << 10)

@@ -14,7 +14,9 @@
 
 #include <string.h>
 
-#define LISTED_MAX        4096
+#ifndef LISTED_MAX
+#define LISTED_MAX 4096
+#endif
 #define HELD_MAX          256 /* A further full route makes all new dead letters wait. */
 /* The pause for a full destination doubles up to this time. */
 #define PAUSE_MAX_MS      256

@@ -44,11 +44,15 @@
 #define CALLER_SKEW_MS 1000
 #define STALLED_MS     1000
 /* A subscription with more than this in memory has enough work for its consumers. */
-#define SHORT_BYTES    (1u << 20)
+#ifndef SHORT_BYTES
+#define SHORT_BYTES (1u << 20)
+#endif
 /* The subscriptions of a topic divide this size among them, but each gets at least SHORT_BYTES. */
+#ifndef BACKLOGS_BYTES
 #define BACKLOGS_BYTES (32u << 20)
+#endif
 /* A consumer that uses short polls counts as present for this long after each request. */
-#define POLLED_MS      60000
+#define POLLED_MS 60000
 
 /* The leader's state for a subscription that is catching up with its topic. */
 struct catch_up {

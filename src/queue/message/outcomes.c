@@ -22,16 +22,18 @@
 #include <endian.h>
 #include <string.h>
 
-#define BUDGET_DIVISOR   32
+#define BUDGET_DIVISOR 32
+#ifndef BUDGET_MIN_BYTES
 #define BUDGET_MIN_BYTES (256u << 10)
-#define CHUNK_MIN_BYTES  192
-#define CHUNK_MAX_BYTES  4096
-#define MALLOC_BYTES     24 /* The allocator's overhead for each object. */
-#define TEXT_SIZE_BYTES  2
+#endif
+#define CHUNK_MIN_BYTES 192
+#define CHUNK_MAX_BYTES 4096
+#define MALLOC_BYTES    24 /* The allocator's overhead for each object. */
+#define TEXT_SIZE_BYTES 2
 /* A new text is compared with those of this many preceding rows. */
-#define SHARING_ROWS     8
-#define FLAG_VOLATILE    0x80u
-#define TOMBSTONE_BYTES  ((size_t)2 * JOB_HASH_BYTES)
+#define SHARING_ROWS    8
+#define FLAG_VOLATILE   0x80u
+#define TOMBSTONE_BYTES ((size_t)2 * JOB_HASH_BYTES)
 
 /* See choose_victim(). */
 #define SMALL_SHARE_BYTES (256u << 10)

@@ -13,7 +13,9 @@
 #include <assert.h>
 #include <string.h>
 
+#ifndef CHUNK_MESSAGES
 #define CHUNK_MESSAGES 1000
+#endif
 
 #if defined(__SANITIZE_ADDRESS__)
 #define POOL_IS_PLAIN 1

@@ -1,0 +1,90 @@
+/* Keeps the segment files of backlogs and archives in memory. All nodes share them, and they contain
+ * only what the follower has applied. */
+#include "queue/backlog/backlog.h"
+#include "queue/topic/topic.h"
+#include "tests/model/world/internal.h"
+
+static struct segment_file *
+find(enum store_kind store, uint64_t queue, uint64_t segment)
+{
+    EACH (struct segment_file, f, &world->files)
+        if (f->segment == segment && f->queue == queue && f->store == store)
+            return f;
+    return NULL;
+}
+
+struct segment_file *
+files_get(enum store_kind store, uint64_t queue, uint64_t segment)
+{
+    struct segment_file *f = find(store, queue, segment);
+    if (f != NULL)
+        return f;
+    const struct segment_file empty = {.store = store, .queue = queue, .segment = segment};
+    APPEND(&world->files, &empty);
+    return find(store, queue, segment);
+}
+
+/* Moves the last file into the place of f. */
+static void
+remove_file(struct segment_file *f)
+{
+    bytes_fini(&f->bytes);
+    bytes_fini(&f->listed);
+    world->files.size -= sizeof *f;
+    *f = ITEMS(struct segment_file, &world->files)[LENGTH(struct segment_file, &world->files)];
+}
+
+static void
+append(struct segment_file *f, uint32_t offset, struct slice bytes)
+{
+    if (offset != f->bytes.size)
+        fail_run("Invariant", "a write does not continue its segment file");
+    bytes_put_slice(&f->bytes, bytes);
+}
+
+void
+files_change_cb(void *ctx, const struct backlog_change *change)
+{
+    (void)ctx;
+    struct segment_file *f = files_get(STORE_BACKLOG, change->queue, change->segment);
+    if (change->bytes != NULL)
+        append(f, change->offset, blob_slice(change->bytes));
+    else
+        remove_file(f);
+}
+
+/* Deletes the files that precede the topic's manifest, or all of them if the topic is gone. */
+static void
+trim_archive(uint64_t topic)
+{
+    const struct queue *q = state_queue(world->follower, topic);
+    for (size_t i = LENGTH(struct segment_file, &world->files); i-- > 0;) {
+        struct segment_file *f = &ITEMS(struct segment_file, &world->files)[i];
+        if (f->store == STORE_ARCHIVE && f->queue == topic &&
+            (q == NULL || topic_segment_at(q->topic, f->segment) == NULL))
+            remove_file(f);
+    }
+}
+
+void
+files_archive(const struct record *record)
+{
+    const struct archive_location *at = &record->publish.location;
+    const struct queue *q = state_queue(world->follower, record->queue);
+    if (record->type == RECORD_TOPIC_TRIM || record->type == RECORD_QUEUE_DELETE)
+        trim_archive(record->queue);
+    /* A later record of the same entry may have trimmed the segment already. */
+    if (record->type == RECORD_PUBLISH && at->is_archived && q != NULL &&
+        topic_segment_at(q->topic, at->segment) != NULL)
+        append(files_get(STORE_ARCHIVE, record->queue, at->segment), at->offset,
+               record->publish.encoded);
+}
+
+struct blob *
+files_read(const struct segment_read *read)
+{
+    const struct segment_file *f = find(read->store, read->queue, read->segment);
+    if (f == NULL || (size_t)read->offset + read->size_bytes > f->bytes.size)
+        return NULL;
+    return blob_copy(slice_of(f->bytes.data + read->offset, read->size_bytes));
+}

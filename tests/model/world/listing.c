@@ -1,0 +1,120 @@
+/* Lists the messages of a queue. A paged-out message is listed as it was at its page-out, so that
+ * the leader's messages can be listed before their bytes are in a file. */
+#include "base/container/map.h"
+#include "queue/backlog/backlog.h"
+#include "tests/model/world/internal.h"
+#include "tests/model/world/observer.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct kept_id {
+    struct uuid replacement;
+    uint64_t id;
+};
+
+static struct bytes kept_ids;
+
+void
+listing_keep_id(const struct uuid *replacement, uint64_t id)
+{
+    const struct kept_id kept = {*replacement, id};
+    APPEND(&kept_ids, &kept);
+}
+
+uint64_t
+world_hash_id(const void *id)
+{
+    EACH (struct kept_id, kept, &kept_ids)
+        if (memcmp(kept->replacement.b, id, UUID_SIZE) == 0)
+            return kept->id;
+    return map_hash(id, UUID_SIZE) | UINT64_C(1) << 63;
+}
+
+/* Finds the published body within a stored one, which may be an SNS notification or AMQP sections. */
+static unsigned
+serial_of(struct slice body)
+{
+    const uint8_t *end = slice_end(body);
+    const uint8_t *at = body.data;
+    if (body.size > 0 && *at == '{')
+        at = memmem(at, body.size, "\"Message\"", strlen("\"Message\""));
+    for (; at != NULL && at < end; at++) {
+        unsigned serial = 0;
+        for (const uint8_t *p = at; p < end && isdigit(*p) && serial < SERIAL_MAX; p++)
+            serial = 10 * serial + (unsigned)(*p - '0');
+        const struct script_message *m = script_message(serial);
+        if (m != NULL && m->size <= (size_t)(end - at) && script_serial_of(at, m->size) == serial)
+            return serial;
+    }
+    return 0;
+}
+
+struct listed
+listed_of(const struct message *m)
+{
+    return (struct listed){
+        .uuid = m->id,
+        .id = world_hash_id(m->id.b),
+        .serial = serial_of(message_body(m)),
+        .state = m->state == MESSAGE_WAITING ? LISTED_WAITING
+                 : m->state == MESSAGE_DEAD  ? LISTED_DEAD
+                                             : LISTED_IN_FLIGHT,
+        .ready_ms = m->state == MESSAGE_WAITING ? m->ready_ms : 0,
+        .clocks = message_clocks(m),
+        .account = m->fields.account,
+        .body_bytes = m->fields.body_size,
+        .is_volatile = m->fields.durability == 0,
+    };
+}
+
+void
+list_segment(const struct backlog_segment *g, struct bytes *out)
+{
+    const struct bytes *all = &files_get(STORE_BACKLOG, g->queue, g->id)->listed;
+    for (uint32_t i = 0; i < LENGTH(struct listed, all); i++)
+        if (backlog_has_message(g, i))
+            APPEND(out, &ITEMS(struct listed, all)[i]);
+}
+
+void
+list_queue(const struct queue *q, struct bytes *out)
+{
+    const struct tree *trees[] = {&q->messages, &q->dead};
+    for (size_t i = 0; i < COUNT_OF(trees); i++) {
+        for (struct tree_node *n = tree_first(trees[i]); n != NULL; n = tree_next(n)) {
+            const struct listed m = listed_of(CONTAINER_OF(n, struct message, in_ids));
+            APPEND(out, &m);
+        }
+    }
+    for (struct backlog_segment *g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
+        list_segment(g, out);
+}
+
+static int
+compare_serials(const void *x, const void *y)
+{
+    const struct listed *a = x, *b = y;
+    if (a->serial != b->serial)
+        return compare_u64(a->serial, b->serial);
+    return a->state != b->state ? compare_u64(a->state, b->state)
+                                : compare_u64(a->ready_ms, b->ready_ms);
+}
+
+void
+observer_list(observer_list_cb *cb, void *ctx)
+{
+    struct bytes all = {0};
+    for (const struct queue *q = state_queue_from(world->leader, slice_from_text(""), false);
+         q != NULL; q = state_queue_next(q)) {
+        bytes_clear(&all);
+        list_queue(q, &all);
+        if (all.size > 0)
+            qsort(all.data, LENGTH(struct listed, &all), sizeof(struct listed), compare_serials);
+        EACH (struct listed, m, &all)
+            cb(ctx, q->name, m->serial, (int)m->state, m->ready_ms,
+               queue_deadline_ms(q, m->state == LISTED_DEAD, m->clocks));
+    }
+    bytes_fini(&all);
+}

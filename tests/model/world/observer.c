@@ -1,0 +1,300 @@
+/* Records each change of a message when the leader makes it, and reports it when it has committed.
+ *
+ * The functions here wrap the few state operations through which all changes pass. A rollback does
+ * not use those operations, so it only discards the recorded changes. The change of a durability-0
+ * message has no log entry. It keeps its place among the others, because the cluster then commits
+ * them before it sends any output. view.c checks that no change is missed. */
+#include "broker/batch.h"
+#include "queue/admin.h"
+#include "queue/backlog/backlog_internal.h"
+#include "queue/import.h"
+#include "queue/message/ledger.h"
+#include "queue/message/move.h"
+#include "queue/task.h"
+#include "tests/model/world/internal.h"
+
+#include <string.h>
+
+WRAP(message_move);
+WRAP(ledger_add);
+WRAP(queue_delete);
+WRAP(task_set);
+WRAP(import_message);
+WRAP(backlog_page_out);
+WRAP(backlog_page_in);
+WRAP(backlog_drop);
+WRAP(backlog_delete_message);
+
+static struct bytes changes; /* The changes that have not been reported. */
+static bool is_muted, has_volatile;
+static struct bytes paged_in; /* The messages that the current page-in has made resident. */
+static struct ledger counted; /* The last addition to a ledger for paged-out messages. */
+
+/* --- Reporting --- */
+
+void
+observer_report(void)
+{
+    size_t done = 0;
+    EACH (struct change, c, &changes) {
+        if (c->batch > broker_committed_batch(world->broker))
+            break;
+        view_apply(c);
+        done += sizeof *c;
+    }
+    changes.size -= done;
+    if (done > 0)
+        memmove(changes.data, changes.data + done, changes.size);
+    has_volatile = has_volatile && changes.size > 0;
+}
+
+bool
+observer_is_waiting(void)
+{
+    return changes.size > 0;
+}
+
+bool
+observer_needs_commit(void)
+{
+    return has_volatile;
+}
+
+void
+observer_roll_back(void)
+{
+    bytes_clear(&changes);
+}
+
+void
+observer_mute(bool mutes)
+{
+    is_muted = mutes;
+}
+
+/* --- Recording --- */
+
+/* The leader has no undo log while it applies its EPOCH entry. */
+static bool
+is_leader(const struct state *s)
+{
+    return s == world->leader && s->undo_log != NULL;
+}
+
+static void
+add(struct change c)
+{
+    bool is_volatile = c.before.is_volatile || c.after.is_volatile;
+    if (is_muted)
+        return;
+    c.batch = is_volatile ? 0 : batch_open_number(world->broker);
+    has_volatile = has_volatile || is_volatile;
+    APPEND(&changes, &c);
+}
+
+static enum death
+death_of(uint8_t reason)
+{
+    return reason == DEAD_NACK         ? DIED_REJECTED
+           : reason == DEAD_ATTEMPTS   ? DIED_EXHAUSTED
+           : reason == DEAD_MOVED      ? DIED_BY_OPERATOR
+           : reason == DEAD_EXPIRED    ? DIED_EXPIRED
+           : reason == DEAD_MAX_LENGTH ? DIED_DROPPED
+                                       : DIED_OTHERWISE;
+}
+
+/* Adds a departure with the first reason for which `added` has counted any. */
+static void
+add_departure(const struct queue *q,
+              const struct listed *m,
+              const struct ledger *added,
+              uint8_t dead_reason)
+{
+    enum removal_reason reason = 0;
+    while (added->removed[reason] == 0)
+        if (++reason == REMOVAL_REASONS)
+            fail_run("Excused", "message %u has left %s, but no ledger counts it", m->serial,
+                     q->name);
+    struct change c = change_of(SAW_DEPARTURE, q, m, NULL);
+    c.observation.removal = removal_of(reason);
+    c.observation.death = death_of(dead_reason);
+    add(c);
+}
+
+static void
+add_arrival(const struct queue *q, const struct listed *m, bool is_replayed)
+{
+    struct change c = change_of(SAW_ARRIVAL, q, NULL, m);
+    c.observation.is_replayed = is_replayed;
+    c.observation.is_volatile = m->is_volatile;
+    add(c);
+    coverage_count_settings(q);
+}
+
+void
+__wrap_message_move(struct state *s,
+                    struct message *m,
+                    const struct message_position *to,
+                    const struct msg_history_event *event)
+{
+    if (!is_leader(s) || to->is_uncounted) {
+        if (is_leader(s) && to->state != MESSAGE_NONE)
+            APPEND(&paged_in, &m);
+        __real_message_move(s, m, to, event);
+        return;
+    }
+    const struct queue *from = m->state == MESSAGE_NONE ? NULL : m->queue;
+    const struct queue *q = to->state == MESSAGE_NONE ? NULL : to->queue;
+    const struct listed before = from != NULL ? listed_of(m) : (struct listed){0};
+    struct ledger added = {0};
+    for (enum removal_reason reason = 0; from != NULL && reason < REMOVAL_REASONS; reason++)
+        added.removed[reason] = ledger_removed(from, reason);
+    __real_message_move(s, m, to, event);
+    if (from != NULL && from != q) {
+        for (enum removal_reason reason = 0; reason < REMOVAL_REASONS; reason++)
+            added.removed[reason] = ledger_removed(from, reason) - added.removed[reason];
+        add_departure(from, &before, &added, to->outcome_dead_reason);
+    }
+    if (q == NULL)
+        return;
+    const struct listed after = listed_of(m);
+    if (from != q) {
+        add_arrival(q, &after, from == NULL && m->fields.is_replayed);
+    } else if (change_type(&before, &after) != OBSERVATION_TYPES) {
+        struct change c = change_of(change_type(&before, &after), q, &before, &after);
+        c.observation.death = death_of(m->dead_reason);
+        add(c);
+    }
+}
+
+void
+__wrap_queue_delete(struct state *s, struct queue *q)
+{
+    bool was_muted = is_muted;
+    if (is_leader(s) && !is_muted) {
+        add(change_of(SAW_DELETION, q, NULL, NULL));
+        has_volatile = has_volatile || q->counts.messages > q->counts.durable;
+    }
+    is_muted = true;
+    __real_queue_delete(s, q);
+    is_muted = was_muted;
+}
+
+void
+__wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
+{
+    enum task_type type = task->kind == TASK_REDRIVE   ? DO_REDRIVE
+                          : task->kind == TASK_MOVE    ? DO_MOVE
+                          : task->kind == TASK_PROMOTE ? DO_PROMOTE
+                          : task->kind == TASK_REPLAY  ? DO_REPLAY
+                                                       : TASK_TYPES;
+    if (is_leader(s) && task->state != TASK_RUNNING && type != TASK_TYPES) {
+        struct change c = change_of(SAW_TASK_END, q, NULL, NULL);
+        c.observation.task = type;
+        c.observation.is_finished = task->state == TASK_FINISHED;
+        c.observation.count = task->moved;
+        for (unsigned i = 0; i < REMAINING_KINDS; i++)
+            c.observation.remaining += task->remaining[i];
+        add(c);
+    }
+    __real_task_set(s, q, task);
+}
+
+/* --- Messages that are not resident --- */
+
+void
+__wrap_ledger_add(struct state *s, struct queue *q, const struct ledger *change)
+{
+    if (is_leader(s))
+        counted = *change;
+    __real_ledger_add(s, q, change);
+}
+
+struct message *
+__wrap_import_message(struct state *s, struct queue *q, const struct record_import *fields)
+{
+    struct stored_message stored;
+    struct message *m = __real_import_message(s, q, fields);
+    if (!is_leader(s) || stored_message_decode(fields->stored, fields->segment, &stored) != ST_OK)
+        return m;
+    /* A migration is not a change, even if it gives one of two copies another id. */
+    if (is_muted && m != NULL && uuid_compare(&m->id, &stored.message.id) != 0)
+        listing_keep_id(&m->id, world_hash_id(stored.message.id.b));
+    const struct listed copy = listed_of(m != NULL ? m : queue_message(q, &stored.message.id));
+    add_arrival(q, &copy, false);
+    if (m == NULL)
+        add_departure(q, &copy, &counted, 0);
+    return m;
+}
+
+struct backlog_segment *
+__wrap_backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
+{
+    struct bytes *all = &files_get(STORE_BACKLOG, q->number, page->segment)->listed;
+    for (size_t at = 0; at < page->ids.size; at += UUID_SIZE) {
+        const struct listed m = listed_of(queue_message(q, (const void *)(page->ids.data + at)));
+        APPEND(all, &m);
+    }
+    return __real_backlog_page_out(s, q, page);
+}
+
+static struct listed
+paged_out(const struct queue *q, uint64_t segment, uint32_t number)
+{
+    return ITEMS(struct listed, &files_get(STORE_BACKLOG, q->number, segment)->listed)[number];
+}
+
+/* If a copy with the same id is resident, a page-in discards the message or gives it another id. */
+void
+__wrap_backlog_page_in(struct state *s,
+                       struct queue *q,
+                       const struct record_page_in *page,
+                       void (*resident_cb)(void *ctx, struct message *m),
+                       void *ctx)
+{
+    struct stored_message stored;
+    struct slice rest = page->messages;
+    size_t next = 0;
+    bytes_clear(&paged_in);
+    __real_backlog_page_in(s, q, page, resident_cb, ctx);
+    while (is_leader(s) && stored_message_next(&rest, page->segment, &stored) == ST_OK) {
+        const struct listed was = paged_out(q, page->segment, stored.number);
+        const struct message *m = next < LENGTH(struct message *, &paged_in)
+                                      ? ITEMS(struct message *, &paged_in)[next]
+                                      : NULL;
+        if (m == NULL || m->order != stored.message.order) {
+            add_departure(q, &was, &counted, 0);
+            continue;
+        }
+        next++;
+        if (uuid_compare(&m->id, &was.uuid) != 0)
+            listing_keep_id(&m->id, was.id);
+    }
+}
+
+void
+__wrap_backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_reason reason)
+{
+    struct bytes dropped = {0};
+    for (size_t at = 0; is_leader(s) && at < ids.size; at += sizeof(uint64_t))
+        list_segment(backlog_find(q, get_u64(ids.data + at)), &dropped);
+    __real_backlog_drop(s, q, ids, reason);
+    EACH (struct listed, m, &dropped)
+        add_departure(q, m, &counted, 0);
+    bytes_fini(&dropped);
+}
+
+/* The caller has just counted the message. */
+void
+__wrap_backlog_delete_message(struct state *s,
+                              struct queue *q,
+                              uint64_t segment,
+                              uint32_t number,
+                              const struct backlog_counts *counts)
+{
+    if (is_leader(s)) {
+        const struct listed m = paged_out(q, segment, number);
+        add_departure(q, &m, &counted, 0);
+    }
+    __real_backlog_delete_message(s, q, segment, number, counts);
+}

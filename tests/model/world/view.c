@@ -1,0 +1,212 @@
+/* Keeps the messages that each queue has according to the observations so far. Comparing this view
+ * with a listing and with the ledgers shows that the observer has reported every change. */
+#include "base/topic_name.h"
+#include "queue/message/ledger.h"
+#include "tests/model/world/internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define REMOVALS (LEFT_MOVED + 1)
+
+struct queue_view {
+    struct bytes messages; /* An array of struct listed. Two of them can have the same id. */
+    uint64_t departures[REMOVALS];
+};
+
+static struct bytes views; /* Indexed by the number of the queue. */
+
+static struct queue_view *
+view_of(uint64_t queue)
+{
+    static const struct queue_view empty;
+    while (LENGTH(struct queue_view, &views) <= queue)
+        APPEND(&views, &empty);
+    return &ITEMS(struct queue_view, &views)[queue];
+}
+
+/* Removes a message that equals m, or only has its id unless is_exact is true. */
+static bool
+take(struct bytes *messages, const struct listed *m, bool is_exact, struct listed *ret_taken)
+{
+    EACH (struct listed, x, messages) {
+        if (x->id != m->id || x->serial != m->serial ||
+            (is_exact && (x->state != m->state || x->ready_ms != m->ready_ms)))
+            continue;
+        *ret_taken = *x;
+        messages->size -= sizeof *x;
+        *x = ITEMS(struct listed, messages)[LENGTH(struct listed, messages)];
+        return true;
+    }
+    return false;
+}
+
+enum removal
+removal_of(enum removal_reason reason)
+{
+    static const enum removal removals[REMOVAL_REASONS] = {
+        [REMOVED_DELETED] = LEFT_DELETED,
+        [REMOVED_EXPIRED] = LEFT_EXPIRED,
+        [REMOVED_EXPIRED_UNDELIVERED] = LEFT_EXPIRED,
+        [REMOVED_DISCARDED] = LEFT_DISCARDED,
+        [REMOVED_MERGED] = LEFT_MERGED,
+        [REMOVED_LOST] = LEFT_LOST,
+        [REMOVED_ACKED] = LEFT_ACKED,
+        [REMOVED_MOVED] = LEFT_MOVED,
+    };
+    return removals[reason];
+}
+
+enum observation_type
+change_type(const struct listed *before, const struct listed *after)
+{
+    if (before->state == after->state)
+        return before->ready_ms != after->ready_ms ? SAW_RESCHEDULE : OBSERVATION_TYPES;
+    if (after->state != LISTED_WAITING)
+        return after->state == LISTED_DEAD ? SAW_DEATH : SAW_ASSIGNMENT;
+    return before->state == LISTED_DEAD ? SAW_REVIVAL : SAW_RETURN;
+}
+
+struct change
+change_of(enum observation_type type,
+          const struct queue *q,
+          const struct listed *before,
+          const struct listed *after)
+{
+    static const struct listed none;
+    const struct listed *m = after != NULL ? after : before != NULL ? before : &none;
+    struct change c = {
+        .observation = {.type = type,
+                        .at_ms = broker_cluster_time_ms(world->broker),
+                        .id = m->id,
+                        .serial = m->serial,
+                        .ready_ms = m->ready_ms,
+                        .death = DIED_OTHERWISE,
+                        .is_dead = m->state == LISTED_DEAD},
+        .queue = q->number,
+        .before = before != NULL ? *before : none,
+        .after = after != NULL ? *after : none,
+    };
+    const char *name = name_plain_text(q->name);
+    memcpy(c.observation.queue, name, strnlen(name, NAME_BYTES - 1));
+    return c;
+}
+
+void
+view_apply(const struct change *c)
+{
+    const struct observation *o = &c->observation;
+    struct queue_view *v = view_of(c->queue);
+    struct listed taken;
+    if (c->before.id != 0 && !take(&v->messages, &c->before, true, &taken))
+        fail_run("Observed", "message %u of %s has changed unobserved", o->serial, o->queue);
+    if (c->after.id != 0)
+        APPEND(&v->messages, &c->after);
+    if (o->type == SAW_DEPARTURE)
+        v->departures[o->removal]++;
+    if (o->type == SAW_DELETION)
+        bytes_fini(&v->messages);
+    cluster_note_progress();
+    observe(o);
+}
+
+static void
+read_ledgers(const struct queue *q, uint64_t ret_departures[REMOVALS])
+{
+    memset(ret_departures, 0, REMOVALS * sizeof *ret_departures);
+    for (enum removal_reason reason = 0; reason < REMOVAL_REASONS; reason++)
+        ret_departures[removal_of(reason)] += ledger_removed(q, reason);
+}
+
+void
+view_adopt_ledgers(void)
+{
+    EACH_QUEUE (q, world->leader)
+        read_ledgers(q, view_of(q->number)->departures);
+}
+
+/* --- Migration --- */
+
+static void
+report(const struct queue *q, const struct listed *before, const struct listed *after)
+{
+    struct change c = change_of(before == NULL  ? SAW_ARRIVAL
+                                : after == NULL ? SAW_DEPARTURE
+                                                : change_type(before, after),
+                                q, before, after);
+    c.observation.removal = LEFT_LOST;
+    if (c.observation.type == SAW_DEPARTURE && queue_message(q, &before->uuid) != NULL)
+        c.observation.removal = LEFT_MERGED;
+    observe(&c.observation);
+}
+
+/* Reports the differences between `old`, which it empties, and the messages of q. */
+static void
+migrate_queue(const struct queue *q, struct bytes *old)
+{
+    struct bytes *now = &view_of(q->number)->messages;
+    struct bytes changed = {0};
+    struct listed before;
+    list_queue(q, now);
+    EACH (struct listed, m, now)
+        if (!take(old, m, true, &before))
+            APPEND(&changed, m);
+    EACH (struct listed, m, &changed)
+        report(q, take(old, m, false, &before) ? &before : NULL, m);
+    EACH (struct listed, m, old)
+        report(q, m, NULL);
+    bytes_fini(&changed);
+    bytes_fini(old);
+}
+
+void
+view_migrate(const struct state *source)
+{
+    (void)view_of(source->next_queue);
+    struct bytes old_views = views;
+    views = (struct bytes){0};
+    EACH_QUEUE (old, source) {
+        const struct queue *q = state_queue_by_name(world->leader, slice_from_text(old->name));
+        if (q == NULL)
+            fail_run("Owed", "the migration has omitted %s", old->name);
+        migrate_queue(q, &ITEMS(struct queue_view, &old_views)[old->number].messages);
+    }
+    EACH (struct queue_view, v, &old_views)
+        bytes_fini(&v->messages);
+    bytes_fini(&old_views);
+    view_adopt_ledgers();
+}
+
+/* --- Checks --- */
+
+static void
+check_messages(const struct queue *q)
+{
+    static struct bytes listing;
+    struct listed taken;
+    bytes_clear(&listing);
+    list_queue(q, &listing);
+    if (LENGTH(struct listed, &listing) != q->counts.messages)
+        fail_run("Observed", "the listing of %s differs from its count", q->name);
+    /* The follower has no durability-0 messages. */
+    EACH (struct listed, m, &view_of(q->number)->messages)
+        if ((!m->is_volatile || q->state == world->leader) && !take(&listing, m, true, &taken))
+            fail_run("Observed", "message %u of %s has changed or left unobserved", m->serial,
+                     q->name);
+    EACH (struct listed, m, &listing)
+        fail_run("Observed", "message %u has entered %s unobserved", m->serial, q->name);
+}
+
+void
+view_check(void)
+{
+    uint64_t departures[REMOVALS];
+    const struct state *s = observer_is_waiting() ? world->follower : world->leader;
+    EACH_QUEUE (q, s) {
+        check_messages(q);
+        read_ledgers(q, departures);
+        if (s == world->leader &&
+            memcmp(departures, view_of(q->number)->departures, sizeof departures) != 0)
+            fail_run("Excused", "the ledger of %s differs from the departures", q->name);
+    }
+}
