@@ -1,0 +1,218 @@
+/* Follows the commands that change messages. A command marks the messages that it may touch, and
+ * promises to handle or to report those of them that it has to. */
+#include "tests/model/spec/state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static struct object *
+queue_of(const struct line *l)
+{
+    const char *name = l->by == BY_OPERATOR
+                           ? line_text(l, line_is(l, "replay") ? "--subscription" : "--queue")
+                           : l->words[1];
+    return object_named(name != NULL ? name : "");
+}
+
+/* Returns true if the command's id, job id or filter selects the message. */
+static bool
+is_selected(const struct line *l, const struct copy *c)
+{
+    const char *filter = line_text(l, "--filter");
+    if (line_is(l, "job"))
+        return c->content.job == strtoul(l->words[2], NULL, 10) && c->state != DEAD;
+    if (l->words[2][0] == '#')
+        return c->content.m->serial == strtoul(l->words[2] + 1, NULL, 10);
+    return filter == NULL || filter[strlen("key=")] == c->content.m->key;
+}
+
+static void
+mark_copy(const struct line *l, struct copy *c, enum mark mark)
+{
+    if (!is_selected(l, c))
+        return;
+    c->marks |= mark;
+    if (l->words[2][0] != '#' && !line_has(l, "--count") && model.result->status == RESULT_DONE)
+        c->promises |= mark;
+}
+
+static void
+mark_pending(const struct line *l, const struct object *q, enum mark mark, bool includes_in_flight)
+{
+    EACH_COPY (c, q)
+        if (c->state == WAITING || (c->state == IN_FLIGHT && includes_in_flight))
+            mark_copy(l, c, mark);
+}
+
+/* The dlq commands include the messages that q has moved to its dead-letter queue. */
+static void
+mark_dead(const struct line *l, const struct object *q, enum mark mark)
+{
+    EACH_COPY (c, q)
+        if (c->state == DEAD)
+            mark_copy(l, c, mark);
+    if (q->dead_letter_queue != NULL)
+        EACH_COPY (c, q->dead_letter_queue)
+            if (c->source == q && c->state != DEAD)
+                mark_copy(l, c, mark);
+}
+
+static void
+start_task(struct object *q, enum task_type type, const char *other)
+{
+    q->tasks[type] = (struct task){true, other != NULL ? object_named(other) : NULL, 0, 0};
+}
+
+static void
+start_replay(const struct line *l, struct object *q)
+{
+    struct task *task = &q->tasks[DO_REPLAY];
+    start_task(q, DO_REPLAY, line_text(l, "--topic"));
+    EACH_IN (b, model.bindings)
+        if (b->from == task->other && b->to == q)
+            EACH_ARCHIVED (a)
+                task->count_min += a->topic == b->from && a->is_certain &&
+                                   binding_selects(b, &a->content, a->subject);
+}
+
+/* A purge of all messages also skips the lag. */
+static void
+purge(const struct line *l, struct object *q)
+{
+    mark_pending(l, q, TO_DELETE, line_has(l, "--all") || l->by == BY_SQS);
+    if (l->by == BY_SQS)
+        memset(q->dedup_until_ms, 0, sizeof q->dedup_until_ms);
+    if (line_has(l, "--count") || line_has(l, "--filter"))
+        return;
+    EACH_IN (b, model.bindings) {
+        if (b->to != q || b->is_paused)
+            continue;
+        REQUIRE(l->by != BY_OPERATOR || model.result->lag >= lag_of(q, b->from), "Honest",
+                "the purge of %s does not report its lag", q->name);
+        EACH_ARCHIVED (a)
+            a->owed &= a->topic == b->from ? ~q->bit : UINT32_MAX;
+    }
+}
+
+/* The copy gets each durable message with its clocks, and those that the original had yet to read. */
+static void
+restore_messages(struct object *q, struct object *original)
+{
+    EACH_COPY (c, original) {
+        if (c->content.is_volatile)
+            continue;
+        struct copy *owed = owe(q, &c->content, RESTORED);
+        *owed = (struct copy){.queue = q,
+                              .source = c->source,
+                              .content = c->content,
+                              .cause = RESTORED,
+                              .state = c->state == DEAD ? DEAD : OWED,
+                              .since_ms = c->since_ms,
+                              .due_ms = c->due_ms,
+                              .retention_from_ms = c->retention_from_ms,
+                              .attempts_max = c->attempts_max,
+                              .losses = c->losses + 1,
+                              .ttl_end_ms = original->exchange != NULL ? UNLIMITED : c->ttl_end_ms,
+                              .is_expiration_stopped =
+                                  original->exchange != NULL || c->is_expiration_stopped};
+    }
+    EACH_ARCHIVED (a) {
+        if (!(a->allowed & original->bit))
+            continue;
+        struct copy *owed = owe(q, &a->content, COPIED);
+        *owed = copy_of_archived(a, q);
+        owed->is_optional = !(a->owed & original->bit);
+    }
+}
+
+void
+commands_begin(const struct line *l)
+{
+    struct object *q = queue_of(l);
+    if (line_is(l, "restore")) {
+        restore_messages(object_named(line_text(l, "as")), q);
+    } else if (line_is(l, "purge") || line_is(l, "msg purge")) {
+        require_permission(
+            q, MAY_MANAGE | (q->is_declared && q->creator == key_named(l->key) ? MAY_CONSUME : 0));
+        purge(l, q);
+    } else if (line_is(l, "msg delete") || line_is(l, "job cancel")) {
+        mark_pending(l, q, TO_DELETE, line_is(l, "msg"));
+    } else if (line_is(l, "dlq purge") || line_is(l, "dlq delete")) {
+        mark_dead(l, q, TO_DELETE);
+    } else if (line_is(l, "dlq move")) {
+        mark_pending(l, q, TO_KILL, true);
+    } else if (line_is(l, "dlq redrive")) {
+        mark_dead(l, q, TO_REDRIVE);
+        q->tasks[DO_REDRIVE].is_running |= model.result->count == NEVER;
+    } else if (line_is(l, "move") || line_is(l, "msg move")) {
+        start_task(q, DO_MOVE, line_text(l, l->by == BY_SQS ? "to" : "--to"));
+        require_permission(q, MAY_MANAGE);
+        if (q->tasks[DO_MOVE].other != NULL)
+            require_permission(q->tasks[DO_MOVE].other, MAY_PUBLISH);
+        mark_pending(l, q, TO_MOVE, true);
+    } else if (line_is(l, "msg promote") && line_has(l, "--all")) {
+        start_task(q, DO_PROMOTE, NULL);
+    } else if (line_is(l, "msg promote") || line_is(l, "job reschedule")) {
+        mark_pending(l, q, TO_RESCHEDULE, false);
+    } else if (line_is(l, "replay start")) {
+        start_replay(l, q);
+    } else if (line_is(l, "consumer end") || line_is(l, "fence") || line_is(l, "migrate")) {
+        model.disrupted_until_ms = model.now_ms + GRACE_MS + 1000 * strtoull(l->words[2], NULL, 10);
+    }
+}
+
+/* Removes a mark from q's messages, and returns the number of promises that were not kept. */
+static unsigned
+clear_marks(const struct object *q, const struct object *source, enum mark mark)
+{
+    unsigned left = 0;
+    for (struct copy *c = q != NULL ? q->copies : NULL; c != NULL; c = c->next) {
+        if (source != NULL && (q == source ? c->state != DEAD : c->source != source))
+            continue;
+        left += (c->promises & mark) && model.now_ms < expiry_of(c);
+        c->marks &= ~(unsigned)mark;
+        c->promises &= ~(unsigned)mark;
+    }
+    return left;
+}
+
+static unsigned
+end_redrive(const struct object *q)
+{
+    return clear_marks(q, q, TO_REDRIVE) + clear_marks(q->dead_letter_queue, q, TO_REDRIVE);
+}
+
+void
+commands_end(const struct line *l)
+{
+    bool is_purge = line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
+    uint64_t count = model.result->count;
+    if (is_purge && count != NEVER)
+        REQUIRE(count >= model.line_count && (l->by != BY_OPERATOR || count == model.line_count),
+                "Honest", "the purge has deleted another number of messages than it reports");
+    if (line_is(l, "dlq redrive") && !queue_of(l)->tasks[DO_REDRIVE].is_running)
+        (void)end_redrive(queue_of(l));
+    EACH_OBJECT (q) {
+        /* A purge of dead letters leaves those that a consumer of the dead-letter queue has. */
+        EACH_COPY (c, q)
+            c->promises &=
+                c->state == IN_FLIGHT && line_is(l, "dlq") ? ~(unsigned)TO_DELETE : UINT32_MAX;
+        REQUIRE(clear_marks(q, NULL, TO_DELETE) == 0, "Honest",
+                "%s still has a message that was reported as deleted", q->name);
+        (void)clear_marks(q, NULL, TO_KILL | TO_RESCHEDULE);
+    }
+}
+
+void
+commands_see_task_end(struct object *q, const struct observation *o)
+{
+    struct task *task = &q->tasks[o->task];
+    unsigned left = o->task == DO_REDRIVE ? end_redrive(q)
+                    : o->task == DO_MOVE  ? clear_marks(q, NULL, TO_MOVE)
+                                          : 0;
+    REQUIRE(!o->is_finished || left <= o->remaining, "Honest",
+            "a task of %s has left %u messages and reports fewer", q->name, left);
+    REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
+            "a replay to %s has skipped messages", q->name);
+    *task = (struct task){0};
+}

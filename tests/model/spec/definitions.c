@@ -1,0 +1,533 @@
+/* Follows the objects, settings, bindings, access keys and schedules, and checks who may change them. */
+#include "tests/model/spec/state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DAY_MS UINT64_C(86400000)
+
+#define SET_TEXT(array, text)                                                                      \
+    (void)snprintf(array, sizeof(array), "%s", (text) != NULL ? (text) : "")
+
+static const struct {
+    const char *name;
+    const char *alias; /* The argument of AMQP 0-9-1 or the attribute of SQS. */
+    uint64_t scale, standard;
+    bool zero_is_unlimited;
+} SETTING_TABLE[SETTINGS] = {
+    [MAX_MESSAGES] = {"max-messages", NULL, 1, UNLIMITED, false},
+    [MAX_MESSAGE_BYTES] = {"max-message-bytes", "MaximumMessageSize", 1, UNLIMITED, false},
+    [MAX_LENGTH] = {"max-length", "x-max-length", 1, UNLIMITED, false},
+    [MAX_LENGTH_BYTES] = {"max-length-bytes", "x-max-length-bytes", 1, UNLIMITED, false},
+    [ON_OVERFLOW] = {"on-overflow", "x-overflow", 1, OTHER_WORD, false},
+    [MAX_DELIVERIES] = {"max-deliveries", NULL, 1, AUTO, true},
+    [EXHAUST_ON] = {"exhaust-on", NULL, 1, OTHER_WORD, false},
+    [ON_EXHAUSTED] = {"on-exhausted", NULL, 1, AUTO, false},
+    [ON_REJECT] = {"on-reject", NULL, 1, AUTO, false},
+    [RETRY_DELAY] = {"retry-delay-secs", NULL, 1000, 0, false},
+    [RETRY_DELAY_MAX] = {"retry-delay-max-secs", NULL, 1000, 3600000, false},
+    [DELAY] = {"delay-secs", "DelaySeconds", 1000, 0, false},
+    [RETENTION] = {"retention-secs", "MessageRetentionPeriod", 1000, UNLIMITED, true},
+    [DLQ_RETENTION] = {"dlq-retention-secs", NULL, 1000, UNLIMITED, true},
+    [MESSAGE_TTL] = {"message-ttl-ms", "x-message-ttl", 1, UNLIMITED, false},
+    [DELETE_UNUSED] = {"delete-unused-secs", NULL, 1000, UNLIMITED, true},
+    [X_EXPIRES] = {"x-expires", NULL, 1, UNLIMITED, false},
+    [LEASE] = {"lease-secs", "VisibilityTimeout", 1000, 30000, false},
+    [ACK_TIMEOUT] = {"ack-timeout-secs", NULL, 1000, UNLIMITED, true},
+    [SESSION_TIMEOUT] = {"saved-session-timeout-secs", NULL, 1000, 10000, false},
+    [DISPATCH] = {"dispatch", NULL, 1, AUTO, false},
+    [KEY_MODE] = {"key-mode", NULL, 1, OTHER_WORD, false},
+    [KEY_LIMIT] = {"key-limit", NULL, 1, 1, false},
+    [RATE] = {"delivery-rate", NULL, 1, UNLIMITED, false},
+    [KEY_RATE] = {"key-delivery-rate", NULL, 1, UNLIMITED, false},
+    [DEDUP_WINDOW] = {"dedup-window-secs", NULL, 1000, 300000, false},
+    [DEDUP_SCOPE] = {"dedup-scope", NULL, 1, OTHER_WORD, false},
+    [DEFAULT_DURABILITY] = {"default-durability", NULL, 1, 2, false},
+    [ARCHIVE_DAYS] = {"archive-days", NULL, DAY_MS, 7 * DAY_MS, false},
+    [ARCHIVE_MAX_BYTES] = {"archive-max-bytes", NULL, 1, UNLIMITED, false},
+};
+
+/* --- Access keys --- */
+
+struct key *
+key_named(const char *name)
+{
+    struct key *k = model.keys;
+    if (name == NULL)
+        return NULL;
+    while (k->name[0] != '\0' && strcmp(k->name, name) != 0)
+        k++;
+    SET_TEXT(k->name, name);
+    return k;
+}
+
+bool
+has_permission(const struct object *o, unsigned permissions)
+{
+    const struct key *k = key_named(model.line->key);
+    unsigned inherited = k != NULL && o->owner != NULL ? k->on[o->owner - model.objects] : 0;
+    return k == NULL ||
+           (k->exists && ((k->on_all | k->on[o - model.objects] | inherited) & permissions));
+}
+
+void
+require_permission(const struct object *o, unsigned permissions)
+{
+    REQUIRE(has_permission(o, permissions), "Permitted", "the key lacks a permission on %s",
+            o->name);
+}
+
+static void
+set_key(struct key *k, const struct line *l)
+{
+    k->exists = true;
+    k->has_quota = k->has_quota || strstr(l->text, " max-") != NULL;
+    if (line_has(l, "--allow")) {
+        k->on_all = 0;
+        memset(k->on, 0, sizeof k->on);
+    }
+    for (unsigned i = 0; i < l->count; i++) {
+        char name[NAME_BYTES];
+        const char *rule = l->words[i + 1];
+        if (strcmp(l->words[i], "--allow") != 0)
+            continue;
+        rule += strncmp(rule, "topics/", 7) == 0 ? 7 : 0;
+        (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(rule, ":"), rule);
+        *(name[0] == '*' ? &k->on_all : &k->on[object_named(name) - model.objects]) |=
+            (strstr(rule, "publish") ? MAY_PUBLISH : 0) |
+            (strstr(rule, "consume") ? MAY_CONSUME : 0) |
+            (strstr(rule, "manage") ? MAY_MANAGE : 0) | (strstr(rule, "admin") ? MAY_ADMIN : 0);
+    }
+}
+
+/* --- Objects and settings --- */
+
+struct object *
+object_named(const char *name)
+{
+    EACH_OBJECT (o)
+        if (strcmp(o->name, name) == 0)
+            return o;
+    REQUIRE(model.object_count < OBJECT_MAX, "Script", "it has too many names");
+    struct object *o = &model.objects[model.object_count];
+    SET_TEXT(o->name, name);
+    o->bit = UINT32_C(1) << model.object_count++;
+    return o;
+}
+
+static uint64_t
+parse_value(enum setting id, const char *text)
+{
+    static const char *const words[] = {"unlimited", "auto",          "discard",
+                                        "drop-head", "delivery",      "ordered",
+                                        "limit",     "single-active", "key"};
+    uint64_t number = strtoull(text, NULL, 10);
+    if (text[0] >= '0' && text[0] <= '9')
+        return number == 0 && SETTING_TABLE[id].zero_is_unlimited
+                   ? UNLIMITED
+                   : number * SETTING_TABLE[id].scale;
+    for (unsigned i = 0; i < COUNT_OF(words); i++)
+        if (strcmp(text, words[i]) == 0)
+            return WORD(i);
+    return OTHER_WORD;
+}
+
+static void
+set_dead_letter_queue(struct object *q, const char *value)
+{
+    char name[NAME_BYTES];
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(value, ":"), value);
+    q->dead_letter_queue = name[0] != '\0' ? object_named(name) : NULL;
+    q->has_lost_destination = false;
+    if (q->dead_letter_queue != NULL)
+        require_permission(q->dead_letter_queue, MAY_PUBLISH);
+}
+
+static void
+change_settings(struct object *o, const struct line *l)
+{
+    const char *text;
+    for (enum setting id = 0; id < SETTINGS; id++)
+        if ((text = line_text(l, SETTING_TABLE[id].name)) != NULL ||
+            (SETTING_TABLE[id].alias != NULL &&
+             (text = line_text(l, SETTING_TABLE[id].alias)) != NULL))
+            o->settings[id] = parse_value(id, text);
+    if ((text = line_text(l, "dead-letter-queue")) != NULL)
+        set_dead_letter_queue(o, text);
+    if ((text = line_text(l, "RedrivePolicy")) != NULL) {
+        set_dead_letter_queue(o, text);
+        o->settings[MAX_DELIVERIES] =
+            text[0] != '\0' ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
+        o->settings[EXHAUST_ON] = text[0] != '\0' ? ON_DELIVERY : OTHER_WORD;
+    }
+    o->operator_ms = 0;
+}
+
+static void
+create(struct object *o)
+{
+    struct object fresh = {.bit = o->bit,
+                           .exists = true,
+                           .creator = key_named(model.line->key),
+                           .used_ms = model.now_ms};
+    memcpy(fresh.name, o->name, sizeof fresh.name);
+    for (enum setting id = 0; id < SETTINGS; id++)
+        fresh.settings[id] = SETTING_TABLE[id].standard;
+    *o = fresh;
+}
+
+/* Whoever connects an object to an exchange can read its messages and publish there. */
+static void
+connect_to_exchange(struct object *o, const char *name)
+{
+    o->exchange = object_named(name);
+    o->exchange_creator = o->creator;
+    require_permission(o, MAY_CONSUME);
+    if (name[0] != '\0' || o->dead_letter_key[0] != '\0')
+        require_permission(name[0] != '\0' ? o->exchange : object_named(o->dead_letter_key),
+                           MAY_PUBLISH);
+    else
+        REQUIRE(o->creator == NULL || (o->creator->on_all & MAY_PUBLISH), "Permitted",
+                "%s can send dead letters to every queue", o->name);
+}
+
+static void
+declare(struct object *o, const struct line *l)
+{
+    const char *exchange =
+        line_text(l, script_is_topic(o->name) ? "alternate-exchange" : "x-dead-letter-exchange");
+    require_permission(o, MAY_PUBLISH | MAY_CONSUME);
+    o->is_declared = true;
+    o->is_auto_delete = line_has(l, "auto-delete");
+    o->exclusive_to = line_has(l, "exclusive") ? l->client : 0;
+    o->is_delayed_exchange = line_has(l, "x-delayed-type");
+    SET_TEXT(o->type, line_text(l, o->is_delayed_exchange ? "x-delayed-type" : "type"));
+    SET_TEXT(o->dead_letter_key, line_text(l, "x-dead-letter-routing-key"));
+    o->settings[ON_OVERFLOW] = DROP_HEAD;
+    o->has_delivery_limit = line_has(l, "x-delivery-limit");
+    if (o->has_delivery_limit)
+        o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 0) + 1;
+    if (line_has(l, "x-single-active-consumer"))
+        o->settings[DISPATCH] = SINGLE_ACTIVE;
+    if (exchange != NULL)
+        connect_to_exchange(o, exchange);
+}
+
+static void
+dedicate(struct object *q)
+{
+    char name[NAME_BYTES + 4];
+    (void)snprintf(name, sizeof name, "%s.dlq", q->name);
+    create(q->dead_letter_queue = object_named(name));
+    q->dead_letter_queue->owner = q;
+    q->settings[LEASE] = 60000;
+    q->settings[MAX_DELIVERIES] = 5;
+    q->settings[KEY_MODE] = ORDERED;
+    q->settings[DLQ_RETENTION] = 14 * DAY_MS;
+}
+
+/* A repeated creation changes nothing, but counts as a use. */
+static void
+create_unless_present(struct object *o, const struct line *l)
+{
+    if (o->exists) {
+        o->used_ms = l->by == BY_AMQP091 ? model.now_ms : o->used_ms;
+        return;
+    }
+    create(o);
+    if (l->by == BY_AMQP091)
+        declare(o, l);
+    else
+        require_permission(o, MAY_ADMIN);
+    if (l->by == BY_SQS)
+        o->settings[RETENTION] = 4 * DAY_MS;
+    if (line_is(l, "subscription"))
+        dedicate(o);
+    change_settings(o, l);
+}
+
+/* --- Bindings --- */
+
+static const char *
+color_in(const struct line *l)
+{
+    const char *condition = strstr(l->text, "color");
+    return condition == NULL ? "" : strstr(condition, "blue") != NULL ? "blue" : "red";
+}
+
+/* A topic has one subscription for each queue, and an exchange one binding for each condition. */
+static struct binding *
+find_binding(const struct object *from, const struct object *to, const struct line *l)
+{
+    const char *route = line_has(l, "route") ? line_text(l, "route") : "";
+    EACH_IN (b, model.bindings)
+        if (b->from == from && b->to == to &&
+            (from == NULL || from->name[0] == 't' ||
+             (!strcmp(b->route, route) && !strcmp(b->color, color_in(l)))))
+            return b;
+    return NULL;
+}
+
+/* A new filter applies to the lag, whose start the model does not know. */
+static void
+set_filter(struct binding *b, const struct line *l)
+{
+    SET_TEXT(b->route, line_text(l, l->by == BY_OPERATOR ? "--prefix" : "route"));
+    SET_TEXT(b->color, color_in(l));
+    b->to->tasks[DO_REPLAY].count_min = 0;
+    for (struct archived *a = model.archive + b->first; a < model.archive + model.archive_count;
+         a++) {
+        if (a->topic != b->from || (a->received & b->to->bit))
+            continue;
+        bool selects = binding_selects(b, &a->content, a->subject);
+        a->allowed = selects ? a->allowed | b->to->bit : a->allowed & ~b->to->bit;
+        a->owed &= selects ? UINT32_MAX : ~b->to->bit;
+    }
+}
+
+static void
+bind_objects(struct object *from, struct object *to, const struct line *l)
+{
+    struct binding *b = find_binding(from, to, l);
+    const struct key *key = key_named(l->key);
+    if (from->name[0] == 't') {
+        require_permission(from, MAY_MANAGE | MAY_ADMIN);
+        require_permission(to, MAY_MANAGE | MAY_ADMIN);
+    } else {
+        bool is_own = b != NULL || (to->creator == key && !script_is_topic(to->name));
+        require_permission(from, MAY_CONSUME);
+        require_permission(to, MAY_PUBLISH | (is_own ? MAY_CONSUME : 0));
+    }
+    if (b == NULL) {
+        b = find_binding(NULL, NULL, l);
+        REQUIRE(b != NULL, "Script", "it has too many bindings");
+        *b = (struct binding){from, to, .first = line_has(l, "--from") ? 0 : model.archive_count,
+                              .outlives_queue = l->by == BY_SQS};
+        EACH_ARCHIVED (a)
+            a->received &= a->topic == from ? ~to->bit : UINT32_MAX;
+        set_filter(b, l);
+        EACH_ARCHIVED (a)
+            if (a->topic == from && a->is_certain)
+                a->owed |= a->allowed & to->bit;
+    } else if (l->by == BY_SQS) {
+        set_filter(b, l);
+    }
+    b->creator = key;
+    from->has_been_used = true;
+}
+
+static void
+remove_binding(struct binding *b)
+{
+    if (b == NULL)
+        return;
+    EACH_ARCHIVED (a) {
+        a->owed &= a->topic == b->from ? ~b->to->bit : UINT32_MAX;
+        a->allowed &= a->topic == b->from ? ~b->to->bit : UINT32_MAX;
+    }
+    *b = (struct binding){0};
+}
+
+static void
+delete_key(struct key *k, bool unbinds)
+{
+    k->exists = false;
+    EACH_IN (b, model.bindings)
+        if (unbinds && b->creator == k)
+            remove_binding(b);
+    EACH_OBJECT (o)
+        if (unbinds && o->exchange != NULL && o->exchange_creator == k) {
+            o->exchange = NULL;
+            o->has_lost_destination = true;
+        }
+}
+
+static void
+change_subscription(struct object *q, const struct line *l)
+{
+    struct object *topic = object_named(line_has(l, "--topic") ? line_text(l, "--topic") : "");
+    struct binding *b = find_binding(topic, q, l);
+    if (line_is(l, "subscription create") || line_is(l, "subscription bind")) {
+        bind_objects(topic, q, l);
+    } else if (line_is(l, "subscription unbind")) {
+        REQUIRE(model.result->lag >= lag_of(q, topic), "Honest", "the lag of %s is not reported",
+                q->name);
+        remove_binding(b);
+    } else if (line_is(l, "subscription set") && b != NULL) {
+        if (line_has(l, "--prefix") || line_has(l, "--policy") || line_has(l, "--selector"))
+            set_filter(b, l);
+    } else if (b != NULL &&
+               (line_is(l, "subscription pause") || line_is(l, "subscription resume"))) {
+        b->is_paused = line_is(l, "subscription pause");
+    }
+}
+
+/* --- Schedules --- */
+
+static void
+change_schedule(const struct line *l)
+{
+    struct schedule *s = model.schedules;
+    while (s->name[0] != '\0' && strcmp(s->name, l->words[2]) != 0)
+        s++;
+    SET_TEXT(s->name, l->words[2]);
+    if (line_is(l, "schedule create")) {
+        s->target = object_named(line_text(l, line_has(l, "--queue") ? "--queue" : "--topic"));
+        s->m = script_message((unsigned)line_number(l, "--body", 0));
+        s->every_ms = 1000 * line_number(l, "--every", 0);
+        s->next_ms = model.now_ms + s->every_ms - ROUNDING_MS;
+        s->skips = strstr(l->text, "--overlap skip") != NULL;
+        s->is_paused = false;
+    } else if (line_is(l, "schedule delete")) {
+        s->target = NULL;
+    } else if (line_is(l, "schedule pause") || line_is(l, "schedule resume")) {
+        s->is_paused = line_is(l, "schedule pause");
+    }
+}
+
+/* --- Lines --- */
+
+/* The copy does nothing by itself: it has no route, and no limit that removes messages. */
+static void
+restore_copy(struct object *q, const struct object *original)
+{
+    static const enum setting removed[] = {RETENTION,     DLQ_RETENTION, MESSAGE_TTL,
+                                           X_EXPIRES,     MAX_LENGTH,    MAX_LENGTH_BYTES,
+                                           DELETE_UNUSED, ON_OVERFLOW};
+    create(q);
+    memcpy(q->settings, original->settings, sizeof q->settings);
+    memcpy(q->dedup_until_ms, original->dedup_until_ms, sizeof q->dedup_until_ms);
+    EACH_IN (id, removed)
+        q->settings[*id] = SETTING_TABLE[*id].standard;
+    q->is_paused = original->is_paused;
+    q->is_declared = original->is_declared;
+    q->has_delivery_limit = original->has_delivery_limit;
+    q->has_lost_destination = original->has_lost_destination || original->exchange != NULL ||
+                              original->dead_letter_queue != NULL;
+    q->has_had_delays = true;
+}
+
+static void
+apply_command(const struct line *l)
+{
+    const char *verb = l->words[1];
+    if (line_is(l, "key")) {
+        model.disrupted_until_ms = model.now_ms + GRACE_MS;
+        if (line_is(l, "key delete"))
+            delete_key(key_named(l->words[2]), line_has(l, "--unbind"));
+        else if (line_is(l, "key create") || line_is(l, "key set"))
+            set_key(key_named(l->words[2]), l);
+    } else if (line_is(l, "schedule")) {
+        change_schedule(l);
+    } else if (line_is(l, "queue") || line_is(l, "topic") || line_is(l, "subscription")) {
+        struct object *o = object_named(l->words[2]);
+        if (!strcmp(verb, "create") || !strcmp(verb, "declare"))
+            create_unless_present(o, l);
+        else if (!strcmp(verb, "set"))
+            change_settings(o, l);
+        else if (!strcmp(verb, "delete"))
+            o->may_end = true;
+        else if (line_is(l, "queue pause") || line_is(l, "queue resume"))
+            o->is_paused = line_is(l, "queue pause");
+        if (line_is(l, "subscription"))
+            change_subscription(o, l);
+    }
+}
+
+void
+definitions_apply(const struct line *l)
+{
+    if (l->by == BY_OPERATOR) {
+        apply_command(l);
+    } else if (line_is(l, "restore")) {
+        restore_copy(object_named(line_text(l, "as")), object_named(l->words[1]));
+    } else if (line_is(l, "create")) {
+        create_unless_present(object_named(l->words[1]), l);
+    } else if (line_is(l, "set")) {
+        require_permission(object_named(l->words[1]), MAY_MANAGE | MAY_ADMIN);
+        change_settings(object_named(l->words[1]), l);
+    } else if (line_is(l, "bind")) {
+        bind_objects(object_named(line_text(l, "from")), object_named(l->words[1]), l);
+    } else if (line_is(l, "unbind")) {
+        remove_binding(
+            find_binding(object_named(line_text(l, "from")), object_named(l->words[1]), l));
+    } else if (line_is(l, "delete") && object_named(l->words[1])->exists) {
+        struct object *o = object_named(l->words[1]);
+        bool is_own = o->is_declared && o->creator == key_named(l->key);
+        require_permission(o, MAY_ADMIN | (is_own ? MAY_CONSUME | MAY_MANAGE : 0));
+        o->may_end = true;
+    }
+}
+
+/* --- The end of an object --- */
+
+static bool
+is_unused(const struct object *o)
+{
+    EACH_IN (b, model.bindings)
+        if (b->from == o)
+            return false;
+    return consumer_count(o) == 0;
+}
+
+static bool
+has_reached_x_expires(const struct object *q)
+{
+    uint64_t end_ms = q->used_ms + q->settings[X_EXPIRES];
+    if (model.now_ms < end_ms || !is_unused(q))
+        return false;
+    EACH_COPY (c, q) {
+        bool was_dead = c->state == DEAD && c->is_forwarded && c->since_ms < end_ms;
+        bool was_expired =
+            c->state == WAITING && expiry_of(c) + ROUNDING_MS < MIN_OF(end_ms, deletion_time_of(c));
+        REQUIRE(!(was_dead || was_expired) || forward_destinations(c) == 0, "Excused",
+                "%s has ended before it forwarded message %u", q->name, c->content.m->serial);
+    }
+    return true;
+}
+
+static bool
+has_reached_delete_unused(const struct object *q)
+{
+    if (model.now_ms < q->used_ms + q->settings[DELETE_UNUSED] || q->copies != NULL ||
+        !is_unused(q))
+        return false;
+    EACH_OBJECT (other)
+        if (other != q && other->exists && other->dead_letter_queue == q)
+            return false;
+    EACH_IN (s, model.schedules)
+        if (s->target == q)
+            return false;
+    return lag_of(q, NULL) == 0;
+}
+
+void
+definitions_see_deletion(struct object *o)
+{
+    REQUIRE(o->may_end || (o->owner != NULL && o->owner->may_end) ||
+                (o->is_auto_delete && o->has_been_used &&
+                 (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
+                (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
+                has_reached_x_expires(o) || has_reached_delete_unused(o),
+            "Excused", "%s was deleted without a reason", o->name);
+    o->exists = false;
+    o->copies = NULL;
+    for (struct copy *c = model.owed; c != NULL; c = c->next) /* The publish may have come later. */
+        c->is_optional = c->is_optional || c->queue == o || script_is_topic(o->name);
+    EACH_IN (b, model.bindings)
+        if (b->from == o || (b->to == o && !b->outlives_queue))
+            remove_binding(b);
+    EACH_ARCHIVED (a) {
+        a->owed &= ~o->bit;
+        a->topic = a->topic == o ? NULL : a->topic;
+    }
+    EACH_IN (s, model.schedules)
+        s->target = s->target == o ? NULL : s->target;
+    EACH_OBJECT (q) {
+        if (q->dead_letter_queue == o) {
+            q->dead_letter_queue = NULL;
+            q->has_lost_destination = true;
+        }
+    }
+}

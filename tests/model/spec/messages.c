@@ -1,0 +1,634 @@
+/* Judges each change of a message: its arrival, its deliveries, its failures and its departure. */
+#include "tests/model/spec/state.h"
+
+#include <string.h>
+
+#define SERIAL(c)          ((c)->content.m->serial)
+#define HAS_SENT(c, which) (((c)->settlements >> (which)) & 1)
+#define AUTO_FAILURES      20
+#define AUTO_LOSSES        3
+#define EXTRA_BYTES        256 /* A job or an AMQP 1.0 message counts with more than its body. */
+
+/* --- Counts and limits --- */
+
+unsigned
+count_in(const struct object *q, enum copy_state state)
+{
+    unsigned count = 0;
+    EACH_COPY (c, q)
+        count += c->state == state;
+    return count;
+}
+
+static unsigned
+count_all(const struct object *q)
+{
+    return count_in(q, WAITING) + count_in(q, IN_FLIGHT) + count_in(q, DEAD);
+}
+
+bool
+exceeds_length(const struct object *q, bool is_certain)
+{
+    uint64_t count = 0, bytes = 0;
+    EACH_COPY (c, q) {
+        if (c->state != WAITING || c->ready_ms > model.now_ms ||
+            (is_certain && model.now_ms >= expiry_of(c)))
+            continue;
+        count++;
+        bytes +=
+            c->content.m->size +
+            (!is_certain && (c->content.m->job != 0 || c->content.m->by == BY_AMQP10) ? EXTRA_BYTES
+                                                                                      : 0);
+    }
+    return !(is_certain && q->has_had_delays) &&
+           (count > q->settings[MAX_LENGTH] || bytes > q->settings[MAX_LENGTH_BYTES]);
+}
+
+bool
+may_be_full(const struct object *q, uint64_t more)
+{
+    return count_all(q) + more > q->settings[MAX_MESSAGES] ||
+           q->settings[MAX_LENGTH_BYTES] < UNLIMITED ||
+           count_in(q, WAITING) + more > q->settings[MAX_LENGTH];
+}
+
+/* --- Clocks: MESSAGE CLOCKS in holdfastctl(8) --- */
+
+uint64_t
+retention_end_of(const struct copy *c)
+{
+    const struct object *q = c->queue;
+    if (c->state == DEAD)
+        return c->since_ms + q->settings[DLQ_RETENTION];
+    return c->retention_from_ms +
+           (q->owner != NULL ? q->owner->settings[DLQ_RETENTION] : q->settings[RETENTION]);
+}
+
+/* Returns the end of the message's wait or of its time to live, whichever is first. */
+static uint64_t
+ttl_end_of(const struct copy *c)
+{
+    uint64_t expiration_ms = c->is_expiration_stopped ? UNLIMITED : c->content.expiration_ms;
+    uint64_t wait_ms = MIN_OF(c->queue->settings[MESSAGE_TTL], expiration_ms);
+    return c->state == DEAD ? UNLIMITED : MIN_OF(c->ttl_end_ms, c->due_ms + wait_ms);
+}
+
+uint64_t
+expiry_of(const struct copy *c)
+{
+    return MIN_OF(retention_end_of(c), ttl_end_of(c));
+}
+
+uint64_t
+deletion_time_of(const struct copy *c)
+{
+    return c->queue->exchange != NULL && !c->content.is_volatile ? retention_end_of(c)
+                                                                 : expiry_of(c);
+}
+
+static void
+set_due_time(struct copy *c, uint64_t due_ms)
+{
+    c->due_ms = c->retention_from_ms = due_ms;
+}
+
+/* A redriven or moved message starts again. */
+static void
+restart(struct copy *c, uint64_t due_ms)
+{
+    set_due_time(c, MAX_OF(due_ms, model.now_ms));
+    c->ttl_end_ms = c->due_ms + c->content.ttl_ms;
+    c->is_expiration_stopped = false;
+    c->content.died_in = c->attempts_min = c->attempts_max = c->losses = 0;
+    c->is_operator_work = true;
+}
+
+static void
+start_clocks(struct copy *c)
+{
+    uint64_t now_ms = model.now_ms, queue_delay_ms = c->queue->settings[DELAY];
+    if (c->cause == MOVED) {
+        restart(c, c->due_ms);
+    } else if (c->cause == DEAD_LETTERED) {
+        c->due_ms = now_ms;
+        c->ttl_end_ms = UNLIMITED;
+        c->is_expiration_stopped = c->is_operator_work = true;
+    } else if (c->due_ms == 0) {
+        if (c->delay_ms == NEVER || (c->cause == COPIED && c->delay_ms < queue_delay_ms))
+            c->delay_ms = queue_delay_ms;
+        set_due_time(c, now_ms + c->delay_ms);
+        c->retention_from_ms = c->cause == PUBLISHED ? now_ms : c->due_ms;
+        c->ttl_end_ms = now_ms + c->content.ttl_ms;
+    }
+}
+
+/* --- Waiting --- */
+
+struct copy *
+pending_job(const struct object *q, unsigned job)
+{
+    struct copy *found = NULL;
+    EACH_COPY (c, q)
+        if (job != 0 && c->content.job == job && c->state != DEAD && c->source == NULL)
+            found = c;
+    return found;
+}
+
+static void
+set_state(struct copy *c, enum copy_state state)
+{
+    c->state = state;
+    c->since_ms = model.now_ms;
+    c->holder = c->promises = 0;
+    c->settlements &= 1u << SETTLE_ACK; /* An old receipt handle can still delete the message. */
+}
+
+/* Checks the time from which the server will deliver the message, and adopts it. */
+static void
+start_waiting(struct copy *c, uint64_t ready_ms, uint64_t min_ms, uint64_t max_ms)
+{
+    struct object *q = c->queue;
+    set_state(c, WAITING);
+    c->ready_ms = MAX_OF(ready_ms, model.now_ms);
+    REQUIRE(c->ready_ms >= min_ms, "Faithful", "message %u of %s is ready too early", SERIAL(c),
+            q->name);
+    REQUIRE(c->ready_ms <= MAX_OF(max_ms, model.now_ms) + ROUNDING_MS, "Live",
+            "message %u of %s is ready too late", SERIAL(c), q->name);
+    q->has_had_delays = q->has_had_delays || c->ready_ms > model.now_ms;
+    q->operator_ms = c->is_operator_work ? model.now_ms : 0;
+}
+
+static void
+unlink_copy(const struct copy *c)
+{
+    struct copy **at = &c->queue->copies;
+    while (*at != c)
+        at = &(*at)->next;
+    *at = c->next;
+}
+
+static void
+append(struct copy *c)
+{
+    struct copy **last = &c->queue->copies,
+                *job = pending_job(c->queue, c->source == NULL ? c->content.job : 0);
+    REQUIRE(job == NULL || c->state == DEAD || model.now_ms >= expiry_of(job), "Faithful",
+            "%s has two pending jobs with the id of message %u", c->queue->name, SERIAL(c));
+    while (*last != NULL)
+        last = &(*last)->next;
+    *last = c;
+    c->next = NULL;
+}
+
+static void
+see_arrival(struct object *q, const struct observation *o)
+{
+    struct copy *c = take_obligation(q, o);
+    if (c->cause == PUBLISHED) {
+        bool is_counted = o->ready_ms <= model.now_ms && q->settings[ON_OVERFLOW] != DROP_HEAD;
+        REQUIRE(count_all(q) < q->settings[MAX_MESSAGES] &&
+                    !(is_counted && exceeds_length(q, true)),
+                "Honest", "%s has accepted message %u beyond its limit", q->name, o->serial);
+    }
+    REQUIRE(!o->is_volatile || c->content.is_volatile, "Honest", "message %u is not durable in %s",
+            o->serial, q->name);
+    c->content.is_volatile = o->is_volatile;
+    c->id = o->id;
+    /* An exchange other than the first may have delayed the message. */
+    if (c->other_delay_ms != 0 && o->ready_ms >= model.line_ms + c->other_delay_ms &&
+        c->other_delay_ms > q->settings[DELAY])
+        c->delay_ms = c->other_delay_ms;
+    start_clocks(c);
+    REQUIRE(o->is_dead == (c->state == DEAD), "Faithful",
+            "message %u has entered %s in the wrong state", o->serial, q->name);
+    append(c);
+    if (!o->is_dead)
+        start_waiting(c, o->ready_ms, c->due_ms,
+                      c->cause == RESTORED ? UNLIMITED : c->due_ms + model.now_ms - model.line_ms);
+}
+
+static void
+see_reschedule(struct copy *c, const struct observation *o)
+{
+    uint64_t delay_ms = line_is(model.line, "job reschedule") && (c->marks & TO_RESCHEDULE)
+                            ? 1000 * line_number(model.line, "--delay", 0)
+                            : 0;
+    REQUIRE((c->marks & TO_RESCHEDULE) || c->queue->tasks[DO_PROMOTE].is_running, "Faithful",
+            "message %u of %s was rescheduled without a reason", SERIAL(c), c->queue->name);
+    set_due_time(c, delay_ms > 0 ? model.line_ms + delay_ms : model.now_ms);
+    c->is_operator_work = !line_is(model.line, "job reschedule");
+    start_waiting(c, o->ready_ms, c->due_ms, model.now_ms + delay_ms);
+}
+
+/* --- Deliveries --- */
+
+static void
+check_key(const struct copy *c)
+{
+    const struct object *q = c->queue;
+    unsigned in_flight = 0;
+    bool is_earlier = true;
+    EACH_COPY (other, q) {
+        is_earlier = is_earlier && other != c;
+        if (other->content.m->key != c->content.m->key || other->state == DEAD ||
+            model.now_ms >= expiry_of(other))
+            continue;
+        in_flight += other->state == IN_FLIGHT;
+        /* One SQS reply can contain several messages of a key. */
+        REQUIRE(q->settings[KEY_MODE] != ORDERED || !is_earlier ||
+                    (other->unseen > 0 && model.line->by == BY_SQS),
+                "Faithful", "message %u of %s has overtaken message %u", SERIAL(c), q->name,
+                SERIAL(other));
+    }
+    REQUIRE(q->settings[KEY_MODE] != LIMITED || in_flight < q->settings[KEY_LIMIT], "Honest",
+            "message %u of %s exceeds key-limit", SERIAL(c), q->name);
+}
+
+static bool
+may_lack_space(const struct object *q)
+{
+    return q == NULL || may_be_full(q, 1) || q->settings[MAX_LENGTH] < UNLIMITED ||
+           model.has_shortage || model.has_memory_limit ||
+           (q->creator != NULL && q->creator->has_quota);
+}
+
+static void
+see_assignment(struct copy *c, const struct observation *o)
+{
+    const struct object *q = c->queue;
+    /* With exhaust-on=delivery, the limit applies now, unless the message cannot leave. */
+    bool is_limited = q->settings[EXHAUST_ON] == ON_DELIVERY &&
+                      (!may_lack_space(q->dead_letter_queue) && q->dead_letter_queue != q);
+    REQUIRE(c->state == WAITING && !q->is_paused && model.now_ms >= c->ready_ms, "Faithful",
+            "message %u of %s was delivered while it had to wait", o->serial, q->name);
+    REQUIRE(model.now_ms <
+                MAX_OF(expiry_of(c), q->settings[MESSAGE_TTL] == 0 ? c->ready_ms : 0) + GRACE_MS,
+            "Faithful", "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
+    REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
+            "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
+    if (c->content.m->key != '\0')
+        check_key(c);
+    set_state(c, IN_FLIGHT);
+    c->unseen++;
+    c->attempts_max++;
+    c->held_until_ms = c->held_at_most_ms = 0;
+    c->is_operator_work = false;
+}
+
+static void
+see_delivery(struct copy *c, const struct observation *o)
+{
+    const struct consumer *consumer = &model.consumers[o->client];
+    bool is_polled = line_is(model.line, "receive") && model.line->client == o->client;
+    unsigned held = 0;
+    REQUIRE(o->serial == SERIAL(c) &&
+                (o->color[0] == '?' || strcmp(o->color, c->content.m->color) == 0),
+            "Faithful", "message %u of %s was changed", SERIAL(c), c->queue->name);
+    REQUIRE(c->unseen > 0 || (c->holder == o->client && line_has(model.line, "resume")), "Faithful",
+            "message %u of %s was delivered twice", SERIAL(c), c->queue->name);
+    REQUIRE(is_polled || consumer->color[0] == '\0' ||
+                strcmp(consumer->color, c->content.m->color) == 0,
+            "Faithful", "message %u of %s does not match the selector", SERIAL(c), c->queue->name);
+    c->unseen -= c->unseen > 0;
+    if (c->state == GONE && c->queue->presettled > 0)
+        c->queue->presettled--;
+    if (c->state != IN_FLIGHT || c->unseen > 0)
+        return;
+    c->holder = o->client;
+    c->is_polled = is_polled;
+    c->held_until_ms = UNLIMITED;
+    if (is_polled && model.line->by == BY_SQS)
+        c->held_until_ms =
+            c->since_ms + 1000 * line_number(model.line, "lease", c->queue->settings[LEASE] / 1000);
+    EACH_COPY (other, c->queue)
+        held +=
+            other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled;
+    REQUIRE(is_polled || consumer->queue != c->queue || held <= consumer->prefetch, "Honest",
+            "a consumer of %s has more messages than its prefetch", c->queue->name);
+}
+
+static void
+see_settlement(struct copy *c, const struct observation *o)
+{
+    if (o->settlement != SETTLE_ACK && c->holder != o->client)
+        return;
+    c->settlements |= 1u << o->settlement;
+    c->snooze_ms = o->delay_ms;
+    if (o->settlement != SETTLE_EXTEND)
+        return;
+    uint64_t end_ms = o->at_ms + o->delay_ms;
+    bool has_succeeded = model.result->status == RESULT_DONE;
+    c->held_at_most_ms =
+        has_succeeded ? 0 : MAX_OF(c->held_at_most_ms, MAX_OF(c->held_until_ms, end_ms));
+    c->held_until_ms = has_succeeded ? end_ms : MIN_OF(c->held_until_ms, end_ms);
+}
+
+/* Checks that the consumer or the lease has given up the message, and counts the attempt. */
+static void
+end_delivery(struct copy *c)
+{
+    const struct object *q = c->queue;
+    struct consumer *consumer = &model.consumers[c->holder];
+    bool is_settled = c->settlements & (1u << SETTLE_REJECT | 1u << SETTLE_FAIL |
+                                        1u << SETTLE_RELEASE | 1u << SETTLE_SNOOZE);
+    bool is_timeout = model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT];
+    bool has_failed_request = model.line->client == c->holder &&
+                              (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
+    REQUIRE(is_settled || is_timeout || has_failed_request || model.now_ms >= c->held_until_ms ||
+                model.now_ms < model.disrupted_until_ms,
+            "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
+    c->losses += !is_settled && !c->is_polled;
+    c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) ||
+                       (HAS_SENT(c, SETTLE_RELEASE) && !c->is_polled && consumer->by != BY_AMQP091);
+    /* The next delivery after the last attempt is a fault only if no rule has spared the message. */
+    if (HAS_SENT(c, SETTLE_FAIL) && !is_timeout &&
+        !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
+        c->attempts_max == c->attempts_min + 1)
+        c->attempts_min++;
+    if (is_timeout && !is_settled && consumer->timeout_ms != model.now_ms) {
+        consumer->timeouts++;
+        consumer->timeout_ms = model.now_ms;
+    }
+}
+
+static void
+see_return(struct copy *c, const struct observation *o)
+{
+    const uint64_t *settings = c->queue->settings;
+    uint64_t min_ms = model.now_ms,
+             max_ms = model.now_ms + MAX_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
+    end_delivery(c);
+    if (HAS_SENT(c, SETTLE_SNOOZE)) {
+        set_due_time(c, min_ms = max_ms = model.now_ms + c->snooze_ms);
+    } else if (HAS_SENT(c, SETTLE_FAIL) && !c->is_polled) {
+        REQUIRE(c->attempts_min < settings[MAX_DELIVERIES] || settings[EXHAUST_ON] == ON_DELIVERY,
+                "Honest", "message %u of %s is retried beyond max-deliveries", SERIAL(c),
+                c->queue->name);
+        min_ms += MIN_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
+    }
+    start_waiting(c, o->ready_ms, min_ms, max_ms);
+}
+
+/* --- Failures: "Where a failed message goes" in docs/guides/dead-letters.md --- */
+
+enum fate { NOT_FAILED, KEPT, DELETED, SENT_TO_QUEUE };
+
+static enum fate
+fate_of(struct copy *c)
+{
+    const struct object *q = c->queue;
+    bool is_rejected = HAS_SENT(c, SETTLE_REJECT);
+    uint64_t limit = q->settings[MAX_DELIVERIES],
+             action = q->settings[is_rejected ? ON_REJECT : ON_EXHAUSTED];
+    if (c->state == IN_FLIGHT)
+        end_delivery(c);
+    if (!is_rejected && (limit == AUTO ? c->attempts_max < AUTO_FAILURES && c->losses < AUTO_LOSSES
+                                       : c->attempts_max < limit))
+        return NOT_FAILED;
+    if (action == DISCARD || c->content.is_volatile)
+        return DELETED;
+    if (q->dead_letter_queue != NULL && q->dead_letter_queue != q)
+        return SENT_TO_QUEUE;
+    if (action == AUTO && q->is_declared && q->exchange == NULL && !q->has_lost_destination &&
+        (is_rejected || (q->has_delivery_limit && limit < UNLIMITED)))
+        return DELETED;
+    return KEPT;
+}
+
+/* Neither a length limit nor a time to live of 0 removes a message that a consumer could take. */
+static void
+check_trim(const struct copy *c)
+{
+    REQUIRE(!has_ready_consumer(c), "Excused",
+            "%s has dropped message %u although a consumer was ready", c->queue->name, SERIAL(c));
+}
+
+static bool
+may_be_dropped(const struct copy *c)
+{
+    struct object *q = c->queue;
+    if (c->state != WAITING || c->ready_ms > model.now_ms ||
+        q->settings[ON_OVERFLOW] != DROP_HEAD || !exceeds_length(q, false))
+        return false;
+    check_trim(c);
+    EACH_COPY (other, q) /* A delay that has ended since then explains the surplus. */
+        if (other->state == WAITING && !other->is_operator_work &&
+            other->ready_ms > other->since_ms && other->ready_ms <= model.now_ms &&
+            other->ready_ms >= q->operator_ms)
+            q->operator_ms = 0;
+    REQUIRE(q->operator_ms == 0, "Honest", "an operator's work has displaced message %u of %s",
+            SERIAL(c), q->name);
+    return true;
+}
+
+static void
+check_expiry(struct copy *c, uint64_t end_ms)
+{
+    const struct object *q = c->queue;
+    REQUIRE(model.now_ms >= end_ms, "Excused", "message %u of %s has expired early", SERIAL(c),
+            q->name);
+    if (c->state == IN_FLIGHT && model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
+        end_delivery(c);
+    if (c->state == WAITING && q->settings[MESSAGE_TTL] == 0 && model.now_ms == c->since_ms &&
+        c->attempts_max == 0 && c->due_ms == model.now_ms &&
+        model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
+        check_trim(c);
+    REQUIRE(c->state != WAITING || c->cause != MOVED || !c->is_operator_work ||
+                q->settings[MESSAGE_TTL] > 0 || q->exchange != NULL || q->operator_ms == 0,
+            "Honest", "an operator's work has put message %u into %s, which deleted it at once",
+            SERIAL(c), q->name);
+}
+
+static void
+see_death(struct copy *c, const struct observation *o)
+{
+    struct object *q = c->queue;
+    if (o->death == DIED_REJECTED || o->death == DIED_EXHAUSTED) {
+        enum fate fate = fate_of(c);
+        /* Ids are unique within a queue, so a second copy of a topic's message may stay too. */
+        REQUIRE(fate == KEPT || (fate == SENT_TO_QUEUE &&
+                                 (may_lack_space(q->dead_letter_queue) || c->cause != PUBLISHED)),
+                "Honest", "message %u has become a dead letter of %s against its settings",
+                SERIAL(c), q->name);
+    } else if (o->death == DIED_EXPIRED) {
+        check_expiry(c, q->exchange != NULL ? ttl_end_of(c) : UNLIMITED);
+    } else {
+        REQUIRE(o->death == DIED_BY_OPERATOR ? (c->marks & TO_KILL) != 0
+                                             : o->death == DIED_DROPPED && may_be_dropped(c),
+                "Excused", "message %u has become a dead letter of %s without a reason", SERIAL(c),
+                q->name);
+    }
+    c->is_forwarded = o->death != DIED_BY_OPERATOR;
+    c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
+    c->marks = 0;
+    set_state(c, DEAD);
+}
+
+static void
+see_revival(struct copy *c, const struct observation *o)
+{
+    REQUIRE(c->marks & TO_REDRIVE, "Faithful", "message %u of %s was redriven without a reason",
+            SERIAL(c), c->queue->name);
+    unlink_copy(c);
+    c->state = WAITING;
+    c->marks = 0;
+    append(c);
+    restart(c, 0);
+    start_waiting(c, o->ready_ms, model.now_ms, model.now_ms);
+    c->queue->tasks[DO_REDRIVE].count++;
+}
+
+/* --- Departures --- */
+
+/* Returns the queue to which a running command takes the message, or NULL. */
+static struct object *
+target_of(const struct copy *c)
+{
+    if (c->state == WAITING && (c->marks & TO_REDRIVE))
+        return c->source;
+    if (c->state == WAITING && (c->marks & TO_MOVE))
+        return c->queue->tasks[DO_MOVE].other != NULL ? c->queue->tasks[DO_MOVE].other : c->source;
+    return NULL;
+}
+
+static void
+pass_on(struct copy *c)
+{
+    struct object *q = c->queue, *target = target_of(c);
+    if (c->state == DEAD) {
+        REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
+                "%s has forwarded message %u to no queue", q->name, SERIAL(c));
+        publish_successor(c);
+    } else if (target != NULL) {
+        owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;
+        ((c->marks & TO_REDRIVE) ? &target->tasks[DO_REDRIVE] : &q->tasks[DO_MOVE])->count++;
+    } else {
+        REQUIRE(q->dead_letter_queue != NULL &&
+                    ((c->marks & TO_KILL) || fate_of(c) == SENT_TO_QUEUE),
+                "Excused", "message %u has left %s for another queue without a reason", SERIAL(c),
+                q->name);
+        struct copy *dead = owe(q->dead_letter_queue, &c->content, DEAD_LETTERED);
+        bool keeps_retention = q->settings[EXHAUST_ON] == ON_DELIVERY &&
+                               q->settings[KEY_MODE] != ORDERED && q->name[0] != 's';
+        dead->source = q;
+        dead->retention_from_ms = keeps_retention ? MIN_OF(c->due_ms, model.now_ms) : model.now_ms;
+    }
+}
+
+static bool
+has_twin(const struct object *q, const struct copy *c)
+{
+    for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
+         other = other->next)
+        if (other != c && other->id == c->id)
+            return true;
+    return false;
+}
+
+static void
+see_ack(struct copy *c, const struct observation *o)
+{
+    const struct line *l = model.line;
+    bool is_presettled = false;
+    EACH_IN (consumer, model.consumers)
+        is_presettled = is_presettled || (consumer->queue == c->queue && consumer->is_presettled);
+    if (is_presettled && c->state == WAITING && !HAS_SENT(c, SETTLE_ACK)) {
+        see_assignment(c, o);
+        c->queue->presettled++;
+        return;
+    }
+    c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */
+    REQUIRE(HAS_SENT(c, SETTLE_ACK), "Excused", "message %u of %s was acknowledged by nobody",
+            SERIAL(c), c->queue->name);
+    /* A nack tells the publisher that the message was not stored, but a closed channel cannot. */
+    if (line_number(l, "ack", 0) == SERIAL(c) && c->holder == l->client)
+        REQUIRE(script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_CONFIRMED ||
+                    (l->by == BY_AMQP091 && object_named(l->words[1])->exists &&
+                     has_permission(object_named(l->words[1]), MAY_PUBLISH)) ||
+                    !(l->by == BY_AMQP091 ? script_is_topic(l->words[1])
+                                          : line_has(l, "transaction")) ||
+                    model.result->status == RESULT_UNKNOWN,
+                "Owed", "the ack of message %u took effect although the publish before it failed",
+                SERIAL(c));
+}
+
+static void
+see_departure(struct copy *c, const struct observation *o)
+{
+    const struct object *q = c->queue;
+    bool is_excused = true;
+    if (o->removal == LEFT_ACKED)
+        see_ack(c, o);
+    else if (o->removal == LEFT_MOVED)
+        pass_on(c);
+    else if (o->removal == LEFT_EXPIRED)
+        check_expiry(c, deletion_time_of(c));
+    else if (o->removal == LEFT_DELETED)
+        is_excused = c->marks & TO_DELETE;
+    else if (o->removal == LEFT_DISCARDED)
+        is_excused = fate_of(c) == DELETED ||
+                     ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
+    else if (o->removal == LEFT_MERGED)
+        is_excused = (c->state == DEAD && q->tasks[DO_REPLAY].is_running) || has_twin(q, c) ||
+                     has_twin(target_of(c), c) || has_twin(q->dead_letter_queue, c);
+    else
+        is_excused =
+            c->content.is_volatile && model.line->by == BY_CLUSTER && !line_is(model.line, "wait");
+    REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
+            SERIAL(c), q->name, o->removal);
+    model.line_count += o->removal == LEFT_DELETED;
+    unlink_copy(c);
+    set_state(c, GONE);
+    c->next = model.gone;
+    model.gone = c;
+}
+
+/* Two copies of a topic's message can have one id while one of them is paged out. */
+static bool
+can_be_meant(const struct copy *c, const struct observation *o)
+{
+    if (o->type == SAW_ASSIGNMENT || o->type == SAW_RESCHEDULE)
+        return c->state == WAITING && (o->type == SAW_RESCHEDULE || c->ready_ms <= model.now_ms);
+    if (o->type == SAW_DELIVERY || o->type == SAW_SETTLEMENT)
+        return o->type == SAW_DELIVERY ? c->unseen > 0 : c->holder == o->client;
+    if (o->type == SAW_DEPARTURE && o->removal == LEFT_ACKED)
+        return HAS_SENT(c, SETTLE_ACK);
+    return (c->state == DEAD) ==
+           (o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead));
+}
+
+static struct copy *
+find_copy(const struct object *q, const struct observation *o)
+{
+    struct copy *found = NULL;
+    EACH_COPY (c, q)
+        if (c->id == o->id && (found == NULL || !can_be_meant(found, o)))
+            found = c;
+    for (struct copy *c = model.gone;
+         c != NULL && o->type == SAW_DELIVERY && (found == NULL || found->unseen == 0); c = c->next)
+        if (c->id == o->id && c->queue == q && c->unseen > 0)
+            found = c;
+    return found;
+}
+
+void
+messages_observe(struct object *q, const struct observation *o)
+{
+    static void (*const rules[OBSERVATION_TYPES])(struct copy *, const struct observation *) = {
+        [SAW_ASSIGNMENT] = see_assignment, [SAW_RETURN] = see_return,
+        [SAW_RESCHEDULE] = see_reschedule, [SAW_DEATH] = see_death,
+        [SAW_REVIVAL] = see_revival,       [SAW_DEPARTURE] = see_departure,
+        [SAW_DELIVERY] = see_delivery,     [SAW_SETTLEMENT] = see_settlement};
+    if (o->type == SAW_ARRIVAL) {
+        see_arrival(q, o);
+        return;
+    }
+    struct copy *c = find_copy(q, o);
+    if (o->type == SAW_CONFIRMED_ACK)
+        REQUIRE(c == NULL || !HAS_SENT(c, SETTLE_ACK), "Honest",
+                "message %u is in %s after a confirmed ack", o->serial, q->name);
+    else if (o->type != SAW_SETTLEMENT)
+        REQUIRE(c != NULL, "Faithful", "%s does not have message %u", q->name, o->serial);
+    if (c != NULL && rules[o->type] != NULL)
+        rules[o->type](c, o);
+}

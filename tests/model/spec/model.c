@@ -1,0 +1,150 @@
+/* Follows the lines and the consumers, and passes each observation to the rules that judge it. */
+#include "tests/model/spec/state.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct model model;
+
+static void
+start_consumer(const struct line *l)
+{
+    struct consumer *consumer = &model.consumers[l->client];
+    *consumer =
+        (struct consumer){object_named(l->words[1]), l->by, (unsigned)line_number(l, "prefetch", 1),
+                          .is_presettled = line_has(l, "no-ack"), .started_ms = model.now_ms};
+    (void)snprintf(consumer->color, NAME_BYTES, "%s",
+                   line_has(l, "color") ? line_text(l, "color") : "");
+    consumer->queue->has_been_used = true;
+}
+
+/* A WebSocket consumer that disappears keeps its messages while its session is saved. */
+static void
+end_consumer(const struct observation *o)
+{
+    struct consumer *consumer = &model.consumers[o->client];
+    struct object *own = consumer->queue;
+    bool is_saved =
+        line_is(model.line, "drop") && (consumer->by == BY_LIBRARY || consumer->by == BY_BASE);
+    if (own != NULL) {
+        REQUIRE(!o->is_by_server || !own->exists || model.line->client == o->client ||
+                    model.now_ms < model.disrupted_until_ms ||
+                    (own->settings[DISPATCH] == SINGLE_ACTIVE &&
+                     own->settings[ACK_TIMEOUT] != UNLIMITED),
+                "Live", "a consumer of %s was ended without a reason", own->name);
+        own->used_ms = model.line->client == o->client ? model.line_ms : own->used_ms;
+        own->presettled = 0;
+    }
+    EACH_OBJECT (q) {
+        q->may_end = q->may_end || (q->exclusive_to == o->client && o->is_connection);
+        EACH_COPY (c, q)
+            if (c->holder == o->client && c->held_until_ms == UNLIMITED) {
+                c->held_until_ms = model.now_ms + (is_saved ? q->settings[SESSION_TIMEOUT] : 0);
+                /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
+                c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : 0;
+            }
+    }
+    consumer->queue = NULL;
+}
+
+/* Returns the number of the current line's messages that must fit together. */
+static uint64_t
+at_once(void)
+{
+    return line_has(model.line, "transaction") || line_has(model.line, "ack")
+               ? line_number(model.line, "count", 1)
+               : 1;
+}
+
+void
+model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
+{
+    model.line = l;
+    model.result = r;
+    model.now_ms = model.line_ms = now_ms;
+    model.line_count = 0;
+    if (l->by == BY_OPERATOR || line_is(l, "set") || line_is(l, "restore") ||
+        line_is(l, "shortage"))
+        excuse_missed_messages(); /* The line may change the settings that excuse them. */
+    if (line_is(l, "publish")) {
+        EACH_OBJECT (q)
+            q->was_full = may_be_full(q, at_once());
+        publish_begin(l);
+    }
+    if (r->status != RESULT_DONE)
+        return;
+    if (line_is(l, "node"))
+        model.has_memory_limit = line_has(l, "memory");
+    else if (line_is(l, "shortage"))
+        model.has_shortage = strcmp(l->words[1], "none") != 0;
+    else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
+             line_is(l, "migrate"))
+        model.leader_ms = now_ms;
+    else if (line_is(l, "consume"))
+        start_consumer(l);
+    if (line_is(l, "consume") || line_is(l, "receive")) {
+        require_permission(object_named(l->words[1]),
+                           object_named(l->words[1])->owner != NULL ? MAY_MANAGE : MAY_CONSUME);
+        object_named(l->words[1])->used_ms = now_ms;
+    }
+    if (l->by == BY_OPERATOR || line_is(l, "restore") ||
+        (l->by != BY_CLUSTER && l->count > 1 && l->words[1][0] > '9'))
+        definitions_apply(l);
+    if (l->by != BY_CLUSTER ? l->by == BY_OPERATOR || line_is(l, "purge") || line_is(l, "move")
+                            : line_is(l, "restore") || line_is(l, "fence") || line_is(l, "migrate"))
+        commands_begin(l);
+}
+
+void
+model_observe(const struct observation *o)
+{
+    model.now_ms = o->at_ms;
+    if (o->type == SAW_CONSUMER_END) {
+        end_consumer(o);
+        return;
+    }
+    struct object *q = object_named(o->queue);
+    struct consumer *consumer = &model.consumers[o->client];
+    q->changed_ms = o->at_ms;
+    if (o->type == SAW_DELIVERY && consumer->queue == q && !consumer->is_presettled)
+        consumer->unsettled++;
+    if (o->type == SAW_SETTLEMENT) {
+        consumer->unsettled -= consumer->unsettled > 0;
+        consumer->timeouts = 0;
+        consumer->settled_ms = o->at_ms;
+    }
+    if (o->type == SAW_DELETION)
+        definitions_see_deletion(q);
+    else if (o->type == SAW_TASK_END)
+        commands_see_task_end(q, o);
+    else
+        messages_observe(q, o);
+    if (line_is(model.line, "publish") && !q->was_full)
+        q->was_full = may_be_full(q, at_once());
+}
+
+void
+model_end_line(uint64_t now_ms)
+{
+    const struct line *l = model.line;
+    model.now_ms = now_ms;
+    for (const struct copy *c = model.owed; c != NULL; c = c->next)
+        REQUIRE(c->is_optional, "Owed", "message %u has not reached %s", c->content.m->serial,
+                c->queue->name);
+    if (model.result->status != RESULT_UNKNOWN)
+        model.owed = NULL;
+    EACH_OBJECT (q)
+        REQUIRE(q->presettled == 0, "Owed",
+                "a presettled message of %s has not reached its consumer", q->name);
+    if (line_is(l, "wait"))
+        return;
+    model.request_ms = now_ms;
+    if (line_is(l, "publish"))
+        publish_end(l);
+    else if (line_is(l, "consume") && model.result->status == RESULT_DONE)
+        model.consumers[l->client].is_ready = true;
+    else if (line_is(l, "receive") && model.result->status == RESULT_DONE &&
+             model.result->count == 0)
+        progress_check_receive(object_named(l->words[1]));
+    commands_end(l);
+}

@@ -1,0 +1,259 @@
+/* Checks that the server does the work that is due. Each rule applies only if it is certain that
+ * nothing holds the work back, and if nothing has changed for GRACE_MS. */
+#include "tests/model/spec/state.h"
+
+#include <string.h>
+
+/* A dead letter that had no destination is tried again after about a minute. */
+#define FORWARD_RETRY_MS 120000
+
+unsigned
+consumer_count(const struct object *q)
+{
+    unsigned count = 0;
+    EACH_IN (consumer, model.consumers)
+        count += consumer->queue == q;
+    return count;
+}
+
+/* Returns true if no other message with the same key holds this one back. */
+static bool
+is_key_free(const struct copy *c)
+{
+    const struct object *q = c->queue;
+    bool is_earlier = true;
+    if (c->content.m->key == '\0' ||
+        (q->settings[KEY_MODE] != ORDERED && q->settings[KEY_MODE] != LIMITED &&
+         q->settings[KEY_RATE] == UNLIMITED))
+        return true;
+    EACH_COPY (other, q) {
+        is_earlier = is_earlier && other != c;
+        if (other->content.m->key == c->content.m->key &&
+            (other->state == IN_FLIGHT || (other->state == WAITING && is_earlier)))
+            return false;
+    }
+    return true;
+}
+
+/* A consumer gets fewer messages than its prefetch if memory is short, or to isolate a lost message. */
+static bool
+is_idle(const struct consumer *consumer)
+{
+    const struct object *q = consumer->queue;
+    unsigned held = 0,
+             limit = model.has_memory_limit || model.has_shortage ? 1 : consumer->prefetch;
+    EACH_COPY (c, q) {
+        held +=
+            c->state == IN_FLIGHT && (c->holder == 0 || &model.consumers[c->holder] == consumer);
+        limit = c->losses > 0 ? 1 : limit;
+    }
+    /* An AMQP 1.0 receiver grants new credit only when it settles. */
+    if (consumer->by == BY_AMQP10 &&
+        (consumer->unsettled >= limit || model.now_ms < consumer->settled_ms + ROUNDING_MS))
+        return false;
+    return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
+           (q->settings[DISPATCH] != SINGLE_ACTIVE ||
+            (consumer_count(q) == 1 && count_in(q, IN_FLIGHT) == held));
+}
+
+static bool
+can_take(const struct consumer *consumer, const struct copy *c)
+{
+    /* The key of a message is a group, which another AMQP 1.0 receiver may own. */
+    bool may_be_owned =
+        consumer->by == BY_AMQP10 && c->content.m->key != '\0' && consumer_count(c->queue) > 1;
+    return (consumer->color[0] == '\0' || strcmp(consumer->color, c->content.m->color) == 0) &&
+           !may_be_owned && is_key_free(c);
+}
+
+static bool
+is_throttled(const struct object *q)
+{
+    return q->settings[RATE] != UNLIMITED || q->settings[KEY_RATE] != UNLIMITED;
+}
+
+bool
+has_ready_consumer(const struct copy *c)
+{
+    if (is_throttled(c->queue) || model.has_shortage || model.has_memory_limit || c->losses > 0 ||
+        model.now_ms < model.disrupted_until_ms)
+        return false;
+    EACH_IN (consumer, model.consumers)
+        if (consumer->queue == c->queue && is_idle(consumer) && can_take(consumer, c))
+            return true;
+    return false;
+}
+
+static bool
+has_been_ready_for(const struct copy *c, uint64_t ms)
+{
+    return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
+}
+
+void
+progress_check_receive(const struct object *q)
+{
+    if (q->is_paused || is_throttled(q) || model.has_shortage || q->changed_ms >= model.line_ms ||
+        q->owner != NULL)
+        return;
+    EACH_COPY (c, q)
+        REQUIRE(!has_been_ready_for(c, model.now_ms - model.line_ms + ROUNDING_MS) ||
+                    !is_key_free(c),
+                "Live", "a receive from %s has missed message %u", q->name, c->content.m->serial);
+}
+
+static bool
+has_space(const struct object *q)
+{
+    return count_in(q, WAITING) + count_in(q, IN_FLIGHT) + count_in(q, DEAD) <
+               q->settings[MAX_MESSAGES] &&
+           count_in(q, WAITING) <
+               MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES] / BODY_MAX) &&
+           !model.has_shortage && model.now_ms >= q->changed_ms + GRACE_MS;
+}
+
+static bool
+has_quotas(void)
+{
+    EACH_IN (key, model.keys)
+        if (key->has_quota)
+            return true;
+    return model.has_memory_limit;
+}
+
+/* While memory or a quota is exhausted, only destinations with few messages accept dead letters. */
+static void
+check_forwarding(const struct object *q)
+{
+    uint32_t blocked = 0;
+    if (q->exchange == NULL ||
+        model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
+        return;
+    EACH_OBJECT (to)
+        if (!has_space(to) || to->settings[MAX_MESSAGE_BYTES] != UNLIMITED ||
+            (has_quotas() && to->copies != NULL))
+            blocked |= to->bit;
+    EACH_COPY (c, q) {
+        uint32_t queues = c->state == DEAD && c->is_forwarded ? forward_destinations(c) : 0;
+        REQUIRE(queues == 0 || (queues & blocked) ||
+                    (q->exchange->name[0] == 't' && (blocked | c->content.died_in) != 0),
+                "Live", "%s does not forward message %u", q->name, c->content.m->serial);
+    }
+}
+
+static void
+check_consumer(const struct consumer *consumer)
+{
+    const struct object *q = consumer->queue;
+    EACH_COPY (c, q)
+        REQUIRE(!has_been_ready_for(c, GRACE_MS) || !can_take(consumer, c), "Live",
+                "an idle consumer of %s does not get message %u", q->name, c->content.m->serial);
+    if (!has_space(q) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
+                             q->settings[MAX_MESSAGES] / 2)
+        return;
+    EACH_IN (b, model.bindings)
+        REQUIRE(b->to != q || b->is_paused || lag_of(q, b->from) == 0 ||
+                    (has_quotas() && q->copies != NULL),
+                "Live", "%s does not catch up with %s", q->name, b->from->name);
+}
+
+/* Returns the time by which a message must leave its state. A message that has waited too long leaves
+ * only from the head of the queue, as in RabbitMQ. */
+static uint64_t
+time_limit_of(const struct copy *c, bool is_at_head)
+{
+    const uint64_t *settings = c->queue->settings;
+    if (c->state != IN_FLIGHT)
+        return is_at_head ? expiry_of(c)
+                          : MIN_OF(retention_end_of(c),
+                                   c->queue->exchange == NULL && c->state != DEAD ? c->ttl_end_ms
+                                                                                  : UNLIMITED);
+    if (c->held_until_ms == UNLIMITED)
+        return c->since_ms + settings[ACK_TIMEOUT];
+    return c->holder == 0 ? UNLIMITED
+                          : MAX_OF(MAX_OF(c->held_until_ms, c->held_at_most_ms),
+                                   model.leader_ms + settings[SESSION_TIMEOUT]);
+}
+
+static void
+check_queue(const struct object *q)
+{
+    const uint64_t *settings = q->settings;
+    bool has_unexpired = false;
+    EACH_COPY (c, q)
+        has_unexpired =
+            has_unexpired || (c->state == WAITING && model.now_ms < expiry_of(c) + GRACE_MS);
+    EACH_COPY (c, q)
+        REQUIRE(model.now_ms <
+                        time_limit_of(c, !has_unexpired && c->ready_ms + GRACE_MS <= model.now_ms) +
+                            GRACE_MS ||
+                    model.has_shortage,
+                "Honest", "message %u of %s has outlasted its time limit", c->content.m->serial,
+                q->name);
+    REQUIRE(settings[ON_OVERFLOW] != DROP_HEAD || !exceeds_length(q, true) ||
+                consumer_count(q) > 0 || model.has_shortage,
+            "Honest", "%s stays beyond its length limit", q->name);
+    check_forwarding(q);
+    for (enum task_type type = DO_REDRIVE; type <= DO_MOVE; type++) {
+        const struct object *target = type == DO_MOVE ? q->tasks[type].other : q;
+        REQUIRE(!q->tasks[type].is_running || target == NULL || !has_space(target) ||
+                    has_quotas() || target->settings[MAX_LENGTH] != UNLIMITED,
+                "Live", "a task of %s does not end", q->name);
+    }
+}
+
+/* A single active consumer that keeps reaching the ack timeout must give way to an inactive one. */
+static void
+check_standby(const struct consumer *hung)
+{
+    EACH_IN (other, model.consumers)
+        REQUIRE(other == hung || other->queue != hung->queue || other->timeouts > 0 ||
+                    other->started_ms + GRACE_MS > hung->timeout_ms || other->color[0] != '\0',
+                "Live", "a hung consumer of %s does not give way", hung->queue->name);
+}
+
+static void
+check_schedule(const struct schedule *s)
+{
+    const struct object *q = s->target;
+    uint64_t since_ms = MAX_OF(model.request_ms, q->changed_ms);
+    EACH_COPY (c, q)
+        if (s->skips && c->content.m == s->m && c->state != DEAD)
+            return;
+    REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q) || has_quotas() ||
+                q->settings[DELAY] >= q->settings[RETENTION] ||
+                model.now_ms < since_ms + s->every_ms + GRACE_MS,
+            "Live", "the schedule %s does not run", s->name);
+}
+
+void
+model_check_progress(void)
+{
+    excuse_missed_messages();
+    EACH_OBJECT (q)
+        if (q->exists && model.now_ms >= q->changed_ms + GRACE_MS)
+            check_queue(q);
+    EACH_IN (consumer, model.consumers) {
+        const struct object *q = consumer->queue;
+        if (q == NULL || !q->exists)
+            continue;
+        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer))
+            check_consumer(consumer);
+        if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->timeouts >= 2)
+            check_standby(consumer);
+    }
+    EACH_IN (s, model.schedules)
+        if (s->target != NULL)
+            check_schedule(s);
+}
+
+void
+model_check_empty(void)
+{
+    excuse_missed_messages();
+    EACH_OBJECT (q) {
+        REQUIRE(q->copies == NULL, "Live", "%s cannot be emptied", q->name);
+        REQUIRE(lag_of(q, NULL) == 0, "Owed", "%s has never received a message of its topic",
+                q->name);
+    }
+}

@@ -1,0 +1,385 @@
+/* Decides which queues are owed a message: routing, topics, duplicates, schedules and rejections. */
+#include "tests/model/spec/state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* An upper bound for what an archive stores with a message besides its body. */
+#define ARCHIVED_EXTRA_BYTES 1024
+
+/* --- Routing --- */
+
+/* Scripts use only the patterns "#" and "*", and routing keys of one word. */
+bool
+binding_selects(const struct binding *b, const struct content *c, const char *route)
+{
+    bool has_color = b->color[0] == '\0' || strcmp(b->color, c->m->color) == 0;
+    if (b->from->name[0] == 't')
+        return has_color && strncmp(route, b->route, strlen(b->route)) == 0;
+    if (strcmp(b->from->type, "headers") == 0)
+        return has_color;
+    if (strcmp(b->from->type, "topic") == 0 &&
+        (b->route[0] == '#' || (b->route[0] == '*' && route[0] != '\0')))
+        return true;
+    return strcmp(b->from->type, "fanout") == 0 || strcmp(b->route, route) == 0;
+}
+
+/* Returns the set of queues that a message reaches from a queue, a topic or an exchange. */
+static uint32_t
+destinations(const struct object *o, const struct content *c, const char *route, uint32_t *visited)
+{
+    uint32_t queues = 0;
+    bool is_selected = false;
+    if (o->name[0] == '\0') /* The default exchange. */
+        o = object_named(route);
+    if (!o->exists || (*visited & o->bit))
+        return 0;
+    *visited |= o->bit;
+    if (!script_is_topic(o->name))
+        return o->bit;
+    EACH_IN (b, model.bindings) {
+        if (b->from == o && binding_selects(b, c, route)) {
+            is_selected = true;
+            queues |= destinations(b->to, c, route, visited);
+        }
+    }
+    return is_selected || o->exchange == NULL ? queues
+                                              : destinations(o->exchange, c, route, visited);
+}
+
+struct copy *
+owe(struct object *q, const struct content *content, enum cause cause)
+{
+    struct copy *c = calloc(1, sizeof *c), **last = &model.owed;
+    *c = (struct copy){.queue = q, .content = *content, .cause = cause, .delay_ms = NEVER};
+    while (*last != NULL)
+        last = &(*last)->next;
+    return *last = c;
+}
+
+/* Creates the obligations of one message. A topic keeps its own, because a subscription can lag. */
+static void
+distribute(struct object *target,
+           const struct content *c,
+           const char *route,
+           uint64_t delay_ms,
+           bool is_certain)
+{
+    uint32_t visited = 0, queues = destinations(target, c, route, &visited);
+    if (target->name[0] == 't' && target->exists) {
+        REQUIRE(model.archive_count < ARCHIVE_MAX, "Script", "its topics have too many messages");
+        struct archived *a = &model.archive[model.archive_count++];
+        *a = (struct archived){target,
+                               *c,
+                               route,
+                               model.now_ms,
+                               delay_ms == NEVER ? 0 : delay_ms,
+                               is_certain ? queues : 0,
+                               queues,
+                               0,
+                               is_certain,
+                               false,
+                               model.line_ms};
+        EACH_IN (b, model.bindings) /* The queue of an SNS subscription may be created later. */
+            if (b->from == target && !b->to->exists && binding_selects(b, c, route))
+                a->allowed |= b->to->bit;
+        return;
+    }
+    bool may_be_delayed = false;
+    EACH_OBJECT (x)
+        may_be_delayed = may_be_delayed || ((visited & x->bit) && x->is_delayed_exchange);
+    EACH_OBJECT (q) {
+        if (!(queues & ~c->died_in & q->bit))
+            continue;
+        struct copy *owed = owe(q, c, q == target ? PUBLISHED : COPIED);
+        owed->delay_ms = delay_ms;
+        owed->other_delay_ms = may_be_delayed && c->m->by == BY_AMQP091 && c->m->delay_ms != NEVER
+                                   ? c->m->delay_ms
+                                   : 0;
+        owed->is_optional = !is_certain;
+    }
+}
+
+/* --- Dead-letter exchanges --- */
+
+static const char *
+forward_route(const struct copy *c)
+{
+    if (c->queue->dead_letter_key[0] != '\0')
+        return object_named(c->queue->dead_letter_key)->name;
+    return c->content.route != NULL ? c->content.route : c->queue->name;
+}
+
+uint32_t
+forward_destinations(const struct copy *c)
+{
+    uint32_t visited = 0, died_in = c->content.died_in | (c->state == DEAD ? 0 : c->queue->bit);
+    const struct object *exchange = c->queue->exchange;
+    if (exchange == NULL)
+        return 0;
+    uint32_t queues = destinations(exchange, &c->content,
+                                   exchange->name[0] == 't' ? "" : forward_route(c), &visited);
+    /* A topic that is not an exchange counts as one destination, and its archive keeps the message. */
+    if (exchange->name[0] == 't' && exchange->exists)
+        return queues | (exchange->settings[ARCHIVE_MAX_BYTES] > 0 ? exchange->bit : 0);
+    return queues & ~died_in;
+}
+
+void
+publish_successor(const struct copy *c)
+{
+    struct content successor = {c->content.m, forward_route(c), UNLIMITED, UNLIMITED,
+                                .died_in = c->content.died_in};
+    bool is_topic = c->queue->exchange->name[0] == 't';
+    distribute(c->queue->exchange, &successor, is_topic ? "" : successor.route, NEVER, true);
+    if (is_topic)
+        model.archive[model.archive_count - 1].is_forwarded = true;
+}
+
+/* --- Topics --- */
+
+struct copy
+copy_of_archived(const struct archived *a, struct object *q)
+{
+    uint64_t due_ms = a->at_ms + MAX_OF(a->delay_ms, q->settings[DELAY]);
+    return (struct copy){.queue = q,
+                         .content = a->content,
+                         .cause = COPIED,
+                         .due_ms = due_ms,
+                         .retention_from_ms = due_ms,
+                         .ttl_end_ms = a->at_ms + a->content.ttl_ms};
+}
+
+/* A subscription may miss a message that it would have deleted by now, or that exceeds the archive. */
+void
+excuse_missed_messages(void)
+{
+    uint64_t bytes[OBJECT_MAX] = {0};
+    EACH_ARCHIVED (a)
+        if (a->topic != NULL)
+            bytes[a->topic - model.objects] += a->content.m->size + ARCHIVED_EXTRA_BYTES;
+    EACH_ARCHIVED (a) {
+        if (a->topic == NULL)
+            continue;
+        uint64_t max_bytes = a->topic->settings[ARCHIVE_MAX_BYTES];
+        bool is_too_large = max_bytes > 0 && bytes[a->topic - model.objects] > max_bytes;
+        if (is_too_large || max_bytes == 0 || model.has_shortage ||
+            model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS])
+            a->is_certain = false;
+        for (uint32_t set = a->owed; set != 0; set &= set - 1) {
+            struct copy c = copy_of_archived(a, &model.objects[__builtin_ctz(set)]);
+            if (is_too_large || model.now_ms >= deletion_time_of(&c))
+                a->owed &= ~c.queue->bit;
+        }
+    }
+}
+
+unsigned
+lag_of(const struct object *q, const struct object *topic)
+{
+    unsigned count = 0;
+    EACH_ARCHIVED (a)
+        count += (a->owed & q->bit) && (topic == NULL || a->topic == topic);
+    return count;
+}
+
+/* Returns the oldest entry for the message that one of the two sets allows q to receive. */
+static struct archived *
+find_archived(const struct object *q, unsigned serial, bool is_owed)
+{
+    EACH_ARCHIVED (a)
+        if (a->content.m->serial == serial && ((is_owed ? a->owed : a->allowed) & q->bit))
+            return a;
+    return NULL;
+}
+
+static struct copy *
+take_from_topic(struct object *q, unsigned serial)
+{
+    struct archived *a = find_archived(q, serial, true);
+    bool is_owed = a != NULL;
+    if (!is_owed && (a = find_archived(q, serial, false)) == NULL)
+        return NULL;
+    a->owed &= ~q->bit;
+    a->allowed &= ~q->bit;
+    a->received |= q->bit;
+    for (struct archived *earlier = model.archive; earlier < a; earlier++) {
+        /* The model does not know the order of a publish and a forwarding during that publish. */
+        if (earlier->topic != a->topic || !(earlier->owed & q->bit) ||
+            (earlier->line_ms == a->line_ms && earlier->is_forwarded != a->is_forwarded))
+            continue;
+        excuse_missed_messages();
+        REQUIRE(!(earlier->owed & q->bit), "Owed", "%s has skipped message %u of its topic",
+                q->name, earlier->content.m->serial);
+    }
+    struct copy *c = malloc(sizeof *c);
+    *c = copy_of_archived(a, q);
+    return c;
+}
+
+static struct copy *
+take_replayed(struct object *q, unsigned serial)
+{
+    struct task *replay = &q->tasks[DO_REPLAY];
+    EACH_ARCHIVED (a) {
+        if (a->content.m->serial != serial || !replay->is_running || a->topic != replay->other)
+            continue;
+        struct copy *c = malloc(sizeof *c);
+        *c = (struct copy){
+            .queue = q, .content = a->content, .cause = MOVED, .due_ms = a->at_ms + a->delay_ms};
+        replay->count++;
+        return c;
+    }
+    return NULL;
+}
+
+/* --- Schedules --- */
+
+static void
+publish_occurrence(struct schedule *s)
+{
+    bool is_manual = line_is(model.line, "schedule run");
+    REQUIRE(is_manual || (!s->is_paused && model.now_ms >= s->next_ms), "Faithful",
+            "the schedule %s has run although it was not due", s->name);
+    EACH_COPY (c, s->target)
+        REQUIRE(is_manual || !s->skips || c->content.m != s->m || c->cause != PUBLISHED ||
+                    c->state == DEAD || model.now_ms >= expiry_of(c),
+                "Honest", "the schedule %s overlaps its previous message", s->name);
+    while (!is_manual && s->next_ms + s->every_ms <= model.now_ms - GRACE_MS)
+        s->next_ms += s->every_ms;
+    s->next_ms += is_manual ? 0 : s->every_ms;
+    distribute(s->target, &(struct content){s->m, NULL, UNLIMITED, UNLIMITED, 0, 0, false}, "",
+               NEVER, true);
+}
+
+static struct copy *
+take_owed(const struct object *q, unsigned serial)
+{
+    struct copy **found = NULL;
+    for (struct copy **at = &model.owed; *at != NULL; at = &(*at)->next)
+        if ((*at)->queue == q && (*at)->content.m->serial == serial &&
+            (found == NULL || ((*found)->is_optional && !(*at)->is_optional)))
+            found = at;
+    struct copy *c = found != NULL ? *found : NULL;
+    if (c != NULL)
+        *found = c->next;
+    return c;
+}
+
+struct copy *
+take_obligation(struct object *q, const struct observation *o)
+{
+    struct copy *c = take_owed(q, o->serial);
+    if (c == NULL)
+        c = o->is_replayed ? take_replayed(q, o->serial) : take_from_topic(q, o->serial);
+    EACH_IN (s, model.schedules) {
+        if (c == NULL && s->target != NULL && s->m->serial == o->serial) {
+            publish_occurrence(s);
+            c = take_owed(q, o->serial);
+        }
+    }
+    REQUIRE(c != NULL, "Faithful", "message %u has entered %s without a reason", o->serial,
+            q->name);
+    return c;
+}
+
+/* --- Publishers --- */
+
+static struct content
+content_of(const struct script_message *m, const struct object *target)
+{
+    bool uses_default =
+        !line_has(model.line, "durability") && (m->by == BY_LIBRARY || m->by == BY_SQS);
+    uint64_t durability = uses_default ? target->settings[DEFAULT_DURABILITY] : m->durability;
+    return (struct content){
+        .m = m,
+        .route = m->by != BY_AMQP091             ? NULL
+                 : script_is_topic(target->name) ? m->route
+                                                 : target->name,
+        .ttl_ms = MIN_OF(m->ttl_ms, UNLIMITED),
+        .expiration_ms = MIN_OF(m->expiration_ms, UNLIMITED),
+        .job = m->job,
+        .is_volatile = durability == 0 && !script_is_topic(target->name) && m->job == 0 &&
+                       m->dedup == 0 && !line_has(model.line, "transaction"),
+    };
+}
+
+/* Returns the publisher's delay, or NEVER if the queue's delay-secs applies instead. */
+static uint64_t
+delay_of(const struct script_message *m, const struct object *target)
+{
+    uint64_t delay_ms = m->by == BY_AMQP091 && !target->is_delayed_exchange ? NEVER : m->delay_ms;
+    if (delay_ms == NEVER && (m->by == BY_BASE || script_is_topic(target->name)))
+        return m->by == BY_BASE ? 0 : target->settings[DELAY];
+    return delay_ms;
+}
+
+static void
+publish_one(const struct script_message *m, struct object *target)
+{
+    struct content c = content_of(m, target);
+    struct copy *job = pending_job(target, m->job);
+    bool is_certain = m->result == PUBLISH_CONFIRMED;
+    /* A full queue rejects only its own copy of an AMQP 0-9-1 message. */
+    if (m->result == PUBLISH_UNSENT || (m->result == PUBLISH_REJECTED && m->by != BY_AMQP091))
+        return;
+    if (is_certain)
+        require_permission(target, MAY_PUBLISH);
+    if (m->dedup != 0) {
+        uint64_t *until_ms = &target->dedup_until_ms[m->dedup % DEDUP_MAX];
+        is_certain = is_certain && model.now_ms > *until_ms + GRACE_MS;
+        *until_ms = model.now_ms + target->settings[DEDUP_WINDOW];
+    }
+    if (job != NULL && m->replaces)
+        job->marks |= TO_DELETE;
+    if (job != NULL && model.now_ms < expiry_of(job) + ROUNDING_MS &&
+        (!m->replaces || job->state == IN_FLIGHT))
+        is_certain = false;
+    distribute(target, &c, m->route, delay_of(m, target), is_certain);
+}
+
+void
+publish_begin(const struct line *l)
+{
+    unsigned first = (unsigned)line_number(l, "first", 0);
+    for (unsigned i = 0; i < line_number(l, "count", 1); i++)
+        publish_one(script_message(first + i), object_named(l->words[1]));
+}
+
+static bool
+may_be_rejected(const struct script_message *m, const struct object *target)
+{
+    const struct key *key = key_named(model.line->key);
+    struct content c = content_of(m, target);
+    uint64_t delay_ms =
+        delay_of(m, target) == NEVER ? target->settings[DELAY] : delay_of(m, target);
+    uint32_t visited = 0, queues = destinations(target, &c, m->route, &visited);
+    if (!target->exists || !has_permission(target, MAY_PUBLISH) || target->exclusive_to != 0 ||
+        model.has_shortage || model.has_memory_limit || (key != NULL && key->has_quota) ||
+        m->size + ARCHIVED_EXTRA_BYTES > target->settings[MAX_MESSAGE_BYTES] ||
+        delay_ms >= c.ttl_ms ||
+        (!script_is_topic(target->name) && delay_ms >= target->settings[RETENTION]))
+        return true;
+    if (target->name[0] == 't' && target->settings[ARCHIVE_MAX_BYTES] > 0)
+        return false; /* A subscription never blocks the publishers of a topic with an archive. */
+    EACH_OBJECT (q)
+        if ((queues & q->bit) &&
+            (q->was_full || m->size + ARCHIVED_EXTRA_BYTES > q->settings[MAX_MESSAGE_BYTES]))
+            return true;
+    return false;
+}
+
+/* One message can fail the others of its line, so a reason for any of them suffices. */
+void
+publish_end(const struct line *l)
+{
+    unsigned first = (unsigned)line_number(l, "first", 0), failed = 0;
+    bool has_reason = line_has(l, "ack") && line_has(l, "transaction");
+    for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
+        const struct script_message *m = script_message(first + i);
+        has_reason = has_reason || may_be_rejected(m, object_named(l->words[1]));
+        if (m->result == PUBLISH_REJECTED || m->result == PUBLISH_UNKNOWN)
+            failed = m->serial;
+    }
+    REQUIRE(failed == 0 || has_reason, "Live", "message %u was rejected without a reason", failed);
+}

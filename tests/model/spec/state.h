@@ -1,0 +1,313 @@
+/* Defines the state of the model. The generator reads it to choose operations that make sense. All
+ * times are cluster time in milliseconds. */
+#ifndef HF_TESTS_MODEL_STATE_H
+#define HF_TESTS_MODEL_STATE_H
+
+#include "tests/model/spec/model.h"
+
+#define OBJECT_MAX  32
+#define BINDING_MAX 128
+#define ARCHIVE_MAX 8192
+#define DEDUP_MAX   64
+#define UNLIMITED   (UINT64_C(1) << 60) /* Small enough that adding a time cannot overflow. */
+#define ROUNDING_MS 1100                /* The server may round a time up to a whole second. */
+
+#define MIN_OF(a, b) ((a) < (b) ? (a) : (b))
+#define MAX_OF(a, b) ((a) > (b) ? (a) : (b))
+
+/* The settings that decide what happens to a message. Durations are in milliseconds. */
+enum setting {
+    MAX_MESSAGES,
+    MAX_MESSAGE_BYTES,
+    MAX_LENGTH,
+    MAX_LENGTH_BYTES,
+    ON_OVERFLOW,
+    MAX_DELIVERIES,
+    EXHAUST_ON,
+    ON_EXHAUSTED,
+    ON_REJECT,
+    RETRY_DELAY,
+    RETRY_DELAY_MAX,
+    DELAY,
+    RETENTION,
+    DLQ_RETENTION,
+    MESSAGE_TTL,
+    DELETE_UNUSED,
+    X_EXPIRES,
+    LEASE,
+    ACK_TIMEOUT,
+    SESSION_TIMEOUT,
+    DISPATCH,
+    KEY_MODE,
+    KEY_LIMIT,
+    RATE,
+    KEY_RATE,
+    DEDUP_WINDOW,
+    DEDUP_SCOPE,
+    DEFAULT_DURABILITY,
+    ARCHIVE_DAYS,
+    ARCHIVE_MAX_BYTES,
+    SETTINGS
+};
+
+/* The values of settings that are words. They are beyond every number. */
+#define WORD(n)       (UNLIMITED + (n))
+#define AUTO          WORD(1)
+#define DISCARD       WORD(2)
+#define DROP_HEAD     WORD(3)
+#define ON_DELIVERY   WORD(4)
+#define ORDERED       WORD(5)
+#define LIMITED       WORD(6)
+#define SINGLE_ACTIVE WORD(7)
+#define PER_KEY       WORD(8)
+#define OTHER_WORD    WORD(9)
+
+enum permission { MAY_PUBLISH = 1, MAY_CONSUME = 2, MAY_MANAGE = 4, MAY_ADMIN = 8 };
+
+struct key {
+    char name[NAME_BYTES];
+    unsigned on_all, on[OBJECT_MAX]; /* Masks of permissions. */
+    bool exists, has_quota;
+};
+
+/* What a message takes along from one queue to the next. */
+struct content {
+    const struct script_message *m;
+    const char *route;              /* The routing key of AMQP 0-9-1, or NULL if it has none yet. */
+    uint64_t ttl_ms, expiration_ms; /* UNLIMITED if the message has none. */
+    unsigned job;
+    uint32_t died_in; /* The queues to which a dead-letter exchange must not return it. */
+    bool is_volatile; /* It has durability 0. */
+};
+
+enum copy_state { OWED, WAITING, IN_FLIGHT, DEAD, GONE };
+
+/* How a message has come to its queue. These are the rows of MESSAGE CLOCKS in holdfastctl(8). */
+enum cause { PUBLISHED, COPIED, DEAD_LETTERED, MOVED, RESTORED };
+
+/* What a command may do to a message. */
+enum mark { TO_DELETE = 1, TO_KILL = 2, TO_REDRIVE = 4, TO_MOVE = 8, TO_RESCHEDULE = 16 };
+
+/* One message in one queue, or the obligation to put it there. */
+struct copy {
+    struct copy *next;
+    struct object *queue;
+    struct object *source; /* The queue that has this queue as its dead-letter queue, or NULL. */
+    struct content content;
+    enum copy_state state;
+    enum cause cause;
+    uint64_t id;
+    uint64_t since_ms; /* The time at which it entered its state. */
+    bool is_optional;  /* It is owed only if an unconfirmed request has taken effect. */
+
+    uint64_t delay_ms;       /* While it is owed, the publisher's delay, or NEVER. */
+    uint64_t other_delay_ms; /* Another delay that it may get, or 0. */
+    uint64_t due_ms;         /* The end of its delay. */
+    uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
+    uint64_t retention_from_ms, ttl_end_ms;
+    bool is_expiration_stopped;
+
+    unsigned holder;          /* The client that has it in flight, or 0. */
+    unsigned unseen;          /* Its assignments that have not reached a client yet. */
+    uint64_t held_until_ms;   /* The end of its lease or of its consumer. */
+    uint64_t held_at_most_ms; /* A later end, if an extension may have failed. */
+    uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
+    unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
+    bool is_polled;           /* It came in the reply to a receive, and not to a consumer. */
+    /* Whether a delivery uses an attempt depends on details, so the model keeps two bounds. */
+    unsigned attempts_min, attempts_max, losses;
+
+    unsigned marks;    /* What running commands may do to it. */
+    unsigned promises; /* The marks that a command must act on or report. */
+    bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
+    bool is_operator_work;
+};
+
+struct task {
+    bool is_running;
+    struct object *other; /* The target of a move, or the topic of a replay. */
+    uint64_t count;       /* The messages that it has handled. */
+    uint64_t count_min;   /* The messages that a replay must deliver. */
+};
+
+/* A queue, topic or exchange. Each name keeps its struct when its object is deleted. */
+struct object {
+    char name[NAME_BYTES];
+    uint32_t bit; /* Its bit in a set of objects. */
+    bool exists, is_paused;
+    uint64_t settings[SETTINGS];
+    const struct key *creator;
+
+    struct object *owner; /* For NAME.dlq, the dedicated queue NAME. */
+    struct object *dead_letter_queue;
+    bool has_lost_destination;
+    /* The dead-letter exchange of a queue, or the alternate exchange of an exchange. The default
+     * exchange is the object with the empty name. */
+    struct object *exchange;
+    const struct key *exchange_creator;
+    char dead_letter_key[NAME_BYTES]; /* Empty if messages keep their own routing key. */
+    char type[NAME_BYTES];            /* The type of an exchange. */
+    bool is_delayed_exchange;
+
+    bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
+    bool is_auto_delete, has_been_used;
+    unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
+    bool may_end;          /* A request or the end of that connection deletes it. */
+    uint64_t used_ms;      /* The last time at which a client has used it. */
+    uint64_t changed_ms;   /* The time of its last observation. */
+
+    struct copy *copies; /* In order of arrival. */
+    struct task tasks[TASK_TYPES];
+    uint64_t dedup_until_ms[DEDUP_MAX];
+    bool was_full;        /* It has been at a limit during the current line. */
+    bool has_had_delays;  /* Its length limits are then approximate while it is deep. */
+    uint64_t operator_ms; /* When an operator has added the newest waiting message, or 0. */
+    unsigned presettled;  /* The messages that it has deleted before they reached a client. */
+};
+
+/* A binding of an exchange, or a subscription of a topic. */
+struct binding {
+    struct object *from, *to; /* NULL if the struct is unused. */
+    char route[NAME_BYTES];   /* The pattern, or the prefix of a subscription. */
+    char color[NAME_BYTES];   /* The value that the attribute color must have, or empty. */
+    const struct key *creator;
+    unsigned first; /* The first entry of the archive that a subscription can receive. */
+    bool is_paused, outlives_queue;
+};
+
+/* A message that a topic has accepted. Its subscriptions may receive it much later. */
+struct archived {
+    struct object *topic;
+    struct content content;
+    const char *subject;
+    uint64_t at_ms, delay_ms;
+    uint32_t owed, allowed, received; /* The queues that must, may and did receive it. */
+    bool is_certain;                  /* False if it may not be in the archive. */
+    bool is_forwarded;                /* It came from a dead-letter exchange. */
+    uint64_t line_ms; /* The start of the line during which the topic has accepted it. */
+};
+
+struct consumer {
+    struct object *queue; /* NULL if the client has no consumer. */
+    enum actor_type by;
+    unsigned prefetch;
+    char color[NAME_BYTES]; /* Its selector. */
+    bool is_ready, is_presettled;
+    unsigned unsettled; /* Its deliveries, including those whose message it has lost since. */
+    unsigned
+        timeouts; /* The times at which it has reached the ack timeout since it last settled. */
+    uint64_t timeout_ms, started_ms, settled_ms;
+};
+
+struct schedule {
+    char name[NAME_BYTES];
+    struct object *target; /* NULL if the struct is unused. */
+    const struct script_message *m;
+    uint64_t every_ms, next_ms;
+    bool skips, is_paused;
+};
+
+extern struct model {
+    uint64_t now_ms;
+    const struct line *line;
+    const struct result *result;
+    uint64_t line_ms;    /* The time at which the current line began. */
+    uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
+    uint64_t line_count; /* The messages that the current line has deleted or delivered. */
+
+    struct object objects[OBJECT_MAX];
+    unsigned object_count;
+    struct key keys[8];
+    struct binding bindings[BINDING_MAX];
+    struct consumer consumers[CLIENT_MAX];
+    struct schedule schedules[8];
+    struct archived archive[ARCHIVE_MAX];
+    unsigned archive_count;
+    struct copy *owed, *gone;
+
+    bool has_shortage, has_memory_limit;
+    uint64_t leader_ms; /* The time of the last leader change. */
+    /* Until this time, a command or a revocation may end consumers and leases. */
+    uint64_t disrupted_until_ms;
+} model;
+
+#define EACH_OBJECT(o)                                                                             \
+    for (struct object *o = model.objects; o < model.objects + model.object_count; o++)
+#define EACH_COPY(c, q) for (struct copy *c = (q)->copies; c != NULL; c = c->next)
+#define EACH_IN(x, array)                                                                          \
+    for (__typeof__(*(array)) *x = (array); x < (array) + COUNT_OF(array); x++)
+#define EACH_ARCHIVED(a)                                                                           \
+    for (struct archived *a = model.archive; a < model.archive + model.archive_count; a++)
+
+/* Fails the run with the property and the message unless the condition holds. */
+#define REQUIRE(condition, ...) ((condition) ? (void)0 : fail_run(__VA_ARGS__))
+
+/* --- definitions.c --- */
+
+/* Returns the object with this name, which need not exist. */
+struct object *object_named(const char *name);
+/* Returns the access key with this name, which need not exist, or NULL if name is NULL. */
+struct key *key_named(const char *name);
+/* Fails the run unless the current line's key has one of the permissions on the object. */
+void require_permission(const struct object *o, unsigned permissions);
+bool has_permission(const struct object *o, unsigned permissions);
+/* Applies a successful line that changes objects, bindings, keys or schedules. */
+void definitions_apply(const struct line *l);
+/* Removes an object that the server has deleted, and checks that it had a reason. */
+void definitions_see_deletion(struct object *o);
+
+/* --- publish.c --- */
+
+/* Returns true if the binding selects a message with this routing key or subject. */
+bool binding_selects(const struct binding *b, const struct content *c, const char *route);
+/* Returns the set of queues to which a dead letter would be forwarded now. */
+uint32_t forward_destinations(const struct copy *c);
+/* Publishes the successor of a dead letter to its queue's dead-letter exchange. */
+void publish_successor(const struct copy *c);
+/* Records the obligation to put a message into q, and returns it. */
+struct copy *owe(struct object *q, const struct content *content, enum cause cause);
+/* Returns the obligation that a topic's message creates for q, with its clocks. */
+struct copy copy_of_archived(const struct archived *a, struct object *q);
+/* Removes and returns the obligation that an arrival fulfils. */
+struct copy *take_obligation(struct object *q, const struct observation *o);
+/* Ends the obligations of topics for which a rule now excuses a missed message. */
+void excuse_missed_messages(void);
+/* Returns the number of messages that topics owe q. `topic` may be NULL. */
+unsigned lag_of(const struct object *q, const struct object *topic);
+void publish_begin(const struct line *l);
+void publish_end(const struct line *l);
+
+/* --- messages.c --- */
+
+/* Returns the number of q's messages in this state. */
+unsigned count_in(const struct object *q, enum copy_state state);
+/* Returns true if a limit of q may reject this many further messages. */
+bool may_be_full(const struct object *q, uint64_t more);
+/* Returns the earliest time at which the message reaches its retention. */
+uint64_t retention_end_of(const struct copy *c);
+/* Returns the earliest time at which the message may expire. */
+uint64_t expiry_of(const struct copy *c);
+/* Returns the earliest time at which the message may be deleted because of its age. */
+uint64_t deletion_time_of(const struct copy *c);
+/* Returns q's pending job with this id, or NULL. */
+struct copy *pending_job(const struct object *q, unsigned job);
+/* Returns true if the ready messages of q certainly exceed a length limit, or if they may. */
+bool exceeds_length(const struct object *q, bool is_certain);
+void messages_observe(struct object *q, const struct observation *o);
+
+/* --- commands.c --- */
+
+void commands_begin(const struct line *l);
+void commands_end(const struct line *l);
+void commands_see_task_end(struct object *q, const struct observation *o);
+
+/* --- progress.c --- */
+
+/* Returns true if a consumer is certain to be able to take the message now. */
+bool has_ready_consumer(const struct copy *c);
+/* Returns the number of q's consumers. */
+unsigned consumer_count(const struct object *q);
+/* Checks that a receive which returned nothing had nothing to return. */
+void progress_check_receive(const struct object *q);
+
+#endif
