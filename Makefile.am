@@ -96,6 +96,7 @@ include $(srcdir)/tests/mutants/files.mk
 include $(srcdir)/tests/unit/files.mk
 include $(srcdir)/tests/trace/files.mk
 include $(srcdir)/tests/sim/files.mk
+include $(srcdir)/tests/model/files.mk
 include $(srcdir)/tests/fuzz/files.mk
 include $(srcdir)/tests/bench/files.mk
 include $(srcdir)/tests/clients/files.mk

@@ -1,0 +1,396 @@
+/* Generates the lines that create and change queues, topics, bindings, access keys and schedules. */
+#include "tests/model/generator/generator.h"
+
+#include <string.h>
+
+#define DAY_SECS 86400
+
+/* --- Access keys --- */
+
+static void
+add_rules(void)
+{
+    if (below(3) == 0) {
+        add("--allow *:%s", one_of("publish,consume publish,consume,manage publish consume"));
+        return;
+    }
+    for (unsigned i = 2 + below(5); i > 0; i--) {
+        const char *name = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
+        add("--allow %s%s:%s", script_is_topic(name) ? "topics/" : "", name,
+            one_of("publish consume publish,consume publish,consume publish,consume,manage,admin"));
+    }
+}
+
+void
+create_key(const char *name)
+{
+    add("ctl key create %s --force", name);
+    if (chance(QUOTAS, 70))
+        add("max-stored-bytes=%u", 16384u << below(6));
+    if (chance(QUOTAS, 15))
+        add("max-publish-rate=%u", 5u << below(4));
+    if (chance(QUOTAS, 70))
+        add("--allow *:publish,consume,manage");
+    else
+        add_rules();
+    emit();
+}
+
+void
+change_key(void)
+{
+    const char *name = below(2) == 0 ? "k1" : "k2";
+    if (!key_named(name)->exists) {
+        create_key(name);
+        return;
+    }
+    if (below(2) == 0) {
+        add("ctl key delete %s%s", name, below(3) == 0 ? " --unbind" : "");
+    } else {
+        add("ctl key set %s --keep-routes", name);
+        add_rules();
+    }
+    emit();
+}
+
+/* --- Settings --- */
+
+static unsigned
+length_limit(void)
+{
+    return below(8) == 0 ? 0 : 1 + below(2 * draw.burst);
+}
+
+static unsigned
+ttl_ms(void)
+{
+    return below(5) == 0 ? 0 : 1000 * duration(30 * DAY_SECS);
+}
+
+/* The model ignores these settings, so it checks that they do no harm. */
+static void
+add_other_setting(const char *name)
+{
+    if (name[0] == 's' && below(3) == 0)
+        add("%s", one_of("max-replays-per-day=3 max-redrives-per-day=50"));
+    else
+        add("%s",
+            one_of(
+                "max-ws-msg-len=1048576 max-subscriber-capacity=512 no-reply-timeout-secs=20 "
+                "stats-frequency-secs=3600 stats-retention-period-yrs=1 usage-frequency-secs=86400 "
+                "usage-retention-period-yrs=1 max-tasks=500 max-write-queue-bytes=8388608 "
+                "message-timeout-secs=60 log-level=error wait-secs=1 content-dedup=yes "
+                "notification-interval-secs=60 consumer-timeout-secs=0 "
+                "max-messages-memory=1073741824"));
+}
+
+static void
+add_delivery_settings(unsigned percent)
+{
+    if (chance(MESSAGE_KEYS, 2 * percent))
+        add("key-mode=%s", one_of("ordered ordered ordered limit fair auto none"));
+    if (chance(MESSAGE_KEYS, percent / 2))
+        add("key-limit=%u", 1 + below(3));
+    if (chance(RATES, percent))
+        add("%sdelivery-rate=%u/s", one_of(" key-"), 1u << below(7));
+    if (chance(RATES, percent / 2))
+        add("%sdelivery-burst=%u", one_of(" key-"), 1 + below(8));
+    if (chance(TIMEOUTS, percent))
+        add("ack-timeout-secs=%u", 1 + duration(3600));
+    if (chance(TIMEOUTS, percent))
+        add("dispatch=%s", one_of("single-active single-active round-robin first-available"));
+    if (chance(TIMEOUTS, percent / 2))
+        add("lease-secs=%u", duration(3600));
+}
+
+static void
+add_failure_settings(const char *name, unsigned percent)
+{
+    if (chance(RETRIES, 2 * percent))
+        add("max-deliveries=%s", one_of("1 2 2 3 auto unlimited"));
+    if (chance(RETRIES, percent)) {
+        unsigned secs = duration(3600);
+        add("retry-delay-secs=%u retry-delay-max-secs=%u", secs, secs * (1 + below(3)));
+    }
+    if (chance(RETRIES, percent / 2))
+        add("on-%s=%s", one_of("exhausted reject"), one_of("dead discard auto"));
+    if (chance(RETRIES, percent / 2))
+        add("exhaust-on=%s", one_of("delivery failure"));
+    if (name[0] != 's' && chance(DEAD_LETTER_QUEUES, 2 * percent))
+        add("dead-letter-queue=%s", below(8) == 0 ? "" : some_plain_queue());
+}
+
+static void
+add_queue_settings(const char *name, unsigned percent)
+{
+    bool is_plain = name[0] != 's';
+    add_delivery_settings(percent);
+    add_failure_settings(name, percent);
+    if (chance(DELAYS, percent / 2))
+        add("delay-secs=%u", below(4) == 0 ? 0 : duration(900));
+    if (chance(RETENTIONS, percent))
+        add("retention-secs=%u", below(6) == 0 ? 0 : 60 + duration(14 * DAY_SECS));
+    if (chance(RETENTIONS, percent / 2))
+        add("dlq-retention-secs=%u", 60 + duration(14 * DAY_SECS));
+    if (is_plain && chance(TIMES_TO_LIVE, percent))
+        add("message-ttl-ms=%u", ttl_ms());
+    if (is_plain && chance(LENGTH_LIMITS, percent))
+        add("max-length=%u on-overflow=%s", length_limit(), one_of("drop-head reject-publish"));
+    if (is_plain && chance(LENGTH_LIMITS, percent / 4))
+        add("max-length-bytes=%u", draw.size * length_limit());
+    if (chance(SIZE_LIMITS, percent))
+        add("max-messages=%u", 1 + length_limit());
+    if (chance(SIZE_LIMITS, percent / 8))
+        add("max-message-bytes=%u", 2048u << below(3));
+    if (is_plain && chance(LIFETIMES, percent / 2))
+        add("delete-unused-secs=%u", 60 + duration(DAY_SECS));
+    if (is_plain && chance(PRIORITIES, percent))
+        add("max-priority=%s", one_of("0 3 10 255"));
+    if (chance(VOLATILITY, percent / 2))
+        add("default-durability=%u", below(3));
+    if (chance(DEDUPLICATION, percent / 2))
+        add("dedup-scope=%s", one_of("key queue"));
+    if (chance(OTHER_SETTINGS, percent))
+        add_other_setting(name);
+}
+
+static void
+add_sqs_attributes(unsigned percent)
+{
+    if (chance(ALWAYS, percent))
+        add("VisibilityTimeout=%u", duration(43200));
+    if (chance(DELAYS, percent))
+        add("DelaySeconds=%u", duration(900));
+    if (chance(RETENTIONS, percent))
+        add("MessageRetentionPeriod=%u", 60 + duration(13 * DAY_SECS));
+    if (chance(DEAD_LETTER_QUEUES, 2 * percent))
+        add("RedrivePolicy=%s:%u", some_plain_queue(), 1 + below(3));
+}
+
+static void
+add_queue_arguments(void)
+{
+    if (chance(FORWARDING, 75)) {
+        bool is_default = some_topic() == NULL || below(3) == 0;
+        add("x-dead-letter-exchange=%s", is_default ? "" : some_topic());
+        if (below(is_default ? 8 : 2) != 0)
+            add("x-dead-letter-routing-key=%s", some_route());
+    }
+    if (chance(TIMES_TO_LIVE, 50))
+        add("x-message-ttl=%u", ttl_ms());
+    if (chance(LENGTH_LIMITS, 50))
+        add("x-max-length=%u%s", length_limit(), below(3) == 0 ? " x-overflow=reject-publish" : "");
+    if (chance(LENGTH_LIMITS, 10))
+        add("x-max-length-bytes=%u", draw.size * length_limit());
+    if (chance(RETRIES, 40))
+        add("x-delivery-limit=%u", below(3));
+    if (chance(PRIORITIES, 60))
+        add("x-max-priority=%s", one_of("3 10 255"));
+    if (chance(TIMEOUTS, 25))
+        add("x-single-active-consumer");
+    if (chance(LIFETIMES, 40))
+        add("x-expires=%u", 1000 * duration(30 * DAY_SECS) + 1000 * below(60));
+    else if (chance(LIFETIMES, 25))
+        add("%s", one_of("auto-delete exclusive"));
+}
+
+static void
+add_filter(void)
+{
+    if (chance(COLORS, 25))
+        add("--policy {\"color\":[\"%s\"]}", one_of("red blue"));
+    else if (chance(COLORS, 25))
+        add("--selector color='%s'", one_of("red blue"));
+    else if (below(4) == 0)
+        add("--prefix %s", some_route());
+}
+
+/* --- Queues and topics --- */
+
+/* The model assumes that these two settings do not change. */
+static void
+add_fixed_settings(void)
+{
+    if (chance(DEDUPLICATION, 50))
+        add("dedup-window-secs=%u", 10 + duration(3600));
+    if (chance(TIMEOUTS, 30))
+        add("saved-session-timeout-secs=%u", 10 + duration(3600));
+}
+
+void
+create_queue(const char *name)
+{
+    if (name[0] == 's') {
+        add("ctl subscription create %s --topic %s%s", name, one_of("t1 t1 t1 t2"),
+            below(4) == 0 ? " --from start" : "");
+        add_filter();
+        add_queue_settings(name, 30);
+    } else if (chance(USES_AMQP091, draw.has[FORWARDING] ? 75 : 40)) {
+        add("amqp091%s create %s", some_key(), name);
+        add_queue_arguments();
+    } else if (chance(USES_SQS, 30)) {
+        add("sqs create %s", name);
+        add_sqs_attributes(40);
+    } else {
+        add("ctl queue %s %s", one_of("create declare"), name);
+        add_queue_settings(name, 40);
+        add_fixed_settings();
+    }
+    emit();
+}
+
+void
+change_queue(void)
+{
+    const char *name = some_queue();
+    if (name[0] != 's' && chance(USES_SQS, 20)) {
+        add("sqs%s set %s", some_key(), name);
+        add_sqs_attributes(40);
+    } else {
+        add("ctl queue set %s", name);
+        add_queue_settings(name, 15);
+    }
+    emit();
+}
+
+static void
+add_topic_settings(void)
+{
+    if (chance(RETENTIONS, 60))
+        add("archive-days=%u", 1 + below(2));
+    if (chance(SIZE_LIMITS, 40))
+        add("archive-max-bytes=%u", below(2) == 0 ? 0 : 16384u << below(6));
+    if (chance(DELAYS, 10))
+        add("delay-secs=%u", duration(900));
+}
+
+void
+create_topic(const char *name)
+{
+    if (name[0] == 'x') {
+        add("amqp091%s create %s %stype=%s", some_key(), name,
+            chance(DELAYS, 40) ? "type=x-delayed-message x-delayed-" : "",
+            one_of(draw.has[COLORS] ? "fanout direct topic headers" : "fanout direct topic"));
+        if (below(4) == 0)
+            add("alternate-exchange=%s", one_of("x1 x2"));
+        if (chance(LIFETIMES, 15))
+            add("auto-delete");
+    } else if (chance(USES_SQS, 25)) {
+        add("sqs create %s", name);
+    } else {
+        add("ctl topic %s %s", one_of("create declare"), name);
+        add_topic_settings();
+    }
+    emit();
+}
+
+void
+change_topic(void)
+{
+    if (chance(USES_SQS, 30)) {
+        add("sqs set %s DisplayName=news", one_of("t1 t2"));
+    } else {
+        add("ctl topic set %s", one_of("t1 t2"));
+        add_topic_settings();
+    }
+    emit();
+}
+
+void
+delete_object(void)
+{
+    const char *name = some_topic() != NULL && below(3) == 0 ? some_topic() : some_queue();
+    if (name[0] == 's')
+        play_new_line("ctl subscription delete %s", name);
+    else if (name[0] != 't' && chance(USES_AMQP091, 50))
+        play_new_line("amqp091%s delete %s", some_key(), name);
+    else if (name[0] != 'x' && chance(USES_SQS, 50))
+        play_new_line("sqs delete %s", name);
+    else
+        play_new_line("ctl %s delete %s", script_is_topic(name) ? "topic" : "queue", name);
+}
+
+/* --- Bindings --- */
+
+static const struct binding *
+some_binding(char kind)
+{
+    const struct binding *chosen = NULL;
+    unsigned count = 0;
+    EACH_IN (b, model.bindings)
+        if (b->from != NULL && b->from->name[0] == kind && below(++count) == 0)
+            chosen = b;
+    return chosen;
+}
+
+void
+change_binding(void)
+{
+    const struct binding *b = below(4) == 0 ? some_binding('x') : NULL;
+    const struct object *from = b != NULL ? b->from : object_named(one_of("x1 x1 x2"));
+    add("amqp091%s %s %s from=%s", some_key(), b != NULL && below(3) != 0 ? "unbind" : "bind",
+        b != NULL       ? b->to->name
+        : below(5) == 0 ? one_of("x1 x2")
+                        : some_plain_queue(),
+        from->name);
+    if (b != NULL && b->color[0] != '\0')
+        add("color=%s", b->color);
+    else if (b != NULL)
+        add("route=%s", b->route);
+    else if (strcmp(from->type, "headers") == 0)
+        add("color=%s", one_of("red blue"));
+    else
+        add("route=%s",
+            strcmp(from->type, "topic") == 0 && below(2) == 0 ? one_of("# *") : some_route());
+    emit();
+}
+
+void
+change_subscription(void)
+{
+    const struct binding *b = below(4) != 0 ? some_binding('t') : NULL;
+    unsigned kind = below(10);
+    if (b == NULL && chance(USES_SQS, 40)) {
+        add("sqs%s bind %s from=%s", some_key(), some_plain_queue(), one_of("t1 t1 t2"));
+        if (chance(COLORS, 50))
+            add("color=%s", one_of("red blue"));
+    } else if (b == NULL || kind > 6) {
+        add("ctl subscription bind %s --topic %s%s", some_queue(), one_of("t1 t1 t2"),
+            below(4) == 0 ? " --from start" : "");
+        add_filter();
+    } else if (kind == 0 && chance(USES_SQS, 50)) {
+        add("sqs %s %s from=%s", one_of("bind unbind"), b->to->name, b->from->name);
+    } else if (kind == 1) {
+        add("ctl subscription set %s --topic %s", b->to->name, b->from->name);
+        add_filter();
+    } else {
+        add("ctl subscription %s %s --topic %s",
+            kind == 0                           ? "unbind"
+            : b->is_paused || !draw.has[PAUSES] ? "resume"
+                                                : "pause",
+            b->to->name, b->from->name);
+    }
+    emit();
+}
+
+/* --- Schedules --- */
+
+void
+change_schedule(void)
+{
+    const struct schedule *s = &model.schedules[model.schedules[0].name[0] != '\0' ? below(2) : 0];
+    const char *name = s->name[0] != '\0' ? s->name : s == model.schedules ? "one" : "two";
+    if (s->target != NULL) {
+        add("ctl schedule %s %s", s->is_paused ? "resume" : one_of("run run show pause delete"),
+            name);
+    } else {
+        const char *target = chance(EXCHANGES, 30) ? "x1" : some_plain_queue();
+        char body[16] = {0};
+        script_write_body(&(struct script_message){draw.next_serial++, .size = 8}, body);
+        add("ctl schedule create %s --%s %s --every %us --body %s", name,
+            script_is_topic(target) ? "topic" : "queue", target, 100 + duration(DAY_SECS), body);
+        if (below(2) == 0)
+            add("--overlap skip");
+    }
+    emit();
+}

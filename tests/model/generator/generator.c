@@ -1,0 +1,297 @@
+/* Draws the features and the limits of a seed, and chooses each operation. */
+#include "tests/model/generator/generator.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+struct draw draw;
+
+static uint64_t random_state;
+static char text[LINE_BYTES];
+static size_t text_size;
+
+/* --- Random choices --- */
+
+unsigned
+below(unsigned bound)
+{
+    /* This is SplitMix64. */
+    uint64_t z = random_state += UINT64_C(0x9e3779b97f4a7c15);
+    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return (unsigned)((z ^ (z >> 31)) % bound);
+}
+
+bool
+chance(enum feature feature, unsigned percent)
+{
+    return draw.has[feature] && below(100) < percent;
+}
+
+const char *
+one_of(const char *words)
+{
+    static char results[8][64];
+    static unsigned next;
+    unsigned count = 1;
+    for (const char *at = words; *at != '\0'; at++)
+        count += *at == ' ';
+    for (unsigned skip = below(count); skip > 0; skip--)
+        words = strchr(words, ' ') + 1;
+    char *result = results[next++ % COUNT_OF(results)];
+    (void)snprintf(result, sizeof *results, "%.*s", (int)strcspn(words, " "), words);
+    return result;
+}
+
+unsigned
+duration(unsigned max_secs)
+{
+    unsigned secs = draw.durations[below(COUNT_OF(draw.durations))];
+    return MIN_OF(secs, max_secs);
+}
+
+const char *
+some_plain_queue(void)
+{
+    static const char *const names[] = {"a", "b", "c", "d"};
+    return object_named("r")->exists && below(4) == 0 ? "r" : names[below(draw.queue_count)];
+}
+
+const char *
+some_queue(void)
+{
+    if (draw.focus == NULL || below(3) == 0)
+        draw.focus = chance(DEDICATED, 40) ? (below(4) == 0 ? "s2" : "s1") : some_plain_queue();
+    return draw.focus;
+}
+
+const char *
+some_route(void)
+{
+    return some_plain_queue();
+}
+
+const char *
+some_topic(void)
+{
+    if (draw.has[EXCHANGES] && !chance(TOPICS, 50))
+        return below(3) == 0 ? "x2" : "x1";
+    return !draw.has[TOPICS] ? NULL : below(5) == 0 ? "t2" : "t1";
+}
+
+const struct copy *
+some_copy(const struct object *q, enum copy_state state)
+{
+    const struct copy *chosen = NULL;
+    unsigned count = 0;
+    EACH_COPY (c, q)
+        if (c->state == state && below(++count) == 0)
+            chosen = c;
+    return chosen;
+}
+
+const char *
+some_key(void)
+{
+    return !chance(ACCESS_KEYS, 50) ? "" : below(2) == 0 ? "@k1" : "@k2";
+}
+
+void
+add(const char *format, ...)
+{
+    va_list args;
+    if (text_size > 0 && text_size < sizeof text - 1)
+        text[text_size++] = ' ';
+    va_start(args, format);
+    text_size += (size_t)vsnprintf(text + text_size, sizeof text - text_size, format, args);
+    va_end(args);
+    REQUIRE(text_size < sizeof text, "Script", "a line is too long");
+}
+
+void
+emit(void)
+{
+    text_size = 0;
+    play_new_line("%s", text);
+}
+
+/* --- Operations on the cluster --- */
+
+/* Waits for a moment, for one of the seed's durations, or until near a deadline of a message. */
+static void
+pass_time(void)
+{
+    const struct copy *c = some_copy(object_named(some_queue()), WAITING);
+    uint64_t deadline_ms = c == NULL                                     ? 0
+                           : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
+                                                                         : expiry_of(c);
+    unsigned kind = below(10);
+    if (kind < 3)
+        play_new_line("wait %ums", 1u << below(11));
+    else if (kind < 5 && deadline_ms > model.now_ms + 1000 && deadline_ms < UNLIMITED)
+        play_new_line("wait %u", (unsigned)((deadline_ms - model.now_ms) / 1000) + below(3));
+    else
+        play_new_line("wait %u", kind < 8 ? duration(UINT32_MAX) : 60 + 100 * below(2));
+}
+
+static void
+change_leader(void)
+{
+    play_new_line("%s", one_of("failover failover transfer restart snapshot"));
+}
+
+static void
+use_backup(void)
+{
+    unsigned kind = below(4);
+    if (kind == 0)
+        play_new_line("migrate");
+    else if (kind == 1)
+        play_new_line("fence %s %u",
+                      some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue(),
+                      below(3));
+    else if (!object_named("r")->exists)
+        play_new_line("restore %s as=r", some_plain_queue());
+}
+
+static void
+change_shortage(void)
+{
+    play_new_line("shortage %s", model.has_shortage ? "none" : one_of("memory disk"));
+}
+
+static void
+pause_or_resume(void)
+{
+    const char *name = some_queue();
+    play_new_line("ctl queue %s %s", object_named(name)->is_paused ? "resume" : "pause", name);
+}
+
+static void
+create_object(void)
+{
+    const char *name = some_topic() != NULL && below(3) == 0 ? some_topic() : some_queue();
+    if (script_is_topic(name))
+        create_topic(name);
+    else
+        create_queue(name);
+}
+
+/* --- Seeds --- */
+
+static const struct {
+    void (*run)(void);
+    enum feature feature;
+    unsigned weight;
+} OPERATIONS[] = {
+    {publish_messages, ALWAYS, 30},
+    {start_consuming, ALWAYS, 8},
+    {receive_messages, ALWAYS, 8},
+    {settle_messages, ALWAYS, 24},
+    {end_client, ALWAYS, 4},
+    {pass_time, ALWAYS, 14},
+    {create_object, ALWAYS, 3},
+    {change_queue, ALWAYS, 3},
+    {inspect_object, OTHER_SETTINGS, 2},
+    {change_binding, EXCHANGES, 4},
+    {change_subscription, TOPICS, 5},
+    {change_topic, TOPICS, 1},
+    {change_key, ACCESS_KEYS, 2},
+    {change_schedule, SCHEDULES, 3},
+    {change_job, JOBS, 6},
+    {pause_or_resume, PAUSES, 2},
+    {run_task, TASKS, 8},
+    {remove_messages, PURGES, 3},
+    {delete_object, DELETIONS, 1},
+    {change_shortage, SHORTAGES, 2},
+    {change_leader, LEADER_CHANGES, 5},
+    {use_backup, BACKUPS, 3},
+};
+
+static void
+draw_features(void)
+{
+    static const unsigned scales[][6] = {
+        {1, 2, 3, 5, 10, 20}, {2, 10, 45, 70, 200, 600}, {5, 100, 3600, 90000, 200000, 1000000}};
+    const unsigned *scale = scales[below(5) / 2];
+    unsigned percent = 20 + below(40);
+    for (enum feature feature = 0; feature < FEATURES; feature++)
+        draw.has[feature] =
+            feature == ALWAYS ||
+            below(100) < (feature <= USES_AMQP10 || feature == PAGING ? 50 : percent);
+    draw.has[USES_LIBRARY + below(USES_AMQP10 - USES_LIBRARY + 1)] = true;
+    draw.has[USES_LIBRARY] |= draw.has[JOBS];
+    draw.has[USES_AMQP091] |= draw.has[EXCHANGES] || draw.has[FORWARDING];
+    draw.has[TOPICS] |= draw.has[DEDICATED];
+    draw.has[ACCESS_KEYS] |= draw.has[QUOTAS];
+    draw.queue_count = 1 + below(4);
+    draw.size = 8u << below(10);
+    draw.burst = 2u << below(5);
+    draw.next_serial = 1;
+    for (unsigned i = 0; i < COUNT_OF(draw.durations); i++)
+        draw.durations[i] = scale[below(COUNT_OF(*scales))];
+}
+
+static void
+start_node(void)
+{
+    add("node");
+    if (draw.has[PAGING])
+        add("resident=%u segment=%u", 256u << below(7), 256u << below(7));
+    if (chance(SHORTAGES, 50))
+        add("memory=%u", 400000u << below(4));
+    if (chance(ALWAYS, 40))
+        add("latency=%u", 1 + below(5));
+    if (chance(SMALL_LIMITS, 70))
+        add("work=%u", 4u << below(10));
+    if (draw.has[SMALL_LIMITS])
+        add("bulk=%u task-step=%u archive-segment=%u listed=%u", 1 + below(8), 1 + below(8),
+            256u << below(5), 1 + below(8));
+    if (chance(SMALL_LIMITS, 70))
+        add("budget-min=%u prefetch-min=%u short=%u backlogs=%u", 64u << below(7), 64u << below(7),
+            64u << below(7), 64u << below(8));
+    emit();
+}
+
+static void
+build_topology(void)
+{
+    static const char *const queues[] = {"a", "b", "c", "d"};
+    if (draw.has[ACCESS_KEYS]) {
+        create_key("k1");
+        create_key("k2");
+    }
+    for (unsigned i = 0; i < 4; i++)
+        if (draw.has[i < 2 ? TOPICS : EXCHANGES])
+            create_topic(i == 0 ? "t1" : i == 1 ? "t2" : i == 2 ? "x1" : "x2");
+    for (unsigned i = draw.queue_count; i-- > 0;)
+        create_queue(queues[i]);
+    if (draw.has[DEDICATED])
+        create_queue("s1");
+    for (unsigned i = 0; i < 2 * draw.queue_count; i++) {
+        if (chance(EXCHANGES, 80))
+            change_binding();
+        if (chance(TOPICS, 60))
+            change_subscription();
+    }
+}
+
+void
+generate(uint64_t seed)
+{
+    unsigned weights[COUNT_OF(OPERATIONS)], total = 0;
+    random_state = seed * UINT64_C(0xd1342543de82ef95);
+    draw_features();
+    for (size_t i = 0; i < COUNT_OF(OPERATIONS); i++)
+        total += weights[i] =
+            draw.has[OPERATIONS[i].feature] ? OPERATIONS[i].weight << below(3) : 0;
+    start_node();
+    build_topology();
+    for (unsigned left = 30 + below(150); left > 0; left--) {
+        size_t i = 0;
+        for (unsigned rest = below(total); rest >= weights[i]; i++)
+            rest -= weights[i];
+        OPERATIONS[i].run();
+    }
+}

@@ -1,0 +1,121 @@
+/* Generates a random script, one line at a time. Each line is played before the next is chosen, so
+ * the generator can read the model, and settle messages that are in flight or change jobs that exist.
+ *
+ * Each seed draws its own features, weights, names, durations and limits. A few features that meet
+ * often find more than all features that meet rarely. No code here describes a scenario. */
+#ifndef HF_TESTS_MODEL_GENERATOR_H
+#define HF_TESTS_MODEL_GENERATOR_H
+
+#include "tests/model/play.h"
+#include "tests/model/spec/state.h"
+
+/* Generates and plays the script of a seed. */
+void generate(uint64_t seed);
+
+/* --- Internal to the generator --- */
+
+enum feature {
+    ALWAYS,
+    USES_LIBRARY,
+    USES_BASE,
+    USES_SQS,
+    USES_AMQP091,
+    USES_AMQP10,
+    TOPICS,
+    DEDICATED,
+    EXCHANGES,
+    FORWARDING,
+    DEAD_LETTER_QUEUES,
+    ACCESS_KEYS,
+    QUOTAS,
+    DELAYS,
+    TIMES_TO_LIVE,
+    RETENTIONS,
+    LENGTH_LIMITS,
+    SIZE_LIMITS,
+    RETRIES,
+    TIMEOUTS,
+    RATES,
+    LIFETIMES,
+    MESSAGE_KEYS,
+    PRIORITIES,
+    COLORS,
+    JOBS,
+    DEDUPLICATION,
+    VOLATILITY,
+    TRANSACTIONS,
+    SCHEDULES,
+    PAUSES,
+    TASKS,
+    PURGES,
+    DELETIONS,
+    OTHER_SETTINGS,
+    PAGING,
+    SMALL_LIMITS,
+    SHORTAGES,
+    LEADER_CHANGES,
+    BACKUPS,
+    FEATURES
+};
+
+extern struct draw {
+    bool has[FEATURES];
+    unsigned queue_count, size, burst;
+    unsigned durations[4]; /* In seconds. */
+    unsigned next_serial;
+    const char *focus; /* The queue of the previous operation. */
+} draw;
+
+/* Returns a number from 0 to bound - 1. */
+unsigned below(unsigned bound);
+
+/* Returns true in `percent` of 100 calls if the seed has the feature. */
+bool chance(enum feature feature, unsigned percent);
+
+/* Returns one of the words of a text, which is valid until eight more calls. */
+const char *one_of(const char *words);
+
+/* Returns one of the seed's durations, reduced to at most max_secs. */
+unsigned duration(unsigned max_secs);
+
+/* Return a name that the seed uses. A queue may be a dedicated one, and need not exist. */
+const char *some_queue(void);
+const char *some_plain_queue(void);
+const char *some_route(void);
+/* Returns a topic or an exchange, or NULL if the seed has neither. */
+const char *some_topic(void);
+
+/* Returns one of q's messages in this state, or NULL. */
+const struct copy *some_copy(const struct object *q, enum copy_state state);
+
+/* Returns "@KEY" or an empty string. */
+const char *some_key(void);
+
+/* Build a line word by word, and play it. */
+void add(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void emit(void);
+
+/* The operations of definitions.c. */
+void create_key(const char *name);
+void create_queue(const char *name);
+void create_topic(const char *name);
+void change_key(void);
+void change_binding(void);
+void change_subscription(void);
+void change_queue(void);
+void change_topic(void);
+void change_schedule(void);
+void delete_object(void);
+
+/* The operations of traffic.c. */
+void publish_messages(void);
+void start_consuming(void);
+void receive_messages(void);
+void settle_messages(void);
+void end_client(void);
+void inspect_object(void);
+void run_task(void);
+void remove_messages(void);
+void change_job(void);
+
+#endif

@@ -1,0 +1,299 @@
+/* Generates the lines that publish, consume, settle, move and remove messages. */
+#include "tests/model/generator/generator.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define DAY_SECS 86400
+
+/* The names of the clients that the script has used, by their numbers. */
+static char client_names[CLIENT_MAX][2 * NAME_BYTES];
+
+static enum actor_type
+some_protocol(void)
+{
+    for (;;) { /* Every seed has at least one protocol. */
+        unsigned i = below(ACTOR_TYPES - BY_LIBRARY);
+        if (draw.has[USES_LIBRARY + i])
+            return BY_LIBRARY + i;
+    }
+}
+
+static const char *
+some_client(enum actor_type by)
+{
+    static const char *const protocols[] = {"library", "base", "sqs", "amqp091", "amqp10"};
+    char name[sizeof *client_names];
+    struct line l;
+    (void)snprintf(name, sizeof name, "%s%s%s", protocols[by - BY_LIBRARY], one_of("  .2 .3"),
+                   some_key());
+    (void)line_parse(&l, name);
+    return memcpy(client_names[l.client], name, sizeof name);
+}
+
+static enum actor_type
+protocol_of(const char *client)
+{
+    struct line l;
+    (void)line_parse(&l, client);
+    return l.by;
+}
+
+/* Returns a message that a client has, preferably from the queue of the previous operation. */
+static const struct copy *
+some_delivery(void)
+{
+    const struct copy *c = some_copy(object_named(some_queue()), IN_FLIGHT);
+    EACH_OBJECT (q)
+        c = c != NULL ? c : some_copy(q, IN_FLIGHT);
+    return c != NULL && c->holder != 0 ? c : NULL;
+}
+
+/* --- Publishers --- */
+
+static void
+add_times(enum actor_type by, const char *target)
+{
+    if (by == BY_SQS && script_is_topic(target))
+        return;
+    if (by == BY_AMQP091 && target[0] == 'x' && chance(DELAYS, 50))
+        add("x-delay=%u", 1000 * duration(30 * DAY_SECS) + below(1000));
+    else if (by != BY_AMQP091 && chance(DELAYS, 35))
+        add("delay=%u", duration(by == BY_SQS    ? 900
+                                 : by == BY_BASE ? 2 * DAY_SECS
+                                                 : 30 * DAY_SECS));
+    if (by == BY_AMQP091 && chance(TIMES_TO_LIVE, 25))
+        add("expiration=%u", 1000 * duration(30 * DAY_SECS));
+    else if (by != BY_AMQP091 && by != BY_SQS && chance(TIMES_TO_LIVE, 25))
+        add("ttl=%u", 1 + duration(30 * DAY_SECS));
+}
+
+static void
+add_identity(enum actor_type by, const char *target, bool is_transaction)
+{
+    bool is_websocket = by == BY_LIBRARY || by == BY_BASE;
+    bool is_job =
+        by == BY_LIBRARY && !script_is_topic(target) && !is_transaction && chance(JOBS, 60);
+    bool has_id = (is_websocket || by == BY_AMQP10) && chance(DEDUPLICATION, 40);
+    if (is_job)
+        add("job=%u%s", 1 + below(2 * draw.burst), below(4) == 0 ? " replace" : "");
+    if (has_id)
+        add("dedup=%u", 1 + below(16));
+    if (is_websocket && !is_job && !has_id && !is_transaction && chance(VOLATILITY, 35))
+        add("durability=%u", below(3) / 2);
+    else if (by == BY_BASE || (is_websocket && (has_id || is_transaction)))
+        add("durability=2");
+}
+
+void
+publish_messages(void)
+{
+    const struct copy *input = chance(TRANSACTIONS, 25) ? some_delivery() : NULL;
+    const char *client = input != NULL ? client_names[input->holder] : some_client(some_protocol());
+    enum actor_type by = protocol_of(client);
+    const char *target = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
+    unsigned count = below(3) == 0 ? 1 : 1 + below(draw.burst);
+    bool can_commit = (by == BY_LIBRARY && input != NULL) || by == BY_AMQP091 || by == BY_AMQP10;
+    bool is_transaction =
+        can_commit && chance(TRANSACTIONS, input != NULL && by != BY_AMQP091 ? 100 : 20);
+    if (draw.next_serial + count >= SERIAL_MAX / 2)
+        return;
+    add("%s publish %s first=%u count=%u", client, target, draw.next_serial, count);
+    draw.next_serial += count;
+    add("size=%u", below(4) == 0 ? 8 + below(4 * draw.size) : draw.size);
+    if (by != BY_AMQP091 && chance(MESSAGE_KEYS, 80))
+        add("key=%s", one_of("a a b ab aab abc aaaaab"));
+    if (script_is_topic(target) && (by != BY_AMQP091 || target[0] == 'x') && below(8) != 0)
+        add("route=%s", some_route());
+    if (chance(COLORS, 80))
+        add("color=%s", one_of("red blue"));
+    if (by != BY_SQS && chance(PRIORITIES, 50))
+        add("priority=%u", 1 + below(7));
+    add_times(by, target);
+    add_identity(by, target, is_transaction);
+    if (is_transaction)
+        add("transaction");
+    else if ((by == BY_LIBRARY || by == BY_SQS) && count <= 10 && below(4) == 0)
+        add("batch");
+    if (input != NULL && can_commit)
+        add("ack=%u", input->content.m->serial);
+    emit();
+}
+
+/* --- Consumers --- */
+
+void
+start_consuming(void)
+{
+    enum actor_type by = some_protocol();
+    if (by == BY_SQS) {
+        receive_messages();
+        return;
+    }
+    add("%s consume %s prefetch=%s", some_client(by), some_queue(), one_of("1 1 2 5 20 1000"));
+    if (below(5) == 0)
+        add("%s", by >= BY_AMQP091 && below(2) == 0 ? "no-ack" : "auto-ack");
+    if (by == BY_AMQP10 && chance(COLORS, 60))
+        add("color=%s", one_of("red blue"));
+    if (by <= BY_BASE && below(3) == 0)
+        add("resume");
+    emit();
+}
+
+void
+receive_messages(void)
+{
+    if (chance(USES_SQS, 80)) {
+        add("%s receive %s count=%s wait=%u", some_client(BY_SQS), some_queue(),
+            one_of("1 3 10 10"), below(3));
+        if (below(2) == 0)
+            add("lease=%u", duration(43200));
+        emit();
+    } else if (draw.has[USES_AMQP091]) {
+        play_new_line("%s receive %s", some_client(BY_AMQP091), some_queue());
+    }
+}
+
+void
+settle_messages(void)
+{
+    const struct copy *c = below(20) != 0 ? some_delivery() : NULL;
+    if (c == NULL && below(4) != 0)
+        return;
+    const char *client = c != NULL ? client_names[c->holder] : some_client(some_protocol());
+    enum actor_type by = protocol_of(client);
+    const char *verb = one_of(by == BY_SQS       ? "ack ack fail fail extend"
+                              : by == BY_AMQP091 ? "ack ack reject reject fail"
+                              : by == BY_LIBRARY ? "ack ack reject fail fail release snooze"
+                                                 : "ack ack reject fail fail release");
+    add("%s %s", client, verb);
+    if (c != NULL && below(2) == 0)
+        add("%u", c->content.m->serial);
+    if (by == BY_SQS && below(3) == 0)
+        add("batch");
+    if (strcmp(verb, "snooze") == 0 || strcmp(verb, "extend") == 0)
+        add("delay=%u", duration(by == BY_SQS ? 3600 : 7 * DAY_SECS));
+    emit();
+}
+
+void
+end_client(void)
+{
+    unsigned client = 0, count = 0;
+    for (unsigned i = 1; i < CLIENT_MAX; i++)
+        if (model.consumers[i].queue != NULL && below(++count) == 0)
+            client = i;
+    if (client != 0 && below(8) == 0)
+        play_new_line("ctl consumer end #consumer --queue %s", model.consumers[client].queue->name);
+    else
+        play_new_line("%s %s", client != 0 ? client_names[client] : some_client(some_protocol()),
+                      one_of("close drop"));
+}
+
+/* --- Operators --- */
+
+void
+inspect_object(void)
+{
+    const char *name = some_queue();
+    const struct copy *c = some_copy(object_named(name), WAITING);
+    unsigned kind = below(8);
+    if (kind < 3)
+        play_new_line("%s inspect %s", some_client(some_protocol()),
+                      draw.has[TOPICS] && below(2) == 0 ? "t1" : name);
+    else if (kind == 3 && c != NULL)
+        play_new_line("ctl msg %s #%u --queue %s", one_of("get history"), c->content.m->serial,
+                      name);
+    else if (kind <= 4)
+        play_new_line("ctl msg %s --queue %s", one_of("search outcomes"), name);
+    else if (kind == 5)
+        play_new_line("ctl dlq %s --queue %s", one_of("list groups"), name);
+    else if (kind == 6)
+        play_new_line("ctl %s list", one_of("queue topic subscription consumer task key schedule"));
+    else
+        play_new_line("ctl queue %s", below(2) == 0 ? "show a" : "tag a team=one");
+}
+
+/* Selects one message, the oldest few, those of one key, or all. */
+static void
+add_selection(const struct copy *c, bool may_count, const char *all)
+{
+    if (c != NULL && below(3) == 0)
+        add("#%u", c->content.m->serial);
+    else if (may_count && below(4) == 0)
+        add("--count %u", 1 + below(draw.burst));
+    else
+        add("%s%s", all, chance(MESSAGE_KEYS, 25) ? " --filter key=a" : "");
+}
+
+void
+run_task(void)
+{
+    const struct object *q = object_named(some_queue());
+    unsigned kind = below(12);
+    if (kind < 4) {
+        add("ctl dlq redrive");
+        add_selection(some_copy(q, DEAD), true, below(4) == 0 ? "--all --rate 2" : "--all");
+    } else if (kind < 6 && chance(USES_SQS, 30)) {
+        add("sqs%s %s %s", some_key(), q->tasks[DO_MOVE].is_running ? "cancel" : "move", q->name);
+        if (below(2) == 0)
+            add("to=%s rate=%u", some_plain_queue(), 1u << below(8));
+        emit();
+        return;
+    } else if (kind < 8) {
+        add("ctl msg move%s%s", below(4) == 0 ? " --rate 2" : "",
+            chance(MESSAGE_KEYS, 20) ? " --filter key=a" : "");
+        if (below(4) != 0)
+            add("--to %s", some_queue());
+    } else if (kind < 10 && draw.has[TOPICS]) {
+        play_new_line("ctl replay start --subscription %s --topic %s --from start", q->name,
+                      one_of("t1 t1 t2"));
+        return;
+    } else if (kind < 11) {
+        add("ctl msg promote");
+        add_selection(some_copy(q, WAITING), false, "--all");
+    } else {
+        add("ctl task cancel #task");
+    }
+    add("--queue %s", q->name);
+    emit();
+}
+
+void
+remove_messages(void)
+{
+    const struct object *q = object_named(some_queue());
+    const struct copy *c = some_copy(q, below(2) == 0 ? WAITING : IN_FLIGHT),
+                      *dead = some_copy(q, DEAD);
+    unsigned kind = below(8);
+    if (kind < 3 && c != NULL) {
+        add("ctl %s #%u", kind == 0 ? "msg delete" : "dlq move", c->content.m->serial);
+    } else if (kind == 3 && dead != NULL) {
+        add("ctl dlq delete #%u", dead->content.m->serial);
+    } else if (kind < 5) {
+        add("ctl dlq purge");
+        add_selection(NULL, true, "--yes");
+    } else if (kind == 5 && (draw.has[USES_SQS] || draw.has[USES_AMQP091])) {
+        play_new_line("%s purge %s", some_client(chance(USES_SQS, 50) ? BY_SQS : BY_AMQP091),
+                      q->name);
+        return;
+    } else {
+        add("ctl msg purge");
+        add_selection(NULL, true, below(2) == 0 ? "--all" : "--yes");
+    }
+    add("--queue %s", q->name);
+    emit();
+}
+
+void
+change_job(void)
+{
+    const struct object *q = object_named(some_queue());
+    const struct copy *c = some_copy(q, WAITING);
+    const char *verb = one_of("cancel reschedule reschedule show");
+    add("ctl job %s %u --queue %s", verb,
+        c != NULL && c->content.job != 0 ? c->content.job : 1 + below(draw.burst), q->name);
+    if (verb[0] == 'r')
+        add("--delay %u", below(4) == 0 ? 0 : duration(30 * DAY_SECS));
+    emit();
+}

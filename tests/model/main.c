@@ -1,0 +1,176 @@
+/* The model test's program. README.md describes its options and its output. */
+#include "tests/model/clients/clients.h"
+#include "tests/model/runner.h"
+#include "tests/model/world/coverage.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#define JOBS_MAX       64
+#define KINDS_MAX      128
+#define COVERAGE_SEEDS 1000 /* A run of fewer seeds need not exercise everything. */
+
+static struct {
+    uint64_t from, seeds, seconds, jobs, failures, reductions;
+} options = {.from = 1, .failures = NEVER, .reductions = 1};
+
+static struct {
+    const char *format;
+    unsigned count;
+} kinds[KINDS_MAX];
+
+static uint64_t passed, failed, played;
+
+static void
+print_script(const struct run *run)
+{
+    for (unsigned i = 0; i < run->count; i++)
+        printf("    %s\n", run->lines[i]);
+}
+
+/* Reduces only the first failures of each kind, because a defect usually fails many seeds. */
+static void
+report_seed(struct run *run, uint64_t seed)
+{
+    unsigned i = 0;
+    while (i + 1 < KINDS_MAX && kinds[i].format != NULL && strcmp(kinds[i].format, run->kind) != 0)
+        i++;
+    kinds[i].format = run->kind;
+    printf("FAIL seed %llu: %s\n", (unsigned long long)seed, run->failure);
+    if (kinds[i].count++ >= options.reductions || verbosity > 0)
+        return;
+    run_reduce(run);
+    printf("    # %s\n", run->failure);
+    print_script(run);
+}
+
+static double
+cpu_seconds(void)
+{
+    struct rusage usage;
+    (void)getrusage(RUSAGE_CHILDREN, &usage);
+    return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+           (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
+}
+
+static void
+play_seeds(void)
+{
+    struct job {
+        struct run *run;
+        uint64_t seed;
+        pid_t child;
+    } jobs[JOBS_MAX] = {0};
+    uint64_t started = 0, running = 0;
+    time_t end = time(NULL) + (time_t)options.seconds;
+    for (struct job *job = jobs;; running--) {
+        for (; running < options.jobs && started < options.seeds && failed < options.failures &&
+               (options.seconds == 0 || time(NULL) < end);
+             running++) {
+            for (job = jobs; job->child != 0;)
+                job++;
+            job->run = job->run != NULL ? job->run : run_new();
+            job->seed = options.from + started++;
+            job->child = run_start(job->run, job->seed);
+        }
+        int status;
+        pid_t child = running > 0 ? wait(&status) : -1;
+        if (child < 0)
+            break;
+        for (job = jobs; job->child != child;)
+            job++;
+        job->child = 0;
+        played += job->run->played;
+        bool has_passed = run_end(job->run, status);
+        ++*(has_passed ? &passed : &failed);
+        if (!has_passed)
+            report_seed(job->run, job->seed);
+    }
+    for (unsigned i = 0; i < KINDS_MAX && kinds[i].format != NULL; i++)
+        printf("%6u times: %s\n", kinds[i].count, kinds[i].format);
+    printf("note seeds %llu to %llu: %llu operations in %.1f CPU seconds, %.0f per CPU second\n",
+           (unsigned long long)options.from, (unsigned long long)(options.from + started - 1),
+           (unsigned long long)played, cpu_seconds(), (double)played / cpu_seconds());
+    if (started >= COVERAGE_SEEDS)
+        ++*(coverage_report() == 0 ? &passed : &failed);
+}
+
+static void
+play_file(struct run *run, const char *path)
+{
+    FILE *file = fopen(path, "r");
+    if (file == NULL) {
+        perror(path);
+        exit(2);
+    }
+    for (run->count = 0;
+         run->count < SCRIPT_LINES && fgets(run->lines[run->count], LINE_BYTES, file) != NULL;) {
+        char *line = run->lines[run->count];
+        line[strcspn(line, "\n")] = '\0';
+        run->count += line[strspn(line, " ")] != '#' && line[0] != '\0';
+    }
+    (void)fclose(file);
+    bool has_passed = run_play(run);
+    ++*(has_passed ? &passed : &failed);
+    if (!has_passed)
+        printf("FAIL %s: %s\n", path, run->failure);
+}
+
+/* Returns the index of the first file. */
+static int
+parse_options(int argc, char **argv)
+{
+    const struct {
+        const char *name;
+        uint64_t *value;
+    } table[] = {{"--from", &options.from},         {"--seeds", &options.seeds},
+                 {"--seconds", &options.seconds},   {"--jobs", &options.jobs},
+                 {"--failures", &options.failures}, {"--reductions", &options.reductions}};
+    int at = 1;
+    for (; at < argc && argv[at][0] == '-'; at++) {
+        size_t i = 0;
+        char *end = NULL;
+        while (i < COUNT_OF(table) && strcmp(argv[at], table[i].name) != 0)
+            i++;
+        if (strcmp(argv[at], "--verbose") == 0) {
+            verbosity++;
+            continue;
+        }
+        if (i < COUNT_OF(table) && at + 1 < argc)
+            *table[i].value = strtoull(argv[++at], &end, 10);
+        if (end == NULL || end == argv[at] || *end != '\0' || options.from == 0 ||
+            options.jobs > JOBS_MAX) {
+            (void)fprintf(
+                stderr, "usage: holdfast-model [--from SEED] [--seeds N] [--seconds N] [--jobs N] "
+                        "[--failures N] [--reductions N] [--verbose] [SCRIPT...]\n");
+            exit(2);
+        }
+    }
+    return at;
+}
+
+int
+main(int argc, char **argv)
+{
+    int first_file = parse_options(argc, argv);
+    long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+    if (options.jobs == 0)
+        options.jobs = verbosity > 0 || cpus < 1 ? 1 : cpus < JOBS_MAX ? (uint64_t)cpus : JOBS_MAX;
+    if (options.seeds == 0)
+        options.seeds = options.seconds > 0 ? NEVER : first_file < argc ? 0 : 1;
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    coverage_init();
+    clients_init();
+    if (options.seeds > 0)
+        play_seeds();
+    struct run *run = run_new();
+    for (int i = first_file; i < argc; i++)
+        play_file(run, argv[i]);
+    printf("%llu passed, %llu failed\n", (unsigned long long)passed, (unsigned long long)failed);
+    return failed > 0;
+}

@@ -1,0 +1,308 @@
+/* Implements play.h. The model has to know the result of a line before it can judge what the line
+ * has caused, so the player holds the observations back until the line has ended. */
+#include "tests/model/play.h"
+
+#include "tests/model/clients/clients.h"
+#include "tests/model/generator/generator.h"
+#include "tests/model/spec/state.h"
+#include "tests/model/world/world.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CHECK_EVERY_LINES 16
+#define HELD_MAX          200000
+#define SETTLE_MS         2000 /* The start of a long wait, in which running work can end. */
+#define LEAPS             3
+#define DRAIN_ROUNDS      12
+
+unsigned verbosity;
+
+static struct run *current;
+static struct observation held[HELD_MAX];
+static unsigned held_count;
+static uint64_t start_ms;
+
+static void
+leave(int status)
+{
+    (void)fflush(stdout);
+#ifdef HF_MODEL_EXIT /* A build that measures line coverage needs the exit handlers. */
+    exit(status);
+#endif
+    _Exit(status);
+}
+
+void
+fail_run(const char *property, const char *format, ...)
+{
+    va_list args;
+    int size = snprintf(current->failure, sizeof current->failure, "%s: ", property);
+    va_start(args, format);
+    (void)vsnprintf(current->failure + size, sizeof current->failure - (size_t)size, format, args);
+    va_end(args);
+    current->kind = format;
+    if (verbosity > 0)
+        printf("The model was at %.3f.\n", (double)(model.now_ms - start_ms) / 1000);
+    leave(1);
+    abort();
+}
+
+static void
+print_observation(const struct observation *o)
+{
+    static const char *const types[] = {"arrival",     "assignment", "return",     "reschedule",
+                                        "death",       "revival",    "departure",  "deletion",
+                                        "task-end",    "delivery",   "settlement", "confirmed-ack",
+                                        "consumer-end"};
+    static const char *const removals[] = {"deleted", "expired", "discarded", "merged",
+                                           "lost",    "acked",   "moved"};
+    static const char *const deaths[] = {"rejected", "exhausted", "operator",
+                                         "expired",  "dropped",   "other"};
+    printf("  %.3f %s %s", (double)(o->at_ms - start_ms) / 1000, types[o->type], o->queue);
+    if (o->serial != 0)
+        printf(" %u id=%04x", o->serial, (unsigned)(o->id & 0xffff));
+    if (o->type == SAW_DEPARTURE || o->type == SAW_DEATH)
+        printf(" %s", o->type == SAW_DEATH ? deaths[o->death] : removals[o->removal]);
+    if (o->ready_ms > o->at_ms)
+        printf(" ready=%.3f", (double)(o->ready_ms - start_ms) / 1000);
+    if (o->type == SAW_TASK_END)
+        printf(" finished=%d count=%u remaining=%u", o->is_finished, (unsigned)o->count,
+               (unsigned)o->remaining);
+    if (o->client != 0)
+        printf(" client=%u%s", o->client, o->is_by_server ? " by-server" : "");
+    printf("%s%s\n", o->is_dead ? " dead" : "", o->is_replayed ? " replayed" : "");
+}
+
+void
+observe(const struct observation *o)
+{
+    if (held_count == HELD_MAX)
+        fail_run("Bounded", "the messages do not come to rest");
+    held[held_count++] = *o;
+    if (verbosity > 0)
+        print_observation(o);
+}
+
+static void
+judge(const struct line *l, const struct result *r, uint64_t begun_ms)
+{
+    model_begin_line(l, r, begun_ms);
+    for (unsigned i = 0; i < held_count; i++)
+        model_observe(&held[i]);
+    held_count = 0;
+    model_end_line(world_now_ms());
+}
+
+/* Judges what has happened without a request. */
+static void
+judge_background(void)
+{
+    static const struct result done = {.status = RESULT_DONE};
+    static struct line wait;
+    if (wait.count == 0)
+        (void)line_parse(&wait, "wait");
+    if (held_count > 0)
+        judge(&wait, &done, held[0].at_ms);
+    model.now_ms = world_now_ms();
+}
+
+/* Time leaps over the middle of a long wait, as if the leader had been suspended. */
+static void
+play_wait(const char *duration)
+{
+    char *unit;
+    uint64_t ms = strtoull(duration, &unit, 10);
+    ms *= strcmp(unit, "ms") == 0 ? 1 : 1000;
+    uint64_t end_ms = world_now_ms() + ms, quiet_ms = GRACE_MS + SETTLE_MS;
+    if (ms >= 2 * GRACE_MS) {
+        uint64_t leap_ms = (ms - quiet_ms) / LEAPS - SETTLE_MS;
+        for (unsigned i = 0; i < LEAPS; i++) {
+            (void)world_run(world_now_ms() + SETTLE_MS, NULL, NULL);
+            (void)world_tick(leap_ms);
+        }
+    }
+    (void)world_run(end_ms, NULL, NULL);
+    if (ms >= 2 * GRACE_MS)
+        world_flush();
+    judge_background();
+    if (ms >= 2 * GRACE_MS)
+        model_check_progress();
+}
+
+static void
+print_result(const struct result *r)
+{
+    static const char *const names[] = {"skipped", "done", "failed", "unknown"};
+    printf("  = %s", names[r->status]);
+    if (r->count != NEVER)
+        printf(" count=%u", (unsigned)r->count);
+    printf(" %.*s\n", r->status == RESULT_DONE && verbosity < 2 ? 0 : (int)sizeof r->text, r->text);
+}
+
+static void
+play_request(const struct line *l)
+{
+    struct result r = {.status = RESULT_SKIPPED, .count = NEVER};
+    if (l->by > BY_OPERATOR)
+        clients_prepare(l);
+    (void)world_tick(1);
+    if (!line_is(l, "failover")) /* Only a failover meets uncommitted entries. */
+        world_flush();
+    judge_background();
+    uint64_t begun_ms = world_now_ms();
+    if (l->by > BY_OPERATOR)
+        clients_operate(l, &r);
+    else
+        world_operate(l, &r);
+    if (verbosity > 0)
+        print_result(&r);
+    judge(l, &r, begun_ms);
+}
+
+static void
+play_line(const char *text)
+{
+    static const struct result done = {.status = RESULT_DONE};
+    static struct line l;
+    if (!line_parse(&l, text))
+        return;
+    if (verbosity > 0)
+        printf("%s\n", text);
+    if (line_is(&l, "node") != (start_ms == 0))
+        fail_run("Script", "it must have one line `node`, which is the first");
+    if ((line_is(&l, "publish") || line_has(&l, "--body")) && !script_add_messages(&l))
+        fail_run("Script", "invalid messages in: %s", text);
+    if (line_is(&l, "node")) {
+        world_start(&l);
+        judge(&l, &done, start_ms = world_now_ms());
+    } else if (line_is(&l, "wait")) {
+        play_wait(l.words[1]);
+    } else {
+        play_request(&l);
+    }
+    if (++current->played % CHECK_EVERY_LINES == 0)
+        world_check();
+}
+
+void
+play_new_line(const char *format, ...)
+{
+    va_list args;
+    if (current->count == SCRIPT_LINES)
+        return;
+    char *text = current->lines[current->count++];
+    va_start(args, format);
+    (void)vsnprintf(text, LINE_BYTES, format, args);
+    va_end(args);
+    play_line(text);
+}
+
+/* --- The end of every script --- */
+
+static void play_extra(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+static void
+play_extra(const char *format, ...)
+{
+    char text[LINE_BYTES];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    play_line(text);
+}
+
+static void
+remove_obstacles(void)
+{
+    if (model.has_shortage)
+        play_extra("shortage none");
+    EACH_IN (s, model.schedules)
+        if (s->target != NULL)
+            play_extra("ctl schedule delete %s", s->name);
+    EACH_IN (b, model.bindings)
+        if (b->is_paused)
+            play_extra("ctl subscription resume %s --topic %s", b->to->name, b->from->name);
+    EACH_OBJECT (q)
+        if (q->exists && q->is_paused)
+            play_extra("ctl queue resume %s", q->name);
+}
+
+/* Returns the time until which the queue's messages have to wait, or 0 if it is empty. */
+static uint64_t
+drain(const struct object *q, unsigned round)
+{
+    uint64_t end_ms = lag_of(q, NULL) > 0 ? model.now_ms : 0;
+    EACH_COPY (c, q)
+        end_ms =
+            MAX_OF(end_ms, MAX_OF(c->ready_ms, c->holder != 0 && c->is_polled
+                                                   ? MAX_OF(c->held_until_ms, c->held_at_most_ms)
+                                                   : model.now_ms));
+    if (end_ms == 0 || end_ms >= UNLIMITED)
+        return end_ms == 0 ? 0 : model.now_ms;
+    if (q->owner == NULL && consumer_count(q) == 0)
+        play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
+                   100 + (unsigned)(q - model.objects), q->name);
+    if (round > 0 && q->name[0] != 's' &&
+        MIN_OF(q->settings[MESSAGE_TTL],
+               MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES])) < UNLIMITED)
+        play_extra("ctl queue set %s message-ttl-ms=unlimited max-length=unlimited "
+                   "max-length-bytes=unlimited",
+                   q->name);
+    if (round > 0 && q->owner != NULL && consumer_count(q->owner) == 0)
+        play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
+                   100 + (unsigned)(q->owner - model.objects), q->owner->name);
+    if (round > 0 && (q->owner != NULL || count_in(q, DEAD) > 0))
+        play_extra("ctl dlq redrive --all --queue %s", q->owner != NULL ? q->owner->name : q->name);
+    if (round > 3 && q->owner != NULL) /* These messages may have no source to return to. */
+        play_extra("ctl msg purge --all --queue %s", q->name);
+    return end_ms;
+}
+
+/* Healthy consumers and redrives must be able to empty every queue. */
+static void
+finish(void)
+{
+    if (verbosity > 0)
+        printf("# The script has ended.\n");
+    play_extra("wait 60");
+    clients_close_all();
+    judge_background();
+    remove_obstacles();
+    for (unsigned round = 0, busy_rounds = 0;
+         busy_rounds < DRAIN_ROUNDS && round < 20 * DRAIN_ROUNDS; round++) {
+        uint64_t end_ms = 0;
+        EACH_OBJECT (q) {
+            uint64_t queue_ms = q->exists && !script_is_topic(q->name) ? drain(q, round) : 0;
+            end_ms = MAX_OF(end_ms, queue_ms);
+        }
+        if (end_ms == 0)
+            break;
+        busy_rounds += end_ms <= model.now_ms;
+        play_extra("wait %u",
+                   round == 0
+                       ? 60
+                       : 160 + (unsigned)((MAX_OF(end_ms, model.now_ms) - model.now_ms) / 1000));
+    }
+    model_check_empty();
+    world_check();
+    world_finish();
+}
+
+void
+play(struct run *run, uint64_t seed)
+{
+    current = run;
+    if (seed != 0)
+        generate(seed);
+    else
+        for (unsigned i = 0; i < run->count; i++)
+            play_line(run->lines[i]);
+    if (start_ms != 0)
+        finish();
+    leave(0);
+    abort();
+}
