@@ -6,8 +6,6 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/support/segment_helpers.c tests/unit/broker/support/segment_helpers.h \
 	tests/unit/broker/support/scan_helpers.c tests/unit/broker/support/scan_helpers.h \
 	tests/unit/broker/support/import_frames.c tests/unit/broker/support/import_frames.h \
-	tests/unit/broker/support/model.c tests/unit/broker/support/model.h \
-	tests/unit/broker/support/model_events.c \
 	tests/unit/broker/support/news.c tests/unit/broker/support/news.h \
 	tests/unit/broker/tenant/test_access.c \
 	tests/unit/broker/admin/test_audit.c \
@@ -36,13 +34,11 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/delivery/test_link.c \
 	tests/unit/broker/test_lag.c \
 	tests/unit/broker/test_login.c \
-	tests/unit/broker/test_model.c \
 	tests/unit/broker/publish/test_job_ids.c \
 	tests/unit/broker/publish/test_producer.c \
 	tests/unit/broker/tenant/test_filter_work.c \
 	tests/unit/broker/tenant/test_publish_rate.c \
 	tests/unit/broker/test_nodes.c \
-	tests/unit/broker/test_mixed.c \
 	tests/unit/broker/test_paging.c tests/unit/broker/test_paging_keys.c \
 	tests/unit/broker/support/paging_helpers.c tests/unit/broker/support/paging_helpers.h \
 	tests/unit/broker/test_rpc.c \

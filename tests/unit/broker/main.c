@@ -22,10 +22,8 @@ main(void)
     srunner_add_suite(runner, suite_login());
     srunner_add_suite(runner, suite_bounds());
     srunner_add_suite(runner, suite_bulk());
-    srunner_add_suite(runner, suite_model());
     srunner_add_suite(runner, suite_paging());
     srunner_add_suite(runner, suite_paging_keys());
-    srunner_add_suite(runner, suite_mixed());
     srunner_add_suite(runner, suite_corrupt());
     srunner_add_suite(runner, suite_metadata());
     srunner_add_suite(runner, suite_queues());

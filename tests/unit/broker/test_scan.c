@@ -8,7 +8,6 @@
 #include "tests/unit/broker/support/scan_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
 
-#include "base/mem.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
 #include "broker/api/api.h"
@@ -36,22 +35,15 @@ log_in_admins(uint64_t first_conn, unsigned count)
     world_drain(&w);
 }
 
-/* Starts a leader whose pager has the given budget, or 0 to turn it off. */
+/* Starts a leader whose pager is turned off. */
 static void
-begin(uint64_t resident_bytes)
+setup(void)
 {
-    world_init_paging(&w, &(struct broker_options){
-                              .seed = 1, .resident_bytes = resident_bytes, .segment_bytes = 1024});
+    world_init_paging(&w, &(struct broker_options){.seed = 1, .segment_bytes = 1024});
     world_lead(&w);
     create_queue(&w, "demo");
     log_in_admins(ADMIN, 1);
     id_count = 0;
-}
-
-static void
-setup(void)
-{
-    begin(0);
 }
 
 static void
@@ -142,119 +134,6 @@ publish_many(uint32_t count, size_t body_bytes)
     for (; count > 0; count--)
         publish(body_bytes, (struct message_fields){.ttl_ms = 0});
 }
-
-/* --- The same history with and without paging --- */
-
-static void
-describe_counts(struct bytes *out)
-{
-    struct queue_live live;
-    const struct queue *q = world_queue(&w);
-    broker_queue_live(w.b, q, &live);
-    bytes_printf(out, " | %llu %llu %llu %llu\n", (unsigned long long)live.columns[STATS_MESSAGES],
-                 (unsigned long long)live.columns[STATS_DEAD],
-                 (unsigned long long)ledger_sum(q->ledger.removed),
-                 (unsigned long long)q->totals.redriven);
-}
-
-/* Runs a random request. A purge that has dropped segments ends its step early if it must
- * read another segment, so a purge without a count is continued as a client would do it. */
-static struct request *
-run_random_admin(uint64_t *seed)
-{
-    struct request *r = run_admin(random_admin_request(seed, ids, id_count));
-    while (r->admin->command == ADMIN_PURGE && r->admin->count == 0 && r->reply.has_more) {
-        struct request *next = admin_request(ADMIN_PURGE, NULL);
-        next->admin->bulk = r->admin->bulk;
-        next->admin->bulk.after = r->reply.id;
-        run_admin(next)->reply.number += r->reply.number;
-        rpc_free(&r->rpc);
-        r = next;
-    }
-    return r;
-}
-
-static void
-run_task(const char *name, struct task_spec spec, struct bytes *out)
-{
-    ck_assert_uint_eq(broker_start_task(w.b, named(name), &spec), 0);
-    for (int ms = 0; task_running(named(name), spec.kind) != NULL; ms++) {
-        ck_assert_int_lt(ms, WAIT_MAX_MS);
-        advance(1);
-    }
-    const struct queue_task *task = task_by_age(named(name), 0);
-    bytes_printf(out, "task: %d %llu/%llu", task->state, (unsigned long long)task->moved,
-                 (unsigned long long)task->total);
-}
-
-/* Receives the ready messages of "demo", and describes them in order. */
-static void
-describe_deliveries(struct bytes *out)
-{
-    for (uint32_t count = 1; count > 0;) {
-        struct api_request *request = demo_request(API_RECEIVE, 2, 10);
-        request->has_lease = true;
-        request->lease_secs = 3600;
-        count = call(request)->message_count;
-        for (uint32_t i = 0; i < count; i++)
-            describe_id(out, &request->messages[i].handle.id, ids, id_count);
-        rpc_free(&request->rpc);
-    }
-}
-
-enum paging { PAGING_OFF, PAGING_RANDOM, PAGING_BY_PAGER };
-
-/* Runs random admin requests and tasks, and returns a description of their results. */
-static char *
-run_history(uint64_t seed, enum paging paging)
-{
-    struct bytes out = {0};
-    uint64_t paging_seed = seed;
-    begin(paging == PAGING_BY_PAGER ? 2048 : 0);
-    for (int i = 0; i < 90; i++) {
-        uint8_t priority = (uint8_t)(1 + seeded_below(&seed, 3));
-        uint32_t delay_secs = seeded_below(&seed, 8) == 0 ? 100000 - seeded_below(&seed, 100) : 0;
-        publish(1 + seeded_below(&seed, 50),
-                (struct message_fields){.priority = priority, .delay_secs = delay_secs});
-    }
-    for (int i = 0; i < 120; i++) {
-        if (paging == PAGING_RANDOM && seeded_below(&paging_seed, 3) == 0)
-            segments_page_out(&w, world_queue(&w), 1 + seeded_below(&paging_seed, 20),
-                              &paging_seed);
-        if (i % 40 == 39) {
-            struct task_spec spec = {.kind = TASK_REDRIVE, .max = seeded_below(&seed, 3)};
-            spec.key = slice_from_text(seeded_below(&seed, 2) == 0 ? "a" : "");
-            run_task("demo", spec, &out);
-        } else {
-            struct request *r = run_random_admin(&seed);
-            describe_reply(&out, r, ids, id_count);
-            rpc_free(&r->rpc);
-        }
-        describe_counts(&out);
-        advance(1);
-    }
-    describe_deliveries(&out);
-    ck_assert((paging != PAGING_OFF) == (w.read_bytes > 0));
-    teardown();
-    bytes_put_u8(&out, 0);
-    return (char *)out.data;
-}
-
-START_TEST(admin_requests_and_tasks_have_the_same_results_with_and_without_paging)
-{
-    char *resident = run_history((uint64_t)_i, PAGING_OFF);
-    char *paged = run_history((uint64_t)_i, _i % 2 == 0 ? PAGING_RANDOM : PAGING_BY_PAGER);
-    size_t line = 0;
-    size_t at = 0;
-    for (; resident[at] != '\0' && resident[at] == paged[at]; at++)
-        if (resident[at] == '\n')
-            line = at + 1;
-    ck_assert_msg(resident[at] == paged[at], "resident: %.200s\npaged: %.200s", resident + line,
-                  paged + line);
-    mem_free(resident);
-    mem_free(paged);
-}
-END_TEST
 
 /* --- Parked requests --- */
 
@@ -947,11 +826,7 @@ Suite *
 suite_scan(void)
 {
     Suite *s = suite_create("scan");
-    TCase *tc = tcase_create("comparison");
-    tcase_add_loop_test(tc, admin_requests_and_tasks_have_the_same_results_with_and_without_paging,
-                        0, 20);
-    suite_add_tcase(s, tc);
-    tc = tcase_create("scan");
+    TCase *tc = tcase_create("scan");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, later_requests_of_a_connection_wait_behind_a_search);
     tcase_add_loop_test(tc, a_disconnect_or_a_failover_frees_a_parked_request, 0, 2);

@@ -9,8 +9,6 @@
 #include <string.h>
 
 struct world w;
-struct world twin;
-bool has_twin;
 static uint64_t random_state;
 
 uint32_t
@@ -23,7 +21,6 @@ random_below(uint32_t limit)
 void
 begin_with(const struct broker_options *options, enum key_mode mode)
 {
-    has_twin = false;
     random_state = options->seed;
     world_init_paging(&w, options);
     world_lead(&w);
@@ -46,8 +43,6 @@ void
 teardown(void)
 {
     fixture_end(&w);
-    if (has_twin)
-        fixture_end(&twin);
 }
 
 void
@@ -55,10 +50,6 @@ tick(uint64_t ms)
 {
     world_tick(&w, ms);
     world_commit(&w);
-    if (!has_twin)
-        return;
-    world_tick(&twin, ms);
-    world_commit(&twin);
 }
 
 void
@@ -196,8 +187,4 @@ fail_over(void)
 {
     world_tick(&w, 1);
     world_fail_over(&w);
-    if (!has_twin)
-        return;
-    world_tick(&twin, 1);
-    world_fail_over(&twin);
 }

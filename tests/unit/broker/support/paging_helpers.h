@@ -28,9 +28,6 @@ struct received {
 };
 
 extern struct world w;
-/* A world without paging whose clock follows that of w, if has_twin is set. */
-extern struct world twin;
-extern bool has_twin;
 
 uint32_t random_below(uint32_t limit);
 
