@@ -125,8 +125,8 @@ AS_IF([test -n "$hf_missing"],
   [AC_MSG_ERROR([libraries are missing: run deploy/install-deps$hf_missing])])
 PKG_CHECK_MODULES([CHECK], [check >= 0.13], [],
   [AC_MSG_RESULT([no: the unit tests cannot be built before deploy/install-deps test])])
-# tests/unit/marks.c and slow.c intercept these functions of the check library.
-CHECK_LIBS="-Wl,--wrap=_mark_point,--wrap=_tcase_add_test $CHECK_LIBS"
+# tests/unit/marks.c intercepts the calls of _mark_point() in the check library.
+CHECK_LIBS="-Wl,--wrap=_mark_point $CHECK_LIBS"
 # gcc's shared UBSan library has 6 MB of variables, which the leak check would scan after every test.
 AS_CASE([$enable_sanitizers], [*address*], [hf_TRY_CFLAG([-static-libubsan], [CHECK_LIBS])])
 

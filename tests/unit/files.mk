@@ -2,7 +2,7 @@
 # shared helpers and must be last in the link line. marks.c is in a library so that only programs with assertions link
 # its wrapper.
 check_LIBRARIES += tests/unit/libunit.a
-tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c tests/unit/slow.c
+tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c
 UNIT_LIBS = tests/unit/libunit.a $(CHECK_LIBS)
 
 # Optimizing the test cases takes longer than running them. The support code keeps the normal flags.
