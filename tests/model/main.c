@@ -17,7 +17,8 @@
 
 static struct {
     uint64_t from, seeds, seconds, jobs, failures, reductions;
-} options = {.from = 1, .failures = NEVER, .reductions = 1};
+    const char *only; /* Only the failures whose message contains this text are reduced. */
+} options = {.from = 1, .failures = NEVER, .reductions = 1, .only = ""};
 
 static struct {
     const char *format;
@@ -42,7 +43,8 @@ report_seed(struct run *run, uint64_t seed)
         i++;
     kinds[i].format = run->kind;
     printf("FAIL seed %llu: %s\n", (unsigned long long)seed, run->failure);
-    if (kinds[i].count++ >= options.reductions || verbosity > 0)
+    if (kinds[i].count++ >= options.reductions || verbosity > 0 ||
+        strstr(run->failure, options.only) == NULL)
         return;
     run_reduce(run);
     printf("    # %s\n", run->failure);
@@ -141,13 +143,17 @@ parse_options(int argc, char **argv)
             verbosity++;
             continue;
         }
+        if (strcmp(argv[at], "--only") == 0 && at + 1 < argc) {
+            options.only = argv[++at];
+            continue;
+        }
         if (i < COUNT_OF(table) && at + 1 < argc)
             *table[i].value = strtoull(argv[++at], &end, 10);
         if (end == NULL || end == argv[at] || *end != '\0' || options.from == 0 ||
             options.jobs > JOBS_MAX) {
             (void)fprintf(
                 stderr, "usage: holdfast-model [--from SEED] [--seeds N] [--seconds N] [--jobs N] "
-                        "[--failures N] [--reductions N] [--verbose] [SCRIPT...]\n");
+                        "[--failures N] [--reductions N] [--only TEXT] [--verbose] [SCRIPT...]\n");
             exit(2);
         }
     }
