@@ -743,7 +743,7 @@ static void
 deliver(struct step *s, bool is_reading)
 {
     struct page_in *in = s->in;
-    if (s->has_progress || !is_reading || !s->is_starved)
+    if (s->has_progress || in->starved_ms == 0 || !s->is_starved)
         in->progress_ms = s->b->clock.mono_ms;
     /* A read that hangs must not hold an AMQP drain forever. */
     in->is_finished = !is_reading || s->b->clock.mono_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
