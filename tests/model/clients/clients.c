@@ -405,5 +405,6 @@ clients_close_all(void)
         begin(clients[i], &result, 0);
         (void)clients[i]->type->disconnect(clients[i], true);
         finish(clients[i]);
+        world_flush(); /* Its messages must not be on their way to the next client that closes. */
     }
 }

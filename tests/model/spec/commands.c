@@ -45,6 +45,12 @@ mark_pending(const struct line *l, const struct object *q, enum mark mark, bool 
 }
 
 /* The dlq commands include the messages that q has moved to its dead-letter queue. */
+static bool
+is_dead_letter_of(const struct copy *c, const struct object *q)
+{
+    return c->state == DEAD ? c->queue == q : c->source == q;
+}
+
 static void
 mark_dead(const struct line *l, const struct object *q, enum mark mark)
 {
@@ -53,7 +59,7 @@ mark_dead(const struct line *l, const struct object *q, enum mark mark)
             mark_copy(l, c, mark);
     if (q->dead_letter_queue != NULL)
         EACH_COPY (c, q->dead_letter_queue)
-            if (c->source == q && c->state != DEAD)
+            if (is_dead_letter_of(c, q))
                 mark_copy(l, c, mark);
 }
 
@@ -167,7 +173,7 @@ clear_marks(const struct object *q, const struct object *source, enum mark mark)
 {
     unsigned left = 0;
     for (struct copy *c = q != NULL ? q->copies : NULL; c != NULL; c = c->next) {
-        if (source != NULL && (q == source ? c->state != DEAD : c->source != source))
+        if (source != NULL && !is_dead_letter_of(c, source))
             continue;
         left += (c->promises & mark) && model.now_ms < expiry_of(c);
         c->marks &= ~(unsigned)mark;

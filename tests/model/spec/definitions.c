@@ -245,6 +245,8 @@ create_unless_present(struct object *o, const struct line *l)
     if (line_is(l, "subscription"))
         dedicate(o);
     change_settings(o, l);
+    if (line_is(l, "subscription"))
+        o->dead_letter_queue->settings[MAX_MESSAGES] = o->settings[MAX_MESSAGES];
 }
 
 /* --- Bindings --- */

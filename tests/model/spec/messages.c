@@ -252,6 +252,14 @@ may_lack_space(const struct object *q)
            (q->creator != NULL && q->creator->has_quota);
 }
 
+/* With a wait limit of 0, the consumers get one chance, which a leap in time can postpone. */
+static bool
+is_first_offer(const struct copy *c)
+{
+    return ttl_end_of(c) == c->due_ms && c->attempts_min == 0 &&
+           (model.now_ms < c->ready_ms + GRACE_MS || c->ready_ms > model.request_ms);
+}
+
 static void
 see_assignment(struct copy *c, const struct observation *o)
 {
@@ -259,11 +267,12 @@ see_assignment(struct copy *c, const struct observation *o)
     /* With exhaust-on=delivery, the limit applies now, unless the message cannot leave. */
     bool is_limited = q->settings[EXHAUST_ON] == ON_DELIVERY &&
                       (!may_lack_space(q->dead_letter_queue) && q->dead_letter_queue != q);
-    REQUIRE(c->state == WAITING && !q->is_paused && model.now_ms >= c->ready_ms, "Faithful",
-            "message %u of %s was delivered while it had to wait", o->serial, q->name);
-    REQUIRE(model.now_ms <
-                MAX_OF(expiry_of(c), q->settings[MESSAGE_TTL] == 0 ? c->ready_ms : 0) + GRACE_MS,
-            "Faithful", "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
+    /* A late extension renews a lease, and delivers nothing. */
+    bool is_renewed = c->is_polled && line_is(model.line, "extend");
+    REQUIRE(c->state == WAITING && (is_renewed || (!q->is_paused && model.now_ms >= c->ready_ms)),
+            "Faithful", "message %u of %s was delivered while it had to wait", o->serial, q->name);
+    REQUIRE(model.now_ms < expiry_of(c) + ROUNDING_MS || is_first_offer(c), "Faithful",
+            "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
     REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
     if (c->content.m->key != '\0')
@@ -331,7 +340,10 @@ end_delivery(struct copy *c)
     struct consumer *consumer = &model.consumers[c->holder];
     bool is_settled = c->settlements & (1u << SETTLE_REJECT | 1u << SETTLE_FAIL |
                                         1u << SETTLE_RELEASE | 1u << SETTLE_SNOOZE);
-    bool is_timeout = model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT];
+    /* An active consumer that gives way after a timeout loses its other messages too. */
+    bool is_timeout =
+        model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
+        (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->timeout_ms == model.now_ms);
     bool has_failed_request = model.line->client == c->holder &&
                               (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
     REQUIRE(is_settled || is_timeout || has_failed_request || model.now_ms >= c->held_until_ms ||
@@ -340,8 +352,8 @@ end_delivery(struct copy *c)
     c->losses += !is_settled && !c->is_polled;
     c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) ||
                        (HAS_SENT(c, SETTLE_RELEASE) && !c->is_polled && consumer->by != BY_AMQP091);
-    /* The next delivery after the last attempt is a fault only if no rule has spared the message. */
-    if (HAS_SENT(c, SETTLE_FAIL) && !is_timeout &&
+    /* A failed transaction, which has left its ack, or an earlier message of the key may spare it. */
+    if (HAS_SENT(c, SETTLE_FAIL) && !HAS_SENT(c, SETTLE_ACK) && !is_timeout &&
         !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
         c->attempts_max == c->attempts_min + 1)
         c->attempts_min++;

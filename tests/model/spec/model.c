@@ -33,6 +33,7 @@ end_consumer(const struct observation *o)
                      own->settings[ACK_TIMEOUT] != UNLIMITED),
                 "Live", "a consumer of %s was ended without a reason", own->name);
         own->used_ms = model.line->client == o->client ? model.line_ms : own->used_ms;
+        own->saved_ms = is_saved ? model.now_ms : own->saved_ms;
         own->presettled = 0;
     }
     EACH_OBJECT (q) {

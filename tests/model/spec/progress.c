@@ -47,13 +47,16 @@ is_idle(const struct consumer *consumer)
             c->state == IN_FLIGHT && (c->holder == 0 || &model.consumers[c->holder] == consumer);
         limit = c->losses > 0 ? 1 : limit;
     }
+    bool may_have_session =
+        q->saved_ms != 0 && model.now_ms < MAX_OF(q->saved_ms, model.leader_ms) +
+                                               q->settings[SESSION_TIMEOUT] + GRACE_MS;
     /* An AMQP 1.0 receiver grants new credit only when it settles. */
     if (consumer->by == BY_AMQP10 &&
         (consumer->unsettled >= limit || model.now_ms < consumer->settled_ms + ROUNDING_MS))
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
-            (consumer_count(q) == 1 && count_in(q, IN_FLIGHT) == held));
+            (consumer_count(q) == 1 && !may_have_session));
 }
 
 static bool

@@ -154,6 +154,7 @@ struct object {
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool may_end;          /* A request or the end of that connection deletes it. */
     uint64_t used_ms;      /* The last time at which a client has used it. */
+    uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
