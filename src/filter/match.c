@@ -4,6 +4,7 @@
  * iterations to the view's work limit. When the limit is reached, all pending operations
  * return UNKNOWN. Recursion is bounded by the depth of the predicate, which the
  * compilers limit. */
+#include "encoding/amqp091_block.h"
 #include "filter/expression.h"
 #include "filter/fields.h"
 #include "filter/scalar.h"
@@ -255,6 +256,15 @@ evaluate_in_table(struct matcher *m, const struct form_node *n, const struct fie
     return truth_of(is_absent && n->accepts_absence);
 }
 
+/* An AMQP 0-9-1 message has a routing key in place of a subject. */
+static struct slice
+subject_of(const struct message_source *source)
+{
+    return source->attributes_kind == ATTRIBUTES_AMQP091
+               ? amqp091_block_read(source->attributes).routing_key
+               : source->subject;
+}
+
 static enum truth
 evaluate_field(struct matcher *m, const struct form_node *n)
 {
@@ -262,7 +272,7 @@ evaluate_field(struct matcher *m, const struct form_node *n)
     if (n->source == SOURCE_KIND || n->source == SOURCE_SUBJECT) {
         struct value label = {
             .type = VALUE_TEXT,
-            .text = n->source == SOURCE_KIND ? view->source.kind : view->source.subject,
+            .text = n->source == SOURCE_KIND ? view->source.kind : subject_of(&view->source),
         };
         return combine(m, n, &label, IS_TRUE);
     }
