@@ -118,16 +118,23 @@ restore_messages(struct object *q, struct object *original)
                               .retention_from_ms = c->retention_from_ms,
                               .attempts_max = c->attempts_max,
                               .losses = c->losses + 1,
-                              .ttl_end_ms = original->exchange != NULL ? UNLIMITED : c->ttl_end_ms,
-                              .is_expiration_stopped =
-                                  original->exchange != NULL || c->is_expiration_stopped};
+                              .ttl_end_ms = c->ttl_end_ms,
+                              .is_expiration_stopped = c->is_expiration_stopped};
     }
     EACH_ARCHIVED (a) {
-        if (!(a->allowed & original->bit))
+        bool is_unread = a->allowed & original->bit;
+        if (!is_unread && (a->topic == NULL || a->topic != original->tasks[DO_REPLAY].other))
             continue;
         struct copy *owed = owe(q, &a->content, COPIED);
-        *owed = copy_of_archived(a, q);
+        *owed = is_unread ? copy_of_archived(a, q) : replay_of_archived(a, q);
         owed->is_optional = !(a->owed & original->bit);
+    }
+    /* The copy must not delete a message that the original would have forwarded. */
+    for (struct copy *c = model.owed; c != NULL && original->exchange != NULL; c = c->next) {
+        if (c->queue == q) {
+            c->ttl_end_ms = UNLIMITED;
+            c->is_expiration_stopped = true;
+        }
     }
 }
 

@@ -140,6 +140,7 @@ set_dead_letter_queue(struct object *q, const char *value)
     (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(value, ":"), value);
     q->dead_letter_queue = name[0] != '\0' ? object_named(name) : NULL;
     q->has_lost_destination = false;
+    q->target_creator = q->exchange == NULL ? key_named(model.line->key) : q->target_creator;
     if (q->dead_letter_queue != NULL)
         require_permission(q->dead_letter_queue, MAY_PUBLISH);
 }
@@ -177,19 +178,15 @@ create(struct object *o)
     *o = fresh;
 }
 
-/* Whoever connects an object to an exchange can read its messages and publish there. */
-static void
-connect_to_exchange(struct object *o, const char *name)
+/* Whoever connects an object to an exchange can read its messages and publish there. The default
+ * exchange without a routing key stands for all queues, and only a rule for all matches its name. */
+static bool
+may_connect(const struct object *o)
 {
-    o->exchange = object_named(name);
-    o->exchange_creator = o->creator;
-    require_permission(o, MAY_CONSUME);
-    if (name[0] != '\0' || o->dead_letter_key[0] != '\0')
-        require_permission(name[0] != '\0' ? o->exchange : object_named(o->dead_letter_key),
-                           MAY_PUBLISH);
-    else
-        REQUIRE(o->creator == NULL || (o->creator->on_all & MAY_PUBLISH), "Permitted",
-                "%s can send dead letters to every queue", o->name);
+    return has_permission(o, MAY_CONSUME) &&
+           has_permission(o->exchange->name[0] != '\0' ? o->exchange
+                                                       : object_named(o->dead_letter_key),
+                          MAY_PUBLISH);
 }
 
 static void
@@ -210,8 +207,10 @@ declare(struct object *o, const struct line *l)
         o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 0) + 1;
     if (line_has(l, "x-single-active-consumer"))
         o->settings[DISPATCH] = SINGLE_ACTIVE;
-    if (exchange != NULL)
-        connect_to_exchange(o, exchange);
+    o->exchange = exchange != NULL ? object_named(exchange) : NULL;
+    o->target_creator = o->creator;
+    REQUIRE(o->exchange == NULL || may_connect(o), "Permitted",
+            "the key may not connect %s to its exchange", o->name);
 }
 
 static void
@@ -233,6 +232,8 @@ create_unless_present(struct object *o, const struct line *l)
 {
     if (o->exists) {
         o->used_ms = l->by == BY_AMQP091 ? model.now_ms : o->used_ms;
+        if (l->by == BY_AMQP091 && o->exchange != NULL && may_connect(o))
+            o->target_creator = key_named(l->key);
         return;
     }
     create(o);
@@ -315,7 +316,9 @@ bind_objects(struct object *from, struct object *to, const struct line *l)
     } else if (l->by == BY_SQS) {
         set_filter(b, l);
     }
-    b->creator = key;
+    EACH_IN (other, model.bindings) /* All bindings between two ends are one route. */
+        if (other->from == from && other->to == to)
+            other->creator = key;
     from->has_been_used = true;
 }
 
@@ -339,8 +342,9 @@ delete_key(struct key *k, bool unbinds)
         if (unbinds && b->creator == k)
             remove_binding(b);
     EACH_OBJECT (o)
-        if (unbinds && o->exchange != NULL && o->exchange_creator == k) {
-            o->exchange = NULL;
+        if (unbinds && (o->exchange != NULL || o->dead_letter_queue != NULL) &&
+            o->target_creator == k) {
+            o->exchange = o->dead_letter_queue = NULL;
             o->has_lost_destination = true;
         }
 }
@@ -408,6 +412,9 @@ restore_copy(struct object *q, const struct object *original)
     q->has_lost_destination = original->has_lost_destination || original->exchange != NULL ||
                               original->dead_letter_queue != NULL;
     q->has_had_delays = true;
+    q->may_end = model.result->count == NEVER; /* The restore was cancelled. */
+    REQUIRE(!q->may_end || model.has_shortage || has_quotas(), "Live",
+            "the restore of %s does not end", q->name);
 }
 
 static void
@@ -479,10 +486,14 @@ has_reached_x_expires(const struct object *q)
     uint64_t end_ms = q->used_ms + q->settings[X_EXPIRES];
     if (model.now_ms < end_ms || !is_unused(q))
         return false;
+    uint64_t blocked_ms = UNLIMITED; /* A message expires only at the head of such a queue. */
+    EACH_COPY (c, q)
+        if (c->state == WAITING && expiry_of(c) + ROUNDING_MS >= end_ms)
+            blocked_ms = MIN_OF(blocked_ms, c->due_ms);
     EACH_COPY (c, q) {
         bool was_dead = c->state == DEAD && c->is_forwarded && c->since_ms < end_ms;
-        bool was_expired =
-            c->state == WAITING && expiry_of(c) + ROUNDING_MS < MIN_OF(end_ms, deletion_time_of(c));
+        bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
+                           expiry_of(c) + ROUNDING_MS < MIN_OF(end_ms, deletion_time_of(c));
         REQUIRE(!(was_dead || was_expired) || forward_destinations(c) == 0, "Excused",
                 "%s has ended before it forwarded message %u", q->name, c->content.m->serial);
     }

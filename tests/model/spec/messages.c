@@ -470,7 +470,9 @@ see_death(struct copy *c, const struct observation *o)
                 "Excused", "message %u has become a dead letter of %s without a reason", SERIAL(c),
                 q->name);
     }
-    c->is_forwarded = o->death != DIED_BY_OPERATOR;
+    /* A cycle through an ordinary topic ends when the message dies in a queue for the second time. */
+    c->is_forwarded = o->death == DIED_REJECTED ||
+                      (o->death != DIED_BY_OPERATOR && !(c->content.died_in & q->bit));
     c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
     c->marks = 0;
     set_state(c, DEAD);
@@ -581,8 +583,10 @@ see_departure(struct copy *c, const struct observation *o)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
-        is_excused = (c->state == DEAD && q->tasks[DO_REPLAY].is_running) || has_twin(q, c) ||
-                     has_twin(target_of(c), c) || has_twin(q->dead_letter_queue, c);
+        is_excused =
+            (c->state == DEAD &&
+             (q->tasks[DO_REPLAY].is_running || find_archived(q, SERIAL(c), false) != NULL)) ||
+            has_twin(q, c) || has_twin(target_of(c), c) || has_twin(q->dead_letter_queue, c);
     else
         is_excused =
             c->content.is_volatile && model.line->by == BY_CLUSTER && !line_is(model.line, "wait");

@@ -115,7 +115,7 @@ has_space(const struct object *q)
            !model.has_shortage && model.now_ms >= q->changed_ms + GRACE_MS;
 }
 
-static bool
+bool
 has_quotas(void)
 {
     EACH_IN (key, model.keys)
@@ -138,8 +138,7 @@ check_forwarding(const struct object *q)
             blocked |= to->bit;
     EACH_COPY (c, q) {
         uint32_t queues = c->state == DEAD && c->is_forwarded ? forward_destinations(c) : 0;
-        REQUIRE(queues == 0 || (queues & blocked) ||
-                    (q->exchange->name[0] == 't' && (blocked | c->content.died_in) != 0),
+        REQUIRE(queues == 0 || (queues & blocked) || (q->exchange->name[0] == 't' && blocked != 0),
                 "Live", "%s does not forward message %u", q->name, c->content.m->serial);
     }
 }

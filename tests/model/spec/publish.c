@@ -47,6 +47,15 @@ destinations(const struct object *o, const struct content *c, const char *route,
                                               : destinations(o->exchange, c, route, visited);
 }
 
+/* Returns the queues that an exchange leaves out, because the message would go round in a cycle. */
+static uint32_t
+cycle_of(uint32_t died_in)
+{
+    EACH_OBJECT (q)
+        died_in &= q->exchange != NULL ? UINT32_MAX : ~q->bit;
+    return died_in;
+}
+
 struct copy *
 owe(struct object *q, const struct content *content, enum cause cause)
 {
@@ -89,7 +98,7 @@ distribute(struct object *target,
     EACH_OBJECT (x)
         may_be_delayed = may_be_delayed || ((visited & x->bit) && x->is_delayed_exchange);
     EACH_OBJECT (q) {
-        if (!(queues & ~c->died_in & q->bit))
+        if (!(queues & ~cycle_of(c->died_in) & q->bit))
             continue;
         struct copy *owed = owe(q, c, q == target ? PUBLISHED : COPIED);
         owed->delay_ms = delay_ms;
@@ -115,14 +124,13 @@ forward_destinations(const struct copy *c)
 {
     uint32_t visited = 0, died_in = c->content.died_in | (c->state == DEAD ? 0 : c->queue->bit);
     const struct object *exchange = c->queue->exchange;
-    if (exchange == NULL)
+    if (exchange == NULL || (c->state != DEAD && (c->content.died_in & c->queue->bit)))
         return 0;
-    uint32_t queues = destinations(exchange, &c->content,
-                                   exchange->name[0] == 't' ? "" : forward_route(c), &visited);
+    uint32_t queues = destinations(exchange, &c->content, forward_route(c), &visited);
     /* A topic that is not an exchange counts as one destination, and its archive keeps the message. */
     if (exchange->name[0] == 't' && exchange->exists)
         return queues | (exchange->settings[ARCHIVE_MAX_BYTES] > 0 ? exchange->bit : 0);
-    return queues & ~died_in;
+    return queues & ~cycle_of(died_in);
 }
 
 void
@@ -130,9 +138,8 @@ publish_successor(const struct copy *c)
 {
     struct content successor = {c->content.m, forward_route(c), UNLIMITED, UNLIMITED,
                                 .died_in = c->content.died_in};
-    bool is_topic = c->queue->exchange->name[0] == 't';
-    distribute(c->queue->exchange, &successor, is_topic ? "" : successor.route, NEVER, true);
-    if (is_topic)
+    distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
+    if (c->queue->exchange->name[0] == 't')
         model.archive[model.archive_count - 1].is_forwarded = true;
 }
 
@@ -148,6 +155,13 @@ copy_of_archived(const struct archived *a, struct object *q)
                          .due_ms = due_ms,
                          .retention_from_ms = due_ms,
                          .ttl_end_ms = a->at_ms + a->content.ttl_ms};
+}
+
+struct copy
+replay_of_archived(const struct archived *a, struct object *q)
+{
+    return (struct copy){
+        .queue = q, .content = a->content, .cause = MOVED, .due_ms = a->at_ms + a->delay_ms};
 }
 
 /* A subscription may miss a message that it would have deleted by now, or that exceeds the archive. */
@@ -183,8 +197,7 @@ lag_of(const struct object *q, const struct object *topic)
     return count;
 }
 
-/* Returns the oldest entry for the message that one of the two sets allows q to receive. */
-static struct archived *
+struct archived *
 find_archived(const struct object *q, unsigned serial, bool is_owed)
 {
     EACH_ARCHIVED (a)
@@ -225,8 +238,7 @@ take_replayed(struct object *q, unsigned serial)
         if (a->content.m->serial != serial || !replay->is_running || a->topic != replay->other)
             continue;
         struct copy *c = malloc(sizeof *c);
-        *c = (struct copy){
-            .queue = q, .content = a->content, .cause = MOVED, .due_ms = a->at_ms + a->delay_ms};
+        *c = replay_of_archived(a, q);
         replay->count++;
         return c;
     }

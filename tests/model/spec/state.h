@@ -144,7 +144,7 @@ struct object {
     /* The dead-letter exchange of a queue, or the alternate exchange of an exchange. The default
      * exchange is the object with the empty name. */
     struct object *exchange;
-    const struct key *exchange_creator;
+    const struct key *target_creator; /* The last key that has named that exchange or queue. */
     char dead_letter_key[NAME_BYTES]; /* Empty if messages keep their own routing key. */
     char type[NAME_BYTES];            /* The type of an exchange. */
     bool is_delayed_exchange;
@@ -269,6 +269,10 @@ void publish_successor(const struct copy *c);
 struct copy *owe(struct object *q, const struct content *content, enum cause cause);
 /* Returns the obligation that a topic's message creates for q, with its clocks. */
 struct copy copy_of_archived(const struct archived *a, struct object *q);
+/* Returns the copy that a replay of a topic's message adds to q. */
+struct copy replay_of_archived(const struct archived *a, struct object *q);
+/* Returns the oldest entry for the message that q must receive, or that it may, or NULL. */
+struct archived *find_archived(const struct object *q, unsigned serial, bool is_owed);
 /* Removes and returns the obligation that an arrival fulfils. */
 struct copy *take_obligation(struct object *q, const struct observation *o);
 /* Ends the obligations of topics for which a rule now excuses a missed message. */
@@ -306,6 +310,8 @@ void commands_see_task_end(struct object *q, const struct observation *o);
 
 /* Returns true if a consumer is certain to be able to take the message now. */
 bool has_ready_consumer(const struct copy *c);
+/* Returns true if the node has a memory limit, or if any access key has a quota. */
+bool has_quotas(void);
 /* Returns the number of q's consumers. */
 unsigned consumer_count(const struct object *q);
 /* Checks that a receive which returned nothing had nothing to return. */

@@ -129,7 +129,7 @@ send_stream(struct stream *s, const struct uuid *move)
         code = broker_import_write(world->broker, &task, offset,
                                    slice_of(s->data + at, min_u64(s->size - at, WRITE_BYTES)), p);
         cluster_commit();
-        stalled_ms = p->next_offset > offset || p->offset > done ? 0 : stalled_ms + PAUSE_MS;
+        stalled_ms = p->offset > done ? 0 : stalled_ms + (p->next_offset > offset ? 0 : PAUSE_MS);
         if (code == 0 && stalled_ms > STALL_MS)
             code = p->waits_for != 0 ? p->waits_for : FAILURE_IMPORT_DATA;
     }
@@ -162,13 +162,14 @@ backup_run_restore(const struct line *l, struct result *ret_result)
     unsigned code = send_stream(&s, NULL);
     if (code == 0)
         code = finish_import(&s);
-    if (code != 0 && !uuid_is_zero(&s.progress.task)) {
-        uuid_format(&s.progress.task, id);
-        (void)node_command(NULL, (const char *[]){"task", "cancel", id, NULL}, &cancelled);
-    }
     *ret_result = (struct result){RESULT_DONE, .count = code == 0 ? s.progress.messages : NEVER};
     if (code != 0)
         fail_import(ret_result, code);
+    if (code != 0 && !uuid_is_zero(&s.progress.task)) {
+        ret_result->status = RESULT_DONE; /* The queue has existed, so the model must know it. */
+        uuid_format(&s.progress.task, id);
+        (void)node_command(NULL, (const char *[]){"task", "cancel", id, NULL}, &cancelled);
+    }
     stream_fini(&s);
     cluster_commit();
     view_adopt_ledgers();
