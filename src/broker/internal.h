@@ -61,6 +61,9 @@
 /* Schedules wait while this many of their batches are uncommitted, because no client's window limits them. */
 #define SCHEDULE_BATCHES_MAX 8
 
+/* A consumer that uses short polls counts as present for this long after each request. */
+#define POLLED_MS 60000
+
 #define DAY_MS UINT64_C(86400000)
 
 /* The value of message.sent_seq that marks a waiting message as delayed. */
@@ -446,6 +449,21 @@ static inline bool
 leader_queue_has_demand(const struct leader_queue *lq)
 {
     return (leader_queue_accepts_any(lq) || lq->ready_selective > 0) && queue_delivers(lq->queue);
+}
+
+/* Returns true if the queue has a long poll, or has recently had a receive request. */
+static inline bool
+leader_queue_is_polled(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->poll_count > 0 || b->clock.time_ms < lq->polled_ms + POLLED_MS;
+}
+
+/* Returns true if the queue has consumers, even if they cannot accept a message now. */
+static inline bool
+leader_queue_has_consumers(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->queue->session_order.count > 0 || lq->queue->counts.in_flight > 0 ||
+           leader_queue_is_polled(b, lq);
 }
 
 /* Returns the leader state of a queue and makes it active. Returns NULL on a follower. */

@@ -464,10 +464,11 @@ code_of(enum status st)
         return FAILURE_FORMAT_VERSION;
     case ST_RANGE:
         return FAILURE_LENGTH_LIMIT;
+    case ST_DENIED:
+        return FAILURE_TARGET_EXPIRES;
     case ST_INVALID:
     case ST_NOTLEADER:
     case ST_CLOSED:
-    case ST_DENIED:
     case ST_CONFLICT:
         break;
     }

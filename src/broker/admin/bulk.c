@@ -70,7 +70,7 @@ struct search {
     bool is_dry;
     struct broker *b;
     struct addition redriven;
-    bool is_full; /* True if a redrive has stopped at a length limit. */
+    unsigned code; /* The error with which the admission has stopped a redrive, or 0. */
 };
 
 static enum scan_action
@@ -90,9 +90,9 @@ add_match_cb(void *ctx, struct message *m)
     if (is_match && found->fields.is_redrive && !search->is_dry) {
         search->redriven.size.waiting++;
         search->redriven.size.waiting_bytes += message_length_bytes(m);
-        search->is_full =
-            admission_check_limits(search->b, found->lq, ADMIT_OPERATOR, &search->redriven) != 0;
-        if (search->is_full)
+        search->code =
+            admission_check_limits(search->b, found->lq, ADMIT_OPERATOR, &search->redriven);
+        if (search->code != 0)
             return SCAN_STOP;
     }
     search->examined++;
@@ -134,8 +134,8 @@ find_matches(struct broker *b,
     result->has_more = status != ST_OK || !progress.is_end;
     if (result->has_more || search.examined > 0)
         result->seen = progress.seen;
-    if (search.is_full && result->count == 0)
-        return ST_RANGE;
+    if (search.code != 0 && result->count == 0)
+        return search.code == FAILURE_TARGET_EXPIRES ? ST_DENIED : ST_RANGE;
     if (status != ST_OK || q->counts.paged + range.queue->counts.paged == paged)
         return status;
     /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message,

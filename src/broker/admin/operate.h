@@ -66,8 +66,9 @@ struct bulk_result {
  * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
  * redrive when the disks are full. Returns ST_NOMEM for a redrive if dead letters are paged out
  * and the node is short of memory. A redrive stops at a length limit, and returns ST_RANGE if
- * not even its first message fits. Also has the errors of scan_range(), so the caller
- * must repeat the call after ST_AGAIN. Nothing has changed after an error. */
+ * not even its first message fits, or ST_DENIED for FAILURE_TARGET_EXPIRES. Also has the errors of
+ * scan_range(), so the caller must repeat the call after ST_AGAIN. Nothing has changed after an
+ * error. */
 enum status broker_bulk(struct broker *b,
                         struct slice name,
                         const struct bulk *bulk,

@@ -16,14 +16,11 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/delivery/throttle.h"
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_ops.h"
-#include "queue/forward_fields.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
-#include "queue/message/waiting.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -55,8 +52,6 @@ struct task_runner {
     /* True if a message was skipped because its destination queue is unknown or
      * deleted. */
     bool has_strays;
-    /* True once a delayed message was chosen. Later messages must leave space for it. */
-    bool has_delayed;
     uint64_t source; /* The number of the queue that task_source() first returned. */
     /* The selected dead letters that a redrive had to skip, and the id of the last one. */
     uint64_t remaining[REMAINING_KINDS];
@@ -237,22 +232,6 @@ task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
 
 /* --- Steps --- */
 
-/* Returns true if a consumer would certainly take m at once. With a time to live of 0, the queue
- * deletes any other message. */
-static bool
-is_delivered_next(const struct step *step, const struct message *m, const struct leader_queue *lq)
-{
-    const struct queue *q = lq->queue;
-    uint64_t now_ms = step->b->clock.time_ms;
-    bool is_delayed =
-        step->task->kind != TASK_PROMOTE && m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
-    bool may_wait_for_key =
-        m->fields.key_size > 0 && (q->settings[SETTING_KEY_DELIVERY_RATE] != 0 ||
-                                   (keys_are_active(q) && q->counts.in_flight > 0));
-    return !is_delayed && !may_wait_for_key && leader_queue_accepts_any(lq) && queue_delivers(q) &&
-           throttle_allows(lq) && waiting_ready(q, now_ms) == NULL;
-}
-
 /* Adds m to *added, and checks that the queue `to` has space for the sum. */
 static unsigned
 check_capacity(const struct step *step,
@@ -262,18 +241,12 @@ check_capacity(const struct step *step,
 {
     if (queue_is_frozen(to))
         return FAILURE_MOVING;
-    const struct leader_queue *lq = leader_queue_of(to);
-    if (to->settings[SETTING_MESSAGE_TTL_MS] == 0 && !queue_forwards(to) &&
-        !is_delivered_next(step, m, lq))
-        return FAILURE_TARGET_FULL;
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
-    step->task_runner->has_delayed |=
-        m->state == MESSAGE_WAITING && m->ready_ms > step->b->clock.time_ms;
-    added->is_delayed = step->task->kind != TASK_PROMOTE && step->task_runner->has_delayed;
-    return admission_check_limits(step->b, lq, ADMIT_OPERATOR, added) != 0 ? FAILURE_TARGET_FULL
-                                                                           : 0;
+    added->is_promotion = step->task->kind == TASK_PROMOTE;
+    unsigned code = admission_check_limits(step->b, leader_queue_of(to), ADMIT_OPERATOR, added);
+    return code == 0 || code == FAILURE_TARGET_EXPIRES ? code : FAILURE_TARGET_FULL;
 }
 
 /* Lists m in the step's record. The step's batch is always fsynced, because it begins before it is
@@ -581,7 +554,7 @@ move_step(struct broker *b, struct task_runner *task_runner)
     unsigned failure = 0;
     if (is_done)
         failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE : 0;
-    else if (task.max != 0 && step.error != 0)
+    else if (step.error == FAILURE_TARGET_EXPIRES || (task.max != 0 && step.error != 0))
         failure = step.error == FAILURE_TARGET_FULL ? FAILURE_QUEUE_FULL : step.error;
     else if (task.max != 0 && task_runner->examined >= TASK_SCAN_MAX)
         failure = FAILURE_LONG_SEARCH;
@@ -873,10 +846,11 @@ broker_promote(struct broker *b, struct message *m)
     assert(b->is_leading && !queue_is_frozen(q));
     if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
         return ST_EXISTS;
-    const struct addition added = {
-        .size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)}};
-    if (admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &added) != 0)
-        return ST_RANGE;
+    const struct addition added = {.size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)},
+                                   .is_promotion = true};
+    unsigned code = admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &added);
+    if (code != 0)
+        return code == FAILURE_TARGET_EXPIRES ? ST_DENIED : ST_RANGE;
     struct step step = {.b = b, .timestamp_ms = now_ms};
     batch_pin(b);
     promote(b, m, &step);

@@ -45,14 +45,29 @@ on_dead_lettered(void *ctx, const struct message *m, enum dead_reason reason)
     notifications_schedule(ctx, leader_queue_of(q));
 }
 
+/* Returns the order number for the next dead letter of q in its dead-letter queue, or 0 if dead
+ * letters must stay in q. Followers cannot count durability-0 messages. If those may be displaced,
+ * the leader therefore requires space for all the dead letters that one record can create. */
+static uint64_t
+next_dead_order(const struct broker *b, const struct queue *q)
+{
+    const struct queue *to = queue_dead_target(b->state, q);
+    if (to == NULL)
+        return 0;
+    const struct addition most = {
+        .size = {.waiting = max_u64(q->counts.leased, 1), .waiting_bytes = q->counts.memory_bytes}};
+    bool may_displace = to->counts.volatile_waiting > 0 && queue_drops_head(to) &&
+                        admission_check_limits(b, leader_queue_of(to), ADMIT_OPERATOR, &most) != 0;
+    return may_displace ? 0 : to->next_order;
+}
+
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
 {
-    const struct queue *target = queue_dead_target(b->state, q);
     return (struct requeue){
         .now_ms = timestamp_ms,
         .order = q->next_order,
-        .dead_order = target == NULL ? 0 : target->next_order,
+        .dead_order = next_dead_order(b, q),
         .waits_cb = on_requeued,
         .dead_letter_cb = on_dead_lettered,
         .counts_cb = on_counted,

@@ -91,7 +91,7 @@ trim_length_with(const struct broker *b,
     const struct queue *q = lq->queue;
     struct queue_length all = waiting_length(q);
     all = (struct queue_length){all.messages + added.messages, all.bytes + added.bytes};
-    if (counts_delayed || !exceeds_limit(q, all))
+    if (counts_delayed || (!queue_drops_head(q) && !exceeds_limit(q, all)))
         return all;
     struct queue_length ready = ready_length(b, lq, &(uint64_t){0});
     work_charge(b, WORK_VISIT_STEPS * q->segments.count);

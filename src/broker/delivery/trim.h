@@ -59,7 +59,7 @@ bool trim_is_behind(const struct leader_queue *lq, uint64_t at_ms);
 uint64_t trim_ready_count(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns the length that the limits would apply to after `added` messages. Delayed messages count
- * only if counts_delayed is set, or if the result is within the limits anyway. */
+ * only if counts_delayed is set, or if a reject-publish queue is within its limits anyway. */
 struct queue_length trim_length_with(const struct broker *b,
                                      const struct leader_queue *lq,
                                      struct queue_length added,

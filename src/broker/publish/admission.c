@@ -22,6 +22,8 @@ admission_check_limits(const struct broker *b,
     const struct queue *q = lq->queue;
     struct queue_size size = added->size;
     unsigned quarters = added->quarters != 0 ? added->quarters : 4;
+    if (mode == ADMIT_OPERATOR && q->settings[SETTING_MESSAGE_TTL_MS] == 0 && !queue_forwards(q))
+        return FAILURE_TARGET_EXPIRES;
     if (mode == ADMIT_PROGRESS && q->counts.dead > 0 && queue_forwards(q))
         quarters *= 2;
     if (size.messages > 0)
@@ -35,9 +37,11 @@ admission_check_limits(const struct broker *b,
             trim_length_with(b, lq,
                              (struct queue_length){size.waiting + lq->admitted.messages,
                                                    size.waiting_bytes + lq->admitted.body_bytes},
-                             added->is_delayed && queue_drops_head(q));
-        size.waiting = length.messages;
-        size.waiting_bytes = length.bytes;
+                             queue_drops_head(q) && !added->is_promotion);
+        bool leaves_half =
+            queue_drops_head(q) && length.messages > 1 && leader_queue_has_consumers(b, lq);
+        size.waiting = length.messages * (leaves_half ? 2 : 1);
+        size.waiting_bytes = length.bytes * (leaves_half ? 2 : 1);
     } else {
         size.waiting = size.waiting_bytes = 0;
     }

@@ -23,7 +23,10 @@ enum admission_mode {
      * max-stored-bytes and the disk's limits. The queues of a retry loop can all be full of dead
      * letters that wait for each other, so such a queue may be filled to twice its limits. */
     ADMIT_PROGRESS,
-    ADMIT_OPERATOR, /* The message is part of an operator's work, which never displaces another. */
+    /* The message is part of an operator's work or of a catch-up, and must not cause a loss. The
+     * delayed messages of a drop-head queue count, because they can become due together. If that
+     * queue has consumers, half of its length stays free for concurrent publishes. */
+    ADMIT_OPERATOR,
 };
 
 struct admission {
@@ -57,9 +60,7 @@ struct admission_result admission_check(const struct broker *b,
 struct addition {
     struct queue_size size;
     uint64_t freed_bytes; /* The memory of a message that is replaced. */
-    /* True if an added message is delayed. With ADMIT_OPERATOR, the delayed messages of a drop-head
-     * queue then count as ready, because they can become due together. */
-    bool is_delayed;
+    bool is_promotion;    /* If set, the added messages are delayed ones of the same queue. */
     /* If not 0, max-messages and max-messages-memory count as this many quarters of their values. */
     uint8_t quarters;
 };
@@ -75,7 +76,8 @@ addition_add(struct addition *added, uint64_t cost_bytes, uint64_t length_bytes)
 }
 
 /* Returns 0 if the length limits of the queue leave space for `added`. Otherwise returns
- * FAILURE_QUEUE_FULL, FAILURE_QUEUE_MEMORY or FAILURE_LENGTH_LIMIT. */
+ * FAILURE_QUEUE_FULL, FAILURE_QUEUE_MEMORY or FAILURE_LENGTH_LIMIT. With ADMIT_OPERATOR, returns
+ * FAILURE_TARGET_EXPIRES if the queue deletes each message that it cannot deliver at once. */
 unsigned admission_check_limits(const struct broker *b,
                                 const struct leader_queue *lq,
                                 enum admission_mode mode,

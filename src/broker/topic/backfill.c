@@ -51,17 +51,12 @@
 #ifndef BACKLOGS_BYTES
 #define BACKLOGS_BYTES (32u << 20)
 #endif
-/* A consumer that uses short polls counts as present for this long after each request. */
-#define POLLED_MS 60000
 
 /* The leader's state for a subscription that is catching up with its topic. */
 struct catch_up {
     struct list_node in_catch_ups; /* The node in leader_queue.catch_ups. */
     struct timer timer;
     struct backfill backfill;
-    /* The topic's next sequence number when the catch-up began. An operator may have asked for the
-     * earlier messages, so only the later ones can displace others. */
-    uint64_t live_sequence;
 };
 
 /* --- Subscriptions --- */
@@ -96,19 +91,6 @@ has_full_dlq(const struct broker *b, const struct queue *q)
     return lq->dlq != NULL && lacks_disk_space(b, lq->dlq);
 }
 
-static bool
-is_polled(const struct broker *b, const struct leader_queue *lq)
-{
-    return lq->poll_count > 0 || b->clock.time_ms < lq->polled_ms + POLLED_MS;
-}
-
-static bool
-has_consumers(const struct broker *b, const struct queue *q)
-{
-    return q->session_order.count > 0 || q->counts.in_flight > 0 ||
-           is_polled(b, leader_queue_read(q));
-}
-
 /* Returns true if the lag may contain a delayed message that the queue's promotion selects. */
 static bool
 lag_awaits_promotion(const struct broker *b, const struct subscription *sub)
@@ -140,7 +122,8 @@ is_starved(const struct broker *b, const struct subscription *sub)
     if (lag_awaits_promotion(b, sub))
         return true;
     const struct leader_queue *lq = leader_queue_of(q);
-    bool has_demand = leader_queue_has_demand(lq) || (is_polled(b, lq) && queue_delivers(q));
+    bool has_demand =
+        leader_queue_has_demand(lq) || (leader_queue_is_polled(b, lq) && queue_delivers(q));
     return has_demand && page_in_is_exhausted(b, lq) &&
            (selective_is_starved(lq) ||
             (waiting_ready(q, b->clock.time_ms) == NULL && !keys_search_is_interrupted(q)));
@@ -218,13 +201,23 @@ subscription_admit(const struct broker *b,
                                                                               : FAILURE_QUEUE_FULL;
 }
 
-bool
-subscription_may_catch_up(const struct broker *b,
-                          const struct subscription *sub,
-                          enum admission_mode mode)
+/* A lag waits in the archive for space. A queue that keeps no waiting message never has any, so it
+ * gets its lag like new publishes. */
+static enum admission_mode
+catch_up_mode(const struct subscription *sub)
 {
-    return capacity_of(b, sub, 3) > 0 &&
-           check_limits(b, sub->queue, mode, (struct addition){.quarters = 3}, 1) == 0;
+    const uint64_t *settings = sub->queue->settings;
+    bool keeps_none = settings[SETTING_MESSAGE_TTL_MS] == 0 || settings[SETTING_MAX_LENGTH] == 0 ||
+                      settings[SETTING_MAX_LENGTH_BYTES] == 0;
+    return keeps_none && !position_is_replaying(&sub->fields.position) ? ADMIT_PUBLISH
+                                                                       : ADMIT_OPERATOR;
+}
+
+bool
+subscription_may_catch_up(const struct broker *b, const struct subscription *sub)
+{
+    return capacity_of(b, sub, 3) > 0 && check_limits(b, sub->queue, catch_up_mode(sub),
+                                                      (struct addition){.quarters = 3}, 1) == 0;
 }
 
 /* The dead letters of a dedicated queue count too. A consumer that rejects every message would
@@ -255,7 +248,7 @@ admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_c
         bytes = min_u64(
             bytes, excess_u64(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
     /* A delay queue has no consumers, but passes its messages on to those of other queues. */
-    if (!has_consumers(b, q) && !queue_forwards(q))
+    if (!leader_queue_has_consumers(b, leader_queue_read(q)) && !queue_forwards(q))
         return bytes;
     /* Dead letters keep a subscription from urgent memory, but they do not feed its consumers. */
     if (!subscription_is_short(b, sub))
@@ -483,10 +476,7 @@ is_wanted(struct backfill *f, const struct step *step, const struct record_publi
 static bool
 next_fits(const struct backfill *f, const struct step *step)
 {
-    struct addition added = step->added;
-    added.is_delayed = f->has_delayed || f->lq->queue->settings[SETTING_DELAY_SECS] > 0 ||
-                       f->next.ready_ms > step->b->clock.time_ms;
-    return check_limits(step->b, f->lq->queue, step->mode, added, f->next.length_bytes) == 0;
+    return check_limits(step->b, f->lq->queue, step->mode, step->added, f->next_bytes) == 0;
 }
 
 /* Adds a message to the step. Returns false if the subscription cannot accept it
@@ -495,13 +485,11 @@ static bool
 add_message(struct backfill *f, struct step *step, const struct record_publish *publish)
 {
     if (!step->is_dry) {
-        f->next = (struct backfill_next){publish->fields.body_size,
-                                         message_fields_ready_ms(&publish->fields)};
+        f->next_bytes = publish->fields.body_size;
         if (!has_capacity(step->capacity) || !next_fits(f, step) ||
             (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
             return false;
-        f->has_delayed |= f->next.ready_ms > step->b->clock.time_ms;
-        f->next = (struct backfill_next){0};
+        f->next_bytes = 0;
         /* A log record must not add the same message id twice, but an imported archive
          * can contain an id twice. End the record before a message whose id is not
          * greater than the previous id. */
@@ -716,6 +704,9 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         return (struct backfill_result){.is_done = true};
     if (f->failing_ms != 0 && b->clock.mono_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};
+    if (task->kind == TASK_REPLAY &&
+        check_limits(b, q, ADMIT_OPERATOR, (struct addition){0}, 0) == FAILURE_TARGET_EXPIRES)
+        return (struct backfill_result){.is_done = true, .failure = FAILURE_TARGET_EXPIRES};
 
     uint64_t ready = delays_count_ready(b, f->lq);
     struct step step = {
@@ -795,13 +786,12 @@ catch_up_update(struct broker *b, const struct subscription *sub)
         catch_up->timer.tenant = lq->queue->tenant;
         catch_up->backfill =
             (struct backfill){.lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
-        catch_up->live_sequence = sub->topic->topic->end.sequence;
         list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
     }
     catch_up->backfill.progress_ms = b->clock.time_ms;
     /* The cursor or the filter may have changed. */
     catch_up->backfill.refused_bytes = 0;
-    catch_up->backfill.next = (struct backfill_next){0};
+    catch_up->backfill.next_bytes = 0;
     timer_set(b, &catch_up->timer, 0);
 }
 
@@ -870,14 +860,11 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
     }
     const struct topic *t = sub->topic->topic;
     struct subscription_position position = sub->fields.position;
-    bool is_live =
-        position.cursor.sequence >= catch_up->live_sequence && !position_is_replaying(&position);
-    enum admission_mode mode = is_live ? ADMIT_PUBLISH : ADMIT_OPERATOR;
     struct step step = {
         .sub = sub,
-        .may_read = subscription_may_catch_up(b, sub, mode),
+        .may_read = subscription_may_catch_up(b, sub),
         .capacity = {UINT64_MAX, capacity_of(b, sub, 4)},
-        .mode = mode,
+        .mode = catch_up_mode(sub),
         .cursor = next_retained(t, position.cursor),
     };
     uint64_t missed = step.cursor.sequence - position.cursor.sequence;

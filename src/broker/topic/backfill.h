@@ -42,14 +42,9 @@ struct backfill {
     uint32_t need_bytes;
     /* The memory that the next message needs, if it was not admitted. Otherwise 0. */
     uint64_t refused_bytes;
-    /* The next message if it did not fit into the queue, or else zero. The archive is not read again
-     * until it fits. */
-    struct backfill_next {
-        uint32_t length_bytes;
-        uint64_t ready_ms;
-    } next;
-    bool
-        has_delayed; /* True once a delayed message was added. Later ones must leave space for it. */
+    /* The length of the next message if it did not fit into the queue, or else 0. The archive is not
+     * read again until it fits. */
+    uint32_t next_bytes;
     bool lacks_memory; /* True if the last step was not admitted. */
     bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
     bool is_rewound;   /* True if a catch-up is replaying messages (broker/topic/rewind.h). */
@@ -134,9 +129,7 @@ unsigned subscription_admit(const struct broker *b,
                             uint64_t length_bytes);
 /* Returns true if the subscription's queue, which must exist, is less than three quarters full. If
  * a fuller one caught up, it would fall behind again immediately. */
-bool subscription_may_catch_up(const struct broker *b,
-                               const struct subscription *sub,
-                               enum admission_mode mode);
+bool subscription_may_catch_up(const struct broker *b, const struct subscription *sub);
 /* Returns true if the subscription's queue, which must exist, holds so few messages that its
  * consumers would soon have to wait. */
 bool subscription_is_short(const struct broker *b, const struct subscription *sub);

@@ -16,7 +16,11 @@ rewind_check(const struct broker *b,
     const struct queue *q = state_queue_by_name(b->state, queue);
     if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 || !topic_reaches_back(b, topic, from_ms))
         return FAILURE_RANGE;
-    return q == NULL ? 0 : task_admit_replay(b, q);
+    if (q == NULL)
+        return 0;
+    unsigned code =
+        admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &(struct addition){0});
+    return code != 0 ? code : task_admit_replay(b, q);
 }
 
 /* Returns the position before the first message that is new to the subscription. */

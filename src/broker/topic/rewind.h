@@ -11,7 +11,7 @@ struct broker;
 
 /* Checks that the subscription of the named queue, which need not exist yet, may be rewound to
  * from_ms. Returns 0, FAILURE_RANGE if the archive does not contain that time, or an error of
- * task_admit_replay(). */
+ * admission_check_limits() or task_admit_replay(). */
 unsigned rewind_check(const struct broker *b,
                       const struct queue *topic,
                       struct slice queue,

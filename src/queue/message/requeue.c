@@ -314,8 +314,8 @@ message_dead_letter(struct state *s,
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, m, reason);
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
-     * that queue's limits. */
-    if (to == NULL || copy != NULL ||
+     * that queue's limits. A dead_order of 0 means that the leader has found it full. */
+    if (to == NULL || copy != NULL || how->dead_order == 0 ||
         queue_is_full_for(to, message_cost_bytes(m), message_length_bytes(m), false)) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;

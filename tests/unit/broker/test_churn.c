@@ -225,7 +225,7 @@ START_TEST(a_waiting_subscriber_with_an_empty_queue_is_not_trimmed)
                           (struct disk_space){DISK_BYTES / 2, DISK_BYTES / 3});
     lq->ready_selective++;
     lq->presettled_bytes = memory_queue_max_bytes(n.w.b, lq->queue);
-    ck_assert(!subscription_may_catch_up(n.w.b, news_subscription(&n, DURABLE), ADMIT_PUBLISH));
+    ck_assert(!subscription_may_catch_up(n.w.b, news_subscription(&n, DURABLE)));
     disk_space_trim(n.w.b);
     ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
     lq->presettled_bytes = 0;

@@ -1,5 +1,6 @@
 /* Tests the replays, redrives and dead letters of subscriptions. */
 #include "broker/internal.h"
+#include "broker/topic/rewind.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
 
@@ -437,6 +438,52 @@ START_TEST(a_replay_keeps_space_for_the_delayed_messages_that_it_has_added)
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     news_advance(&n, 10);
     expect(TASK_RUNNING, 2, 0);
+    world_fail_over(&n.w);
+    news_advance(&n, 50);
+    expect(TASK_RUNNING, 2, 0);
+}
+END_TEST
+
+START_TEST(a_publish_during_a_replay_displaces_nothing)
+{
+    archive(5);
+    news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 4);
+    (void)receive(&n.w);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_advance(&n, 10);
+    news_publish_many(&n, 2);
+    news_advance(&n, 10);
+    ck_assert_str_eq(news_consume(&n), "r1 r2 6 7 r3 r4 r5");
+}
+END_TEST
+
+START_TEST(a_replay_or_rewind_fails_at_a_time_to_live_of_0)
+{
+    archive(2);
+    news_set(&n, "demo", SETTING_MESSAGE_TTL_MS, 0);
+    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_advance(&n, 10);
+    unsigned code = rewind_check(n.w.b, news_subscription(&n, "demo")->topic,
+                                 slice_from_text("demo"), WORLD_WALL_MS);
+    expect(TASK_FAILED, 0, code);
+    ck_assert_ptr_nonnull(strstr(failure_text(code), "message-ttl-ms"));
+}
+END_TEST
+
+START_TEST(a_subscription_whose_queue_keeps_no_message_catches_up)
+{
+    static const enum setting_id limits[] = {SETTING_MAX_LENGTH, SETTING_MAX_LENGTH_BYTES,
+                                             SETTING_MESSAGE_TTL_MS};
+    news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, "demo", limits[_i], 0);
+    broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
+    news_publish_many(&n, 50);
+    broker_set_paused(n.w.b, news_subscription(&n, "demo"), false);
+    world_commit(&n.w);
+    world_fail_over(&n.w);
+    news_advance(&n, 10);
+    ck_assert_str_eq(subscription_state_name(news_subscription(&n, "demo")), "live");
 }
 END_TEST
 
@@ -509,6 +556,9 @@ suite_replay(void)
     tcase_add_loop_test(tc, a_replay_or_a_start_in_the_past_displaces_nothing, 0, 2);
     tcase_add_test(tc, a_replay_whose_next_message_does_not_fit_stops_reading_and_reports_it);
     tcase_add_test(tc, a_replay_keeps_space_for_the_delayed_messages_that_it_has_added);
+    tcase_add_test(tc, a_publish_during_a_replay_displaces_nothing);
+    tcase_add_test(tc, a_replay_or_rewind_fails_at_a_time_to_live_of_0);
+    tcase_add_loop_test(tc, a_subscription_whose_queue_keeps_no_message_catches_up, 0, 3);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
     suite_add_tcase(suite, tc);

@@ -89,7 +89,8 @@ settle(struct queue *q, const struct uuid *id, bool is_ack, uint64_t delay_ms)
     if (is_ack)
         record.message.id = *id;
     else
-        record.back = (struct record_return){*id, rig.now_ms + delay_ms, q->next_order, 0, 0, 0};
+        record.back = (struct record_return){
+            *id, rig.now_ms + delay_ms, q->next_order, rig_requeue(&rig, q).dead_order, 0, 0};
     rig_apply(&rig, &record);
 }
 

@@ -196,11 +196,16 @@ step(struct command *command)
                     &context->bulk, context->is_dry, &context->result);
     if (!command_has_scanned(command, st, step))
         return;
+    if (st == ST_DENIED) {
+        command_fail_code(command, FAILURE_TARGET_EXPIRES);
+        return;
+    }
     if (st == ST_RANGE) {
-        command_refuse(command, FAILURE_LENGTH_LIMIT,
-                       "the queue has reached max-length or max-length-bytes after %llu redriven "
-                       "messages: repeat the command later, or use --all, which waits for space",
-                       (unsigned long long)context->done);
+        command_refuse(
+            command, FAILURE_LENGTH_LIMIT,
+            "the queue has no space within max-length or max-length-bytes after %llu redriven "
+            "messages: repeat the command later, or use --all, which waits for space",
+            (unsigned long long)context->done);
         return;
     }
     if (st != ST_OK) {
@@ -215,7 +220,7 @@ step(struct command *command)
 /* Creates the context and parses --filter. On failure, sends an error reply, frees the
  * command and returns NULL. */
 static struct bulk_context *
-job_new(struct command *command, const struct queue *q, struct bulk bulk)
+context_new(struct command *command, const struct queue *q, struct bulk bulk)
 {
     const struct options *o = &command->options;
     struct bulk_context *context = mem_calloc(1, sizeof *context);
@@ -233,7 +238,7 @@ command_bulk(struct command *command, bool is_redrive, uint8_t states)
 {
     const struct queue *q = command_find_queue(command);
     struct bulk_context *context =
-        q == NULL ? NULL : job_new(command, q, (struct bulk){.states = states});
+        q == NULL ? NULL : context_new(command, q, (struct bulk){.states = states});
     if (context == NULL || !command_begin_op(command))
         return;
     context->bulk.is_redrive = is_redrive;
@@ -252,8 +257,8 @@ command_bulk_task(struct command *command, enum task_kind kind)
     if (kind == TASK_REDRIVE && o->count > 0 &&
         !command_has_scanned(command, broker_prepare_redrive(b, q), command_run))
         return;
-    const struct bulk_context *context =
-        job_new(command, q, (struct bulk){.states = states, .is_promotion = kind == TASK_PROMOTE});
+    const struct bulk_context *context = context_new(
+        command, q, (struct bulk){.states = states, .is_promotion = kind == TASK_PROMOTE});
     if (context == NULL)
         return;
     struct task_spec spec = {

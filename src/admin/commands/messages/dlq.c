@@ -89,9 +89,13 @@ redrive_one(struct command *command, const struct queue *q)
         batch = broker_barrier(b);
     else if (is_there)
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
+    if (st == ST_DENIED) {
+        command_fail_code(command, FAILURE_TARGET_EXPIRES);
+        return;
+    }
     if (st == ST_RANGE) {
         command_refuse(command, FAILURE_LENGTH_LIMIT,
-                       "cannot redrive the message: the queue has reached max-length or "
+                       "cannot redrive the message: the queue has no space within max-length or "
                        "max-length-bytes");
         return;
     }

@@ -314,9 +314,13 @@ promote_one(struct command *command, const struct queue *q)
         return;
     }
     enum status st = broker_promote(b, m);
+    if (st == ST_DENIED) {
+        command_fail_code(command, FAILURE_TARGET_EXPIRES);
+        return;
+    }
     if (st == ST_RANGE) {
         command_refuse(command, FAILURE_LENGTH_LIMIT,
-                       "cannot promote the message: the queue has reached max-length or "
+                       "cannot promote the message: the queue has no space within max-length or "
                        "max-length-bytes");
         return;
     }

@@ -1,6 +1,5 @@
 /* Tests redrive and move tasks (queue/task.h and broker/admin/task.h) and the API requests
  * that manage moves. */
-#include "base/text/rate.h"
 #include "broker/admin/operate.h"
 #include "broker/admin/task.h"
 
@@ -275,7 +274,8 @@ START_TEST(a_task_waits_at_a_length_limit_and_displaces_nothing)
     const enum task_kind kind = kinds[_i / 4];
     struct world w;
     begin(&w, kind, kind == TASK_PROMOTE ? 0 : 5);
-    limit_length(&w, _i & 1, _i & 2, 2);
+    limit_length(&w, _i & 1, _i & 2, _i & 1 ? 4 : 2);
+    (void)receive(&w); /* A drop-head queue that has a consumer is filled to half of its limit. */
     for (int i = 0; kind == TASK_PROMOTE && i < 5; i++)
         send_text(&w, "poison", 600);
     advance(&w, 1, 10);
@@ -292,21 +292,71 @@ START_TEST(a_task_waits_at_a_length_limit_and_displaces_nothing)
 }
 END_TEST
 
-START_TEST(a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0)
+START_TEST(a_publish_during_a_move_displaces_nothing)
 {
     struct world w;
     begin(&w, TASK_MOVE, 5);
-    set_setting(&w, SETTING_MESSAGE_TTL_MS, 0);
+    limit_length(&w, true, _i == 1, 4);
+    (void)receive(&w);
     ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
     advance(&w, 5, 100);
-    expect(&w, source(TASK_MOVE), TASK_RUNNING, 0);
-    uint64_t rate = 0;
-    ck_assert(_i == 0 || rate_parse(slice_from_text("1/s"), &rate));
-    set_setting(&w, SETTING_DELIVERY_RATE, rate);
+    send_text(&w, "poison", 0);
+    send_text(&w, "poison", 0);
+    advance(&w, 5, 100);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_DISCARDED), 0);
+    expect(&w, "dlq", TASK_RUNNING, 2);
+    fixture_end(&w);
+}
+END_TEST
+
+static void
+limit_dlq(struct world *w, uint64_t messages)
+{
+    uint64_t batch;
+    const struct record_settings_set limit = {
+        2, {{SETTING_MAX_LENGTH, messages}, {SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD}}};
+    ck_assert_int_eq(broker_set_settings(w->b, slice_from_text("dlq"), &limit, &batch), ST_OK);
+}
+
+START_TEST(a_move_fills_a_queue_without_consumers_completely)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 0);
+    limit_dlq(&w, API_ENTRIES);
+    send_many(&w, API_ENTRIES);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    advance(&w, 5, 100);
+    expect(&w, "demo", TASK_FINISHED, API_ENTRIES);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_task_fails_if_its_target_has_a_time_to_live_of_0)
+{
+    static const enum task_kind kinds[] = {TASK_MOVE, TASK_REDRIVE, TASK_PROMOTE};
+    struct world w;
+    begin(&w, kinds[_i], 1);
+    send_text(&w, "later", 600);
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 0);
     subscribe(&w, 20);
-    advance(&w, 100, 100);
-    expect(&w, source(TASK_MOVE), TASK_FINISHED, 5);
-    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 5);
+    ck_assert_uint_eq(start(&w, kinds[_i], 0), 0);
+    advance(&w, 5, 100);
+    expect(&w, source((int)kinds[_i]), TASK_FAILED, 0);
+    ck_assert_ptr_nonnull(
+        strstr(failure_text(newest(&w, source((int)kinds[_i]))->failure), "message-ttl-ms"));
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_redrive_without_a_task_is_rejected_at_a_time_to_live_of_0)
+{
+    struct world w;
+    struct bulk_result result;
+    const struct bulk all = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    begin(&w, TASK_REDRIVE, 2);
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 0);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_DENIED);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 2);
     fixture_end(&w);
 }
 END_TEST
@@ -314,15 +364,15 @@ END_TEST
 START_TEST(moved_messages_do_not_displace_each_other_when_their_delays_end)
 {
     struct world w;
-    uint64_t batch;
-    const struct record_settings_set limit = {
-        2, {{SETTING_MAX_LENGTH, 2}, {SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD}}};
     begin(&w, TASK_MOVE, 0);
-    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &limit, &batch), ST_OK);
+    limit_dlq(&w, 2);
     for (int i = 0; i < 5; i++)
-        send_text(&w, "later", _i == 0 || i < 2 ? 2 : 0);
+        send_text(&w, "later", _i == 0 || i < 2 ? 10 : 0);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
-    advance(&w, 40, 100);
+    advance(&w, 5, 100);
+    if (_i == 2)
+        world_fail_over(&w);
+    advance(&w, 120, 100);
     expect(&w, "demo", TASK_RUNNING, 2);
     ck_assert_uint_eq(named(&w, "dlq")->counts.messages, 2);
     fixture_end(&w);
@@ -335,7 +385,7 @@ START_TEST(a_redrive_without_a_task_stops_at_a_length_limit)
     struct bulk_result result;
     const struct bulk all = {.is_redrive = true, .states = BULK_STATE_DEAD};
     begin(&w, TASK_REDRIVE, 5);
-    limit_length(&w, _i & 1, _i & 2, 2);
+    limit_length(&w, _i & 1, _i & 2, _i & 1 ? 4 : 2);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_OK);
     ck_assert(result.count == 2 && result.has_more);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_RANGE);
@@ -361,6 +411,32 @@ START_TEST(a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit)
         dead_letter_next(&w);
     }
     ck_assert_uint_eq(named(&w, "dlq")->counts.messages, 2);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_dead_letter_displaces_no_message_of_durability_0)
+{
+    struct world w;
+    uint64_t batch;
+    const struct record_settings_set in_memory = {1, {{SETTING_DEFAULT_DURABILITY, 0}}};
+    begin(&w, TASK_MOVE, 0);
+    limit_dlq(&w, 3);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &in_memory, &batch), ST_OK);
+    struct api_request *send = api_request_new(API_SEND, 1, slice_from_text("dlq"), 1);
+    send->send[0].publish.fields.type = BODY_TEXT;
+    ck_assert(publish_set_parts(&send->send[0].publish,
+                                &(struct publish_parts){.body = slice_from_text("volatile")}));
+    rpc_free(&execute(&w, send)->rpc);
+    ck_assert_uint_eq(named(&w, "dlq")->counts.volatile_waiting, 1);
+    for (int i = 0; i < 3; i++) {
+        send_text(&w, "poison", 0);
+        dead_letter_next(&w);
+    }
+    advance(&w, 5, 100);
+    ck_assert_uint_eq(ledger_removed(named(&w, "dlq"), REMOVED_DISCARDED), 0);
+    ck_assert_uint_eq(named(&w, "dlq")->counts.durable, 2);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
     fixture_end(&w);
 }
@@ -495,8 +571,12 @@ suite_tasks(void)
     tcase_add_test(tc, a_clock_step_does_not_fail_a_waiting_task);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_loop_test(tc, a_task_waits_at_a_length_limit_and_displaces_nothing, 0, 12);
-    tcase_add_loop_test(tc, a_task_waits_for_a_consumer_of_a_queue_whose_time_to_live_is_0, 0, 2);
-    tcase_add_loop_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end, 0, 2);
+    tcase_add_loop_test(tc, a_publish_during_a_move_displaces_nothing, 0, 2);
+    tcase_add_test(tc, a_move_fills_a_queue_without_consumers_completely);
+    tcase_add_loop_test(tc, a_task_fails_if_its_target_has_a_time_to_live_of_0, 0, 3);
+    tcase_add_test(tc, a_redrive_without_a_task_is_rejected_at_a_time_to_live_of_0);
+    tcase_add_loop_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end, 0, 3);
+    tcase_add_test(tc, a_dead_letter_displaces_no_message_of_durability_0);
     tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
     tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
                         4);

@@ -93,6 +93,7 @@ dead_letter(struct message *m, enum dead_reason reason)
     struct leader_queue *lq = leader_queue_of(m->queue);
     struct requeue how = requeue_begin(w.b, m->queue, batch_begin(w.b, false));
     struct record_message fields = {.id = m->id,
+                                    .dead_order = how.dead_order,
                                     .cause = reason == DEAD_NACK ? MOVE_REJECTED : MOVE_REQUESTED};
     message_dead_letter(w.state, m, reason, &how);
     batch_add_message(w.b, lq, RECORD_MOVE_TO_DLQ, &fields);

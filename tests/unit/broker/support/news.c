@@ -104,6 +104,7 @@ news_publish_to(
     };
     api_request->send[0].publish.fields.type = BODY_TEXT;
     api_request->send[0].publish.fields.delay_secs = n->delay_secs;
+    api_request->send[0].publish.uses_default_delay = n->delay_secs == 0;
     ck_assert(publish_set_parts(&api_request->send[0].publish, &parts));
     broker_handle(n->w.b, &api_request->rpc);
     /* The broker has not released the request yet, so it is safe to read. */
