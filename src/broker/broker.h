@@ -148,11 +148,14 @@ void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
  * NAME.dlq or a topic that has subscriptions. */
 enum status broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
 /* Replaces the queue's credentials for one role. A subscription's admin credentials are
- * also set on its dead-letter queue. Returns ST_NOTLEADER or ST_NOTFOUND. */
+ * also set on its dead-letter queue. If ret_closed is not NULL, also ends all activity of clients
+ * that used an earlier password of the role (broker/tenant/authz.h), and stores the number of
+ * closed connections. Returns ST_NOTLEADER or ST_NOTFOUND. */
 enum status broker_set_login(struct broker *b,
                              struct slice name,
                              const struct record_login_set *set,
-                             uint64_t *ret_batch) MUST_USE;
+                             uint64_t *ret_batch,
+                             uint32_t *ret_closed) MUST_USE;
 
 /* Changes a queue's settings, including those that are read-only for clients. The
  * errors are:

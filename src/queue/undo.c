@@ -89,8 +89,10 @@ undo_log_add(struct state *s, enum undo_kind kind)
     s->work_steps += WORK_CHANGE_STEPS;
     if (j == NULL)
         return NULL;
-    if (j->count == 0)
-        undo_log_set_base(j, s->applied, s->timestamp_ms);
+    if (j->count == 0) {
+        j->base_index = s->applied;
+        j->base_timestamp_ms = s->timestamp_ms;
+    }
     if (j->count == j->capacity)
         grow(j);
     j->count++;
@@ -100,35 +102,9 @@ undo_log_add(struct state *s, enum undo_kind kind)
     return undo;
 }
 
-struct undo_record *
-undo_log_oldest(struct undo_log *j)
-{
-    return j->count == 0 ? NULL : at(j, 0);
-}
-
-struct undo_record *
-undo_log_newest(struct undo_log *j)
-{
-    return j->count == 0 ? NULL : at(j, j->count - 1);
-}
-
-void
-undo_log_drop_oldest(struct undo_log *j)
-{
-    assert(j->count > 0);
-    j->first = (j->first + 1) & (j->capacity - 1);
-    j->count--;
-}
-
-void
-undo_log_drop_newest(struct undo_log *j)
-{
-    assert(j->count > 0);
-    j->count--;
-}
-
-size_t
-undo_log_committed(const struct undo_log *j, uint64_t index)
+/* Returns the number of undo records up to and including the last mark at or below `index`. */
+static size_t
+count_committed(const struct undo_log *j, uint64_t index)
 {
     size_t committed = 0;
     for (size_t i = 0; i < j->count; i++) {
@@ -143,25 +119,12 @@ undo_log_committed(const struct undo_log *j, uint64_t index)
 }
 
 void
-undo_log_base(const struct undo_log *j, uint64_t *ret_index, uint64_t *ret_timestamp_ms)
-{
-    *ret_index = j->base_index;
-    *ret_timestamp_ms = j->base_timestamp_ms;
-}
-
-void
-undo_log_set_base(struct undo_log *j, uint64_t index, uint64_t timestamp_ms)
-{
-    j->base_index = index;
-    j->base_timestamp_ms = timestamp_ms;
-}
-
-void
 undo_log_mark(struct state *s, uint64_t index, uint64_t timestamp_ms)
 {
-    assert(s->undo_log != NULL);
+    const struct undo_log *j = s->undo_log;
+    assert(j != NULL);
     assert(index >= s->applied && timestamp_ms >= s->timestamp_ms);
-    struct undo_record *newest = undo_log_newest(s->undo_log);
+    const struct undo_record *newest = j->count == 0 ? NULL : at(j, j->count - 1);
     bool is_marked = newest != NULL && newest->kind == UNDO_MARK && newest->mark.index == index &&
                      newest->mark.timestamp_ms == timestamp_ms;
     if (is_marked)
@@ -181,7 +144,8 @@ forget(struct state *s, const struct undo_record *undo)
 {
     switch (undo->kind) {
     case UNDO_MARK:
-        undo_log_set_base(s->undo_log, undo->mark.index, undo->mark.timestamp_ms);
+        s->undo_log->base_index = undo->mark.index;
+        s->undo_log->base_timestamp_ms = undo->mark.timestamp_ms;
         break;
     case UNDO_MESSAGE:
         if (undo->message.is_gone)
@@ -444,10 +408,12 @@ undo_one(struct state *s, const struct undo_record *undo)
 void
 undo_log_commit(struct state *s, uint64_t index)
 {
-    assert(s->undo_log != NULL);
-    for (size_t left = undo_log_committed(s->undo_log, index); left > 0; left--) {
-        forget(s, undo_log_oldest(s->undo_log));
-        undo_log_drop_oldest(s->undo_log);
+    struct undo_log *j = s->undo_log;
+    assert(j != NULL);
+    for (size_t left = count_committed(j, index); left > 0; left--) {
+        forget(s, at(j, 0));
+        j->first = (j->first + 1) & (j->capacity - 1);
+        j->count--;
     }
 }
 
@@ -462,11 +428,11 @@ undo_log_rollback(struct state *s)
         return;
     if (s->snapshot != NULL)
         snapshot_before_rollback(s->snapshot);
-    struct undo_record *newest;
-    while ((newest = undo_log_newest(j)) != NULL) {
-        struct undo_record undo = *newest;
-        undo_log_drop_newest(j);
+    while (j->count > 0) {
+        struct undo_record undo = *at(j, j->count - 1);
+        j->count--;
         undo_one(s, &undo);
     }
-    undo_log_base(j, &s->applied, &s->timestamp_ms);
+    s->applied = j->base_index;
+    s->timestamp_ms = j->base_timestamp_ms;
 }

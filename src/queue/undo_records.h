@@ -245,26 +245,5 @@ struct undo_record {
 /* Appends a zeroed undo record and returns it for the caller to fill in. The pointer is
  * valid until the next call. Returns NULL if the state has no undo log. */
 struct undo_record *undo_log_add(struct state *s, enum undo_kind kind);
-/* Returns the oldest undo record, or NULL if the undo log is empty. */
-struct undo_record *undo_log_oldest(struct undo_log *j);
-
-/* Returns the newest undo record, or NULL if the undo log is empty. */
-struct undo_record *undo_log_newest(struct undo_log *j);
-
-/* Removes the oldest record without freeing the objects that it owns. The log must not
- * be empty. */
-void undo_log_drop_oldest(struct undo_log *j);
-
-/* Removes the newest record without freeing the objects that it owns. The log must not
- * be empty. */
-void undo_log_drop_newest(struct undo_log *j);
-/* Returns the number of undo records that a commit of log entry `index` discards: those
- * up to and including the last mark at or below `index`. */
-size_t undo_log_committed(const struct undo_log *j, uint64_t index);
-/* Gets the applied index and timestamp that the state had before the oldest record. */
-void undo_log_base(const struct undo_log *j, uint64_t *ret_index, uint64_t *ret_timestamp_ms);
-
-/* Sets the applied index and timestamp that a rollback restores. */
-void undo_log_set_base(struct undo_log *j, uint64_t index, uint64_t timestamp_ms);
 
 #endif

@@ -315,6 +315,20 @@ api_has_identity(const struct api_request *api_request)
            api_request->operation == API_DELETE;
 }
 
+/* Returns the name of the queue or topic that the request concerns. */
+static inline struct slice
+api_queue_name(const struct api_request *api_request)
+{
+    return slice_of(api_request->queue, api_request->queue_size);
+}
+
+/* Returns the changes of metadata that the request asks for. */
+static inline struct slice
+api_changes(const struct api_request *api_request)
+{
+    return slice_of(api_request->changes.data, api_request->changes.size);
+}
+
 /* Returns true for API_DECLARE and API_UNDECLARE. */
 static inline bool
 api_is_declaration(const struct api_request *api_request)

@@ -101,12 +101,9 @@ rotate(struct rotation *r)
         r->set.keep_until_ms =
             broker_cluster_time_ms(replica_broker(n->replica)) + r->keep_secs * 1000ull;
     uint32_t closed = 0;
-    if (st == ST_OK && r->is_close)
-        st = broker_revoke_login(replica_broker(n->replica), slice_from_text(r->queue), &r->set,
-                                 &batch, &closed);
-    else if (st == ST_OK)
+    if (st == ST_OK)
         st = broker_set_login(replica_broker(n->replica), slice_from_text(r->queue), &r->set,
-                              &batch);
+                              &batch, r->is_close ? &closed : NULL);
     if (st == ST_OK) {
         describe(r, closed);
         command_wait_batch(command, batch);

@@ -311,15 +311,12 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     return ST_OK;
 }
 
-/* Replaces the password of one role of a queue. If ret_closed is not NULL, also revokes
- * all existing logins of that role and stores the number of closed connections in
- * ret_closed. */
-static enum status
-set_login(struct broker *b,
-          struct slice name,
-          const struct record_login_set *set,
-          uint64_t *ret_batch,
-          uint32_t *ret_closed)
+enum status
+broker_set_login(struct broker *b,
+                 struct slice name,
+                 const struct record_login_set *set,
+                 uint64_t *ret_batch,
+                 uint32_t *ret_closed)
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
@@ -345,29 +342,11 @@ set_login(struct broker *b,
         *ret_batch = operate_apply(b, &record);
     }
     batch_unpin(b);
+    if (ret_closed != NULL)
+        *ret_closed = 0;
     for (unsigned i = 0; ret_closed != NULL && queues[i] != NULL; i++)
         *ret_closed += authz_enforce(b, leader_queue_of(queues[i]));
     return ST_OK;
-}
-
-enum status
-broker_set_login(struct broker *b,
-                 struct slice name,
-                 const struct record_login_set *set,
-                 uint64_t *ret_batch)
-{
-    return set_login(b, name, set, ret_batch, NULL);
-}
-
-enum status
-broker_revoke_login(struct broker *b,
-                    struct slice name,
-                    const struct record_login_set *set,
-                    uint64_t *ret_batch,
-                    uint32_t *ret_closed)
-{
-    *ret_closed = 0;
-    return set_login(b, name, set, ret_batch, ret_closed);
 }
 
 /* A dedicated queue's dlq-retention-secs is the retention of its dead-letter queue. */

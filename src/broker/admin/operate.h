@@ -123,14 +123,6 @@ enum status broker_end_session(struct broker *b,
                                struct slice name,
                                uint64_t number,
                                uint64_t *ret_batch) MUST_USE;
-/* Works like broker_set_login(), and also ends the connections, sessions and other
- * activity of clients that logged in with an earlier password of the role
- * (broker/tenant/authz.h). Stores the number of closed connections in ret_closed. */
-enum status broker_revoke_login(struct broker *b,
-                                struct slice name,
-                                const struct record_login_set *set,
-                                uint64_t *ret_batch,
-                                uint32_t *ret_closed) MUST_USE;
 /* Returns true if this node leads and the session has a connection. */
 bool broker_session_is_live(const struct session *x);
 /* Returns true if the session's client is connected but misses its heartbeats. */

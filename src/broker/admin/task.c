@@ -471,9 +471,8 @@ walk(struct step *step)
     /* While a batch is pinned, the scan must not page messages in. A task pins the
      * batch only if it needs no paged-out message. */
     range.is_resident_only = b->batches.pins > 0;
-    enum status status = task_runner->kind == TASK_PROMOTE
-                             ? scan_delayed(b, &range, choose_cb, step, &progress)
-                             : scan_range(b, &range, choose_cb, step, &progress);
+    range.min_ready_ms = task_runner->kind == TASK_PROMOTE ? b->clock.time_ms + 1 : 0;
+    enum status status = scan_range(b, &range, choose_cb, step, &progress);
     step->is_waiting = status == ST_AGAIN;
     if (status != ST_OK) {
         step->error = step->is_waiting ? 0 : scan_failure(status);

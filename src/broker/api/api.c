@@ -74,7 +74,7 @@ api_authorize(struct broker *b, const struct queue *q, struct api_request *reque
 static const struct queue *
 api_target(const struct broker *b, const struct api_request *request)
 {
-    struct slice name = slice_of(request->queue, request->queue_size);
+    struct slice name = api_queue_name(request);
     if (api_is_declaration(request))
         return state_queue_by_name(b->state, name);
     if (request->operation >= API_QUEUE_CREATE)

@@ -18,12 +18,6 @@
 
 #include <string.h>
 
-static struct slice
-queue_name(const struct api_request *request)
-{
-    return slice_of(request->queue, request->queue_size);
-}
-
 unsigned
 api_code_of(enum status status)
 {
@@ -75,7 +69,7 @@ add_target(const struct broker *b, struct api_request *request)
     if (!request->has_dead_letter_queue)
         return true;
     if (name.size > 0 &&
-        (target == NULL || target->topic != NULL || slice_equal(name, queue_name(request))))
+        (target == NULL || target->topic != NULL || slice_equal(name, api_queue_name(request))))
         return false;
     for (unsigned i = 0; i < request->setting_count; i++)
         if (request->settings[i].id == SETTING_DEAD_LETTER_QUEUE)
@@ -110,13 +104,7 @@ is_target_denied(const struct broker *b, const struct queue *q, const struct api
         state_queue_by_name(b->state, slice_of(request->target, request->target_size));
     if (q != NULL && q->settings[SETTING_DEAD_LETTER_QUEUE] == target->number)
         return false;
-    return !broker_allows_dead_letters(target, queue_name(request));
-}
-
-static struct slice
-changes_of(const struct api_request *request)
-{
-    return slice_of(request->changes.data, request->changes.size);
+    return !broker_allows_dead_letters(target, api_queue_name(request));
 }
 
 /* Computes the metadata that the request gives q, or a new queue if q is NULL. Works like
@@ -130,7 +118,7 @@ prepare_metadata(const struct broker *b,
 {
     const uint64_t *settings = q != NULL ? q->settings : b->queue_settings;
     uint64_t scope = settings[SETTING_DEDUP_SCOPE];
-    unsigned code = broker_metadata_prepare(b, q, changes_of(request), ret_map);
+    unsigned code = broker_metadata_prepare(b, q, api_changes(request), ret_map);
     if (code != 0)
         return code;
     struct slice limit =
@@ -164,7 +152,7 @@ api_queue_compare(const struct queue *q, struct api_request *request)
             return FAILURE_QUEUE_DIFFERS;
     }
     request->differing_setting = SETTING_COUNT;
-    if (!broker_metadata_differs(q, changes_of(request), &entry))
+    if (!broker_metadata_differs(q, api_changes(request), &entry))
         return 0;
     struct bytes map = {0};
     entry.value = slice_of(NULL, 0);
@@ -177,7 +165,7 @@ api_queue_compare(const struct queue *q, struct api_request *request)
 static unsigned
 create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
 {
-    struct queue_spec spec = {.name = queue_name(request), .tier = TIER_STANDARD};
+    struct queue_spec spec = {.name = api_queue_name(request), .tier = TIER_STANDARD};
     struct bytes map = {0};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     for (unsigned i = 0; i < request->setting_count; i++)
@@ -302,7 +290,7 @@ get(struct broker *b, const struct queue *q, struct api_request *request)
 static void delete (struct broker *b, struct api_request *request)
 {
     uint64_t batch = 0;
-    enum status st = broker_delete_queue(b, queue_name(request), &batch);
+    enum status st = broker_delete_queue(b, api_queue_name(request), &batch);
     api_finish(b, request, api_code_of(st), batch);
 }
 

@@ -299,8 +299,7 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
 void
 api_release_leases(struct broker *b, struct api_request *request)
 {
-    const struct queue *q =
-        state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
+    const struct queue *q = state_queue_by_name(b->state, api_queue_name(request));
     for (unsigned i = 0; q != NULL && i < request->entries; i++) {
         struct message *m = queue_message(q, &request->handles[i].id);
         if (m != NULL && m->state == MESSAGE_LEASED &&

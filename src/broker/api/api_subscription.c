@@ -186,7 +186,7 @@ create(struct broker *b,
        const struct api_subscription *given,
        struct api_request *request)
 {
-    struct slice topic_name = slice_of(request->queue, request->queue_size);
+    struct slice topic_name = api_queue_name(request);
     if (!allows(b, request, topic_name, ACCESS_TO_SET) ||
         !allows(b, request, given->queue, ACCESS_TO_SET))
         return FAILURE_DENIED;
@@ -379,7 +379,7 @@ list(const struct broker *b,
     uint32_t left = API_TOPIC_PAGE;
     if (request->queue_size > 0) {
         /* Without this check, the reply would tell any client whether the topic exists. */
-        if (!allows(b, request, slice_of(request->queue, request->queue_size), ACCESS_ANY))
+        if (!allows(b, request, api_queue_name(request), ACCESS_ANY))
             return FAILURE_DENIED;
         if (topic == NULL)
             return FAILURE_NO_TOPIC;

@@ -14,8 +14,7 @@
 static unsigned
 create_new(struct broker *b, struct api_request *request)
 {
-    struct queue_spec spec = {.name = slice_of(request->queue, request->queue_size),
-                              .tier = TIER_STANDARD};
+    struct queue_spec spec = {.name = api_queue_name(request), .tier = TIER_STANDARD};
     struct bytes map = {0};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     for (unsigned i = 0; i < request->setting_count; i++) {
@@ -106,7 +105,7 @@ api_topic(struct broker *b, const struct queue *topic, struct api_request *reque
     } else if (api_topic_has_archive_policy(topic)) {
         code = FAILURE_SETTING;
     } else {
-        struct slice name = slice_of(request->queue, request->queue_size);
+        struct slice name = api_queue_name(request);
         code = api_code_of(broker_delete_queue(b, name, &batch));
     }
     api_finish(b, request, code, batch);

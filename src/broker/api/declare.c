@@ -22,18 +22,6 @@
 /* How long a declaration waits to learn whether the owner of an exclusive queue has survived. */
 #define OWNER_WAIT_MS (LIMIT_FAILOVER_WAIT_MS + LIMIT_CLIENT_ID_WAIT_MS)
 
-static struct slice
-name_of(const struct api_request *r)
-{
-    return slice_of(r->queue, r->queue_size);
-}
-
-static struct slice
-changes_of(const struct api_request *r)
-{
-    return slice_of(r->changes.data, r->changes.size);
-}
-
 /* --- Permissions --- */
 
 /* The queues that an operator's key creates have no owner (operate_creator()). */
@@ -49,7 +37,7 @@ uint8_t
 declare_permissions(const struct broker *b, const struct queue *q, const struct api_request *r)
 {
     if (r->operation == API_DECLARE && (r->flags & API_IS_PASSIVE))
-        return name_is_temporary(name_of(r)) ? ACCESS_PUBLISH : ACCESS_ANY;
+        return name_is_temporary(api_queue_name(r)) ? ACCESS_PUBLISH : ACCESS_ANY;
     if (r->operation == API_DECLARE)
         return ACCESS_PUBLISH | ACCESS_CONSUME;
     if (r->operation != API_UNDECLARE && !(r->flags & API_SPARES_IN_FLIGHT))
@@ -97,7 +85,7 @@ declare_apply_defaults(struct slice map, bool is_topic, uint64_t *settings)
 static unsigned
 create_with(struct broker *b, const struct api_request *r, struct slice map)
 {
-    struct queue_spec spec = {.name = name_of(r), .tier = TIER_STANDARD, .metadata = map};
+    struct queue_spec spec = {.name = api_queue_name(r), .tier = TIER_STANDARD, .metadata = map};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     apply_settings(r, name_is_topic(spec.name), spec.settings);
     unsigned code = grants_allow_forwarding(b, spec.name, map) ? topics_check_queue(b, &spec, 1)
@@ -115,19 +103,19 @@ create(struct broker *b, struct api_request *r)
 {
     struct bytes map = {0};
     if (r->flags & API_IS_PASSIVE)
-        return name_is_topic(name_of(r)) ? FAILURE_NO_TOPIC : FAILURE_NO_QUEUE;
+        return name_is_topic(api_queue_name(r)) ? FAILURE_NO_TOPIC : FAILURE_NO_QUEUE;
     if (r->flags & API_MUST_EXIST)
         return FAILURE_RESERVED_NAME;
     if (!may_create(b, r))
         return FAILURE_AUTO_CREATE;
-    unsigned code = broker_metadata_prepare_declared(b, changes_of(r), &map);
+    unsigned code = broker_metadata_prepare_declared(b, api_changes(r), &map);
     if (code == 0 && declaration_is_exclusive(r))
         temporary_put_owner(b, &map, &r->rpc);
     if (code == 0)
         code = create_with(b, r, slice_of(map.data, map.size));
     if (code == 0 && (r->flags & API_GENERATES_NAME))
         bytes_put_slice(&r->names,
-                        metadata_original_name(slice_of(map.data, map.size), name_of(r)));
+                        metadata_original_name(slice_of(map.data, map.size), api_queue_name(r)));
     r->is_new = code == 0;
     bytes_fini(&map);
     return code;
@@ -146,7 +134,7 @@ compare(struct broker *b, const struct queue *q, struct api_request *r)
         return 0;
     if (declaration_is_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
         return FAILURE_EXCLUSIVE_QUEUE;
-    if (!metadata_has(map, METADATA_HOST) || !broker_metadata_differs(q, changes_of(r), &entry))
+    if (!metadata_has(map, METADATA_HOST) || !broker_metadata_differs(q, api_changes(r), &entry))
         return 0;
     (void)metadata_find(map, entry.kind, entry.name, &entry.value);
     metadata_put(&current, &entry);
@@ -173,7 +161,7 @@ declare_execute(struct broker *b, struct api_request *r)
 {
     if ((r->flags & API_GENERATES_NAME) && r->queue_size <= LIMIT_QUEUE_NAME_BYTES)
         temporary_append_random(b, r->queue, &r->queue_size);
-    const struct queue *q = state_queue_by_name(b->state, name_of(r));
+    const struct queue *q = state_queue_by_name(b->state, api_queue_name(r));
     if (q == NULL)
         return create(b, r);
     unsigned code = queue_is_frozen(q) ? FAILURE_MOVING : compare(b, q, r);
@@ -217,7 +205,7 @@ declare_adapt_import(struct broker *b, const struct queue *q)
 static unsigned
 undeclare(struct broker *b, struct api_request *r)
 {
-    const struct queue *q = state_queue_by_name(b->state, name_of(r));
+    const struct queue *q = state_queue_by_name(b->state, api_queue_name(r));
     uint64_t batch;
     if (q == NULL)
         return 0;
@@ -231,7 +219,7 @@ undeclare(struct broker *b, struct api_request *r)
         return FAILURE_NOT_EMPTY;
     if ((r->flags & API_IF_UNUSED) && r->consumer_count > 0)
         return FAILURE_HAS_CONSUMERS;
-    return api_code_of(broker_delete_queue(b, name_of(r), &batch));
+    return api_code_of(broker_delete_queue(b, api_queue_name(r), &batch));
 }
 
 /* Parks a request whose result is about to change, and returns true in that case. A client
@@ -258,7 +246,7 @@ postpone(struct broker *b, struct leader_queue *lq, struct api_request *r)
 void
 api_declare(struct broker *b, struct api_request *r)
 {
-    const struct queue *q = state_queue_by_name(b->state, name_of(r));
+    const struct queue *q = state_queue_by_name(b->state, api_queue_name(r));
     if (q != NULL && b->parking.current == NULL && temporary_delete_if_ended(b, leader_queue_of(q)))
         q = NULL;
     if (q != NULL && postpone(b, leader_queue_of(q), r))

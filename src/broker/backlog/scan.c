@@ -319,13 +319,12 @@ merge(struct visit *visit,
     return true;
 }
 
-static enum status
-visit_range(struct broker *b,
-            const struct scan_range *range,
-            uint64_t min_ready_ms,
-            scan_visit_cb *visit_cb,
-            void *ctx,
-            struct scan_progress *ret_progress)
+enum status
+scan_range(struct broker *b,
+           const struct scan_range *range,
+           scan_visit_cb *visit_cb,
+           void *ctx,
+           struct scan_progress *ret_progress)
 {
     const struct queue *q = range->queue;
     struct visit visit = {b,
@@ -344,7 +343,7 @@ visit_range(struct broker *b,
     if (!range->is_resident_only &&
         (q->segments.count > 0 || (range->source != NULL && range->source->segments.count > 0))) {
         enum status status = scan_window_request_narrow(
-            b, &s, (struct scan_narrowing){.min_ready_ms = min_ready_ms}, &view);
+            b, &s, (struct scan_narrowing){.min_ready_ms = range->min_ready_ms}, &view);
         if (status != ST_OK)
             return status;
     }
@@ -370,26 +369,6 @@ visit_range(struct broker *b,
         ret_progress->seen = view.horizon;
     page_in_wanted(&visit);
     return ST_OK;
-}
-
-enum status
-scan_range(struct broker *b,
-           const struct scan_range *range,
-           scan_visit_cb *visit_cb,
-           void *ctx,
-           struct scan_progress *ret_progress)
-{
-    return visit_range(b, range, 0, visit_cb, ctx, ret_progress);
-}
-
-enum status
-scan_delayed(struct broker *b,
-             const struct scan_range *range,
-             scan_visit_cb *visit_cb,
-             void *ctx,
-             struct scan_progress *ret_progress)
-{
-    return visit_range(b, range, b->clock.time_ms + 1, visit_cb, ctx, ret_progress);
 }
 
 struct uuid

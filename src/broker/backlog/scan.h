@@ -59,6 +59,7 @@ struct scan_range {
     const struct queue *source;
     bool is_backward;
     bool is_resident_only;
+    uint64_t min_ready_ms; /* The scan may omit the paged-out messages that are ready earlier. */
     /* If set, the scan visits only waiting messages, in the order of scan_position(). `after`,
      * `last` and scan_progress.seen are then positions instead of ids. Such a scan must not set
      * is_dead, `source` or is_backward. */
@@ -121,13 +122,6 @@ struct scan_ids {
  * been called, but no message was paged in. */
 enum status
 scan_ids(struct broker *b, const struct scan_ids *ids, scan_visit_cb *visit_cb, void *ctx) MUST_USE;
-
-/* Works like scan_range(), but may omit the paged-out messages that are ready. */
-enum status scan_delayed(struct broker *b,
-                         const struct scan_range *range,
-                         scan_visit_cb *visit_cb,
-                         void *ctx,
-                         struct scan_progress *ret_progress) MUST_USE;
 
 /* Finds q's paged-out waiting message with this id, as SCAN_FOR_TASK. Stores its segment and its
  * number in that segment, with which backlog_has_message() tells later whether it is still there.

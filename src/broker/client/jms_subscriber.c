@@ -159,7 +159,7 @@ create(struct broker *b,
     uint64_t batch;
     unsigned code = 0;
     if (state_queue_by_name(b->state, topic) == NULL)
-        code = link_create(b, topic, login->link.options, NULL);
+        code = link_create(b, topic, login->link.options, NULL, slice_of(NULL, 0));
     if (code != 0)
         return code;
     const struct queue *source = state_queue_by_name(b->state, topic);
@@ -174,7 +174,7 @@ create(struct broker *b,
         return broker_bind(b, source, name, options, 0);
     if (old != NULL)
         (void)!broker_delete_queue(b, name, &batch);
-    code = link_create(b, name, login->link.options, source);
+    code = link_create(b, name, login->link.options, source, slice_of(NULL, 0));
     if (code != 0)
         return code;
     code = broker_bind(b, source, name, options, 0);

@@ -73,12 +73,12 @@ adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
             min_u64(settings[SETTING_MAX_MESSAGES_MEMORY], TEMPORARY_MEMORY_BYTES);
 }
 
-static unsigned
-create(struct broker *b,
-       struct slice name,
-       uint16_t options,
-       const struct queue *topic,
-       struct slice map)
+unsigned
+link_create(struct broker *b,
+            struct slice name,
+            uint16_t options,
+            const struct queue *topic,
+            struct slice map)
 {
     struct queue_spec spec = {.name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     struct metadata_entry mark = {METADATA_ATTRIBUTE, .value = slice_from_text("true")};
@@ -100,18 +100,6 @@ create(struct broker *b,
     unsigned code = operate_create(b, &spec);
     bytes_fini(&marked);
     return code;
-}
-
-unsigned
-link_create(struct broker *b, struct slice name, uint16_t options, const struct queue *topic)
-{
-    return create(b, name, options, topic, slice_of(NULL, 0));
-}
-
-unsigned
-link_create_temporary(struct broker *b, struct slice name, uint16_t options, struct slice map)
-{
-    return create(b, name, options, NULL, map);
 }
 
 /* Repeats the protocol's permission check, because the access key may have changed since. */
@@ -174,7 +162,8 @@ link_create_target(struct broker *b, const struct link_fields *link)
     if (!link->may_create)
         return FAILURE_NO_QUEUE;
     broker_set_actor(b, &link->actor);
-    unsigned code = link_create(b, slice_of(link->name, link->name_size), link->options, NULL);
+    unsigned code = link_create(b, slice_of(link->name, link->name_size), link->options, NULL,
+                                slice_of(NULL, 0));
     broker_set_actor(b, NULL);
     return code;
 }

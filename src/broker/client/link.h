@@ -37,16 +37,13 @@ unsigned link_create_target(struct broker *b, const struct link_fields *link);
 /* Creates the queue or topic with this stored name, with the settings that suit a link with the
  * given options (rpc/link_options.h). The name may be reserved. The broker's current actor becomes
  * the owner. `topic` is NULL except for a JMS subscriber's queue, which gets at most the
- * max-messages and max-messages-memory of that topic. Returns 0 or an error code. */
+ * max-messages and max-messages-memory of that topic. `map` is the metadata of a temporary queue or
+ * topic, and otherwise empty. Returns 0 or an error code. */
 unsigned link_create(struct broker *b,
                      struct slice name,
                      uint16_t options,
-                     const struct queue *topic) MUST_USE;
-/* Works like link_create() for a temporary queue or topic, whose metadata is `map`. */
-unsigned link_create_temporary(struct broker *b,
-                               struct slice name,
-                               uint16_t options,
-                               struct slice map) MUST_USE;
+                     const struct queue *topic,
+                     struct slice map) MUST_USE;
 
 /* Attaches a link, and creates its queue if that is allowed and necessary. Takes
  * ownership of login and replies to it. */

@@ -123,7 +123,7 @@ temporary_create(struct broker *b, struct request *login)
     struct bytes map = {0};
     temporary_put_owner(b, &map, &login->rpc);
     put_number(&map, METADATA_LINK_LIFETIME, node->lifetime);
-    unsigned code = link_create_temporary(b, name, link->options, slice_of(map.data, map.size));
+    unsigned code = link_create(b, name, link->options, NULL, slice_of(map.data, map.size));
     bytes_fini(&map);
     return code;
 }

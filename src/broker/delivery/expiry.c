@@ -31,9 +31,12 @@
 #define EXPIRY_GRID_MS  100
 #define REMOVAL_STEPS   (2 * WORK_DECISION_STEPS)
 
-static void
+/* Removes the oldest `count` deduplication ids. Returns true if that was less than a full step. */
+static bool
 forget(struct broker *b, struct leader_queue *lq, uint32_t count)
 {
+    if (count == 0)
+        return true;
     struct record record;
     record.type = RECORD_DEDUPS_FORGET;
     record.queue = lq->queue->number;
@@ -41,15 +44,13 @@ forget(struct broker *b, struct leader_queue *lq, uint32_t count)
     batch_begin(b, false);
     dedups_forget(b->state, lq->queue, count);
     batch_add(b, lq, &record);
+    return count < LIMIT_BULK_MESSAGES;
 }
 
 bool
 expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last)
 {
-    uint32_t count = dedups_until(lq->queue, last, LIMIT_BULK_MESSAGES);
-    if (count > 0)
-        forget(b, lq, count);
-    return count < LIMIT_BULK_MESSAGES;
+    return forget(b, lq, dedups_until(lq->queue, last, LIMIT_BULK_MESSAGES));
 }
 
 static void
@@ -336,21 +337,13 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 
 /* --- The periodic step --- */
 
-static bool
-expire_dedups(struct broker *b, struct leader_queue *lq)
-{
-    uint32_t count = dedups_count_expired(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES);
-    if (count > 0)
-        forget(b, lq, count);
-    return count < LIMIT_BULK_MESSAGES;
-}
-
 void
 expiry_step(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->topic != NULL)
         fanout_trim(b, lq);
-    bool is_done = expire_dedups(b, lq);
+    bool is_done =
+        forget(b, lq, dedups_count_expired(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES));
     is_done = expire_alive(b, lq) && is_done;
     /* The scan for expired dead letters and the scan for expired TTLs can each take
      * several steps. Run one only while the other is not in progress. Otherwise they

@@ -242,8 +242,7 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
         access_copy_rules(request->viewer, key);
     /* The name in the request may have resolved to a topic. Check the stored name
      * ("topics/NAME") then, because an access key has separate rules for topics. */
-    struct slice name =
-        q != NULL ? slice_from_text(q->name) : slice_of(request->queue, request->queue_size);
+    struct slice name = q != NULL ? slice_from_text(q->name) : api_queue_name(request);
     return request->verdict.needed == 0 ||
            access_check(key, name, request->verdict.needed, &request->verdict);
 }

@@ -108,8 +108,8 @@ struct name {
 
 /* --- Comparison functions --- */
 
-static struct message *
-message_of(const struct tree_node *node)
+struct message *
+keys_member_message(const struct tree_node *node)
 {
     return CONTAINER_OF(node, struct member, in_key)->message;
 }
@@ -131,25 +131,25 @@ compare_times(const struct message *a, const struct message *b)
 static int
 compare_by_order(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_orders(message_of(a), message_of(b));
+    return compare_orders(keys_member_message(a), keys_member_message(b));
 }
 
 static int
 compare_by_time(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_times(message_of(a), message_of(b));
+    return compare_times(keys_member_message(a), keys_member_message(b));
 }
 
 static int
 find_by_order(const void *m, const struct tree_node *node)
 {
-    return compare_orders(m, message_of(node));
+    return compare_orders(m, keys_member_message(node));
 }
 
 static int
 find_by_time(const void *m, const struct tree_node *node)
 {
-    return compare_times(m, message_of(node));
+    return compare_times(m, keys_member_message(node));
 }
 
 static struct subqueue *
@@ -161,7 +161,7 @@ subqueue_of(const struct tree_node *in_eligible)
 static struct message *
 first_of(const struct subqueue *subqueue)
 {
-    return message_of(tree_first(&subqueue->members));
+    return keys_member_message(tree_first(&subqueue->members));
 }
 
 static int
@@ -331,7 +331,7 @@ remove_member(struct keys *keys, struct message_key_group *key, const struct mes
     struct subqueue *subqueue = *at;
     assert(subqueue != NULL);
     struct tree_node *node = find_member(keys, subqueue, m);
-    assert(node != NULL && message_of(node) == m);
+    assert(node != NULL && keys_member_message(node) == m);
     tree_remove(&subqueue->members, node);
     mem_free(CONTAINER_OF(node, struct member, in_key));
     keys->members--;
@@ -715,7 +715,7 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
     if (q->keys->mode != KEY_MODE_ORDERED || m->key->is_throttled)
         return NULL;
     const struct tree_node *next = tree_next(find_member(q->keys, m->key->subqueues, m));
-    struct message *beside = next == NULL ? NULL : message_of(next);
+    struct message *beside = next == NULL ? NULL : keys_member_message(next);
     if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
         return NULL;
     bool is_behind_shared = backlog_precedes(backlog_first_shared(q, now_ms), beside);
@@ -738,7 +738,7 @@ struct message *
 keys_previous(const struct message *m)
 {
     const struct tree_node *node = tree_prev(find_member(m->queue->keys, m->key->subqueues, m));
-    return node == NULL ? NULL : message_of(node);
+    return node == NULL ? NULL : keys_member_message(node);
 }
 
 /* The in-flight messages of an ordered message key were delivered in one receive reply,
@@ -749,7 +749,7 @@ keys_next_in_flight(const struct message *m)
 {
     const struct tree_node *node = tree_first(&m->key->subqueues->members);
     for (uint64_t left = m->key->unacked; left > 0; node = tree_next(node)) {
-        struct message *other = message_of(node);
+        struct message *other = keys_member_message(node);
         if (other->state == MESSAGE_WAITING)
             continue;
         if (compare_orders(other, m) > 0)
@@ -802,12 +802,6 @@ keys_members(const struct queue *q, struct slice key, uint8_t priority)
     return subqueue == NULL ? NULL : &subqueue->members;
 }
 
-struct message *
-keys_member_message(const struct tree_node *node)
-{
-    return message_of(node);
-}
-
 /* --- Check --- */
 
 static const char *
@@ -818,7 +812,7 @@ check_message(const struct queue *q, const struct message *m)
         return "a message's key is missing from the key index";
     const struct subqueue *subqueue = *find_subqueue(q->keys, key, m);
     const struct tree_node *node = subqueue == NULL ? NULL : find_member(q->keys, subqueue, m);
-    if ((node != NULL && message_of(node) == m) != is_member(q->keys, m))
+    if ((node != NULL && keys_member_message(node) == m) != is_member(q->keys, m))
         return "a message's membership in its key's sub-queue is wrong";
     if (node != NULL && node == tree_first(&subqueue->members) && !tree_check(&subqueue->members))
         return "the messages of a key are out of order";

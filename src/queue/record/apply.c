@@ -151,22 +151,6 @@ apply_leases_over(struct state *s,
     queue_end_leases(s, q, over->count, &how);
 }
 
-/* Applies a record that affects many messages or deduplication ids. */
-static void
-apply_to_many(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
-{
-    if (record->type == RECORD_REDRIVE) {
-        queue_redrive(s, q, &record->bulk, now_ms);
-    } else if (record->type == RECORD_PURGE) {
-        queue_purge(s, q, &record->bulk);
-    } else if (record->type == RECORD_LEASES_OVER) {
-        apply_leases_over(s, q, &record->over, now_ms);
-    } else {
-        assert(record->type == RECORD_DEDUPS_FORGET);
-        dedups_forget(s, q, record->count);
-    }
-}
-
 static void
 apply_session(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
@@ -268,10 +252,16 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         apply_return(s, q, &record->back, now_ms);
         break;
     case RECORD_REDRIVE:
+        queue_redrive(s, q, &record->bulk, now_ms);
+        break;
     case RECORD_PURGE:
+        queue_purge(s, q, &record->bulk);
+        break;
     case RECORD_LEASES_OVER:
+        apply_leases_over(s, q, &record->over, now_ms);
+        break;
     case RECORD_DEDUPS_FORGET:
-        apply_to_many(s, q, record, now_ms);
+        dedups_forget(s, q, record->count);
         break;
     case RECORD_TASK_SET:
         task_set(s, q, &record->task);

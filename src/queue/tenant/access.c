@@ -52,17 +52,11 @@ access_fini(struct state *s)
     map_fini(&s->access_by_number);
 }
 
-static struct stored_access *
-find(const struct state *s, struct slice id)
+struct stored_access *
+access_find(const struct state *s, struct slice id)
 {
     struct tree_node *node = tree_find(&s->access, &id, compare_key);
     return node == NULL ? NULL : CONTAINER_OF(node, struct stored_access, in_access);
-}
-
-const struct stored_access *
-access_find(const struct state *s, struct slice id)
-{
-    return find(s, id);
 }
 
 static bool
@@ -152,7 +146,7 @@ change(struct state *s, struct stored_access *old, struct stored_access *now)
 void
 access_set(struct state *s, const struct record_access *fields)
 {
-    struct stored_access *old = find(s, fields->id);
+    struct stored_access *old = access_find(s, fields->id);
     assert((old != NULL || s->access.count < LIMIT_ACCESS_KEYS) &&
            "a snapshot cannot hold more access keys");
     change(s, old, access_new(s, fields, old != NULL ? old->fields.number : s->next_key++));
@@ -161,7 +155,7 @@ access_set(struct state *s, const struct record_access *fields)
 void
 access_set_used(struct state *s, struct slice id, uint64_t used_ms)
 {
-    const struct stored_access *old = find(s, id);
+    const struct stored_access *old = access_find(s, id);
     if (old == NULL)
         return;
     struct record_access fields = old->fields;
@@ -181,7 +175,7 @@ access_load(struct state *s, const struct record_access *fields)
 void
 access_delete(struct state *s, struct slice id)
 {
-    struct stored_access *old = find(s, id);
+    struct stored_access *old = access_find(s, id);
     assert(old != NULL && "the record deletes an unknown access key");
     change(s, old, NULL);
 }

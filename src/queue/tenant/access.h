@@ -21,7 +21,7 @@ void access_init(struct state *s);
 /* Wipes and frees all access keys of the state. */
 void access_fini(struct state *s);
 /* Returns the access key with this id, or NULL if there is none. */
-const struct stored_access *access_find(const struct state *s, struct slice id);
+struct stored_access *access_find(const struct state *s, struct slice id);
 /* Returns the access key with this number, or NULL if there is none. Takes constant time. */
 const struct stored_access *access_find_number(const struct state *s, uint32_t number);
 

@@ -66,10 +66,10 @@ rotate(struct sim_node *n, const struct known *m)
     uint32_t closed;
     if (m->key % 8 == 0) {
         set.keep_until_ms = 0;
-        if (broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed) == ST_OK)
+        if (broker_set_login(b, slice_from_text("demo"), &set, &batch, &closed) == ST_OK)
             n->sim->revoked_us[set.role] = n->sim->now_us;
     } else if (m->key % 2 == 0) {
-        (void)!broker_set_login(b, slice_from_text("demo"), &set, &batch);
+        (void)!broker_set_login(b, slice_from_text("demo"), &set, &batch, NULL);
     }
 }
 

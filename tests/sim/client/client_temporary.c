@@ -39,12 +39,13 @@ operate(struct sim *s, struct sim_node *n)
     const struct state *state = replica_state(n->replica);
     struct slice name = slice_from_text(SUBSCRIBER);
     if (state_queue_by_name(state, slice_from_text(TOPIC)) == NULL &&
-        link_create(b, slice_from_text(TOPIC), 0, NULL) != 0)
+        link_create(b, slice_from_text(TOPIC), 0, NULL, slice_of(NULL, 0)) != 0)
         return;
     const struct queue *topic = state_queue_by_name(state, slice_from_text(TOPIC));
     const struct subscription *sub = subscription_find(topic, name);
     if (sub == NULL) {
-        if (topic->topic->end.sequence == 1 && link_create(b, name, 0, topic) == 0 &&
+        if (topic->topic->end.sequence == 1 &&
+            link_create(b, name, 0, topic, slice_of(NULL, 0)) == 0 &&
             broker_bind(b, topic, name, &(struct subscription_options){0}, 0) == 0)
             set_limit(b, 1);
         return;

@@ -81,7 +81,7 @@ subscribe_without_archive(void)
     struct slice name = slice_from_text(DURABLE);
     broker_unbind(n.w.b, news_subscription(&n, "demo"));
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
-    ck_assert_uint_eq(link_create(n.w.b, name, 0, news_queue(&n, "news")), 0);
+    ck_assert_uint_eq(link_create(n.w.b, name, 0, news_queue(&n, "news"), slice_of(NULL, 0)), 0);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"), name,
                                   &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
@@ -251,7 +251,8 @@ abandon_subscriber(const char *topic)
     snprintf(name, sizeof name, DURABLE_PREFIX "app.%s", topic);
     ck_assert_uint_eq(news_create_named_topic(&n, topic), 0);
     news_set(&n, topic, SETTING_ARCHIVE_MAX_BYTES, 0);
-    ck_assert_uint_eq(link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, topic)), 0);
+    ck_assert_uint_eq(
+        link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, topic), slice_of(NULL, 0)), 0);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, topic), slice_from_text(name),
                                   &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);

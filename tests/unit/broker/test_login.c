@@ -154,7 +154,7 @@ START_TEST(new_credentials_take_effect_immediately)
     set.login.username_size = 5;
     uint64_t number;
     struct slice name = slice_from_text("demo");
-    ck_assert_int_eq(broker_set_login(w.b, name, &set, &number), ST_OK);
+    ck_assert_int_eq(broker_set_login(w.b, name, &set, &number, NULL), ST_OK);
     world_send(&w, named_login(1));
     struct verify verify;
     ck_assert(broker_take_verify(w.b, &verify));

@@ -46,7 +46,7 @@ END_TEST
 START_TEST(a_login_with_an_expiry_out_of_range_is_rejected)
 {
     struct record_login_set set = {.keep_until_ms = RECORD_TIME_LIMIT};
-    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("q"), &set, &batch), ST_CORRUPT);
+    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("q"), &set, &batch, NULL), ST_CORRUPT);
 }
 END_TEST
 

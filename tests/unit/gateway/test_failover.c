@@ -401,9 +401,9 @@ START_TEST(a_client_with_a_revoked_password_is_not_reattached)
     rig_log_in(HOME, 1, ROLE_ADMIN);
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
     lose_replies();
-    ck_assert_int_eq(broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
+    ck_assert_int_eq(broker_set_login(b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
     /* A rotation without --close keeps the connections, also in a failover. */
-    ck_assert_int_eq(broker_set_login(b, slice_from_text("demo"), &kept, &batch), ST_OK);
+    ck_assert_int_eq(broker_set_login(b, slice_from_text("demo"), &kept, &batch, NULL), ST_OK);
     rig_fail_over(NEXT);
     expect_reported(HOME, "1:close");
     rig_publish(HOME, 2, "a");

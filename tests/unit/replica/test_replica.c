@@ -361,7 +361,7 @@ begin_grace_period(struct three *t)
                                          .keep_until_ms = cluster_time(leader) + 24 * HOUR_MS};
     uint64_t batch;
     ck_assert_int_eq(
-        broker_set_login(replica_broker(leader->replica), slice_from_text("q"), &set, &batch),
+        broker_set_login(replica_broker(leader->replica), slice_from_text("q"), &set, &batch, NULL),
         ST_OK);
 }
 

@@ -239,8 +239,7 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
     struct record_login_set set = {.role = ROLE_SUBSCRIBER};
     uint64_t batch;
     uint32_t closed;
-    ck_assert_int_eq(broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
     ck_assert_uint_eq(closed, 1);
     /* The connection is closed only after the commit. */
     ck_assert_ptr_null(world_rpc(&w, &outgoing));

@@ -723,7 +723,7 @@ START_TEST(a_setting_wins_over_the_convention_of_the_queues_creator)
     else if (ROUTES[_i].creator == BY_DECLARATION)
         declare(routed_queue("work", NULL, NULL));
     else
-        ck_assert_uint_eq(link_create(w.b, slice_from_text("work"), 0, NULL), 0);
+        ck_assert_uint_eq(link_create(w.b, slice_from_text("work"), 0, NULL, slice_of(NULL, 0)), 0);
     ck_assert_uint_eq(named("work")->settings[SETTING_ON_REJECT], POLICY_AUTO);
     set_in("work", SETTING_ON_REJECT, ROUTES[_i].on_reject);
     if (ROUTES[_i].has_target)
@@ -856,7 +856,7 @@ subscribe_jms(const char *selector)
     world_spec(&spec, "x");
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
     ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
-    ck_assert_uint_eq(link_create(w.b, name, 0, named("topics/x")), 0);
+    ck_assert_uint_eq(link_create(w.b, name, 0, named("topics/x"), slice_of(NULL, 0)), 0);
     ck_assert_uint_eq(broker_bind(w.b, named("topics/x"), name, &options, 0), 0);
 }
 

@@ -231,8 +231,7 @@ START_TEST(a_client_is_closed_when_its_key_loses_the_permission_of_its_role)
     const struct record_login_set set = {.role = ROLE_PUBLISHER};
     uint64_t batch;
     uint32_t closed;
-    ck_assert_int_eq(broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
     ck_assert_uint_eq(closed, 0);
     ck_assert_int_eq(set_key(&w, "k", "s", "d*:publish,consume"), ST_OK);
     ck_assert_uint_eq(closed_conns(&w), 0);
@@ -367,8 +366,7 @@ START_TEST(a_password_that_is_revoked_during_its_check_is_rejected)
     fixture_begin(&w);
     world_send(&w, world_login(&w, 9, ROLE_PUBLISHER));
     ck_assert(broker_take_verify(w.b, &verify));
-    ck_assert_int_eq(broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
-                     ST_OK);
+    ck_assert_int_eq(broker_set_login(w.b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
     broker_verified(w.b, verify.conn, true);
     ck_assert_uint_eq(broker_logged_in(world_queue(&w), ROLE_PUBLISHER), 0);
     world_commit(&w);

@@ -196,7 +196,9 @@ create_revoked_topic(const char *name)
     ck_assert_int_eq(broker_set_access(n.w.b, &key, &batch), ST_OK);
     (void)snprintf(revoked, sizeof revoked, DURABLE_PREFIX "app.%08x-0000-0000-0000-000000000000",
                    (unsigned)access_find(n.w.b->state, key.id)->fields.number);
-    ck_assert_uint_eq(link_create(n.w.b, slice_from_text(revoked), 0, news_queue(&n, name)), 0);
+    ck_assert_uint_eq(
+        link_create(n.w.b, slice_from_text(revoked), 0, news_queue(&n, name), slice_of(NULL, 0)),
+        0);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, name), slice_from_text(revoked),
                                   &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
@@ -267,7 +269,8 @@ START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
     tenant_set_key(&n.w, "READER", QUOTA_AUTO);
     (void)snprintf(name, sizeof name, DURABLE_PREFIX "app.%08x-0000-0000-0000-000000000000",
                    (unsigned)access_find(n.w.b->state, key.id)->fields.number);
-    ck_assert_uint_eq(link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, "busy")), 0);
+    ck_assert_uint_eq(
+        link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, "busy"), slice_of(NULL, 0)), 0);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "busy"), slice_from_text(name),
                                   &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
@@ -305,7 +308,8 @@ fill_disk_with_topics(bool is_spool)
         (void)snprintf(name, sizeof names[0], "t%03u", rank);
         create_topic(name, false);
         if (is_spool && i == 0)
-            ck_assert_uint_eq(link_create(b, subscriber, 0, news_queue(&n, name)), 0);
+            ck_assert_uint_eq(
+                link_create(b, subscriber, 0, news_queue(&n, name), slice_of(NULL, 0)), 0);
         if (is_spool) {
             news_set(&n, name, SETTING_ARCHIVE_MAX_BYTES, 0);
             ck_assert_uint_eq(broker_bind(b, news_queue(&n, name), subscriber,
