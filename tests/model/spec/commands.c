@@ -126,7 +126,8 @@ restore_messages(struct object *q, struct object *original)
         if (!is_unread && (a->topic == NULL || a->topic != original->tasks[DO_REPLAY].other))
             continue;
         struct copy *owed = owe(q, &a->content, COPIED);
-        *owed = is_unread ? copy_of_archived(a, q) : replay_of_archived(a, q);
+        *owed = copy_of_archived(a, q);
+        owed->cause = is_unread ? COPIED : MOVED;
         owed->is_optional = !(a->owed & original->bit);
     }
     /* The copy must not delete a message that the original would have forwarded. */

@@ -296,6 +296,10 @@ bind_objects(struct object *from, struct object *to, const struct line *l)
     const struct key *key = key_named(l->key);
     if (from->name[0] == 't') {
         require_permission(from, MAY_MANAGE | MAY_ADMIN);
+        if (b != NULL && l->by == BY_SQS) { /* The client changes only the filter policy. */
+            set_filter(b, l);
+            return;
+        }
         require_permission(to, MAY_MANAGE | MAY_ADMIN);
     } else {
         bool is_own = b != NULL || (to->creator == key && !script_is_topic(to->name));
@@ -313,8 +317,6 @@ bind_objects(struct object *from, struct object *to, const struct line *l)
         EACH_ARCHIVED (a)
             if (a->topic == from && a->is_certain)
                 a->owed |= a->allowed & to->bit;
-    } else if (l->by == BY_SQS) {
-        set_filter(b, l);
     }
     EACH_IN (other, model.bindings) /* All bindings between two ends are one route. */
         if (other->from == from && other->to == to)
@@ -385,6 +387,7 @@ change_schedule(const struct line *l)
         s->next_ms = model.now_ms + s->every_ms - ROUNDING_MS;
         s->skips = strstr(l->text, "--overlap skip") != NULL;
         s->is_paused = false;
+        s->previous = NULL;
     } else if (line_is(l, "schedule delete")) {
         s->target = NULL;
     } else if (line_is(l, "schedule pause") || line_is(l, "schedule resume")) {

@@ -111,6 +111,7 @@ start_clocks(struct copy *c)
         restart(c, c->due_ms);
     } else if (c->cause == DEAD_LETTERED) {
         c->due_ms = now_ms;
+        c->content.died_in = 0;
         c->ttl_end_ms = UNLIMITED;
         c->is_expiration_stopped = c->is_operator_work = true;
     } else if (c->due_ms == 0) {

@@ -82,7 +82,7 @@ distribute(struct object *target,
                                *c,
                                route,
                                model.now_ms,
-                               delay_ms == NEVER ? 0 : delay_ms,
+                               delay_ms == NEVER ? target->settings[DELAY] : delay_ms,
                                is_certain ? queues : 0,
                                queues,
                                0,
@@ -155,13 +155,6 @@ copy_of_archived(const struct archived *a, struct object *q)
                          .due_ms = due_ms,
                          .retention_from_ms = due_ms,
                          .ttl_end_ms = a->at_ms + a->content.ttl_ms};
-}
-
-struct copy
-replay_of_archived(const struct archived *a, struct object *q)
-{
-    return (struct copy){
-        .queue = q, .content = a->content, .cause = MOVED, .due_ms = a->at_ms + a->delay_ms};
 }
 
 /* A subscription may miss a message that it would have deleted by now, or that exceeds the archive. */
@@ -238,7 +231,8 @@ take_replayed(struct object *q, unsigned serial)
         if (a->content.m->serial != serial || !replay->is_running || a->topic != replay->other)
             continue;
         struct copy *c = malloc(sizeof *c);
-        *c = replay_of_archived(a, q);
+        *c = copy_of_archived(a, q);
+        c->cause = MOVED;
         replay->count++;
         return c;
     }
@@ -254,8 +248,8 @@ publish_occurrence(struct schedule *s)
     REQUIRE(is_manual || (!s->is_paused && model.now_ms >= s->next_ms), "Faithful",
             "the schedule %s has run although it was not due", s->name);
     EACH_COPY (c, s->target)
-        REQUIRE(is_manual || !s->skips || c->content.m != s->m || c->cause != PUBLISHED ||
-                    c->state == DEAD || model.now_ms >= expiry_of(c),
+        REQUIRE(is_manual || !s->skips || c != s->previous || c->state == DEAD ||
+                    model.now_ms >= expiry_of(c),
                 "Honest", "the schedule %s overlaps its previous message", s->name);
     while (!is_manual && s->next_ms + s->every_ms <= model.now_ms - GRACE_MS)
         s->next_ms += s->every_ms;
@@ -287,7 +281,7 @@ take_obligation(struct object *q, const struct observation *o)
     EACH_IN (s, model.schedules) {
         if (c == NULL && s->target != NULL && s->m->serial == o->serial) {
             publish_occurrence(s);
-            c = take_owed(q, o->serial);
+            s->previous = c = take_owed(q, o->serial);
         }
     }
     REQUIRE(c != NULL, "Faithful", "message %u has entered %s without a reason", o->serial,
@@ -316,14 +310,12 @@ content_of(const struct script_message *m, const struct object *target)
     };
 }
 
-/* Returns the publisher's delay, or NEVER if the queue's delay-secs applies instead. */
+/* Returns the publisher's delay, or NEVER if the target's delay-secs applies instead. */
 static uint64_t
 delay_of(const struct script_message *m, const struct object *target)
 {
     uint64_t delay_ms = m->by == BY_AMQP091 && !target->is_delayed_exchange ? NEVER : m->delay_ms;
-    if (delay_ms == NEVER && (m->by == BY_BASE || script_is_topic(target->name)))
-        return m->by == BY_BASE ? 0 : target->settings[DELAY];
-    return delay_ms;
+    return delay_ms == NEVER && m->by == BY_BASE ? 0 : delay_ms;
 }
 
 static void

@@ -204,6 +204,7 @@ struct schedule {
     char name[NAME_BYTES];
     struct object *target; /* NULL if the struct is unused. */
     const struct script_message *m;
+    const struct copy *previous; /* The copy that it has published last. */
     uint64_t every_ms, next_ms;
     bool skips, is_paused;
 };
@@ -269,8 +270,6 @@ void publish_successor(const struct copy *c);
 struct copy *owe(struct object *q, const struct content *content, enum cause cause);
 /* Returns the obligation that a topic's message creates for q, with its clocks. */
 struct copy copy_of_archived(const struct archived *a, struct object *q);
-/* Returns the copy that a replay of a topic's message adds to q. */
-struct copy replay_of_archived(const struct archived *a, struct object *q);
 /* Returns the oldest entry for the message that q must receive, or that it may, or NULL. */
 struct archived *find_archived(const struct object *q, unsigned serial, bool is_owed);
 /* Removes and returns the obligation that an arrival fulfils. */
