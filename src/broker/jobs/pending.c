@@ -41,16 +41,14 @@ pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *h
 {
     const struct job_entry *job = job_index_find(q, hash);
     work_charge(b, WORK_DECISION_STEPS);
-    if (job != NULL && job->segment != 0 && job_index_is_expired(q, job, b->clock.time_ms))
-        return (struct pending_job){.state = JOB_ABSENT};
-    if (job != NULL && job->segment != 0)
-        return (struct pending_job){waiting_state(b, job->ready_ms, job->was_delivered), job->id,
-                                    job->ready_ms};
-    const struct message *m = job == NULL ? NULL : queue_message(q, &job->id);
+    const struct message *m = job == NULL || job->segment != 0 ? NULL : queue_message(q, &job->id);
     if (m != NULL && m->state != MESSAGE_WAITING)
         return (struct pending_job){JOB_IN_FLIGHT, m->id, m->ready_ms};
-    if (m == NULL || message_is_expired(m, b->clock.time_ms))
+    if (job == NULL || job_index_is_expired(q, job, b->clock.time_ms))
         return (struct pending_job){.state = JOB_ABSENT};
+    if (m == NULL)
+        return (struct pending_job){waiting_state(b, job->ready_ms, job->was_delivered), job->id,
+                                    job->ready_ms};
     return (struct pending_job){waiting_state(b, m->ready_ms, message_own_deliveries(m) > 0), m->id,
                                 m->ready_ms};
 }
@@ -63,9 +61,9 @@ pending_job_delete(struct broker *b,
 {
     const struct job_entry *job = job_index_find(lq->queue, job_id.data);
     if (job->segment == 0) {
-        struct message *m = queue_message(lq->queue, &job->id);
-        bool is_expired = message_is_expired(m, b->clock.time_ms);
-        admin_revoke(b, lq, m, is_expired ? REMOVED_EXPIRED : removal);
+        bool is_expired = job_index_is_expired(lq->queue, job, b->clock.time_ms);
+        admin_revoke(b, lq, queue_message(lq->queue, &job->id),
+                     is_expired ? REMOVED_EXPIRED : removal);
     } else {
         uint64_t segment = job->segment;
         /* The job may be the message for which the pager had no memory. */

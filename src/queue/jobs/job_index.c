@@ -128,7 +128,11 @@ lifetime_of(const struct job_entry *job)
 bool
 job_index_is_expired(const struct queue *q, const struct job_entry *job, uint64_t now_ms)
 {
-    return queue_deadline_ms(q, false, lifetime_of(job).clocks) <= now_ms;
+    struct message_clocks clocks =
+        job->segment != 0 ? lifetime_of(job).clocks : message_clocks(queue_message(q, &job->id));
+    if (queue_forwards(q))
+        clocks.waiting_ms = clocks.ttl_end_ms = CLOCK_STOPPED;
+    return queue_deadline_ms(q, false, clocks) <= now_ms;
 }
 
 uint64_t

@@ -96,7 +96,8 @@ struct job_entry *job_index_next(const struct job_entry *job);
 /* Returns true if the entry's message no longer exists. */
 bool job_index_is_stale(const struct queue *q, const struct job_entry *job);
 
-/* Works like message_is_expired() for the entry of a paged-out message. */
+/* Returns true if the job has expired and may be deleted. A job whose time to live has ended in a
+ * queue with a dead-letter exchange remains pending until it is dead-lettered. */
 bool job_index_is_expired(const struct queue *q, const struct job_entry *job, uint64_t now_ms);
 
 /* Returns the memory that is charged for the entry of a paged-out message. */
