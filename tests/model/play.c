@@ -240,7 +240,7 @@ drain(const struct object *q, unsigned round)
         end_ms =
             MAX_OF(end_ms, MAX_OF(c->ready_ms, c->holder != 0 && c->is_polled
                                                    ? MAX_OF(c->held_until_ms, c->held_at_most_ms)
-                                                   : model.now_ms));
+                                                   : MAX_OF(model.now_ms, session_end_of(q))));
     if (end_ms == 0 || end_ms >= UNLIMITED)
         return end_ms == 0 ? 0 : model.now_ms;
     if (q->owner == NULL && consumer_count(q) == 0)

@@ -164,6 +164,8 @@ commands_begin(const struct line *l)
         if (q->tasks[DO_MOVE].other != NULL)
             require_permission(q->tasks[DO_MOVE].other, MAY_PUBLISH);
         mark_pending(l, q, TO_MOVE, true);
+        EACH_ARCHIVED (a)
+            a->movable |= is_selected(l, &(struct copy){.content = a->content}) ? q->bit : 0;
     } else if (line_is(l, "msg promote") && line_has(l, "--all")) {
         start_task(q, DO_PROMOTE, NULL);
     } else if (line_is(l, "msg promote") || line_is(l, "job reschedule")) {
@@ -228,5 +230,7 @@ commands_see_task_end(struct object *q, const struct observation *o)
             "a task of %s has left %u messages and reports fewer", q->name, left);
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
             "a replay to %s has skipped messages", q->name);
+    EACH_ARCHIVED (a)
+        a->movable &= o->task == DO_MOVE ? ~q->bit : UINT32_MAX;
     *task = (struct task){0};
 }

@@ -201,7 +201,8 @@ declare(struct object *o, const struct line *l)
     o->is_delayed_exchange = line_has(l, "x-delayed-type");
     SET_TEXT(o->type, line_text(l, o->is_delayed_exchange ? "x-delayed-type" : "type"));
     SET_TEXT(o->dead_letter_key, line_text(l, "x-dead-letter-routing-key"));
-    o->settings[ON_OVERFLOW] = DROP_HEAD;
+    if (strstr(l->text, " x-max-length") != NULL)
+        o->settings[ON_OVERFLOW] = DROP_HEAD;
     o->has_delivery_limit = line_has(l, "x-delivery-limit");
     if (o->has_delivery_limit)
         o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 0) + 1;

@@ -173,7 +173,7 @@ append(struct copy *c)
 {
     struct copy **last = &c->queue->copies,
                 *job = pending_job(c->queue, c->source == NULL ? c->content.job : 0);
-    REQUIRE(job == NULL || c->state == DEAD || model.now_ms >= expiry_of(job), "Faithful",
+    REQUIRE(job == NULL || c->state == DEAD || model.now_ms >= deletion_time_of(job), "Faithful",
             "%s has two pending jobs with the id of message %u", c->queue->name, SERIAL(c));
     while (*last != NULL)
         last = &(*last)->next;
@@ -607,7 +607,8 @@ can_be_meant(const struct copy *c, const struct observation *o)
     if (o->type == SAW_ASSIGNMENT || o->type == SAW_RESCHEDULE)
         return c->state == WAITING && (o->type == SAW_RESCHEDULE || c->ready_ms <= model.now_ms);
     if (o->type == SAW_DELIVERY || o->type == SAW_SETTLEMENT)
-        return o->type == SAW_DELIVERY ? c->unseen > 0 : c->holder == o->client;
+        return o->type == SAW_DELIVERY ? c->unseen > 0
+                                       : c->holder == o->client && !HAS_SENT(c, o->settlement);
     if (o->type == SAW_DEPARTURE && o->removal == LEFT_ACKED)
         return HAS_SENT(c, SETTLE_ACK);
     return (c->state == DEAD) ==

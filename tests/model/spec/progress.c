@@ -16,6 +16,13 @@ consumer_count(const struct object *q)
     return count;
 }
 
+uint64_t
+session_end_of(const struct object *q)
+{
+    return q->saved_ms == 0 ? 0
+                            : MAX_OF(q->saved_ms, model.leader_ms) + q->settings[SESSION_TIMEOUT];
+}
+
 /* Returns true if no other message with the same key holds this one back. */
 static bool
 is_key_free(const struct copy *c)
@@ -47,16 +54,14 @@ is_idle(const struct consumer *consumer)
             c->state == IN_FLIGHT && (c->holder == 0 || &model.consumers[c->holder] == consumer);
         limit = c->losses > 0 ? 1 : limit;
     }
-    bool may_have_session =
-        q->saved_ms != 0 && model.now_ms < MAX_OF(q->saved_ms, model.leader_ms) +
-                                               q->settings[SESSION_TIMEOUT] + GRACE_MS;
+
     /* An AMQP 1.0 receiver grants new credit only when it settles. */
     if (consumer->by == BY_AMQP10 &&
         (consumer->unsettled >= limit || model.now_ms < consumer->settled_ms + ROUNDING_MS))
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
-            (consumer_count(q) == 1 && !may_have_session));
+            (consumer_count(q) == 1 && model.now_ms >= session_end_of(q) + GRACE_MS));
 }
 
 static bool
@@ -147,6 +152,9 @@ static void
 check_consumer(const struct consumer *consumer)
 {
     const struct object *q = consumer->queue;
+    EACH_COPY (c, q) /* Reading past a message needs memory. */
+        if (c->state == WAITING && !can_take(consumer, c) && model.has_shortage)
+            return;
     EACH_COPY (c, q)
         REQUIRE(!has_been_ready_for(c, GRACE_MS) || !can_take(consumer, c), "Live",
                 "an idle consumer of %s does not get message %u", q->name, c->content.m->serial);

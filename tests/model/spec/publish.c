@@ -87,8 +87,7 @@ distribute(struct object *target,
                                queues,
                                0,
                                is_certain,
-                               false,
-                               model.line_ms};
+                               .line_ms = model.line_ms};
         EACH_IN (b, model.bindings) /* The queue of an SNS subscription may be created later. */
             if (b->from == target && !b->to->exists && binding_selects(b, c, route))
                 a->allowed |= b->to->bit;
@@ -154,7 +153,8 @@ copy_of_archived(const struct archived *a, struct object *q)
                          .cause = COPIED,
                          .due_ms = due_ms,
                          .retention_from_ms = due_ms,
-                         .ttl_end_ms = a->at_ms + a->content.ttl_ms};
+                         .ttl_end_ms = a->at_ms + a->content.ttl_ms,
+                         .marks = a->movable & q->bit ? TO_MOVE : 0};
 }
 
 /* A subscription may miss a message that it would have deleted by now, or that exceeds the archive. */
@@ -336,7 +336,7 @@ publish_one(const struct script_message *m, struct object *target)
     }
     if (job != NULL && m->replaces)
         job->marks |= TO_DELETE;
-    if (job != NULL && model.now_ms < expiry_of(job) + ROUNDING_MS &&
+    if (job != NULL && model.now_ms < deletion_time_of(job) + ROUNDING_MS &&
         (!m->replaces || job->state == IN_FLIGHT))
         is_certain = false;
     distribute(target, &c, m->route, delay_of(m, target), is_certain);

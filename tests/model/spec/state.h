@@ -186,6 +186,7 @@ struct archived {
     bool is_certain;                  /* False if it may not be in the archive. */
     bool is_forwarded;                /* It came from a dead-letter exchange. */
     uint64_t line_ms; /* The start of the line during which the topic has accepted it. */
+    uint32_t movable; /* The queues whose running move may take it when it arrives. */
 };
 
 struct consumer {
@@ -313,6 +314,8 @@ bool has_ready_consumer(const struct copy *c);
 bool has_quotas(void);
 /* Returns the number of q's consumers. */
 unsigned consumer_count(const struct object *q);
+/* Returns the time at which q's last saved session ends, or 0. */
+uint64_t session_end_of(const struct object *q);
 /* Checks that a receive which returned nothing had nothing to return. */
 void progress_check_receive(const struct object *q);
 
