@@ -71,3 +71,17 @@ tests_model_libsmall_a_SOURCES = \
 	src/queue/message/pool.c \
 	src/queue/topic/topic.c
 tests_model_libsmall_a_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/model/world/limits.h
+
+# Links the program DEFECT_DIR/model, in which the patched sources DEFECT_FILES of that directory replace their
+# originals (defects/run).
+.PHONY: model-defect
+model-defect:
+	for file in $(DEFECT_FILES); do \
+	    case " $(tests_model_libsmall_a_SOURCES) " in \
+	    *" $$file "*) flags='$(tests_model_libsmall_a_CPPFLAGS)' ;; \
+	    *) flags= ;; \
+	    esac; \
+	    $(COMPILE) $$flags -w -c $(DEFECT_DIR)/$$file -o $(DEFECT_DIR)/$$(echo $$file | tr / _).o || exit; \
+	done
+	$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(tests_model_holdfast_model_LDFLAGS) $(LDFLAGS) -Wl,-z,muldefs -o $(DEFECT_DIR)/model \
+	    $(tests_model_holdfast_model_OBJECTS) $(DEFECT_DIR)/*.o $(tests_model_holdfast_model_LDADD) $(LIBS)
