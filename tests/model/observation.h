@@ -70,6 +70,7 @@ struct observation {
     unsigned client;
     uint64_t
         ready_ms; /* The time from which the queue will deliver the message, which may be past. */
+    uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */
     uint64_t delay_ms;
     uint64_t count, remaining;
     char color[NAME_BYTES]; /* "?" if the client's protocol shows no attributes. */

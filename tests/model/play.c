@@ -268,6 +268,7 @@ finish(void)
 {
     if (verbosity > 0)
         printf("# The script has ended.\n");
+    play_extra("snapshot");
     play_extra("wait 60");
     clients_close_all();
     judge_background();

@@ -454,7 +454,7 @@ static const struct operation operations[] = {
     {"publish",
      " first count size route color x-delay expiration priority durability transaction ack ",
      publish},
-    {"consume", " prefetch auto-ack no-ack ", consume},
+    {"consume", " prefetch auto-ack rejects fails no-ack ", consume},
     {"receive", " count ", receive},
     {"create",
      " type auto-delete exclusive internal alternate-exchange x-delayed-type x-queue-type x-expires"

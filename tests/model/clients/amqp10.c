@@ -616,7 +616,7 @@ static const struct operation operations[] = {
     {"publish",
      " first count size key route color delay ttl priority durability dedup transaction ack ",
      publish},
-    {"consume", " prefetch auto-ack no-ack color ", consume},
+    {"consume", " prefetch auto-ack rejects fails no-ack color ", consume},
     {"inspect", " color ", inspect},
     {"ack", "", NULL},
     {"reject", "", NULL},

@@ -40,6 +40,7 @@ struct client {
         bool is_active, acks_at_once, is_presettled;
         char queue[NAME_BYTES];
         unsigned prefetch;
+        unsigned rejections_left, failures_left; /* The deliveries that it will return at once. */
     } consumer;
     struct held *held; /* In the order of delivery. */
     size_t held_count;

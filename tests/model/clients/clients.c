@@ -162,14 +162,20 @@ client_receive(
     observe(&o);
     if (c->is_closing || (is_pushed && c->consumer.is_presettled))
         return;
-    if (!is_pushed || !c->consumer.acks_at_once) {
+    unsigned *left =
+        c->consumer.rejections_left > 0 ? &c->consumer.rejections_left : &c->consumer.failures_left;
+    if (!is_pushed || (!c->consumer.acks_at_once && *left == 0)) {
         client_hold(c, delivery);
         return;
     }
-    const struct settling ack = {
+    struct settling s = {
         .delay_secs = NEVER, .is_automatic = true, .deliveries = delivery, .count = 1};
-    report_settlements(c, &ack);
-    c->type->settle(c, &ack);
+    if (*left > 0) {
+        s.settlement = left == &c->consumer.rejections_left ? SETTLE_REJECT : SETTLE_FAIL;
+        --*left;
+    }
+    report_settlements(c, &s);
+    c->type->settle(c, &s);
 }
 
 /* Returns the index of the newest delivery with the line's `ack` serial number, or SIZE_MAX. */
@@ -360,6 +366,8 @@ static void
 run_consume(struct client *c, const struct operation *op, const struct line *l)
 {
     c->consumer.acks_at_once = line_has(l, "auto-ack");
+    c->consumer.rejections_left = (unsigned)line_number(l, "rejects", 0);
+    c->consumer.failures_left = (unsigned)line_number(l, "fails", 0);
     c->consumer.is_presettled = line_has(l, "no-ack");
     c->consumer.prefetch = (unsigned)line_number(l, "prefetch", 1);
     (void)snprintf(c->consumer.queue, sizeof c->consumer.queue, "%s", l->words[1]);

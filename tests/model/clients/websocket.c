@@ -549,7 +549,7 @@ disconnect(struct client *c, bool is_orderly)
 
 static const struct operation library_operations[] = {
     {"publish", PUBLISH_OPTIONS "batch transaction ack ", publish},
-    {"consume", " prefetch auto-ack resume ", consume},
+    {"consume", " prefetch auto-ack rejects fails resume ", consume},
     {"inspect", "", inspect},
     {"ack", " batch ", NULL},
     {"reject", "", NULL},
@@ -562,7 +562,7 @@ static const struct operation library_operations[] = {
 
 static const struct operation base_operations[] = {
     {"publish", PUBLISH_OPTIONS, publish},
-    {"consume", " prefetch auto-ack resume ", consume},
+    {"consume", " prefetch auto-ack rejects fails resume ", consume},
     {"inspect", "", inspect},
     {"ack", "", NULL},
     {"reject", "", NULL},

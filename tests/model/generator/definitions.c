@@ -10,8 +10,9 @@
 static void
 add_rules(void)
 {
-    if (below(3) == 0) {
-        add("--allow *:%s", one_of("publish,consume publish,consume,manage publish consume"));
+    if (!chance(PERMISSIONS, 70)) {
+        add("--allow *:%s", chance(PERMISSIONS, 70) ? one_of("publish,consume publish consume")
+                                                    : "publish,consume,manage");
         return;
     }
     for (unsigned i = 2 + below(5); i > 0; i--) {
@@ -26,13 +27,10 @@ create_key(const char *name)
 {
     add("ctl key create %s --force", name);
     if (chance(QUOTAS, 70))
-        add("max-stored-bytes=%u", 16384u << below(6));
+        add("max-stored-bytes=%u", (draw.size + 512) * draw.burst << below(4));
     if (chance(QUOTAS, 15))
         add("max-publish-rate=%u", 5u << below(4));
-    if (chance(QUOTAS, 70))
-        add("--allow *:publish,consume,manage");
-    else
-        add_rules();
+    add_rules();
     emit();
 }
 
@@ -99,8 +97,6 @@ add_delivery_settings(unsigned percent)
         add("ack-timeout-secs=%u", 1 + duration(3600));
     if (chance(TIMEOUTS, percent))
         add("dispatch=%s", one_of("single-active single-active round-robin first-available"));
-    if (chance(TIMEOUTS, percent / 2))
-        add("lease-secs=%u", duration(3600));
 }
 
 static void
@@ -224,7 +220,7 @@ create_queue(const char *name)
         add("ctl subscription create %s --topic %s%s", name, one_of("t1 t1 t1 t2"),
             below(4) == 0 ? " --from start" : "");
         add_filter();
-        add_queue_settings(name, 30);
+        add_queue_settings(name, draw.percent);
     } else if (chance(USES_AMQP091, draw.has[FORWARDING] ? 75 : 40)) {
         add("amqp091%s create %s", some_key(), name);
         add_queue_arguments();
@@ -233,7 +229,7 @@ create_queue(const char *name)
         add_sqs_attributes(40);
     } else {
         add("ctl queue %s %s", one_of("create declare"), name);
-        add_queue_settings(name, 40);
+        add_queue_settings(name, draw.percent);
         add_fixed_settings();
     }
     emit();
@@ -247,8 +243,8 @@ change_queue(void)
         add("sqs%s set %s", some_key(), name);
         add_sqs_attributes(40);
     } else {
-        add("ctl queue set %s", name);
-        add_queue_settings(name, 15);
+        add("ctl queue set %s lease-secs=%u", name, duration(3600));
+        add_queue_settings(name, draw.percent / 2);
     }
     emit();
 }

@@ -61,8 +61,8 @@ some_plain_queue(void)
 const char *
 some_queue(void)
 {
-    if (draw.focus == NULL || below(3) == 0)
-        draw.focus = chance(DEDICATED, 40) ? (below(4) == 0 ? "s2" : "s1") : some_plain_queue();
+    if (draw.focus == NULL || below(3) == 0 || !object_named(draw.focus)->exists)
+        draw.focus = chance(DEDICATED, 30) ? (below(8) == 0 ? "s2" : "s1") : some_plain_queue();
     return draw.focus;
 }
 
@@ -75,6 +75,8 @@ some_route(void)
 const char *
 some_topic(void)
 {
+    if (chance(EXCHANGES, 3))
+        return "x3"; /* It exists only if a client declares it later. */
     if (draw.has[EXCHANGES] && !chance(TOPICS, 50))
         return below(3) == 0 ? "x2" : "x1";
     return !draw.has[TOPICS] ? NULL : below(5) == 0 ? "t2" : "t1";
@@ -214,8 +216,8 @@ draw_features(void)
 {
     static const unsigned scales[][6] = {
         {1, 2, 3, 5, 10, 20}, {2, 10, 45, 70, 200, 600}, {5, 100, 3600, 90000, 200000, 1000000}};
-    const unsigned *scale = scales[below(5) / 2];
-    unsigned percent = 20 + below(40);
+    const unsigned *scale = scales[below(3)];
+    unsigned percent = 25 + below(60);
     for (enum feature feature = 0; feature < FEATURES; feature++)
         draw.has[feature] =
             feature == ALWAYS ||
@@ -224,10 +226,14 @@ draw_features(void)
     draw.has[USES_LIBRARY] |= draw.has[JOBS];
     draw.has[USES_AMQP091] |= draw.has[EXCHANGES] || draw.has[FORWARDING];
     draw.has[TOPICS] |= draw.has[DEDICATED];
-    draw.has[ACCESS_KEYS] |= draw.has[QUOTAS];
+    draw.has[PERMISSIONS] &= below(2) == 0; /* These three features hold the others back. */
+    draw.has[SHORTAGES] &= below(2) == 0;
+    draw.has[LITTLE_MEMORY] &= below(3) == 0;
+    draw.has[ACCESS_KEYS] |= draw.has[QUOTAS] || draw.has[PERMISSIONS];
+    draw.percent = 20 + below(50);
     draw.queue_count = 1 + below(4);
-    draw.size = 8u << below(10);
-    draw.burst = 2u << below(5);
+    draw.size = draw.has[LITTLE_MEMORY] ? 4096u << below(2) : 8u << below(10);
+    draw.burst = 2u << (draw.has[LITTLE_MEMORY] ? 3 + below(2) : below(5));
     draw.next_serial = 1;
     for (unsigned i = 0; i < COUNT_OF(draw.durations); i++)
         draw.durations[i] = scale[below(COUNT_OF(*scales))];
@@ -239,8 +245,8 @@ start_node(void)
     add("node");
     if (draw.has[PAGING])
         add("resident=%u segment=%u", 256u << below(7), 256u << below(7));
-    if (chance(SHORTAGES, 50))
-        add("memory=%u", 400000u << below(4));
+    if (draw.has[LITTLE_MEMORY])
+        add("memory=%u", 400000u << below(2));
     if (chance(ALWAYS, 40))
         add("latency=%u", 1 + below(5));
     if (chance(SMALL_LIMITS, 70))
@@ -248,7 +254,7 @@ start_node(void)
     if (draw.has[SMALL_LIMITS])
         add("bulk=%u task-step=%u archive-segment=%u listed=%u", 1 + below(8), 1 + below(8),
             256u << below(5), 1 + below(8));
-    if (chance(SMALL_LIMITS, 70))
+    if (chance(SMALL_LIMITS, 70) || draw.has[LITTLE_MEMORY])
         add("budget-min=%u prefetch-min=%u short=%u backlogs=%u", 64u << below(7), 64u << below(7),
             64u << below(7), 64u << below(8));
     emit();
@@ -265,15 +271,18 @@ build_topology(void)
     for (unsigned i = 0; i < 4; i++)
         if (draw.has[i < 2 ? TOPICS : EXCHANGES])
             create_topic(i == 0 ? "t1" : i == 1 ? "t2" : i == 2 ? "x1" : "x2");
-    for (unsigned i = draw.queue_count; i-- > 0;)
-        create_queue(queues[i]);
+    for (unsigned i = 3 * draw.queue_count; i-- > 0;) /* A creation can fail. */
+        if (!object_named(queues[i % draw.queue_count])->exists)
+            create_queue(queues[i % draw.queue_count]);
     if (draw.has[DEDICATED])
         create_queue("s1");
     for (unsigned i = 0; i < 2 * draw.queue_count; i++) {
         if (chance(EXCHANGES, 80))
             change_binding();
-        if (chance(TOPICS, 60))
+        if (chance(TOPICS, 80))
             change_subscription();
+        if (below(3) == 0)
+            change_queue();
     }
 }
 

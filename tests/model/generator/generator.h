@@ -27,6 +27,7 @@ enum feature {
     FORWARDING,
     DEAD_LETTER_QUEUES,
     ACCESS_KEYS,
+    PERMISSIONS,
     QUOTAS,
     DELAYS,
     TIMES_TO_LIVE,
@@ -34,6 +35,7 @@ enum feature {
     LENGTH_LIMITS,
     SIZE_LIMITS,
     RETRIES,
+    FAILING_WORKERS,
     TIMEOUTS,
     RATES,
     LIFETIMES,
@@ -52,6 +54,7 @@ enum feature {
     OTHER_SETTINGS,
     PAGING,
     SMALL_LIMITS,
+    LITTLE_MEMORY,
     SHORTAGES,
     LEADER_CHANGES,
     BACKUPS,
@@ -61,6 +64,7 @@ enum feature {
 extern struct draw {
     bool has[FEATURES];
     unsigned queue_count, size, burst;
+    unsigned percent;      /* The chance of each setting in a new queue. */
     unsigned durations[4]; /* In seconds. */
     unsigned next_serial;
     const char *focus; /* The queue of the previous operation. */

@@ -88,7 +88,7 @@ add_identity(enum actor_type by, const char *target, bool is_transaction)
 void
 publish_messages(void)
 {
-    const struct copy *input = chance(TRANSACTIONS, 25) ? some_delivery() : NULL;
+    const struct copy *input = chance(TRANSACTIONS, 40) ? some_delivery() : NULL;
     const char *client = input != NULL ? client_names[input->holder] : some_client(some_protocol());
     enum actor_type by = protocol_of(client);
     const char *target = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
@@ -133,9 +133,12 @@ start_consuming(void)
     add("%s consume %s prefetch=%s", some_client(by), some_queue(), one_of("1 1 2 5 20 1000"));
     if (below(5) == 0)
         add("%s", by >= BY_AMQP091 && below(2) == 0 ? "no-ack" : "auto-ack");
+    else if (chance(FAILING_WORKERS, 60))
+        add("%s=%u%s", one_of("rejects rejects fails"), 1u << below(9),
+            below(2) == 0 ? " auto-ack" : "");
     if (by == BY_AMQP10 && chance(COLORS, 60))
         add("color=%s", one_of("red blue"));
-    if (by <= BY_BASE && below(3) == 0)
+    if (by <= BY_BASE && below(6) == 0)
         add("resume");
     emit();
 }
@@ -158,8 +161,10 @@ void
 settle_messages(void)
 {
     const struct copy *c = below(20) != 0 ? some_delivery() : NULL;
-    if (c == NULL && below(4) != 0)
+    if (c == NULL && below(10) != 0) {
+        (below(2) == 0 ? start_consuming : receive_messages)();
         return;
+    }
     const char *client = c != NULL ? client_names[c->holder] : some_client(some_protocol());
     enum actor_type by = protocol_of(client);
     const char *verb = one_of(by == BY_SQS       ? "ack ack fail fail extend"

@@ -144,17 +144,21 @@ set_state(struct copy *c, enum copy_state state)
     c->settlements &= 1u << SETTLE_ACK; /* An old receipt handle can still delete the message. */
 }
 
-/* Checks the time from which the server will deliver the message, and adopts it. */
+/* Checks the times at which the message will be ready and will expire, and adopts the first. */
 static void
-start_waiting(struct copy *c, uint64_t ready_ms, uint64_t min_ms, uint64_t max_ms)
+start_waiting(struct copy *c, const struct observation *o, uint64_t min_ms, uint64_t max_ms)
 {
     struct object *q = c->queue;
     set_state(c, WAITING);
-    c->ready_ms = MAX_OF(ready_ms, model.now_ms);
+    c->ready_ms = MAX_OF(o->ready_ms, model.now_ms);
     REQUIRE(c->ready_ms >= min_ms, "Faithful", "message %u of %s is ready too early", SERIAL(c),
             q->name);
     REQUIRE(c->ready_ms <= MAX_OF(max_ms, model.now_ms) + ROUNDING_MS, "Live",
             "message %u of %s is ready too late", SERIAL(c), q->name);
+    REQUIRE(o->expires_ms >= expiry_of(c) || model.now_ms >= expiry_of(c), "Excused",
+            "message %u of %s will expire early", SERIAL(c), q->name);
+    REQUIRE(MIN_OF(o->expires_ms, UNLIMITED) <= MAX_OF(expiry_of(c), model.now_ms) + GRACE_MS,
+            "Honest", "message %u of %s will expire late", SERIAL(c), q->name);
     q->has_had_delays = q->has_had_delays || c->ready_ms > model.now_ms;
     q->operator_ms = c->is_operator_work ? model.now_ms : 0;
 }
@@ -204,7 +208,7 @@ see_arrival(struct object *q, const struct observation *o)
             "message %u has entered %s in the wrong state", o->serial, q->name);
     append(c);
     if (!o->is_dead)
-        start_waiting(c, o->ready_ms, c->due_ms,
+        start_waiting(c, o, c->due_ms,
                       c->cause == RESTORED ? UNLIMITED : c->due_ms + model.now_ms - model.line_ms);
 }
 
@@ -218,7 +222,7 @@ see_reschedule(struct copy *c, const struct observation *o)
             "message %u of %s was rescheduled without a reason", SERIAL(c), c->queue->name);
     set_due_time(c, delay_ms > 0 ? model.line_ms + delay_ms : model.now_ms);
     c->is_operator_work = !line_is(model.line, "job reschedule");
-    start_waiting(c, o->ready_ms, c->due_ms, model.now_ms + delay_ms);
+    start_waiting(c, o, c->due_ms, model.now_ms + delay_ms);
 }
 
 /* --- Deliveries --- */
@@ -290,7 +294,7 @@ see_delivery(struct copy *c, const struct observation *o)
 {
     const struct consumer *consumer = &model.consumers[o->client];
     bool is_polled = line_is(model.line, "receive") && model.line->client == o->client;
-    unsigned held = 0;
+    uint64_t held = 0, held_bytes = 0;
     REQUIRE(o->serial == SERIAL(c) &&
                 (o->color[0] == '?' || strcmp(o->color, c->content.m->color) == 0),
             "Faithful", "message %u of %s was changed", SERIAL(c), c->queue->name);
@@ -310,9 +314,14 @@ see_delivery(struct copy *c, const struct observation *o)
     if (is_polled && model.line->by == BY_SQS)
         c->held_until_ms =
             c->since_ms + 1000 * line_number(model.line, "lease", c->queue->settings[LEASE] / 1000);
-    EACH_COPY (other, c->queue)
-        held +=
-            other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled;
+    EACH_COPY (other, c->queue) {
+        if (other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled) {
+            held++;
+            held_bytes += other->content.m->size;
+        }
+    }
+    REQUIRE(consumer->by != BY_AMQP091 || held_bytes <= model.prefetch_max_bytes, "Live",
+            "a consumer of %s leaves no memory for publishers", c->queue->name);
     REQUIRE(is_polled || consumer->queue != c->queue || held <= consumer->prefetch, "Honest",
             "a consumer of %s has more messages than its prefetch", c->queue->name);
 }
@@ -379,7 +388,7 @@ see_return(struct copy *c, const struct observation *o)
                 c->queue->name);
         min_ms += MIN_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
     }
-    start_waiting(c, o->ready_ms, min_ms, max_ms);
+    start_waiting(c, o, min_ms, max_ms);
 }
 
 /* --- Failures: "Where a failed message goes" in docs/guides/dead-letters.md --- */
@@ -489,7 +498,7 @@ see_revival(struct copy *c, const struct observation *o)
     c->marks = 0;
     append(c);
     restart(c, 0);
-    start_waiting(c, o->ready_ms, model.now_ms, model.now_ms);
+    start_waiting(c, o, model.now_ms, model.now_ms);
     c->queue->tasks[DO_REDRIVE].count++;
 }
 

@@ -74,9 +74,11 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     }
     if (r->status != RESULT_DONE)
         return;
-    if (line_is(l, "node"))
+    if (line_is(l, "node")) {
         model.has_memory_limit = line_has(l, "memory");
-    else if (line_is(l, "shortage"))
+        model.prefetch_max_bytes =
+            line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 3 * 2 : UNLIMITED;
+    } else if (line_is(l, "shortage"))
         model.has_shortage = strcmp(l->words[1], "none") != 0;
     else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
              line_is(l, "migrate"))

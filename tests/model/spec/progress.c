@@ -111,10 +111,12 @@ progress_check_receive(const struct object *q)
 }
 
 static bool
-has_space(const struct object *q)
+has_space(const struct object *q, bool is_forwarded)
 {
-    return count_in(q, WAITING) + count_in(q, IN_FLIGHT) + count_in(q, DEAD) <
-               q->settings[MAX_MESSAGES] &&
+    /* A queue that is full of its own dead letters accepts forwarded messages up to twice its limit. */
+    unsigned dead = count_in(q, DEAD), live = count_in(q, WAITING) + count_in(q, IN_FLIGHT);
+    bool is_in_loop = is_forwarded && live == 0 && q->exchange != NULL;
+    return live + dead < q->settings[MAX_MESSAGES] * (is_in_loop ? 2 : 1) &&
            count_in(q, WAITING) <
                MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES] / BODY_MAX) &&
            !model.has_shortage && model.now_ms >= q->changed_ms + GRACE_MS;
@@ -138,7 +140,7 @@ check_forwarding(const struct object *q)
         model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
         return;
     EACH_OBJECT (to)
-        if (!has_space(to) || to->settings[MAX_MESSAGE_BYTES] != UNLIMITED ||
+        if (!has_space(to, true) || to->settings[MAX_MESSAGE_BYTES] != UNLIMITED ||
             (has_quotas() && to->copies != NULL))
             blocked |= to->bit;
     EACH_COPY (c, q) {
@@ -158,8 +160,8 @@ check_consumer(const struct consumer *consumer)
     EACH_COPY (c, q)
         REQUIRE(!has_been_ready_for(c, GRACE_MS) || !can_take(consumer, c), "Live",
                 "an idle consumer of %s does not get message %u", q->name, c->content.m->serial);
-    if (!has_space(q) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
-                             q->settings[MAX_MESSAGES] / 2)
+    if (!has_space(q, false) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
+                                    q->settings[MAX_MESSAGES] / 2)
         return;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || lag_of(q, b->from) == 0 ||
@@ -206,7 +208,7 @@ check_queue(const struct object *q)
     check_forwarding(q);
     for (enum task_type type = DO_REDRIVE; type <= DO_MOVE; type++) {
         const struct object *target = type == DO_MOVE ? q->tasks[type].other : q;
-        REQUIRE(!q->tasks[type].is_running || target == NULL || !has_space(target) ||
+        REQUIRE(!q->tasks[type].is_running || target == NULL || !has_space(target, false) ||
                     has_quotas() || target->settings[MAX_LENGTH] != UNLIMITED,
                 "Live", "a task of %s does not end", q->name);
     }
@@ -230,7 +232,7 @@ check_schedule(const struct schedule *s)
     EACH_COPY (c, q)
         if (s->skips && c->content.m == s->m && c->state != DEAD)
             return;
-    REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q) || has_quotas() ||
+    REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q, false) || has_quotas() ||
                 q->settings[DELAY] >= q->settings[RETENTION] ||
                 model.now_ms < since_ms + s->every_ms + GRACE_MS,
             "Live", "the schedule %s does not run", s->name);

@@ -229,7 +229,8 @@ extern struct model {
     struct copy *owed, *gone;
 
     bool has_shortage, has_memory_limit;
-    uint64_t leader_ms; /* The time of the last leader change. */
+    uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
+    uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
 } model;
