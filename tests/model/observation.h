@@ -72,6 +72,7 @@ struct observation {
         ready_ms; /* The time from which the queue will deliver the message, which may be past. */
     uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */
     uint64_t delay_ms;
+    uint64_t forwarded_ms; /* The timestamp of a message that has the header x-death, or 0. */
     uint64_t count, remaining;
     char color[NAME_BYTES]; /* "?" if the client's protocol shows no attributes. */
     enum removal removal;

@@ -222,7 +222,8 @@ remove_obstacles(void)
         play_extra("shortage none");
     EACH_IN (s, model.schedules)
         if (s->target != NULL)
-            play_extra("ctl schedule delete %s", s->name);
+            play_extra("ctl schedule delete %s --%s %s", s->name,
+                       script_is_topic(s->target->name) ? "topic" : "queue", s->target->name);
     EACH_IN (b, model.bindings)
         if (b->is_paused)
             play_extra("ctl subscription resume %s --topic %s", b->to->name, b->from->name);

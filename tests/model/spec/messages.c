@@ -593,10 +593,10 @@ see_departure(struct copy *c, const struct observation *o)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
-        is_excused =
-            (c->state == DEAD &&
-             (q->tasks[DO_REPLAY].is_running || find_archived(q, SERIAL(c), false) != NULL)) ||
-            has_twin(q, c) || has_twin(target_of(c), c) || has_twin(q->dead_letter_queue, c);
+        is_excused = (c->state == DEAD &&
+                      (q->tasks[DO_REPLAY].is_running || find_archived(q, o, false) != NULL)) ||
+                     has_twin(q, c) || has_twin(target_of(c), c) ||
+                     has_twin(q->dead_letter_queue, c);
     else
         is_excused =
             c->content.is_volatile && model.line->by == BY_CLUSTER && !line_is(model.line, "wait");

@@ -139,7 +139,7 @@ publish_successor(const struct copy *c)
                                 .died_in = c->content.died_in};
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
     if (c->queue->exchange->name[0] == 't')
-        model.archive[model.archive_count - 1].is_forwarded = true;
+        model.archive[model.archive_count - 1].forwarded_ms = model.now_ms;
 }
 
 /* --- Topics --- */
@@ -190,21 +190,28 @@ lag_of(const struct object *q, const struct object *topic)
     return count;
 }
 
+/* A message and its successors have one serial number. */
+static bool
+is_source_of(const struct archived *a, const struct observation *o)
+{
+    return a->content.m->serial == o->serial && a->forwarded_ms == o->forwarded_ms;
+}
+
 struct archived *
-find_archived(const struct object *q, unsigned serial, bool is_owed)
+find_archived(const struct object *q, const struct observation *o, bool is_owed)
 {
     EACH_ARCHIVED (a)
-        if (a->content.m->serial == serial && ((is_owed ? a->owed : a->allowed) & q->bit))
+        if (is_source_of(a, o) && ((is_owed ? a->owed : a->allowed) & q->bit))
             return a;
     return NULL;
 }
 
 static struct copy *
-take_from_topic(struct object *q, unsigned serial)
+take_from_topic(struct object *q, const struct observation *o)
 {
-    struct archived *a = find_archived(q, serial, true);
+    struct archived *a = find_archived(q, o, true);
     bool is_owed = a != NULL;
-    if (!is_owed && (a = find_archived(q, serial, false)) == NULL)
+    if (!is_owed && (a = find_archived(q, o, false)) == NULL)
         return NULL;
     a->owed &= ~q->bit;
     a->allowed &= ~q->bit;
@@ -212,7 +219,7 @@ take_from_topic(struct object *q, unsigned serial)
     for (struct archived *earlier = model.archive; earlier < a; earlier++) {
         /* The model does not know the order of a publish and a forwarding during that publish. */
         if (earlier->topic != a->topic || !(earlier->owed & q->bit) ||
-            (earlier->line_ms == a->line_ms && earlier->is_forwarded != a->is_forwarded))
+            (earlier->line_ms == a->line_ms && !earlier->forwarded_ms != !a->forwarded_ms))
             continue;
         excuse_missed_messages();
         REQUIRE(!(earlier->owed & q->bit), "Owed", "%s has skipped message %u of its topic",
@@ -224,11 +231,11 @@ take_from_topic(struct object *q, unsigned serial)
 }
 
 static struct copy *
-take_replayed(struct object *q, unsigned serial)
+take_replayed(struct object *q, const struct observation *o)
 {
     struct task *replay = &q->tasks[DO_REPLAY];
     EACH_ARCHIVED (a) {
-        if (a->content.m->serial != serial || !replay->is_running || a->topic != replay->other)
+        if (!is_source_of(a, o) || !replay->is_running || a->topic != replay->other)
             continue;
         struct copy *c = malloc(sizeof *c);
         *c = copy_of_archived(a, q);
@@ -277,7 +284,7 @@ take_obligation(struct object *q, const struct observation *o)
 {
     struct copy *c = take_owed(q, o->serial);
     if (c == NULL)
-        c = o->is_replayed ? take_replayed(q, o->serial) : take_from_topic(q, o->serial);
+        c = o->is_replayed ? take_replayed(q, o) : take_from_topic(q, o);
     EACH_IN (s, model.schedules) {
         if (c == NULL && s->target != NULL && s->m->serial == o->serial) {
             publish_occurrence(s);
@@ -336,8 +343,8 @@ publish_one(const struct script_message *m, struct object *target)
     }
     if (job != NULL && m->replaces)
         job->marks |= TO_DELETE;
-    if (job != NULL && model.now_ms < deletion_time_of(job) + ROUNDING_MS &&
-        (!m->replaces || job->state == IN_FLIGHT))
+    if (job != NULL && (job->state == IN_FLIGHT ||
+                        (!m->replaces && model.now_ms < deletion_time_of(job) + ROUNDING_MS)))
         is_certain = false;
     distribute(target, &c, m->route, delay_of(m, target), is_certain);
 }

@@ -184,9 +184,9 @@ struct archived {
     uint64_t at_ms, delay_ms;
     uint32_t owed, allowed, received; /* The queues that must, may and did receive it. */
     bool is_certain;                  /* False if it may not be in the archive. */
-    bool is_forwarded;                /* It came from a dead-letter exchange. */
-    uint64_t line_ms; /* The start of the line during which the topic has accepted it. */
-    uint32_t movable; /* The queues whose running move may take it when it arrives. */
+    uint64_t forwarded_ms; /* at_ms if it came from a dead-letter exchange, and otherwise 0. */
+    uint64_t line_ms;      /* The start of the line during which the topic has accepted it. */
+    uint32_t movable;      /* The queues whose running move may take it when it arrives. */
 };
 
 struct consumer {
@@ -273,7 +273,7 @@ struct copy *owe(struct object *q, const struct content *content, enum cause cau
 /* Returns the obligation that a topic's message creates for q, with its clocks. */
 struct copy copy_of_archived(const struct archived *a, struct object *q);
 /* Returns the oldest entry for the message that q must receive, or that it may, or NULL. */
-struct archived *find_archived(const struct object *q, unsigned serial, bool is_owed);
+struct archived *find_archived(const struct object *q, const struct observation *o, bool is_owed);
 /* Removes and returns the obligation that an arrival fulfils. */
 struct copy *take_obligation(struct object *q, const struct observation *o);
 /* Ends the obligations of topics for which a rule now excuses a missed message. */

@@ -122,7 +122,8 @@ struct listed {
     uint64_t id; /* See observation.id. */
     unsigned serial;
     enum listed_state state;
-    uint64_t ready_ms; /* 0 unless it is waiting. */
+    uint64_t ready_ms;     /* 0 unless it is waiting. */
+    uint64_t forwarded_ms; /* See observation.forwarded_ms. */
     struct message_clocks clocks;
     uint64_t account;
     uint32_t body_bytes;

@@ -1,7 +1,9 @@
 /* Lists the messages of a queue. A paged-out message is listed as it was at its page-out, so that
  * the leader's messages can be listed before their bytes are in a file. */
 #include "base/container/map.h"
+#include "encoding/amqp091_block.h"
 #include "queue/backlog/backlog.h"
+#include "queue/message/message_source.h"
 #include "tests/model/world/internal.h"
 #include "tests/model/world/observer.h"
 
@@ -54,6 +56,8 @@ serial_of(struct slice body)
 struct listed
 listed_of(const struct message *m)
 {
+    bool is_forwarded = m->fields.attributes_kind == ATTRIBUTES_AMQP091 &&
+                        amqp091_block_read(message_source_of_stored(m).attributes).is_forwarded;
     return (struct listed){
         .uuid = m->id,
         .id = world_hash_id(m->id.b),
@@ -62,6 +66,7 @@ listed_of(const struct message *m)
                  : m->state == MESSAGE_DEAD  ? LISTED_DEAD
                                              : LISTED_IN_FLIGHT,
         .ready_ms = m->state == MESSAGE_WAITING ? m->ready_ms : 0,
+        .forwarded_ms = is_forwarded ? m->fields.received_ms : 0,
         .clocks = message_clocks(m),
         .account = m->fields.account,
         .body_bytes = m->fields.body_size,
