@@ -68,7 +68,7 @@ struct page_in {
     int64_t share_bytes;
     /* totals.delivered when share_bytes was last increased. */
     uint64_t delivered;
-    uint64_t progress_ms; /* The monotonic time of the last page-in, or when reading began. */
+    uint64_t stalled_ms; /* How long a consumer has waited for reads without a page-in. */
     /* The time of the last page_in_step() if a consumer was still waiting for a read
      * afterwards, and otherwise 0. */
     uint64_t starved_ms;
@@ -732,7 +732,6 @@ page_in_of(struct broker *b, struct leader_queue *lq)
     for (unsigned i = 0; i < FETCHES_MAX; i++)
         end_fetch(b, lq, &in->fetches[i]);
     in->delivered = lq->queue->totals.delivered;
-    in->progress_ms = b->clock.mono_ms;
     lq->pager.page_in = in;
     return in;
 }
@@ -744,9 +743,11 @@ deliver(struct step *s, bool is_reading)
 {
     struct page_in *in = s->in;
     if (s->has_progress || in->starved_ms == 0 || !s->is_starved)
-        in->progress_ms = s->b->clock.mono_ms;
+        in->stalled_ms = 0;
+    else /* A longer time between two steps means that the leader was suspended. */
+        in->stalled_ms += min_u64(s->now_ms - in->starved_ms, CHECK_EVERY_MS);
     /* A read that hangs must not hold an AMQP drain forever. */
-    in->is_finished = !is_reading || s->b->clock.mono_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
+    in->is_finished = !is_reading || in->stalled_ms >= READER_UNAVAILABLE_MS;
     if (s->is_starved)
         in->is_exhausted = !is_reading;
     polls_after_page_in(s->b, s->lq);
