@@ -287,7 +287,7 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
             break;
         next = tree_next(next);
         lq->ttl_seen = m->id;
-        if (scans_ttl ? message_is_expired(m, b->clock.time_ms) && !trim_spares(m)
+        if (scans_ttl ? message_is_expired(m, b->clock.time_ms) && !trim_spares(m, b->clock.time_ms)
                       : is_past_retention(b, &m->in_ids))
             expiry_remove(b, lq, m);
     }

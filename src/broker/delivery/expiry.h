@@ -36,7 +36,7 @@ void expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m);
 static inline bool
 expiry_is_undeliverable(const struct message *m, uint64_t now_ms)
 {
-    return (message_is_expired(m, now_ms) && !trim_spares(m)) ||
+    return (message_is_expired(m, now_ms) && !trim_spares(m, now_ms)) ||
            (message_is_exhausted(m) && !message_lacks_dead_space(m));
 }
 

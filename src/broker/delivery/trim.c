@@ -247,7 +247,7 @@ expire_heads(struct pass *p)
         uint8_t priority = m->fields.priority;
         bool is_head = !is_behind_front(p, m);
         uint64_t end_ms = message_ttl_end_ms(m);
-        bool is_spared = end_ms <= p->now_ms && trim_spares(m);
+        bool is_spared = end_ms <= p->now_ms && trim_spares(m, p->now_ms);
         if (is_head && end_ms <= p->now_ms && !is_spared && !awaits_forwarding(p->q) &&
             may_remove(p)) {
             next = waiting_next(m);
@@ -451,12 +451,15 @@ trim_is_offering(const struct broker *b, const struct leader_queue *lq)
 }
 
 bool
-trim_spares(const struct message *m)
+trim_spares(const struct message *m, uint64_t now_ms)
 {
     if (m->queue->settings[SETTING_MESSAGE_TTL_MS] != 0 && message_fields_ttl_ms(&m->fields) != 0)
         return false;
     const struct leader_queue *lq = leader_queue_of(m->queue);
-    return message_own_deliveries(m) == 0 &&
+    struct message_clocks clocks = {message_retained_since_ms(m), CLOCK_STOPPED,
+                                    m->fields.ttl_kind == TTL_TOTAL ? message_own_ttl_end_ms(m)
+                                                                    : CLOCK_STOPPED};
+    return message_own_deliveries(m) == 0 && queue_deadline_ms(m->queue, false, clocks) > now_ms &&
            (m->order >= lq->offered.order || m->ready_ms > lq->offered.ready_ms);
 }
 

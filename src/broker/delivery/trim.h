@@ -47,8 +47,9 @@ void trim_step(struct broker *b, struct leader_queue *lq);
 
 /* Returns true if trim_spares() may apply to paged-out messages with their own time to live. */
 bool trim_is_offering(const struct broker *b, const struct leader_queue *lq);
-/* Returns true if m has a time to live of 0, and has not yet been offered to the consumers. */
-bool trim_spares(const struct message *m);
+/* Returns true if m has a wait limit of 0, has reached no other limit, and has not yet been offered
+ * to the consumers. */
+bool trim_spares(const struct message *m, uint64_t now_ms);
 
 /* Returns true if the queue's counters include messages that are about to be trimmed. */
 bool trim_is_pending(const struct leader_queue *lq);

@@ -319,9 +319,9 @@ __wrap_pager_drop_segments(struct broker *b,
 WRAPPED(trim_spares);
 
 bool
-__wrap_trim_spares(const struct message *m)
+__wrap_trim_spares(const struct message *m, uint64_t now_ms)
 {
     return (mutant_breaks(BROKEN_QUEUE_TTL) &&
             m->queue->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT) ||
-           __real_trim_spares(m);
+           __real_trim_spares(m, now_ms);
 }
