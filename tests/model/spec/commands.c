@@ -81,11 +81,24 @@ start_replay(const struct line *l, struct object *q)
                                    binding_selects(b, &a->content, a->subject);
 }
 
+bool
+commands_delete(const struct copy *c)
+{
+    const struct line *l = model.line;
+    bool is_all =
+        line_is(l, "purge") ? l->by == BY_SQS : line_is(l, "msg delete") || line_has(l, "--all");
+    if (line_is(l, "dlq purge") || line_is(l, "dlq delete"))
+        return is_dead_letter_of(c, queue_of(l)) && is_selected(l, c);
+    return (line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "msg delete") ||
+            line_is(l, "job cancel")) &&
+           c->queue == queue_of(l) && (c->state == WAITING || (c->state == IN_FLIGHT && is_all)) &&
+           is_selected(l, c);
+}
+
 /* A purge of all messages also skips the lag. */
 static void
 purge(const struct line *l, struct object *q)
 {
-    mark_pending(l, q, TO_DELETE, line_has(l, "--all") || l->by == BY_SQS);
     if (l->by == BY_SQS)
         memset(q->dedup_until_ms, 0, sizeof q->dedup_until_ms);
     if (line_has(l, "--count") || line_has(l, "--filter"))
@@ -143,16 +156,16 @@ void
 commands_begin(const struct line *l)
 {
     struct object *q = queue_of(l);
+    EACH_OBJECT (o)
+        EACH_COPY (c, o)
+            if (commands_delete(c))
+                mark_copy(l, c, TO_DELETE);
     if (line_is(l, "restore")) {
         restore_messages(object_named(line_text(l, "as")), q);
     } else if (line_is(l, "purge") || line_is(l, "msg purge")) {
         require_permission(
             q, MAY_MANAGE | (q->is_declared && q->creator == key_named(l->key) ? MAY_CONSUME : 0));
         purge(l, q);
-    } else if (line_is(l, "msg delete") || line_is(l, "job cancel")) {
-        mark_pending(l, q, TO_DELETE, line_is(l, "msg"));
-    } else if (line_is(l, "dlq purge") || line_is(l, "dlq delete")) {
-        mark_dead(l, q, TO_DELETE);
     } else if (line_is(l, "dlq move")) {
         mark_pending(l, q, TO_KILL, true);
     } else if (line_is(l, "dlq redrive")) {

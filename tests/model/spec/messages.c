@@ -262,6 +262,7 @@ static bool
 is_first_offer(const struct copy *c)
 {
     return ttl_end_of(c) == c->due_ms && c->attempts_min == 0 &&
+           model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms) + ROUNDING_MS &&
            (model.now_ms < c->ready_ms + GRACE_MS || c->ready_ms > model.request_ms);
 }
 
@@ -588,7 +589,8 @@ see_departure(struct copy *c, const struct observation *o)
     else if (o->removal == LEFT_EXPIRED)
         check_expiry(c, deletion_time_of(c));
     else if (o->removal == LEFT_DELETED)
-        is_excused = c->marks & TO_DELETE;
+        is_excused =
+            (c->marks & TO_DELETE) || (model.result->status == RESULT_DONE && commands_delete(c));
     else if (o->removal == LEFT_DISCARDED)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));

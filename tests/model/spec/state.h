@@ -304,6 +304,8 @@ void messages_observe(struct object *q, const struct observation *o);
 /* --- commands.c --- */
 
 void commands_begin(const struct line *l);
+/* Returns true if the current line is a command that deletes messages such as this one. */
+bool commands_delete(const struct copy *c);
 void commands_end(const struct line *l);
 void commands_see_task_end(struct object *q, const struct observation *o);
 
