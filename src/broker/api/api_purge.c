@@ -1,5 +1,6 @@
-/* Handles purge requests. A purge deletes all messages that the queue had when the
- * request arrived, except dead letters and, with API_SPARES_IN_FLIGHT, in-flight messages.
+/* Handles purge requests. A purge deletes the messages and deduplication ids that the queue had when
+ * the request arrived, except dead letters. API_SPARES_IN_FLIGHT also keeps the in-flight messages
+ * and all ids.
  *
  * It runs in steps, so that a large queue does not block other clients. After a
  * failover, the new leader restarts an unfinished purge when the request is retried. */
@@ -54,13 +55,13 @@ static void
 bulk(struct broker *b, struct leader_queue *lq)
 {
     struct purge *purge = lq->purge;
-    if (!expiry_forget(b, lq, &purge->last)) {
+    bool is_partial = purge->request->flags & API_SPARES_IN_FLIGHT;
+    if (!is_partial && !expiry_forget(b, lq, &purge->last)) {
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
         return;
     }
     struct bulk bulk = {
-        .states = BULK_STATE_WAITING |
-                  (purge->request->flags & API_SPARES_IN_FLIGHT ? 0 : BULK_STATE_IN_FLIGHT),
+        .states = BULK_STATE_WAITING | (is_partial ? 0 : BULK_STATE_IN_FLIGHT),
         .has_after = purge->has_seen,
         .after = purge->seen,
         .has_last = true,
