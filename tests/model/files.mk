@@ -7,6 +7,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/runner.c tests/model/runner.h \
 	tests/model/generator/definitions.c \
 	tests/model/generator/generator.c tests/model/generator/generator.h \
+	tests/model/generator/inspection.c \
 	tests/model/generator/traffic.c \
 	tests/model/spec/commands.c \
 	tests/model/spec/definitions.c \
@@ -57,6 +58,7 @@ check_LIBRARIES += tests/model/libsmall.a
 tests_model_libsmall_a_SOURCES = \
 	src/admin/commands/messages/dlq.c \
 	src/broker/admin/bulk.c \
+	src/broker/admin/stats.c \
 	src/broker/admin/task.c \
 	src/broker/api/api_receive.c \
 	src/broker/backlog/scan.c \

@@ -22,7 +22,9 @@ enum observation_type {
     SAW_DELETION,  /* The queue or topic is gone. Its messages have no departures. */
     SAW_TASK_END,  /* Has `task`, is_finished, `count` and `remaining`. */
     /* --- From the clients. All have `client` --- */
-    SAW_DELIVERY, /* Has `queue`, `id`, `color`, and serial 0 if the body is not a published one. */
+    /* Has `queue`, `id`, `color`, is_polled, and serial 0 if the body is not a published one. For an
+     * SQS lease, it also has is_leased and delay_ms, which is NEVER for the queue's own duration. */
+    SAW_DELIVERY,
     SAW_SETTLEMENT, /* The client is sending one. Has `queue`, `id`, `settlement` and delay_ms. */
     SAW_CONFIRMED_ACK, /* The server has replied that an ack or a delete has succeeded. */
     /* The client is closing its connection, or has learned that the server has ended its connection,
@@ -80,6 +82,7 @@ struct observation {
     enum settlement settlement;
     enum task_type task;
     bool is_replayed, is_volatile, is_dead, is_finished, is_connection, is_by_server;
+    bool is_polled, is_leased;
 };
 
 enum result_status {

@@ -29,9 +29,6 @@ static void
 leave(int status)
 {
     (void)fflush(stdout);
-#ifdef HF_MODEL_EXIT /* A build that measures line coverage needs the exit handlers. */
-    exit(status);
-#endif
     _Exit(status);
 }
 

@@ -132,6 +132,7 @@ script_add_messages(const struct line *l)
             .job = line_has(l, "job") ? (unsigned)line_number(l, "job", 0) + i : 0,
             .dedup = line_has(l, "dedup") ? (unsigned)line_number(l, "dedup", 0) + i : 0,
             .has_priority = line_has(l, "priority"),
+            .has_durability = line_has(l, "durability"),
             .replaces = line_has(l, "replace"),
         };
         copy_option(l, "route", m->route);

@@ -88,8 +88,10 @@ struct script_message {
     unsigned priority;      /* Also see has_priority. */
     unsigned durability;    /* 2 if the line has none. */
     unsigned job, dedup;    /* The ids are these numbers in decimal. */
-    bool has_priority, replaces;
-    enum publish_result result; /* The client sets this. */
+    bool has_priority, has_durability, replaces;
+    /* The client sets these. A producer's retry has the sequence number of an earlier message. */
+    enum publish_result result;
+    const struct script_message *original;
 };
 
 /* Returns the message with this serial number, or NULL if no line has described it. */

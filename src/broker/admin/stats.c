@@ -20,6 +20,10 @@
 /* A new leader still writes a missed row if it was due less than this long ago. */
 #define MISSED_MS          10000
 
+#ifndef SEAL_BYTES /* The model test lowers it. */
+#define SEAL_BYTES QUEUE_STATS_BYTES
+#endif
+
 void
 leader_queue_live(const struct broker *b,
                   const struct leader_queue *lq,
@@ -134,7 +138,7 @@ seal(struct broker *b, struct queue *q)
     uint64_t size_bytes = q->stats->rows.size + q->usage->rows.size;
     uint32_t row_count = q->stats->row_count + q->usage->row_count;
     /* The threshold differs between queues, so that similar queues do not all write at once. */
-    if (size_bytes < QUEUE_STATS_BYTES / 8 * 3 + q->number * 37 % (QUEUE_STATS_BYTES / 4))
+    if (size_bytes < SEAL_BYTES / 8 * 3 + q->number * 37 % (SEAL_BYTES / 4))
         return;
     struct record record;
     record.type = RECORD_STATS_SEAL;

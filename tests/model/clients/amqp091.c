@@ -1,15 +1,17 @@
-/* The AMQP 0-9-1 client. It has one connection with three channels, which it opens when a line
- * needs them. An error closes only one channel, so a failed declaration or commit spares the
- * consumer. */
+/* The AMQP 0-9-1 client. It has one connection, and opens each channel when a line needs it. An
+ * error closes only one channel, so a failed declaration spares the consumer. A publish uses the
+ * consumer's channel if that is open and has the right mode. */
 #include "protocol/amqp091/codec.h"
 #include "tests/model/clients/client.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#define FRAME_MAX      131072
-#define ACCESS_REFUSED 403
-#define NOT_FOUND      404
+#define FRAME_MAX           131072
+#define ACCESS_REFUSED      403
+#define NOT_FOUND           404
+#define PRECONDITION_FAILED 406
+#define CONSUMER_TAG        "only"
 
 /* Appends a method, for example as SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = 1). */
 #define SEND(a, channel, ...)                                                                      \
@@ -20,8 +22,10 @@
 
 enum channel {
     CHANNEL_ZERO,
-    CHANNEL_MAIN, /* Has confirms, the consumer and the gets. */
+    CHANNEL_MAIN, /* Has the consumer and the gets, and either confirms or transactions. */
+    CHANNEL_CONFIRMED,
     CHANNEL_TRANSACTED,
+    CHANNEL_UNCONFIRMED, /* Lasts for one line. The reply to its close confirms the messages. */
     CHANNEL_MANAGEMENT,
     CHANNELS
 };
@@ -29,11 +33,12 @@ enum channel {
 struct amqp091_client {
     struct client client;
     struct connection connection;
-    bool is_open[CHANNELS];
+    bool is_open[CHANNELS], is_transacted[CHANNELS];
+    bool is_partial; /* The last commit has taken effect except in a queue at its length limit. */
     enum channel awaited_channel;
     /* The messages of the current line, the confirm number of the first, and that of the next. */
     struct serials published;
-    uint64_t first_number, next_number;
+    uint64_t first_number, next_number[CHANNELS];
     /* The delivery whose frames are arriving. */
     struct held delivery;
     bool is_pushed;
@@ -50,10 +55,11 @@ amqp091_of(struct client *c)
 /* --- From the server --- */
 
 static void
-on_confirm(struct amqp091_client *a, const struct amqp091_method *m)
+on_confirm(struct amqp091_client *a, enum channel channel, const struct amqp091_method *m)
 {
     bool is_ack = m->id == AMQP091_BASIC_ACK;
-    if (m->delivery_tag < a->first_number || m->delivery_tag >= a->next_number)
+    if (channel != a->awaited_channel || m->delivery_tag < a->first_number ||
+        m->delivery_tag >= a->next_number[channel])
         fail_run("Protocol", "an AMQP 0-9-1 client has received a confirm without a publish");
     unsigned last = a->published.first + (unsigned)(m->delivery_tag - a->first_number);
     for (unsigned serial = m->multiple ? a->published.first : last; serial <= last; serial++) {
@@ -76,8 +82,10 @@ on_channel_close(struct amqp091_client *a, enum channel channel, const struct am
         return;
     (void)client_report(&a->client, RESULT_FAILED, m->reply_text);
     a->connection.awaited = 0;
+    a->is_partial = memmem(m->reply_text.data, m->reply_text.size, "partial tx", 10) != NULL;
     /* After any other error, some of the messages may have been stored. */
-    if (m->reply_code == ACCESS_REFUSED || m->reply_code == NOT_FOUND)
+    if (m->reply_code == ACCESS_REFUSED || m->reply_code == NOT_FOUND ||
+        (m->reply_code == PRECONDITION_FAILED && a->is_transacted[channel] && !a->is_partial))
         serials_set_result(a->published, PUBLISH_REJECTED);
 }
 
@@ -90,7 +98,7 @@ on_method(struct amqp091_client *a, enum channel channel, const struct amqp091_m
         a->delivery.tag = m->delivery_tag;
         a->delivery.id = connection_take_delivery_id(&a->connection);
     } else if (m->id == AMQP091_BASIC_ACK || m->id == AMQP091_BASIC_NACK) {
-        on_confirm(a, m);
+        on_confirm(a, channel, m);
     } else if (m->id == AMQP091_BASIC_CANCEL) {
         client_end(c, LOST_CONSUMER, true);
     } else if (m->id == AMQP091_CHANNEL_CLOSE) {
@@ -101,6 +109,8 @@ on_method(struct amqp091_client *a, enum channel channel, const struct amqp091_m
         SEND(a, CHANNEL_ZERO, CONNECTION_CLOSE_OK);
     } else if (m->id == AMQP091_CONNECTION_BLOCKED) {
         (void)client_report(c, RESULT_DONE, m->reply_text);
+    } else if (m->id == AMQP091_CHANNEL_CLOSE_OK && !a->is_open[channel]) {
+        return; /* Both sides have closed the channel at once. */
     } else if (m->id != AMQP091_CONNECTION_UNBLOCKED) {
         if (a->connection.awaited-- == 0)
             fail_run("Protocol", "an AMQP 0-9-1 client has received an unexpected %s",
@@ -204,11 +214,19 @@ open_connection(struct amqp091_client *a)
 }
 
 static enum channel
-channel_for(const struct line *l)
+channel_for(const struct amqp091_client *a, const struct line *l)
 {
-    if (line_is(l, "publish"))
-        return line_has(l, "transaction") ? CHANNEL_TRANSACTED : CHANNEL_MAIN;
-    return line_is(l, "consume") || line_is(l, "receive") ? CHANNEL_MAIN : CHANNEL_MANAGEMENT;
+    bool is_transaction = line_has(l, "transaction");
+    if (line_is(l, "consume") || line_is(l, "receive") || line_is(l, "credit") ||
+        line_is(l, "cancel") || line_has(l, "ack"))
+        return CHANNEL_MAIN;
+    if (!line_is(l, "publish"))
+        return CHANNEL_MANAGEMENT;
+    if (line_has(l, "unconfirmed"))
+        return CHANNEL_UNCONFIRMED;
+    if (a->is_open[CHANNEL_MAIN] && a->is_transacted[CHANNEL_MAIN] == is_transaction)
+        return CHANNEL_MAIN;
+    return is_transaction ? CHANNEL_TRANSACTED : CHANNEL_CONFIRMED;
 }
 
 /* Returns true if an option does not exist for this kind of object, or has too large a range. */
@@ -218,6 +236,11 @@ is_inexpressible(const struct line *l)
     uint64_t durability = line_number(l, "durability", 2);
     if (durability < 1 || durability > 2 || line_number(l, "priority", 0) > UINT8_MAX ||
         line_number(l, "prefetch", 0) > UINT16_MAX)
+        return true;
+    if (line_has(l, "transaction")
+            ? line_has(l, "unconfirmed") || line_has(l, "auto-ack") || line_has(l, "rejects") ||
+                  line_has(l, "fails")
+            : line_has(l, "rollback") || (line_has(l, "unconfirmed") && line_has(l, "ack")))
         return true;
     if (script_is_topic(l->words[1]))
         return line_has(l, "exclusive") || line_has(l, "if-empty");
@@ -229,19 +252,23 @@ static bool
 prepare(struct client *c, const struct line *l)
 {
     struct amqp091_client *a = amqp091_of(c);
-    enum channel channel = channel_for(l);
+    bool is_transaction = line_has(l, "transaction");
     if (is_inexpressible(l))
         return client_skip(c, "the protocol cannot express an option");
     if (!a->connection.is_open && !open_connection(a))
         return false;
+    enum channel channel = channel_for(a, l);
     if (!a->is_open[channel]) {
         REQUEST(a, channel, CHANNEL_OPEN);
-        if (channel == CHANNEL_TRANSACTED)
+        a->is_transacted[channel] = is_transaction;
+        a->next_number[channel] = 1;
+        if (is_transaction)
             REQUEST(a, channel, TX_SELECT);
-        if (channel == CHANNEL_MAIN) {
+        else if (channel == CHANNEL_MAIN || channel == CHANNEL_CONFIRMED)
             REQUEST(a, channel, CONFIRM_SELECT);
-            a->next_number = 1;
-        }
+    } else if ((line_has(l, "ack") || line_is(l, "consume")) &&
+               a->is_transacted[channel] != is_transaction) {
+        return client_skip(c, "the channel has the other mode");
     }
     if (line_is(l, "consume"))
         REQUEST(a, channel, BASIC_QOS, .prefetch_count = (uint16_t)line_number(l, "prefetch", 1));
@@ -265,11 +292,11 @@ send_message(struct amqp091_client *a, const struct line *l, const struct script
     if (m->expiration_ms != NEVER)
         p.values[AMQP091_PROPERTY_EXPIRATION] = slice_from_text(line_text(l, "expiration"));
     amqp091_properties_put(&encoded, &p, slice_of_bytes(&headers));
-    SEND(a, channel_for(l), BASIC_PUBLISH,
+    SEND(a, channel_for(a, l), BASIC_PUBLISH,
          .exchange = slice_from_text(is_exchange ? l->words[1] : ""),
          .routing_key = slice_from_text(is_exchange ? m->route : l->words[1]));
-    amqp091_put_content(&a->connection.input, channel_for(l), FRAME_MAX, slice_of_bytes(&encoded),
-                        body_of(m));
+    amqp091_put_content(&a->connection.input, channel_for(a, l), FRAME_MAX,
+                        slice_of_bytes(&encoded), body_of(m));
 }
 
 /* Waits for the settlements that were sent, and for the end of the channel if one has failed. */
@@ -286,32 +313,55 @@ await_settlements(struct amqp091_client *a)
     }
 }
 
+/* Commits or rolls back the line's messages and its ack, which may be NULL. */
+static void
+end_transaction(struct amqp091_client *a, const struct line *l, const struct held *acked)
+{
+    bool is_rollback = line_has(l, "rollback");
+    a->is_partial = false;
+    if (is_rollback)
+        REQUEST(a, channel_for(a, l), TX_ROLLBACK);
+    else
+        REQUEST(a, channel_for(a, l), TX_COMMIT);
+    bool is_done = await(a);
+    if (is_done)
+        serials_set_result(a->published, is_rollback ? PUBLISH_REJECTED : PUBLISH_CONFIRMED);
+    if (acked != NULL && is_rollback && is_done)
+        client_hold(&a->client, acked);
+    else if (acked != NULL && (is_done || a->is_partial))
+        client_confirm_ack(&a->client, acked);
+}
+
 static void
 publish(struct client *c, const struct line *l)
 {
     struct amqp091_client *a = amqp091_of(c);
+    enum channel channel = channel_for(a, l);
     struct held acked;
     a->published = serials_of(l);
     serials_set_result(a->published, PUBLISH_UNKNOWN);
     for (unsigned serial = a->published.first; serial < a->published.end; serial++)
         send_message(a, l, script_message(serial));
-    if (line_has(l, "transaction")) {
-        REQUEST(a, CHANNEL_TRANSACTED, TX_COMMIT);
+    bool has_ack = client_take_ack(c, l, &acked);
+    if (has_ack)
+        SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = acked.tag);
+    if (a->is_transacted[channel]) {
+        end_transaction(a, l, has_ack ? &acked : NULL);
+    } else if (channel == CHANNEL_UNCONFIRMED) {
+        REQUEST(a, channel, CHANNEL_CLOSE, .reply_code = 200);
         if (await(a))
             serials_set_result(a->published, PUBLISH_CONFIRMED);
+        a->is_open[channel] = false;
     } else {
-        bool has_ack = client_take_ack(c, l, &acked);
-        if (has_ack)
-            SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = acked.tag);
-        a->awaited_channel = CHANNEL_MAIN;
+        a->awaited_channel = channel;
         a->connection.awaited = a->published.end - a->published.first;
-        a->first_number = a->next_number;
-        a->next_number += a->connection.awaited;
+        a->first_number = a->next_number[channel];
+        a->next_number[channel] += a->connection.awaited;
         if (await(a) && has_ack)
             await_settlements(a);
     }
     a->published = (struct serials){0, 0};
-    a->first_number = a->next_number;
+    a->first_number = NEVER;
 }
 
 static void
@@ -319,7 +369,29 @@ consume(struct client *c, const struct line *l)
 {
     struct amqp091_client *a = amqp091_of(c);
     REQUEST(a, CHANNEL_MAIN, BASIC_CONSUME, .queue = slice_from_text(l->words[1]),
-            .no_ack = c->consumer.is_presettled);
+            .consumer_tag = slice_from_text(CONSUMER_TAG), .no_ack = c->consumer.is_presettled);
+    if (await(a))
+        (void)client_await_broker(c, &a->connection);
+}
+
+static void
+change_prefetch(struct client *c, const struct line *l)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    (void)l;
+    REQUEST(a, CHANNEL_MAIN, BASIC_QOS, .prefetch_count = (uint16_t)c->consumer.prefetch);
+    if (await(a))
+        (void)client_await_broker(c, &a->connection);
+}
+
+static void
+cancel(struct client *c, const struct line *l)
+{
+    struct amqp091_client *a = amqp091_of(c);
+    (void)l;
+    client_end(c, LOST_CONSUMER, false);
+    c->is_closing = false; /* The channel stays open. */
+    REQUEST(a, CHANNEL_MAIN, BASIC_CANCEL, .consumer_tag = slice_from_text(CONSUMER_TAG));
     if (await(a))
         (void)client_await_broker(c, &a->connection);
 }
@@ -431,8 +503,14 @@ settle(struct client *c, const struct settling *s)
         else
             SEND(a, CHANNEL_MAIN, BASIC_NACK, .delivery_tag = tag, .requeue = true);
     }
-    if (!s->is_automatic)
+    if (a->is_transacted[CHANNEL_MAIN]) {
+        REQUEST(a, CHANNEL_MAIN, TX_COMMIT);
+        if (await(a) && s->settlement == SETTLE_ACK)
+            for (size_t i = 0; i < s->count; i++)
+                client_confirm_ack(c, &s->deliveries[i]);
+    } else if (!s->is_automatic) {
         await_settlements(a);
+    }
 }
 
 static bool
@@ -452,10 +530,13 @@ disconnect(struct client *c, bool is_orderly)
 
 static const struct operation operations[] = {
     {"publish",
-     " first count size route color x-delay expiration priority durability transaction ack ",
+     " first count size route color x-delay expiration priority durability transaction ack"
+     " rollback unconfirmed ",
      publish},
-    {"consume", " prefetch auto-ack rejects fails no-ack ", consume},
-    {"receive", " count ", receive},
+    {"consume", " prefetch auto-ack rejects fails no-ack transaction ", consume},
+    {"credit", " prefetch ", change_prefetch},
+    {"cancel", "", cancel},
+    {"receive", " count transaction ", receive},
     {"create",
      " type auto-delete exclusive internal alternate-exchange x-delayed-type x-queue-type x-expires"
      " x-message-ttl x-max-length x-max-length-bytes x-overflow x-max-priority x-delivery-limit"

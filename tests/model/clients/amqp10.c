@@ -348,26 +348,33 @@ await_link(struct amqp10_client *a, enum handle handle)
     return await(a);
 }
 
-static bool
-open_session(struct amqp10_client *a)
+/* Like a JMS client, the client wants to be the only connection with its container id. */
+static void
+send_open(struct amqp10_client *a)
 {
-    static const struct connection_handler handler = {ENDPOINT_AMQP10, read_cb, closed_cb};
     struct bytes key = {0}, secret = {0};
-    connection_open(&a->connection, &handler);
-    memset(a->links, 0, sizeof a->links);
-    a->has_session = false;
-    a->frames_received = a->frames_sent = a->next_delivery = a->outcomes = 0;
-    a->message.size = a->deliveries.size = 0;
     put_hex(&key, slice_from_text(a->client.key));
     put_hex(&secret, slice_from_text(KEY_SECRET));
     bytes_put(&a->connection.input, "AMQP\3\1\0\0", FRAME_HEADER_BYTES);
     SEND(a, "SASL_INIT(#PLAIN# [a0%02zx00%s00%s])", 2 + (key.size + secret.size) / 2, key.data,
          secret.data);
     bytes_put(&a->connection.input, "AMQP\0\1\0\0", FRAME_HEADER_BYTES);
-    SEND(a, "OPEN('client%u')", a->client.number);
-    SEND(a, "BEGIN(_ 0 " WINDOW " " WINDOW ")");
+    SEND(a, "OPEN('client%u' _ _ _ _ _ _ _ #sole-connection-for-container#)", a->client.number);
     bytes_fini(&key);
     bytes_fini(&secret);
+}
+
+static bool
+open_session(struct amqp10_client *a)
+{
+    static const struct connection_handler handler = {ENDPOINT_AMQP10, read_cb, closed_cb};
+    connection_open(&a->connection, &handler);
+    memset(a->links, 0, sizeof a->links);
+    a->has_session = false;
+    a->frames_received = a->frames_sent = a->next_delivery = a->outcomes = 0;
+    a->message.size = a->deliveries.size = 0;
+    send_open(a);
+    SEND(a, "BEGIN(_ 0 " WINDOW " " WINDOW ")");
     a->connection.awaited = 1;
     return await(a);
 }
@@ -421,15 +428,16 @@ transfer(struct amqp10_client *a, enum handle handle, struct slice message)
     return true;
 }
 
-/* Declares a transaction, or commits the current one. */
+/* Declares a transaction, or ends the current one. */
 static bool
-control_transaction(struct amqp10_client *a)
+control_transaction(struct amqp10_client *a, bool is_rollback)
 {
     struct bytes message = {0};
     if (a->transaction.size == 0)
         put_values(&message, "VALUE DECLARE()");
     else
-        put_values(&message, "VALUE DISCHARGE(%s no)", a->transaction.data);
+        put_values(&message, "VALUE DISCHARGE(%s %s)", a->transaction.data,
+                   is_rollback ? "yes" : "no");
     bool is_sent = transfer(a, COORDINATOR, slice_of_bytes(&message));
     bytes_fini(&message);
     return is_sent && await(a);
@@ -461,7 +469,7 @@ prepare(struct client *c, const struct line *l)
     if (attach_sender(a, SENDER, target) &&
         (!line_has(l, "transaction") ||
          (attach_sender(a, COORDINATOR, "COORDINATOR(#amqp:local-transactions#)") &&
-          control_transaction(a))))
+          control_transaction(a, false))))
         return true;
     detach_others(a);
     return false;
@@ -502,13 +510,13 @@ static void
 settle(struct client *c, const struct settling *s)
 {
     static const char *const outcomes[] = {[SETTLE_ACK] = "ACCEPTED()",
-                                           [SETTLE_REJECT] = "REJECTED()",
+                                           [SETTLE_REJECT] = "REJECTED(ERROR(#app:bad# 'text'))",
                                            [SETTLE_FAIL] = "MODIFIED(yes)",
                                            [SETTLE_RELEASE] = "RELEASED()"};
     struct amqp10_client *a = amqp10_of(c);
     for (size_t i = 0; i < s->count; i++)
         SEND(a, "DISPOSITION(yes %" PRIu64 " _ no %s)", s->deliveries[i].tag,
-             outcomes[s->settlement]);
+             s->is_for_others ? "MODIFIED(yes yes)" : outcomes[s->settlement]);
     renew_credit(a);
     if (!s->is_automatic)
         (void)client_await_broker(c, &a->connection);
@@ -523,7 +531,9 @@ commit(struct amqp10_client *a, const struct line *l)
     if (has_ack)
         SEND(a, "DISPOSITION(yes %" PRIu64 " _ yes TRANSACTIONAL_STATE(%s ACCEPTED()))", acked.tag,
              a->transaction.data);
-    (void)control_transaction(a);
+    if (line_has(l, "rollback"))
+        serials_set_result(a->published, PUBLISH_REJECTED);
+    (void)control_transaction(a, line_has(l, "rollback"));
     if (!has_ack)
         return;
     if (script_message(a->published.first)->result == PUBLISH_CONFIRMED)
@@ -583,6 +593,36 @@ consume(struct client *c, const struct line *l)
         (void)client_await_broker(c, &a->connection);
 }
 
+static void
+change_credit(struct client *c, const struct line *l)
+{
+    (void)l;
+    renew_credit(amqp10_of(c));
+    (void)client_await_broker(c, &amqp10_of(c)->connection);
+}
+
+static size_t
+ignore_cb(struct connection *connection, struct slice output)
+{
+    (void)connection;
+    return output.size;
+}
+
+/* Opens a second connection with the client's container id, which the server has to refuse. */
+static void
+duplicate(struct client *c, const struct line *l)
+{
+    static const struct connection_handler handler = {ENDPOINT_AMQP10, ignore_cb, NULL};
+    struct amqp10_client twin = {.client = *c};
+    (void)l;
+    connection_open(&twin.connection, &handler);
+    send_open(&twin);
+    (void)world_run(world_now_ms() + 2 * LIMIT_CLIENT_ID_WAIT_MS, NULL, NULL);
+    if (twin.connection.is_open && amqp10_of(c)->connection.is_open)
+        fail_run("Honest", "two connections have the same unique client id");
+    connection_drop(&twin.connection);
+}
+
 /* Browses with a drain, whose end the server reports with a flow. */
 static void
 inspect(struct client *c, const struct line *l)
@@ -614,13 +654,16 @@ disconnect(struct client *c, bool is_orderly)
 
 static const struct operation operations[] = {
     {"publish",
-     " first count size key route color delay ttl priority durability dedup transaction ack ",
+     " first count size key route color delay ttl priority durability dedup transaction ack "
+     "rollback ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack color ", consume},
+    {"credit", " prefetch ", change_credit},
     {"inspect", " color ", inspect},
+    {"duplicate", "", duplicate},
     {"ack", "", NULL},
     {"reject", "", NULL},
-    {"fail", "", NULL},
+    {"fail", " elsewhere ", NULL},
     {"release", "", NULL},
     {"close", "", NULL},
     {"drop", "", NULL},

@@ -1,6 +1,7 @@
 /* Implements aws.h with Signature Version 4 and the virtual clock. */
 #include "tests/model/clients/aws.h"
 
+#include "base/text/text.h"
 #include "protocol/http/date.h"
 #include "protocol/http/hash.h"
 #include "tests/model/world/world.h"
@@ -39,6 +40,8 @@ read_cb(struct connection *connection, struct slice output)
     memmove(text, text + header_size, size + 1);
     call->reply.size = size;
     connection->awaited = 0;
+    if (call->replied_cb != NULL)
+        call->replied_cb(call);
     return output.size;
 }
 
@@ -85,19 +88,44 @@ put_signature(struct bytes *out, const char *timestamp, const char *action, stru
     hash_put_hex(out, slice_of(key, sizeof key));
 }
 
+static void
+open_call(struct aws_call *call)
+{
+    static const struct connection_handler handler = {ENDPOINT_HTTP, read_cb, NULL};
+    connection_open(&call->connection, &handler);
+    call->connection.awaited = 1;
+    call->status = 0;
+}
+
+void
+smq_send(struct aws_call *call, const char *key, const char *path)
+{
+    struct bytes date = {0}, text = {0};
+    uint8_t digest[SHA1_BYTES], signature[2 * SHA1_BYTES] = {0};
+    http_date_format(world_now_ms(), &date);
+    bytes_put_u8(&date, 0);
+    bytes_printf(&text, "GET\n\n\n%s\nx-mns-version:2015-06-06\n%s", date.data, path);
+    hash_hmac_sha1(&hasher, slice_from_text(KEY_SECRET), slice_of(text.data, text.size), digest);
+    base64_encode(slice_of(digest, sizeof digest), signature);
+    open_call(call);
+    bytes_printf(&call->connection.input,
+                 "GET %s HTTP/1.1\r\nHost: localhost\r\nDate: %s\r\nx-mns-version: 2015-06-06\r\n"
+                 "Authorization: MNS %s:%s\r\n\r\n",
+                 path, date.data, key, signature);
+    bytes_fini(&date);
+    bytes_fini(&text);
+}
+
 void
 aws_send(struct aws_call *call, const char *key, const char *action, struct slice body)
 {
-    static const struct connection_handler handler = {ENDPOINT_HTTP, read_cb, NULL};
     static struct bytes time;
     struct bytes *out = &call->connection.input;
     bytes_clear(&time);
     http_timestamp_format(world_now_ms(), &time);
     bytes_put_u8(&time, 0);
     const char *timestamp = (const char *)time.data;
-    connection_open(&call->connection, &handler);
-    call->connection.awaited = 1;
-    call->status = 0;
+    open_call(call);
     bytes_printf(out,
                  "POST / HTTP/1.1\r\nHost: localhost\r\nX-Amz-Date: %s\r\n" LENGTH_HEADER "%zu\r\n",
                  timestamp, body.size);

@@ -13,7 +13,8 @@ struct held {
     uint64_t id;
     unsigned serial;
     char queue[NAME_BYTES];
-    uint64_t tag; /* The delivery tag of AMQP 0-9-1, or the delivery id of AMQP 1.0. */
+    uint64_t tag;      /* The delivery tag of AMQP 0-9-1, or the delivery id of AMQP 1.0. */
+    uint64_t lease_ms; /* What an SQS receive has asked for, or NEVER. */
     char receipt[RECEIPT_BYTES]; /* The message id of WebSocket, or the receipt handle of SQS. */
 };
 
@@ -21,7 +22,7 @@ struct held {
 struct settling {
     enum settlement settlement;
     uint64_t delay_secs; /* NEVER if the line has none. */
-    bool is_batch;
+    bool is_batch, is_for_others;
     bool is_automatic; /* If true, no line waits for the settlement. */
     const struct held *deliveries;
     size_t count;

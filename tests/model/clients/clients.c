@@ -157,6 +157,9 @@ client_receive(
         memcpy(delivery->queue, c->consumer.queue, sizeof delivery->queue);
     delivery->serial = script_serial_of(body.data, body.size);
     struct observation o = observation_of(c, SAW_DELIVERY, delivery);
+    o.is_polled = !is_pushed;
+    o.is_leased = c->type == &sqs_client;
+    o.delay_ms = delivery->lease_ms;
     if (color.size > 0)
         (void)snprintf(o.color, sizeof o.color, "%.*s", (int)color.size, color.data);
     observe(&o);
@@ -254,6 +257,7 @@ settle(struct client *c, const struct line *l)
     struct held *selected = mem_calloc(c->held_count + 1, sizeof *selected);
     struct settling s = {.delay_secs = line_number(l, "delay", NEVER),
                          .is_batch = line_has(l, "batch"),
+                         .is_for_others = line_has(l, "elsewhere"),
                          .deliveries = selected};
     size_t kept = 0;
     while (!line_is(l, settlement_verbs[s.settlement]))
@@ -295,6 +299,9 @@ find_operation(struct client *c, const struct line *l)
         obstacle = "the name is missing or too long";
     else if (line_is(l, "consume") && c->consumer.is_active)
         obstacle = "the client has a consumer";
+    else if ((line_is(l, "credit") || (line_is(l, "cancel") && l->by != BY_SQS)) &&
+             (!c->consumer.is_active || strcmp(c->consumer.queue, l->words[1]) != 0))
+        obstacle = "the client has no consumer on this queue";
     else if (line_is(l, "publish") && line_has(l, "ack") && find_ack(c, l) == SIZE_MAX)
         obstacle = "the client has no such delivery";
     else if ((line_is(l, "snooze") || line_is(l, "extend")) && !line_has(l, "delay"))
@@ -387,6 +394,8 @@ run(struct client *c, const struct operation *op, const struct line *l)
     } else if (line_is(l, "consume")) {
         run_consume(c, op, l);
     } else {
+        if (line_is(l, "credit"))
+            c->consumer.prefetch = (unsigned)line_number(l, "prefetch", 1);
         op->run(c, l);
     }
 }
@@ -401,6 +410,13 @@ clients_operate(const struct line *l, struct result *ret_result)
         run(c, op, l);
     c->is_prepared = false;
     finish(c);
+}
+
+unsigned
+clients_held_serial(unsigned client, unsigned index)
+{
+    const struct client *c = clients[client];
+    return c != NULL && c->held_count > 0 ? c->held[index % c->held_count].serial : 0;
 }
 
 void

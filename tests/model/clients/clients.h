@@ -19,6 +19,10 @@ void clients_prepare(const struct line *l);
  * advances. A consumer is ready for deliveries when this returns. */
 void clients_operate(const struct line *l, struct result *ret_result);
 
+/* Returns the serial number of one of the deliveries that a client has not settled, even if the
+ * server has ended it, or 0 if there is none. Any index is valid. */
+unsigned clients_held_serial(unsigned client, unsigned index);
+
 /* Closes all connections in an orderly way. */
 void clients_close_all(void);
 

@@ -163,7 +163,8 @@ add_endpoint(enum endpoint endpoint, const struct protocol *protocol, const void
 void
 endpoints_init(void)
 {
-    static const struct http_handler *const handlers[] = {&http_handler_sns, &http_handler_sqs};
+    static const struct http_handler *const handlers[] = {&http_handler_smq, &http_handler_sns,
+                                                          &http_handler_sqs};
     const struct websocket_options websocket = {.default_queue = "",
                                                 .queue_domain = "",
                                                 .allowed_origins = "",

@@ -1,6 +1,6 @@
 /* The client of SQS, with the JSON protocol, and of SNS.
  *
- * A line sends up to CALLS_MAX requests at once. The client has no lasting connection, and keeps
+ * A line sends up to CALLS_MAX requests at once. Only a `poll` outlasts its line. The client keeps
  * its receipt handles until it deletes or returns their messages. */
 #include "base/json/json_tree.h"
 #include "base/minmax.h"
@@ -19,10 +19,22 @@
 #define QUEUE_ARN   "arn:aws:sqs:" AWS_REGION ":" AWS_ACCOUNT ":"
 #define TOPIC_ARN   "arn:aws:sns:" AWS_REGION ":" AWS_ACCOUNT ":"
 
+struct sqs_client {
+    struct client client;
+    struct aws_call poll;
+    struct held polled; /* The queue and the lease of that poll. */
+};
+
 /* Lines run one at a time, so all clients share these. */
 static struct aws_call calls[CALLS_MAX];
 static struct bytes body;      /* The request that is being written. */
 static char found[LINE_BYTES]; /* The subscription ARN or task handle that prepare() has found. */
+
+static struct sqs_client *
+sqs_of(struct client *c)
+{
+    return CONTAINER_OF(c, struct sqs_client, client);
+}
 
 /* --- Requests --- */
 
@@ -116,6 +128,8 @@ prepare(struct client *c, const struct line *l)
     bool is_binding = line_is(l, "bind") || line_is(l, "unbind");
     if (is_topic && (line_has(l, "delay") || is_binding || (line_is(l, "set") && l->count != 3)))
         return client_skip(c, "SNS cannot express the line");
+    if (line_is(l, "poll") && sqs_of(c)->poll.connection.is_open && sqs_of(c)->poll.status == 0)
+        return client_skip(c, "the client has a pending poll");
     if (line_is(l, "cancel")) {
         const char *list = list_move_tasks(c, l->words[1]);
         find_value(list, "\"TaskHandle\":\"");
@@ -244,52 +258,87 @@ publish(struct client *c, const struct line *l)
 }
 
 /* A key that may only inspect a dead-letter queue gets handles without a lease, which are no
- * deliveries. */
-static void
-on_message(struct client *c, const char *queue, const struct json_node *m)
+ * deliveries. Returns true for a delivery. */
+static bool
+on_message(struct client *c, struct held delivery, const struct json_node *m)
 {
     const struct json_node *color = json_tree_get(json_tree_get(m, "MessageAttributes"), "color");
-    struct held delivery = {0};
     const char *receipt = json_tree_get(m, "ReceiptHandle")->text;
     struct api_receipt_handle handle;
     struct uuid id;
     if (uuid_parse(slice_from_text(json_tree_get(m, "MessageId")->text), &id) != ST_OK ||
-        handle_parse(slice_from_text(receipt), slice_from_text(queue), &handle) != ST_OK)
+        handle_parse(slice_from_text(receipt), slice_from_text(delivery.queue), &handle) != ST_OK)
         fail_run("Protocol", "an SQS message has no id or no receipt handle");
     if (handle.lease == 0)
-        return;
+        return false;
     delivery.id = world_hash_id(&id);
-    (void)snprintf(delivery.queue, sizeof delivery.queue, "%s", queue);
     (void)snprintf(delivery.receipt, sizeof delivery.receipt, "%s", receipt);
     client_receive(c, &delivery, slice_from_text(json_tree_get(m, "Body")->text),
                    slice_from_text(json_tree_get(color, "StringValue")->text), false);
-    c->result->count++;
+    return true;
 }
 
-static void
-receive(struct client *c, const struct line *l)
+/* Reports the deliveries in the reply to a receive, and returns their number. */
+static uint64_t
+on_messages(struct client *c, const struct held *asked, const char *reply)
+{
+    struct json_tree_error error;
+    struct json_node root;
+    uint64_t count = 0;
+    if (json_tree_parse(slice_from_text(reply), JSON_VALUES, &root, &error) != ST_OK)
+        fail_run("Protocol", "an SQS client has received invalid JSON: %s", error.text);
+    const struct json_node *messages = json_tree_get(&root, "Messages");
+    for (uint32_t i = 0; i < messages->count; i++)
+        count += on_message(c, *asked, &messages->children[i]);
+    json_tree_fini(&root);
+    return count;
+}
+
+/* Writes a receive to `body`, and returns what its deliveries have in common. */
+static struct held
+put_receive(const struct line *l)
 {
     static const char *const options[][2] = {{"count", "MaxNumberOfMessages"},
                                              {"lease", "VisibilityTimeout"},
                                              {"wait", "WaitTimeSeconds"}};
-    struct json_tree_error error;
-    struct json_node root;
+    struct held asked = {.lease_ms =
+                             line_has(l, "lease") ? 1000 * line_number(l, "lease", 0) : NEVER};
+    (void)snprintf(asked.queue, sizeof asked.queue, "%s", l->words[1]);
     bytes_printf(&body, "{" QUEUE_URL, l->words[1]);
     for (size_t i = 0; i < COUNT_OF(options); i++)
         if (line_has(l, options[i][0]))
             bytes_printf(&body, ",\"%s\":%" PRIu64, options[i][1],
                          line_number(l, options[i][0], 0));
     bytes_put_text(&body, ",\"MessageAttributeNames\":[\"All\"]}");
+    return asked;
+}
+
+static void
+receive(struct client *c, const struct line *l)
+{
+    const struct held asked = put_receive(l);
     const char *reply = call(c, "ReceiveMessage");
-    if (reply == NULL)
-        return;
-    if (json_tree_parse(slice_from_text(reply), JSON_VALUES, &root, &error) != ST_OK)
-        fail_run("Protocol", "an SQS client has received invalid JSON: %s", error.text);
-    const struct json_node *messages = json_tree_get(&root, "Messages");
-    c->result->count = 0;
-    for (uint32_t i = 0; i < messages->count; i++)
-        on_message(c, l->words[1], &messages->children[i]);
-    json_tree_fini(&root);
+    if (reply != NULL)
+        c->result->count = on_messages(c, &asked, reply);
+}
+
+static void
+replied_cb(struct aws_call *call)
+{
+    struct sqs_client *s = CONTAINER_OF(call, struct sqs_client, poll);
+    if (call->status == HTTP_OK)
+        (void)on_messages(&s->client, &s->polled, (const char *)call->reply.data);
+}
+
+static void
+start_poll(struct client *c, const struct line *l)
+{
+    struct sqs_client *s = sqs_of(c);
+    connection_drop(&s->poll.connection);
+    s->polled = put_receive(l);
+    s->poll.replied_cb = replied_cb;
+    start(c, &s->poll, "ReceiveMessage");
+    world_flush();
 }
 
 /* Sends one request for the deliveries from `first` on, and returns the index of the next
@@ -472,6 +521,7 @@ static void
 inspect(struct client *c, const struct line *l)
 {
     const char *name = l->words[1];
+    char path[LINE_BYTES];
     if (script_is_topic(name)) {
         inspect_topic(c, name);
         return;
@@ -480,6 +530,15 @@ inspect(struct client *c, const struct line *l)
     (void)call_on_queue(c, "ListDeadLetterSourceQueues", name, "");
     (void)call_on_queue(c, "ListQueueTags", name, "");
     (void)list_move_tasks(c, name);
+    (void)call_on_queue(c, "TagQueue", name, ",\"Tags\":{\"team\":\"two\"}");
+    (void)call_on_queue(c, "UntagQueue", name, ",\"TagKeys\":[\"team\"]");
+    if (call_on_queue(c, "AddPermission", name,
+                      ",\"Label\":\"one\",\"AWSAccountIds\":[\"" AWS_ACCOUNT
+                      "\"],\"Actions\":[\"SendMessage\"]") == NULL)
+        (void)call_on_queue(c, "RemovePermission", name, ",\"Label\":\"one\"");
+    (void)snprintf(path, sizeof path, "/queues/%s/messages?peekonly=true&numOfMessages=16", name);
+    smq_send(&calls[0], c->key, path);
+    (void)finish(c, &calls[0], RESULT_DONE);
     bytes_printf(&body, "{\"QueueName\":\"%s\"}", name);
     (void)call(c, "GetQueueUrl");
     bytes_put_text(&body, "{}");
@@ -489,8 +548,8 @@ inspect(struct client *c, const struct line *l)
 static bool
 disconnect(struct client *c, bool is_orderly)
 {
-    (void)c;
     (void)is_orderly;
+    connection_drop(&sqs_of(c)->poll.connection);
     for (size_t i = 0; i < CALLS_MAX; i++)
         connection_drop(&calls[i].connection);
     return false;
@@ -499,6 +558,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish", " first count size key route color delay dedup batch ", publish},
     {"receive", " count lease wait ", receive},
+    {"poll", " count lease wait ", start_poll},
     {"create", NULL, configure},
     {"set", NULL, configure},
     {"bind", " from color ", subscribe},
@@ -511,7 +571,8 @@ static const struct operation operations[] = {
     {"ack", " batch ", NULL},
     {"fail", " delay batch ", NULL},
     {"extend", " delay batch ", NULL},
+    {"drop", "", NULL},
     {NULL, NULL, NULL}};
 
 const struct client_type sqs_client = {
-    sizeof(struct client), operations, true, prepare, settle, disconnect};
+    sizeof(struct sqs_client), operations, true, prepare, settle, disconnect};

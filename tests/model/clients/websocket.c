@@ -1,9 +1,9 @@
 /* The WebSocket clients. `library` uses the extended mode, producers and binary batches, and `base`
  * uses only JSON.
  *
- * A client has one socket for its consumer, and opens another for each line that publishes or
- * inspects. Replies come in request order, so each socket has a list of what its pending requests
- * mean. */
+ * A client has one socket for its consumer and one for `watch`, and opens another for each line that
+ * publishes or administers. Replies come in request order, so each socket has a list of what its
+ * pending requests mean. */
 #include "base/json/json_tree.h"
 #include "base/minmax.h"
 #include "protocol/websocket/batch.h"
@@ -12,11 +12,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #define OPCODE_TEXT      1
 #define OPCODE_BINARY    2
 #define ENTRY_BYTES      256 /* An upper bound for a publish in a batch, without its body. */
 #define JSON_VALUES      4096
+#define COPY_BODY        "copy"
 #define CODE_FIRST_ERROR 100 /* Lower codes in a batch of confirms mean success. */
 #define CODE_NOT_DURABLE 305 /* A rejected message of durability 0 stays in flight. */
 
@@ -38,9 +40,13 @@ struct socket {
 
 struct websocket_client {
     struct client client;
-    struct socket consumer, other;
+    struct socket consumer, watcher, other;
     char session[RECEIPT_BYTES], session_queue[NAME_BYTES]; /* What a resume needs. */
     char listed[RECEIPT_BYTES];                             /* The first id in the last listing. */
+    char resume_after[RECEIPT_BYTES]; /* Where a bulk request goes on. Empty if it has ended. */
+    /* The last publish of a producer, which a retry repeats. */
+    char producer[RECEIPT_BYTES], producer_queue[NAME_BYTES];
+    struct serials produced;
 };
 
 static struct bytes payload; /* The message that is being written. */
@@ -105,6 +111,25 @@ on_delivery(struct socket *s,
     client_receive(&s->owner->client, &delivery, body, slice_from_text(color), true);
 }
 
+static void
+read_members(struct websocket_client *w, const struct json_node *reply)
+{
+    const char *producer = json_tree_get(reply, "producerid")->text;
+    if (json_tree_has(reply, "producerid") && strcmp(w->producer, producer) != 0) {
+        (void)snprintf(w->producer, sizeof w->producer, "%s", producer);
+        w->produced = (struct serials){0, 0};
+    }
+    if (json_tree_has(reply, "csv"))
+        (void)snprintf(w->listed, UUID_TEXT_SIZE + 1, "%.36s", json_tree_get(reply, "csv")->text);
+    if (json_tree_has(reply, "count") && json_tree_has(reply, "more") &&
+        w->client.result->count != NEVER) {
+        w->client.result->count += strtoull(json_tree_get(reply, "count")->text, NULL, 10);
+        if (json_tree_get(reply, "more")->type == JSON_TRUE)
+            (void)snprintf(w->resume_after, sizeof w->resume_after, "%s",
+                           json_tree_has(reply, "last") ? json_tree_get(reply, "last")->text : "-");
+    }
+}
+
 /* Revocations are ignored, so that the client can settle late. */
 static void
 on_text(struct socket *s, struct slice text)
@@ -119,12 +144,15 @@ on_text(struct socket *s, struct slice text)
         memcpy(w->session_queue, w->client.consumer.queue, sizeof w->session_queue);
         w->client.consumer.is_active = true;
     }
-    if (json_tree_has(&root, "csv"))
-        (void)snprintf(w->listed, UUID_TEXT_SIZE + 1, "%.36s", json_tree_get(&root, "csv")->text);
+    if (s == &w->other)
+        read_members(w, &root);
     if (json_tree_has(&root, "status")) {
         unsigned code = (unsigned)strtoul(json_tree_get(&root, "code")->text, NULL, 10);
         for (uint64_t left = max_u64(next_pending(s)->entries, 1); left > 0; left--)
             on_reply(s, code, text);
+    } else if (json_tree_has(&root, "body") && s == &w->watcher) {
+        if (strcmp(json_tree_get(&root, "body")->text, COPY_BODY) != 0)
+            fail_run("Faithful", "a subscriber in copy mode has received a stored message");
     } else if (json_tree_has(&root, "body")) {
         if (uuid_parse(slice_from_text(json_tree_get(&root, "id")->text), &id) != ST_OK)
             fail_run("Protocol", "a WebSocket delivery has no id");
@@ -273,12 +301,12 @@ upgrade(struct websocket_client *w, struct socket *s, const char *name)
 
 /* Begins a login in `payload`. The caller adds the closing brace. */
 static void
-begin_login(const struct client *c, const char *role, bool is_extended)
+begin_login(const struct client *c, const char *role, const char *mode, bool is_extended)
 {
     bytes_printf(&payload,
                  "{\"username\":\"%s\",\"password\":\"" KEY_SECRET "\",\"role\":\"%s\","
-                 "\"queuetype\":\"distribute\"%s",
-                 c->key, role, is_extended ? ",\"extended\":true,\"batch\":true" : "");
+                 "\"queuetype\":\"%s\"%s",
+                 c->key, role, mode, is_extended ? ",\"extended\":true,\"batch\":true" : "");
 }
 
 static bool
@@ -287,26 +315,66 @@ is_transaction(const struct line *l)
     return line_has(l, "ack") || line_has(l, "transaction");
 }
 
+/* Opens the socket for a line other than `consume`. */
+static bool
+log_in(struct websocket_client *w, const struct line *l)
+{
+    struct socket *s = line_is(l, "watch") ? &w->watcher : &w->other;
+    bool is_publisher = line_is(l, "publish") && !line_has(l, "admin");
+    bool is_producer = is_publisher && is_library(&w->client);
+    if (!upgrade(w, s, l->words[1]))
+        return false;
+    if (line_is(l, "broadcast") || line_has(l, "copy"))
+        begin_login(&w->client, s == &w->other ? "publisher" : "subscriber", "copy", false);
+    else
+        begin_login(&w->client, is_publisher ? "publisher" : "admin", "distribute", is_producer);
+    if (is_producer)
+        bytes_printf(&payload, ",\"producerid\":\"%s\"", line_has(l, "retry") ? w->producer : "");
+    bytes_put_u8(&payload, '}');
+    return call(s);
+}
+
 static bool
 prepare(struct client *c, const struct line *l)
 {
     struct websocket_client *w = websocket_of(c);
-    bool is_publish = line_is(l, "publish");
     /* The server would treat the secret as a queue's password, which the world does not verify. */
     if (!endpoints_have_key(c->key))
         return client_skip(c, "the access key does not exist");
     if (line_has(l, "resume") && strcmp(w->session_queue, l->words[1]) != 0)
         return client_skip(c, "the client has no session on this queue");
+    if (line_has(l, "retry") && (strcmp(w->producer_queue, l->words[1]) != 0 || is_transaction(l) ||
+                                 line_number(l, "count", 1) != w->produced.end - w->produced.first))
+        return client_skip(c, "the producer's last publish was another one");
+    if (line_is(l, "credit"))
+        return true;
     if (line_is(l, "consume"))
         return upgrade(w, &w->consumer, l->words[1]);
     if (is_transaction(l))
         return (line_has(l, "ack") && !line_has(l, "batch")) ||
                client_skip(c, "a transaction needs an ack, and cannot be a batch");
-    if (!upgrade(w, &w->other, l->words[1]))
-        return false;
-    begin_login(c, is_publish ? "publisher" : "admin", is_publish && is_library(c));
-    bytes_put_text(&payload, is_publish && is_library(c) ? ",\"producerid\":\"\"}" : "}");
-    return call(&w->other);
+    return log_in(w, l);
+}
+
+/* Gives the messages of a retry their originals, unless the server has replaced the producer. Each
+ * publish is retried at most once. */
+static void
+note_publish(struct websocket_client *w, const struct line *l)
+{
+    const struct serials serials = serials_of(l);
+    bool is_retry = line_has(l, "retry") && w->produced.first != 0;
+    for (unsigned i = 0; is_retry && i < serials.end - serials.first; i++)
+        if (script_message(w->produced.first + i)->durability > 0 &&
+            script_message(serials.first + i)->durability > 0)
+            script_message(serials.first + i)->original = script_message(w->produced.first + i);
+    w->produced = is_retry ? (struct serials){0, 0} : serials;
+    (void)snprintf(w->producer_queue, sizeof w->producer_queue, "%s", l->words[1]);
+}
+
+static unsigned
+sequence_number_of(const struct script_message *m)
+{
+    return m->original != NULL ? m->original->serial : m->serial;
 }
 
 /* Appends the members of a publish, without braces. */
@@ -315,7 +383,9 @@ put_members(const struct script_message *m)
 {
     bytes_put_text(&payload, "\"body\":\"");
     bytes_put_slice(&payload, body_of(m));
-    bytes_printf(&payload, "\",\"durability\":%u", m->durability);
+    bytes_put_u8(&payload, '"');
+    if (m->has_durability || m->by == BY_BASE)
+        bytes_printf(&payload, ",\"durability\":%u", m->durability);
     if (m->key != '\0')
         bytes_printf(&payload, ",\"publisherkey\":\"%c\"", m->key);
     if (m->route[0] != '\0')
@@ -366,8 +436,8 @@ put_entry(const struct script_message *m)
     bytes_put_u16(&payload, 0);
     bytes_put_u32(&payload, m->size);
     unsigned flags = m->replaces ? WS_BATCH_REPLACE : 0;
-    flags |= put_number(WS_BATCH_SEQ, m->durability > 0, 8, m->serial);
-    flags |= put_number(WS_BATCH_DURABILITY, true, 1, m->durability);
+    flags |= put_number(WS_BATCH_SEQ, m->durability > 0, 8, sequence_number_of(m));
+    flags |= put_number(WS_BATCH_DURABILITY, m->has_durability, 1, m->durability);
     flags |= put_number(WS_BATCH_PRIORITY, m->has_priority, 1, m->priority);
     flags |= put_number(WS_BATCH_DELAY, m->delay_ms != NEVER, 4, m->delay_ms / 1000);
     flags |= put_number(WS_BATCH_TTL, m->ttl_ms != NEVER, 4, m->ttl_ms / 1000);
@@ -400,13 +470,14 @@ send_batches(struct socket *s, struct serials serials)
 }
 
 static void
-send_singly(struct socket *s, struct serials serials)
+send_singly(struct socket *s, struct serials serials, bool is_admin)
 {
     for (unsigned serial = serials.first; serial < serials.end; serial++) {
-        bytes_put_u8(&payload, '{');
+        bytes_put_text(&payload, is_admin ? "{\"cmd\":\"addmsg\"," : "{");
         put_members(script_message(serial));
         if (is_library(&s->owner->client) && script_message(serial)->durability > 0)
-            bytes_printf(&payload, ",\"producerseq\":%u", serial);
+            bytes_printf(&payload, ",\"producerseq\":%u",
+                         sequence_number_of(script_message(serial)));
         bytes_put_u8(&payload, '}');
         expect(s, &(struct pending){.is_awaited = true, .published = {serial, serial + 1}});
         send_payload(s, OPCODE_TEXT);
@@ -433,12 +504,14 @@ publish(struct client *c, const struct line *l)
 {
     struct websocket_client *w = websocket_of(c);
     struct socket *s = is_transaction(l) ? &w->consumer : &w->other;
+    if (is_library(c) && !is_transaction(l))
+        note_publish(w, l);
     if (is_transaction(l))
         send_transaction(s, l);
     else if (line_has(l, "batch"))
         send_batches(s, serials_of(l));
     else
-        send_singly(s, serials_of(l));
+        send_singly(s, serials_of(l), line_has(l, "admin"));
     (void)client_await(c, &s->connection);
     connection_drop(&w->other.connection);
 }
@@ -447,7 +520,7 @@ static void
 consume(struct client *c, const struct line *l)
 {
     struct websocket_client *w = websocket_of(c);
-    begin_login(c, "subscriber", is_library(c));
+    begin_login(c, "subscriber", "distribute", is_library(c));
     if (line_has(l, "resume"))
         bytes_printf(&payload, ",\"replay\":true,\"sessionid\":\"%s\"", w->session);
     bytes_printf(&payload, ",\"capacity\":%u}", c->consumer.prefetch);
@@ -455,27 +528,96 @@ consume(struct client *c, const struct line *l)
 }
 
 static void
+change_capacity(struct client *c, const struct line *l)
+{
+    (void)l;
+    bytes_printf(&payload, "{\"capacity\":%u}", c->consumer.prefetch);
+    (void)call(&websocket_of(c)->consumer);
+}
+
+static void
+watch(struct client *c, const struct line *l)
+{
+    struct socket *s = &websocket_of(c)->watcher;
+    if (line_has(l, "copy"))
+        return;
+    bytes_put_text(&payload, "{\"cmd\":\"getlivestats\",\"subscribe\":30}");
+    if (!call(s))
+        return;
+    bytes_put_text(&payload, "{\"cmd\":\"notifications\",\"subscribe\":true}");
+    (void)call(s);
+}
+
+static void
+broadcast(struct client *c, const struct line *l)
+{
+    (void)l;
+    bytes_put_text(&payload, "{\"body\":\"" COPY_BODY "\"}");
+    (void)call(&websocket_of(c)->other);
+    connection_drop(&websocket_of(c)->other.connection);
+}
+
+/* Runs `purge` and `redrive`, with as many requests as the server asks for. */
+static void
+run_bulk(struct client *c, const struct line *l)
+{
+    struct websocket_client *w = websocket_of(c);
+    c->result->count = 0;
+    w->resume_after[0] = '\0';
+    do {
+        bytes_printf(&payload, "{\"cmd\":\"%s\",\"state\":\"waiting\",\"count\":10000",
+                     l->words[0]);
+        if (strlen(w->resume_after) == UUID_TEXT_SIZE)
+            bytes_printf(&payload, ",\"after\":\"%s\"", w->resume_after);
+        bytes_put_u8(&payload, '}');
+        w->resume_after[0] = '\0';
+    } while (call(&w->other) && w->resume_after[0] != '\0');
+    /* The earlier requests have taken effect, and the count says how far. */
+    if (c->result->status == RESULT_FAILED && c->result->count > 0)
+        c->result->status = RESULT_DONE;
+    connection_drop(&w->other.connection);
+}
+
+static void
 inspect(struct client *c, const struct line *l)
 {
+    enum addition { NOTHING, LISTED_ID, FIRST_DAY, TODAY };
     static const struct {
         const char *command, *options;
-        bool needs_id;
-    } requests[] = {{"getlivestats", "", false},
-                    {"getcfg", "", false},
-                    {"getmsgs", ",\"before\":\"\",\"count\":3", false},
-                    {"getmsg", "", true},
-                    {"history", "", true},
-                    {"getmsgs", ",\"after\":\"\",\"count\":50", false},
-                    {"getdlqmsgs", ",\"after\":\"\",\"count\":50,\"details\":true", false},
-                    {"getdlqmsg", ",\"details\":true", true}};
+        enum addition addition;
+    } requests[] = {{"getlivestats", "", NOTHING},
+                    {"getcfg", "", NOTHING},
+                    {"setcfg", ",\"no-reply-timeout-secs\":30", NOTHING},
+                    {"getstats", ",\"average\":false", FIRST_DAY},
+                    {"getstats", ",\"average\":true", TODAY},
+                    {"getusage", ",\"totals\":true", FIRST_DAY},
+                    {"getusage", ",\"totals\":false", TODAY},
+                    {"audit", ",\"count\":20", NOTHING},
+                    {"notifications", ",\"name\":\"a\"", NOTHING},
+                    {"purge", ",\"state\":\"all\",\"count\":5,\"dryrun\":true", NOTHING},
+                    {"redrive", ",\"count\":5,\"older\":1,\"dryrun\":true", NOTHING},
+                    {"task list", "", NOTHING},
+                    {"getmsgs", ",\"before\":\"\",\"count\":3", NOTHING},
+                    {"getmsg", "", LISTED_ID},
+                    {"history", "", LISTED_ID},
+                    {"getmsgs", ",\"after\":\"\",\"count\":50", NOTHING},
+                    {"getdlqmsgs", ",\"after\":\"\",\"count\":50,\"details\":true", NOTHING},
+                    {"getdlqmsg", ",\"details\":true", LISTED_ID},
+                    {"history", "", LISTED_ID}};
     struct websocket_client *w = websocket_of(c);
     (void)l;
-    for (size_t i = 0; i < COUNT_OF(requests) && c->result->status == RESULT_DONE; i++) {
-        if (requests[i].needs_id && w->listed[0] == '\0')
+    for (size_t i = 0; i < COUNT_OF(requests) && w->other.connection.is_open; i++) {
+        enum addition addition = requests[i].addition;
+        time_t secs = (time_t)((addition == TODAY ? world_now_ms() : START_MS) / 1000);
+        struct tm day;
+        if (addition == LISTED_ID && w->listed[0] == '\0')
             continue;
         bytes_printf(&payload, "{\"cmd\":\"%s\"%s", requests[i].command, requests[i].options);
-        if (requests[i].needs_id)
+        if (addition == LISTED_ID)
             bytes_printf(&payload, ",\"id\":\"%s\"", w->listed);
+        else if (addition != NOTHING && gmtime_r(&secs, &day) != NULL)
+            bytes_printf(&payload, ",\"year\":%d,\"month\":%d,\"day\":%d", 1900 + day.tm_year,
+                         day.tm_mon + 1, day.tm_mday);
         bytes_put_u8(&payload, '}');
         (void)call(&w->other);
     }
@@ -494,6 +636,8 @@ put_settlement(const struct settling *s, const struct held *delivery)
         bytes_put_text(&payload, ",\"retry\":true");
     else if (s->settlement == SETTLE_RELEASE)
         bytes_put_text(&payload, ",\"unseen\":true");
+    if (s->settlement != SETTLE_ACK && delivery->serial % 2 == 1)
+        bytes_printf(&payload, ",\"reason\":\"order %u has failed\"", delivery->serial);
     bytes_put_u8(&payload, '}');
 }
 
@@ -540,6 +684,7 @@ disconnect(struct client *c, bool is_orderly)
         (void)call(&w->consumer);
     }
     connection_drop(&w->consumer.connection);
+    connection_drop(&w->watcher.connection);
     connection_drop(&w->other.connection);
     return has_consumer;
 }
@@ -548,8 +693,9 @@ disconnect(struct client *c, bool is_orderly)
     " first count size key route color delay ttl priority durability job replace dedup "
 
 static const struct operation library_operations[] = {
-    {"publish", PUBLISH_OPTIONS "batch transaction ack ", publish},
+    {"publish", PUBLISH_OPTIONS "batch transaction ack retry ", publish},
     {"consume", " prefetch auto-ack rejects fails resume ", consume},
+    {"credit", " prefetch ", change_capacity},
     {"inspect", "", inspect},
     {"ack", " batch ", NULL},
     {"reject", "", NULL},
@@ -561,9 +707,14 @@ static const struct operation library_operations[] = {
     {NULL, NULL, NULL}};
 
 static const struct operation base_operations[] = {
-    {"publish", PUBLISH_OPTIONS, publish},
+    {"publish", PUBLISH_OPTIONS "admin ", publish},
     {"consume", " prefetch auto-ack rejects fails resume ", consume},
+    {"credit", " prefetch ", change_capacity},
     {"inspect", "", inspect},
+    {"watch", " copy ", watch},
+    {"broadcast", "", broadcast},
+    {"purge", "", run_bulk},
+    {"redrive", "", run_bulk},
     {"ack", "", NULL},
     {"reject", "", NULL},
     {"fail", " delay ", NULL},

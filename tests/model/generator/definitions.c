@@ -42,7 +42,9 @@ change_key(void)
         create_key(name);
         return;
     }
-    if (below(2) == 0) {
+    if (below(4) == 0) {
+        add("ctl key rotate %s --keep %u", name, below(2));
+    } else if (below(2) == 0) {
         add("ctl key delete %s%s", name, below(3) == 0 ? " --unbind" : "");
     } else {
         add("ctl key set %s --keep-routes", name);
@@ -299,7 +301,7 @@ delete_object(void)
     if (name[0] == 's')
         play_new_line("ctl subscription delete %s", name);
     else if (name[0] != 't' && chance(USES_AMQP091, 50))
-        play_new_line("amqp091%s delete %s", some_key(), name);
+        play_new_line("amqp091%s delete %s %s", some_key(), name, one_of(" if-unused if-empty"));
     else if (name[0] != 'x' && chance(USES_SQS, 50))
         play_new_line("sqs delete %s", name);
     else
@@ -383,8 +385,12 @@ change_schedule(void)
         const char *target = chance(EXCHANGES, 30) ? "x1" : some_plain_queue();
         char body[16] = {0};
         script_write_body(&(struct script_message){draw.next_serial++, .size = 8}, body);
-        add("ctl schedule create %s --%s %s --every %us --body %s", name,
-            script_is_topic(target) ? "topic" : "queue", target, 100 + duration(DAY_SECS), body);
+        add("ctl schedule create %s --%s %s --body %s", name,
+            script_is_topic(target) ? "topic" : "queue", target, body);
+        if (below(4) == 0)
+            add("--cron 0~*~*~*~*");
+        else
+            add("--every %us", 100 + duration(DAY_SECS));
         if (below(2) == 0)
             add("--overlap skip");
     }

@@ -129,7 +129,9 @@ pass_time(void)
                            : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
                                                                          : expiry_of(c);
     unsigned kind = below(10);
-    if (kind < 3)
+    if (chance(OTHER_SETTINGS, 1)) /* Statistics are kept for five years. */
+        play_new_line("wait %u", 6 * 366 * 86400);
+    else if (kind < 3)
         play_new_line("wait %ums", 1u << below(11));
     else if (kind < 5 && deadline_ms > model.now_ms + 1000 && deadline_ms < UNLIMITED)
         play_new_line("wait %u", (unsigned)((deadline_ms - model.now_ms) / 1000) + below(3));
@@ -195,7 +197,10 @@ static const struct {
     {pass_time, ALWAYS, 14},
     {create_object, ALWAYS, 3},
     {change_queue, ALWAYS, 3},
-    {inspect_object, OTHER_SETTINGS, 2},
+    {retry_publish, DEDUPLICATION, 5},
+    {change_consumer, TIMEOUTS, 2},
+    {inspect_object, OTHER_SETTINGS, 3},
+    {run_harmless_command, OTHER_SETTINGS, 4},
     {change_binding, EXCHANGES, 4},
     {change_subscription, TOPICS, 5},
     {change_topic, TOPICS, 1},
@@ -247,6 +252,8 @@ start_node(void)
         add("resident=%u segment=%u", 256u << below(7), 256u << below(7));
     if (draw.has[LITTLE_MEMORY])
         add("memory=%u", 400000u << below(2));
+    else if (chance(SHORTAGES, 50))
+        add("disk=%u", 32 * draw.size << below(5));
     if (chance(ALWAYS, 40))
         add("latency=%u", 1 + below(5));
     if (chance(SMALL_LIMITS, 70))
@@ -254,6 +261,8 @@ start_node(void)
     if (draw.has[SMALL_LIMITS])
         add("bulk=%u task-step=%u archive-segment=%u listed=%u", 1 + below(8), 1 + below(8),
             256u << below(5), 1 + below(8));
+    if (chance(SMALL_LIMITS, 50))
+        add("stats=128");
     if (chance(SMALL_LIMITS, 70) || draw.has[LITTLE_MEMORY])
         add("budget-min=%u prefetch-min=%u short=%u backlogs=%u", 64u << below(7), 64u << below(7),
             64u << below(7), 64u << below(8));

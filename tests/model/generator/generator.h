@@ -95,6 +95,10 @@ const struct copy *some_copy(const struct object *q, enum copy_state state);
 /* Returns "@KEY" or an empty string. */
 const char *some_key(void);
 
+/* Returns one of the seed's protocols, and the name of one of its clients. */
+enum actor_type some_protocol(void);
+const char *some_client(enum actor_type by);
+
 /* Build a line word by word, and play it. */
 void add(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void emit(void);
@@ -113,13 +117,18 @@ void delete_object(void);
 
 /* The operations of traffic.c. */
 void publish_messages(void);
+void retry_publish(void);
+void change_consumer(void);
 void start_consuming(void);
 void receive_messages(void);
 void settle_messages(void);
 void end_client(void);
-void inspect_object(void);
 void run_task(void);
 void remove_messages(void);
 void change_job(void);
+
+/* The operations of inspection.c. */
+void inspect_object(void);
+void run_harmless_command(void);
 
 #endif

@@ -1,6 +1,8 @@
 /* Generates the lines that publish, consume, settle, move and remove messages. */
 #include "tests/model/generator/generator.h"
 
+#include "tests/model/clients/clients.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -9,7 +11,7 @@
 /* The names of the clients that the script has used, by their numbers. */
 static char client_names[CLIENT_MAX][2 * NAME_BYTES];
 
-static enum actor_type
+enum actor_type
 some_protocol(void)
 {
     for (;;) { /* Every seed has at least one protocol. */
@@ -19,7 +21,7 @@ some_protocol(void)
     }
 }
 
-static const char *
+const char *
 some_client(enum actor_type by)
 {
     static const char *const protocols[] = {"library", "base", "sqs", "amqp091", "amqp10"};
@@ -49,7 +51,35 @@ some_delivery(void)
     return c != NULL && c->holder != 0 ? c : NULL;
 }
 
+/* Returns a client that has a delivery, which the server may have ended, or NULL. */
+static const char *
+some_holder(unsigned *ret_serial)
+{
+    const char *chosen = NULL;
+    for (unsigned i = 1, count = 0; i < CLIENT_MAX; i++) {
+        if (clients_held_serial(i, 0) != 0 && below(++count) == 0) {
+            chosen = client_names[i];
+            *ret_serial = clients_held_serial(i, below(3));
+        }
+    }
+    return chosen;
+}
+
+/* The AMQP 0-9-1 clients that have a number consume in transactions. */
+static bool
+is_transacted(const char *client)
+{
+    return draw.has[TRANSACTIONS] && strncmp(client, "amqp091", 7) == 0 && client[7] == '.';
+}
+
 /* --- Publishers --- */
+
+/* The last publish that can be retried. Its options begin with its count. */
+static struct {
+    const char *client;
+    char target[NAME_BYTES], options[LINE_BYTES];
+    unsigned count;
+} last_publish;
 
 static void
 add_times(enum actor_type by, const char *target)
@@ -74,28 +104,30 @@ add_identity(enum actor_type by, const char *target, bool is_transaction)
     bool is_websocket = by == BY_LIBRARY || by == BY_BASE;
     bool is_job =
         by == BY_LIBRARY && !script_is_topic(target) && !is_transaction && chance(JOBS, 60);
-    bool has_id = (is_websocket || by == BY_AMQP10) && chance(DEDUPLICATION, 40);
+    bool has_id = (is_websocket || by == BY_AMQP10 || (by == BY_SQS && !script_is_topic(target))) &&
+                  chance(DEDUPLICATION, 40);
     if (is_job)
         add("job=%u%s", 1 + below(2 * draw.burst), below(4) == 0 ? " replace" : "");
     if (has_id)
         add("dedup=%u", 1 + below(16));
     if (is_websocket && !is_job && !has_id && !is_transaction && chance(VOLATILITY, 35))
         add("durability=%u", below(3) / 2);
-    else if (by == BY_BASE || (is_websocket && (has_id || is_transaction)))
+    else if (by == BY_BASE || (is_websocket && (has_id || is_transaction) && below(2) == 0))
         add("durability=2");
 }
 
 void
 publish_messages(void)
 {
-    const struct copy *input = chance(TRANSACTIONS, 40) ? some_delivery() : NULL;
-    const char *client = input != NULL ? client_names[input->holder] : some_client(some_protocol());
+    unsigned input = 0;
+    const char *holder = chance(TRANSACTIONS, 40) ? some_holder(&input) : NULL;
+    const char *client = holder != NULL ? holder : some_client(some_protocol());
     enum actor_type by = protocol_of(client);
     const char *target = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
     unsigned count = below(3) == 0 ? 1 : 1 + below(draw.burst);
-    bool can_commit = (by == BY_LIBRARY && input != NULL) || by == BY_AMQP091 || by == BY_AMQP10;
-    bool is_transaction =
-        can_commit && chance(TRANSACTIONS, input != NULL && by != BY_AMQP091 ? 100 : 20);
+    bool can_commit = (by == BY_LIBRARY && input != 0) || by == BY_AMQP091 || by == BY_AMQP10;
+    bool is_transaction = can_commit && (input == 0 ? chance(TRANSACTIONS, 20)
+                                                    : by != BY_AMQP091 || is_transacted(client));
     if (draw.next_serial + count >= SERIAL_MAX / 2)
         return;
     add("%s publish %s first=%u count=%u", client, target, draw.next_serial, count);
@@ -112,11 +144,33 @@ publish_messages(void)
     add_times(by, target);
     add_identity(by, target, is_transaction);
     if (is_transaction)
-        add("transaction");
+        add("transaction%s", by != BY_LIBRARY && below(10) == 0 ? " rollback" : "");
     else if ((by == BY_LIBRARY || by == BY_SQS) && count <= 10 && below(4) == 0)
         add("batch");
-    if (input != NULL && can_commit)
-        add("ack=%u", input->content.m->serial);
+    else if (input == 0 && below(8) == 0 &&
+             (by == BY_AMQP091 || (by == BY_BASE && target[0] < 's')))
+        add("%s", by == BY_BASE ? "admin" : "unconfirmed");
+    if (input != 0 && can_commit)
+        add("ack=%u", input);
+    emit();
+    if (input == 0 && (by == BY_LIBRARY || line_has(model.line, "dedup"))) {
+        last_publish = (__typeof__(last_publish)){client, .count = count};
+        (void)snprintf(last_publish.target, NAME_BYTES, "%s", target);
+        (void)snprintf(last_publish.options, LINE_BYTES, "%s", strstr(model.line->text, "count="));
+    }
+}
+
+/* The new messages have the deduplication ids, job ids and sequence numbers of the last ones. */
+void
+retry_publish(void)
+{
+    if (last_publish.client == NULL || draw.next_serial + last_publish.count >= SERIAL_MAX / 2)
+        return;
+    add("%s publish %s first=%u %s", last_publish.client, last_publish.target, draw.next_serial,
+        last_publish.options);
+    draw.next_serial += last_publish.count;
+    if (protocol_of(last_publish.client) == BY_LIBRARY && below(4) != 0)
+        add("retry");
     emit();
 }
 
@@ -130,8 +184,11 @@ start_consuming(void)
         receive_messages();
         return;
     }
-    add("%s consume %s prefetch=%s", some_client(by), some_queue(), one_of("1 1 2 5 20 1000"));
-    if (below(5) == 0)
+    const char *client = some_client(by);
+    add("%s consume %s prefetch=%s", client, some_queue(), one_of("1 1 2 5 20 1000"));
+    if (is_transacted(client))
+        add("transaction");
+    else if (below(5) == 0)
         add("%s", by >= BY_AMQP091 && below(2) == 0 ? "no-ack" : "auto-ack");
     else if (chance(FAILING_WORKERS, 60))
         add("%s=%u%s", one_of("rejects rejects fails"), 1u << below(9),
@@ -146,14 +203,19 @@ start_consuming(void)
 void
 receive_messages(void)
 {
-    if (chance(USES_SQS, 80)) {
+    if (chance(USES_SQS, 20)) {
+        play_new_line("%s poll %s count=%s wait=20 lease=%u", some_client(BY_SQS), some_queue(),
+                      one_of("1 3 10"), duration(43200));
+    } else if (chance(USES_SQS, 75)) {
         add("%s receive %s count=%s wait=%u", some_client(BY_SQS), some_queue(),
             one_of("1 3 10 10"), below(3));
         if (below(2) == 0)
             add("lease=%u", duration(43200));
         emit();
     } else if (draw.has[USES_AMQP091]) {
-        play_new_line("%s receive %s", some_client(BY_AMQP091), some_queue());
+        const char *client = some_client(BY_AMQP091);
+        play_new_line("%s receive %s%s", client, some_queue(),
+                      is_transacted(client) ? " transaction" : "");
     }
 }
 
@@ -176,18 +238,40 @@ settle_messages(void)
         add("%u", c->content.m->serial);
     if (by == BY_SQS && below(3) == 0)
         add("batch");
+    if (by == BY_AMQP10 && verb[0] == 'f' && chance(COLORS, 25))
+        add("elsewhere");
     if (strcmp(verb, "snooze") == 0 || strcmp(verb, "extend") == 0)
         add("delay=%u", duration(by == BY_SQS ? 3600 : 7 * DAY_SECS));
     emit();
 }
 
-void
-end_client(void)
+/* Returns a client that has a consumer, or 0. */
+static unsigned
+some_consumer(void)
 {
     unsigned client = 0, count = 0;
     for (unsigned i = 1; i < CLIENT_MAX; i++)
         if (model.consumers[i].queue != NULL && below(++count) == 0)
             client = i;
+    return client;
+}
+
+void
+change_consumer(void)
+{
+    unsigned client = some_consumer();
+    const struct consumer *consumer = &model.consumers[client];
+    if (client != 0 && consumer->by == BY_AMQP091 && below(2) == 0)
+        play_new_line("%s cancel %s", client_names[client], consumer->queue->name);
+    else if (client != 0)
+        play_new_line("%s credit %s prefetch=%s", client_names[client], consumer->queue->name,
+                      one_of("1 2 5 20"));
+}
+
+void
+end_client(void)
+{
+    unsigned client = some_consumer();
     if (client != 0 && below(8) == 0)
         play_new_line("ctl consumer end #consumer --queue %s", model.consumers[client].queue->name);
     else
@@ -196,28 +280,6 @@ end_client(void)
 }
 
 /* --- Operators --- */
-
-void
-inspect_object(void)
-{
-    const char *name = some_queue();
-    const struct copy *c = some_copy(object_named(name), WAITING);
-    unsigned kind = below(8);
-    if (kind < 3)
-        play_new_line("%s inspect %s", some_client(some_protocol()),
-                      draw.has[TOPICS] && below(2) == 0 ? "t1" : name);
-    else if (kind == 3 && c != NULL)
-        play_new_line("ctl msg %s #%u --queue %s", one_of("get history"), c->content.m->serial,
-                      name);
-    else if (kind <= 4)
-        play_new_line("ctl msg %s --queue %s", one_of("search outcomes"), name);
-    else if (kind == 5)
-        play_new_line("ctl dlq %s --queue %s", one_of("list groups"), name);
-    else if (kind == 6)
-        play_new_line("ctl %s list", one_of("queue topic subscription consumer task key schedule"));
-    else
-        play_new_line("ctl queue %s", below(2) == 0 ? "show a" : "tag a team=one");
-}
 
 /* Selects one message, the oldest few, those of one key, or all. */
 static void
@@ -236,14 +298,20 @@ run_task(void)
 {
     const struct object *q = object_named(some_queue());
     unsigned kind = below(12);
-    if (kind < 4) {
+    if (kind == 0 && chance(USES_BASE, 70)) {
+        play_new_line("%s redrive %s", some_client(BY_BASE), q->name);
+        return;
+    } else if (kind < 4) {
         add("ctl dlq redrive");
         add_selection(some_copy(q, DEAD), true, below(4) == 0 ? "--all --rate 2" : "--all");
-    } else if (kind < 6 && chance(USES_SQS, 30)) {
+    } else if (kind < 7 && chance(USES_SQS, 50)) {
+        q = q->dead_letter_queue != NULL ? q->dead_letter_queue : q;
         add("sqs%s %s %s", some_key(), q->tasks[DO_MOVE].is_running ? "cancel" : "move", q->name);
         if (below(2) == 0)
             add("to=%s rate=%u", some_plain_queue(), 1u << below(8));
         emit();
+        if (q->tasks[DO_MOVE].is_running && below(2) == 0)
+            play_new_line("sqs cancel %s", q->name);
         return;
     } else if (kind < 8) {
         add("ctl msg move%s%s", below(4) == 0 ? " --rate 2" : "",
@@ -281,6 +349,9 @@ remove_messages(void)
     } else if (kind == 5 && (draw.has[USES_SQS] || draw.has[USES_AMQP091])) {
         play_new_line("%s purge %s", some_client(chance(USES_SQS, 50) ? BY_SQS : BY_AMQP091),
                       q->name);
+        return;
+    } else if (kind == 6 && chance(USES_BASE, 70)) {
+        play_new_line("%s purge %s", some_client(BY_BASE), q->name);
         return;
     } else {
         add("ctl msg purge");

@@ -100,7 +100,7 @@ static void
 purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
-        memset(q->dedup_until_ms, 0, sizeof q->dedup_until_ms);
+        memset(q->dedup_ids, 0, sizeof q->dedup_ids);
     if (line_has(l, "--count") || line_has(l, "--filter"))
         return;
     EACH_IN (b, model.bindings) {
@@ -168,7 +168,8 @@ commands_begin(const struct line *l)
         purge(l, q);
     } else if (line_is(l, "dlq move")) {
         mark_pending(l, q, TO_KILL, true);
-    } else if (line_is(l, "dlq redrive")) {
+    } else if (line_is(l, "dlq redrive") || line_is(l, "redrive")) {
+        require_permission(q, MAY_MANAGE);
         mark_dead(l, q, TO_REDRIVE);
         q->tasks[DO_REDRIVE].is_running |= model.result->count == NEVER;
     } else if (line_is(l, "move") || line_is(l, "msg move")) {
@@ -219,7 +220,8 @@ commands_end(const struct line *l)
     if (is_purge && count != NEVER)
         REQUIRE(count >= model.line_count && (l->by != BY_OPERATOR || count == model.line_count),
                 "Honest", "the purge has deleted another number of messages than it reports");
-    if (line_is(l, "dlq redrive") && !queue_of(l)->tasks[DO_REDRIVE].is_running)
+    if ((line_is(l, "dlq redrive") || line_is(l, "redrive")) &&
+        !queue_of(l)->tasks[DO_REDRIVE].is_running)
         (void)end_redrive(queue_of(l));
     EACH_OBJECT (q) {
         /* A purge of dead letters leaves those that a consumer of the dead-letter queue has. */

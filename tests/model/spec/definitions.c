@@ -162,6 +162,7 @@ change_settings(struct object *o, const struct line *l)
             text[0] != '\0' ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
         o->settings[EXHAUST_ON] = text[0] != '\0' ? ON_DELIVERY : OTHER_WORD;
     }
+    o->has_changed_dedup_scope |= line_is(l, "queue set") && line_has(l, "dedup-scope");
     o->operator_ms = 0;
 }
 
@@ -384,8 +385,9 @@ change_schedule(const struct line *l)
     if (line_is(l, "schedule create")) {
         s->target = object_named(line_text(l, line_has(l, "--queue") ? "--queue" : "--topic"));
         s->m = script_message((unsigned)line_number(l, "--body", 0));
-        s->every_ms = 1000 * line_number(l, "--every", 0);
-        s->next_ms = model.now_ms + s->every_ms - ROUNDING_MS;
+        s->every_ms = 1000 * line_number(l, "--every", 3600); /* Scripts use only hourly cron. */
+        s->next_ms = model.now_ms + s->every_ms -
+                     (line_has(l, "--cron") ? model.now_ms % s->every_ms : ROUNDING_MS);
         s->skips = strstr(l->text, "--overlap skip") != NULL;
         s->is_paused = false;
         s->previous = NULL;
@@ -407,7 +409,8 @@ restore_copy(struct object *q, const struct object *original)
                                            DELETE_UNUSED, ON_OVERFLOW};
     create(q);
     memcpy(q->settings, original->settings, sizeof q->settings);
-    memcpy(q->dedup_until_ms, original->dedup_until_ms, sizeof q->dedup_until_ms);
+    memcpy(q->dedup_ids, original->dedup_ids, sizeof q->dedup_ids);
+    q->has_changed_dedup_scope = original->has_changed_dedup_scope;
     EACH_IN (id, removed)
         q->settings[*id] = SETTING_TABLE[*id].standard;
     q->is_paused = original->is_paused;
@@ -528,6 +531,11 @@ definitions_see_deletion(struct object *o)
                 (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
                 has_reached_x_expires(o) || has_reached_delete_unused(o),
             "Excused", "%s was deleted without a reason", o->name);
+    REQUIRE(
+        !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
+            ((!line_has(model.line, "if-unused") || is_unused(o)) &&
+             (!line_has(model.line, "if-empty") || count_in(o, WAITING) + count_in(o, DEAD) == 0)),
+        "Excused", "%s was deleted against the condition of the request", o->name);
     o->exists = false;
     o->copies = NULL;
     for (struct copy *c = model.owed; c != NULL; c = c->next) /* The publish may have come later. */

@@ -228,7 +228,7 @@ see_reschedule(struct copy *c, const struct observation *o)
 /* --- Deliveries --- */
 
 static void
-check_key(const struct copy *c)
+check_key(struct copy *c)
 {
     const struct object *q = c->queue;
     unsigned in_flight = 0;
@@ -239,11 +239,9 @@ check_key(const struct copy *c)
             model.now_ms >= expiry_of(other))
             continue;
         in_flight += other->state == IN_FLIGHT;
-        /* One SQS reply can contain several messages of a key. */
-        REQUIRE(q->settings[KEY_MODE] != ORDERED || !is_earlier ||
-                    (other->unseen > 0 && model.line->by == BY_SQS),
-                "Faithful", "message %u of %s has overtaken message %u", SERIAL(c), q->name,
-                SERIAL(other));
+        c->must_be_leased |= q->settings[KEY_MODE] == ORDERED && is_earlier;
+        REQUIRE(q->settings[KEY_MODE] != ORDERED || !is_earlier || other->unseen > 0, "Faithful",
+                "message %u of %s has overtaken message %u", SERIAL(c), q->name, SERIAL(other));
     }
     REQUIRE(q->settings[KEY_MODE] != LIMITED || in_flight < q->settings[KEY_LIMIT], "Honest",
             "message %u of %s exceeds key-limit", SERIAL(c), q->name);
@@ -281,6 +279,7 @@ see_assignment(struct copy *c, const struct observation *o)
             "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
     REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
+    c->must_be_leased = false;
     if (c->content.m->key != '\0')
         check_key(c);
     set_state(c, IN_FLIGHT);
@@ -294,7 +293,7 @@ static void
 see_delivery(struct copy *c, const struct observation *o)
 {
     const struct consumer *consumer = &model.consumers[o->client];
-    bool is_polled = line_is(model.line, "receive") && model.line->client == o->client;
+    bool is_polled = o->is_polled;
     uint64_t held = 0, held_bytes = 0;
     REQUIRE(o->serial == SERIAL(c) &&
                 (o->color[0] == '?' || strcmp(o->color, c->content.m->color) == 0),
@@ -304,6 +303,8 @@ see_delivery(struct copy *c, const struct observation *o)
     REQUIRE(is_polled || consumer->color[0] == '\0' ||
                 strcmp(consumer->color, c->content.m->color) == 0,
             "Faithful", "message %u of %s does not match the selector", SERIAL(c), c->queue->name);
+    REQUIRE(o->is_leased || !c->must_be_leased, "Faithful",
+            "message %u of %s is in flight beside an earlier one", SERIAL(c), c->queue->name);
     c->unseen -= c->unseen > 0;
     if (c->state == GONE && c->queue->presettled > 0)
         c->queue->presettled--;
@@ -312,9 +313,10 @@ see_delivery(struct copy *c, const struct observation *o)
     c->holder = o->client;
     c->is_polled = is_polled;
     c->held_until_ms = UNLIMITED;
-    if (is_polled && model.line->by == BY_SQS)
+    c->was_taken_from[o->client] = false;
+    if (o->is_leased)
         c->held_until_ms =
-            c->since_ms + 1000 * line_number(model.line, "lease", c->queue->settings[LEASE] / 1000);
+            c->since_ms + (o->delay_ms != NEVER ? o->delay_ms : c->queue->settings[LEASE]);
     EACH_COPY (other, c->queue) {
         if (other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled) {
             held++;
@@ -360,6 +362,7 @@ end_delivery(struct copy *c)
     REQUIRE(is_settled || is_timeout || has_failed_request || model.now_ms >= c->held_until_ms ||
                 model.now_ms < model.disrupted_until_ms,
             "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
+    c->was_taken_from[c->holder] = true;
     c->losses += !is_settled && !c->is_polled;
     c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) ||
                        (HAS_SENT(c, SETTLE_RELEASE) && !c->is_polled && consumer->by != BY_AMQP091);
@@ -565,16 +568,32 @@ see_ack(struct copy *c, const struct observation *o)
     c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */
     REQUIRE(HAS_SENT(c, SETTLE_ACK), "Excused", "message %u of %s was acknowledged by nobody",
             SERIAL(c), c->queue->name);
-    /* A nack tells the publisher that the message was not stored, but a closed channel cannot. */
-    if (line_number(l, "ack", 0) == SERIAL(c) && c->holder == l->client)
-        REQUIRE(script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_CONFIRMED ||
-                    (l->by == BY_AMQP091 && object_named(l->words[1])->exists &&
-                     has_permission(object_named(l->words[1]), MAY_PUBLISH)) ||
-                    !(l->by == BY_AMQP091 ? script_is_topic(l->words[1])
-                                          : line_has(l, "transaction")) ||
-                    model.result->status == RESULT_UNKNOWN,
-                "Owed", "the ack of message %u took effect although the publish before it failed",
-                SERIAL(c));
+    if (line_number(l, "ack", 0) != SERIAL(c) || c->holder != l->client)
+        return;
+    /* Outside a transaction, only a publish that closes its AMQP 0-9-1 channel stops the ack. */
+    const struct object *target = object_named(l->words[1]);
+    bool stops_ack = line_has(l, "transaction") || l->by == BY_LIBRARY ||
+                     (l->by == BY_AMQP091 && (!has_permission(target, MAY_PUBLISH) ||
+                                              (script_is_topic(target->name) && !target->exists)));
+    REQUIRE(!stops_ack ||
+                script_message((unsigned)line_number(l, "first", 0))->result != PUBLISH_REJECTED,
+            "Owed", "the ack of message %u took effect although the publish before it failed",
+            SERIAL(c));
+}
+
+/* A commit must not succeed after another consumer may have processed its delivery. */
+static void
+see_confirmed_ack(const struct copy *c, const struct observation *o)
+{
+    REQUIRE(c == NULL || !HAS_SENT(c, SETTLE_ACK), "Honest",
+            "message %u is in %s after a confirmed ack", o->serial, o->queue);
+    for (c = model.gone; c != NULL && (c->id != o->id || strcmp(c->queue->name, o->queue) != 0);)
+        c = c->next;
+    REQUIRE(c == NULL || !c->was_taken_from[o->client] || model.line->client != o->client ||
+                line_number(model.line, "ack", 0) != o->serial ||
+                !line_has(model.line, "transaction"),
+            "Faithful", "a transaction has committed after its delivery of message %u had ended",
+            o->serial);
 }
 
 static void
@@ -654,8 +673,7 @@ messages_observe(struct object *q, const struct observation *o)
     }
     struct copy *c = find_copy(q, o);
     if (o->type == SAW_CONFIRMED_ACK)
-        REQUIRE(c == NULL || !HAS_SENT(c, SETTLE_ACK), "Honest",
-                "message %u is in %s after a confirmed ack", o->serial, q->name);
+        see_confirmed_ack(c, o);
     else if (o->type != SAW_SETTLEMENT)
         REQUIRE(c != NULL, "Faithful", "%s does not have message %u", q->name, o->serial);
     if (c != NULL && rules[o->type] != NULL)

@@ -72,13 +72,16 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
             q->was_full = may_be_full(q, at_once());
         publish_begin(l);
     }
-    if (r->status != RESULT_DONE)
+    if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {
-        model.has_memory_limit = line_has(l, "memory");
+        model.has_small_disk = line_has(l, "disk");
+        model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
         model.prefetch_max_bytes =
             line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 3 * 2 : UNLIMITED;
-    } else if (line_is(l, "shortage"))
+    } else if (line_is(l, "credit"))
+        model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
+    else if (line_is(l, "shortage"))
         model.has_shortage = strcmp(l->words[1], "none") != 0;
     else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
              line_is(l, "migrate"))
@@ -93,7 +96,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     if (l->by == BY_OPERATOR || line_is(l, "restore") ||
         (l->by != BY_CLUSTER && l->count > 1 && l->words[1][0] > '9'))
         definitions_apply(l);
-    if (l->by != BY_CLUSTER ? l->by == BY_OPERATOR || line_is(l, "purge") || line_is(l, "move")
+    if (l->by != BY_CLUSTER ? l->by == BY_OPERATOR || line_is(l, "purge") || line_is(l, "move") ||
+                                  line_is(l, "redrive")
                             : line_is(l, "restore") || line_is(l, "fence") || line_is(l, "migrate"))
         commands_begin(l);
 }
@@ -114,6 +118,8 @@ model_observe(const struct observation *o)
     if (o->type == SAW_SETTLEMENT) {
         consumer->unsettled -= consumer->unsettled > 0;
         consumer->timeouts = 0;
+        consumer->is_ready &=
+            !line_has(model.line, "elsewhere"); /* It now refuses some messages. */
         consumer->settled_ms = o->at_ms;
     }
     if (o->type == SAW_DELETION)

@@ -170,7 +170,7 @@ excuse_missed_messages(void)
             continue;
         uint64_t max_bytes = a->topic->settings[ARCHIVE_MAX_BYTES];
         bool is_too_large = max_bytes > 0 && bytes[a->topic - model.objects] > max_bytes;
-        if (is_too_large || max_bytes == 0 || model.has_shortage ||
+        if (is_too_large || max_bytes == 0 || model.has_shortage || model.has_small_disk ||
             model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS])
             a->is_certain = false;
         for (uint32_t set = a->owed; set != 0; set &= set - 1) {
@@ -313,7 +313,8 @@ content_of(const struct script_message *m, const struct object *target)
         .expiration_ms = MIN_OF(m->expiration_ms, UNLIMITED),
         .job = m->job,
         .is_volatile = durability == 0 && !script_is_topic(target->name) && m->job == 0 &&
-                       m->dedup == 0 && !line_has(model.line, "transaction"),
+                       !line_has(model.line, "transaction") &&
+                       !(m->by == BY_LIBRARY && line_has(model.line, "ack")),
     };
 }
 
@@ -325,27 +326,39 @@ delay_of(const struct script_message *m, const struct object *target)
     return delay_ms == NEVER && m->by == BY_BASE ? 0 : delay_ms;
 }
 
+static bool
+is_duplicate(const struct script_message *m, const struct object *target, const struct dedup_id *id)
+{
+    return (m->original != NULL && model.was_stored[m->original->serial]) ||
+           (model.now_ms + ROUNDING_MS < id->until_ms && !target->has_changed_dedup_scope &&
+            (target->settings[DEDUP_SCOPE] != PER_KEY || id->key == m->key));
+}
+
 static void
 publish_one(const struct script_message *m, struct object *target)
 {
     struct content c = content_of(m, target);
     struct copy *job = pending_job(target, m->job);
-    bool is_certain = m->result == PUBLISH_CONFIRMED;
-    /* A full queue rejects only its own copy of an AMQP 0-9-1 message. */
-    if (m->result == PUBLISH_UNSENT || (m->result == PUBLISH_REJECTED && m->by != BY_AMQP091))
-        return;
-    if (is_certain)
+    struct dedup_id none = {0}; /* A message of durability 0 is never a duplicate. */
+    struct dedup_id *id =
+        m->dedup == 0 || c.is_volatile ? &none : &target->dedup_ids[m->dedup % DEDUP_MAX];
+    uint64_t until_ms = model.now_ms + target->settings[DEDUP_WINDOW];
+    bool is_certain = m->result == PUBLISH_CONFIRMED && model.now_ms > id->at_most_ms &&
+                      (m->original == NULL || m->original->result == PUBLISH_REJECTED);
+    if (m->result == PUBLISH_CONFIRMED)
         require_permission(target, MAY_PUBLISH);
-    if (m->dedup != 0) {
-        uint64_t *until_ms = &target->dedup_until_ms[m->dedup % DEDUP_MAX];
-        is_certain = is_certain && model.now_ms > *until_ms + GRACE_MS;
-        *until_ms = model.now_ms + target->settings[DEDUP_WINDOW];
-    }
+    /* Outside a transaction, a full queue rejects only its own copy of an AMQP 0-9-1 message. */
+    if (m->result == PUBLISH_UNSENT || (!c.is_volatile && is_duplicate(m, target, id)) ||
+        (m->result == PUBLISH_REJECTED &&
+         (m->by != BY_AMQP091 || line_has(model.line, "transaction"))))
+        return;
     if (job != NULL && m->replaces)
         job->marks |= TO_DELETE;
     if (job != NULL && (job->state == IN_FLIGHT ||
                         (!m->replaces && model.now_ms < deletion_time_of(job) + ROUNDING_MS)))
         is_certain = false;
+    model.was_stored[m->serial] = is_certain && !c.is_volatile;
+    *id = (struct dedup_id){is_certain ? until_ms : 0, until_ms + GRACE_MS, m->key};
     distribute(target, &c, m->route, delay_of(m, target), is_certain);
 }
 
@@ -355,6 +368,9 @@ publish_begin(const struct line *l)
     unsigned first = (unsigned)line_number(l, "first", 0);
     for (unsigned i = 0; i < line_number(l, "count", 1); i++)
         publish_one(script_message(first + i), object_named(l->words[1]));
+    /* x-overflow=reject-publish does not tell a publisher without confirms. */
+    for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
+        c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
 }
 
 static bool
@@ -385,10 +401,11 @@ void
 publish_end(const struct line *l)
 {
     unsigned first = (unsigned)line_number(l, "first", 0), failed = 0;
-    bool has_reason = line_has(l, "ack") && line_has(l, "transaction");
+    bool has_reason = (line_has(l, "ack") && line_has(l, "transaction")) || line_has(l, "rollback");
     for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
         const struct script_message *m = script_message(first + i);
-        has_reason = has_reason || may_be_rejected(m, object_named(l->words[1]));
+        has_reason = has_reason || may_be_rejected(m, object_named(l->words[1])) ||
+                     (m->original != NULL && m->original->result != PUBLISH_CONFIRMED);
         if (m->result == PUBLISH_REJECTED || m->result == PUBLISH_UNKNOWN)
             failed = m->serial;
     }

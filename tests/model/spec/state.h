@@ -107,13 +107,15 @@ struct copy {
     uint64_t retention_from_ms, ttl_end_ms;
     bool is_expiration_stopped;
 
-    unsigned holder;          /* The client that has it in flight, or 0. */
-    unsigned unseen;          /* Its assignments that have not reached a client yet. */
-    uint64_t held_until_ms;   /* The end of its lease or of its consumer. */
-    uint64_t held_at_most_ms; /* A later end, if an extension may have failed. */
-    uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
-    unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
-    bool is_polled;           /* It came in the reply to a receive, and not to a consumer. */
+    unsigned holder;                 /* The client that has it in flight, or 0. */
+    unsigned unseen;                 /* Its assignments that have not reached a client yet. */
+    uint64_t held_until_ms;          /* The end of its lease or of its consumer. */
+    uint64_t held_at_most_ms;        /* A later end, if an extension may have failed. */
+    uint64_t snooze_ms;              /* The delay that its consumer has asked for, or NEVER. */
+    unsigned settlements;            /* One bit for each enum settlement that a client has sent. */
+    bool was_taken_from[CLIENT_MAX]; /* The clients whose last delivery of it has ended. */
+    bool must_be_leased; /* Only an SQS reply can have several messages of an ordered key. */
+    bool is_polled;      /* It came in the reply to a receive, and not to a consumer. */
     /* Whether a delivery uses an attempt depends on details, so the model keeps two bounds. */
     unsigned attempts_min, attempts_max, losses;
 
@@ -128,6 +130,12 @@ struct task {
     struct object *other; /* The target of a move, or the topic of a replay. */
     uint64_t count;       /* The messages that it has handled. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
+};
+
+/* The times until which a deduplication id is certainly known, and until which it may be. */
+struct dedup_id {
+    uint64_t until_ms, at_most_ms;
+    char key;
 };
 
 /* A queue, topic or exchange. Each name keeps its struct when its object is deleted. */
@@ -159,7 +167,8 @@ struct object {
 
     struct copy *copies; /* In order of arrival. */
     struct task tasks[TASK_TYPES];
-    uint64_t dedup_until_ms[DEDUP_MAX];
+    struct dedup_id dedup_ids[DEDUP_MAX];
+    bool has_changed_dedup_scope;
     bool was_full;        /* It has been at a limit during the current line. */
     bool has_had_delays;  /* Its length limits are then approximate while it is deep. */
     uint64_t operator_ms; /* When an operator has added the newest waiting message, or 0. */
@@ -228,7 +237,10 @@ extern struct model {
     unsigned archive_count;
     struct copy *owed, *gone;
 
-    bool has_shortage, has_memory_limit;
+    bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
+
+    bool has_shortage, has_small_disk;
+    bool has_memory_limit;       /* Also true for a small disk. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */

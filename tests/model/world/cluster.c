@@ -8,8 +8,10 @@
 #include "base/mem.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
+#include "broker/tenant/disk_space.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/outcomes.h"
+#include "store/listing.h"
 #include "tests/model/world/internal.h"
 #include "tests/model/world/limits.h"
 
@@ -17,7 +19,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define START_MS   UINT64_C(1796083200000) /* 1 December 2026, at midnight in UTC. */
 #define ROOT_RULES "*:publish,consume,inspect,monitor,manage,admin"
 
 #define INSTANT_ITERATIONS 8    /* Time advances after this many iterations in one millisecond. */
@@ -46,7 +47,7 @@ struct world_limits world_limits;
 
 static struct broker_options options;
 static uint64_t now_ms = START_MS;
-static uint64_t latency_ms, work_divisor;
+static uint64_t latency_ms, work_divisor, disk_bytes;
 static bool has_input;  /* True if the gateway may have a request that the leader lacks. */
 static bool has_output; /* True if the last iteration was not idle. */
 static unsigned futile; /* The entries and reads since the last progress. */
@@ -301,6 +302,22 @@ world_flush(void)
     while (run_rounds(NEVER));
 }
 
+/* Reports the free space once in a second, as the replica does. A new leader gets it at once. */
+static void
+report_disk_space(void)
+{
+    static uint64_t due_ms, epoch_ms;
+    const struct state *s = world->leader;
+    if (disk_bytes == 0 || (now_ms < due_ms && epoch_ms == s->epoch_floor_ms))
+        return;
+    due_ms = now_ms + 1000;
+    epoch_ms = s->epoch_floor_ms;
+    uint64_t used_bytes = archive_manifest_bytes(s) + backlog_file_bytes(s);
+    const struct disk_space space = {(int64_t)disk_bytes - (int64_t)used_bytes, disk_bytes / 8};
+    broker_set_free_space(world->broker, STORE_ARCHIVE, space);
+    broker_set_free_space(world->broker, STORE_BACKLOG, space);
+}
+
 bool
 world_tick(uint64_t ms)
 {
@@ -308,6 +325,7 @@ world_tick(uint64_t ms)
         (void)run_rounds(now_ms);
     now_ms += ms;
     work_begin_iteration(world->broker);
+    report_disk_space();
     broker_tick(world->broker, now_ms, now_ms);
     has_output = run_rounds(now_ms);
     has_output |= run_reads();
@@ -403,6 +421,7 @@ world_start(const struct line *node)
         .segment_bytes = (uint32_t)line_number(node, "segment", 0),
     };
     latency_ms = line_number(node, "latency", 0);
+    disk_bytes = line_number(node, "disk", 0);
     work_divisor = max_u64(line_number(node, "work", 1), 1);
     world_limits = (struct world_limits){
         .bulk = (uint16_t)line_number(node, "bulk", 10000),
@@ -412,6 +431,7 @@ world_start(const struct line *node)
         .budget_min = (uint32_t)line_number(node, "budget-min", 256u << 10),
         .prefetch_min = (uint32_t)line_number(node, "prefetch-min", 1u << 20),
         .short_bytes = (uint32_t)line_number(node, "short", 1u << 20),
+        .stats = (uint32_t)line_number(node, "stats", QUEUE_STATS_BYTES),
         .backlogs = (uint32_t)line_number(node, "backlogs", 32u << 20),
     };
     cluster_create();

@@ -27,7 +27,6 @@ static const struct exemption {
 } EXEMPTIONS[] = {
     {RECORDS, "format-version", "There is only one format version."},
     {RECORDS, "time-offset", "The replica writes it. The simulator varies the clocks."},
-    {RECORDS, "backup-status", "It reports scheduled backups, and changes no queue."},
     {RECORDS, "access-used", "The replica writes it, and it changes no queue."},
     {TIMERS, "RECOVERY", "It needs a corrupt segment. The simulator injects disk faults."},
 };

@@ -10,7 +10,7 @@
 /* The counts have 16 bits, so that they compare with signed and unsigned numbers as constants do. */
 struct world_limits {
     uint16_t bulk, task_step, listed;
-    uint32_t archive_segment, budget_min, prefetch_min, short_bytes, backlogs;
+    uint32_t archive_segment, budget_min, prefetch_min, short_bytes, backlogs, stats;
 };
 
 extern struct world_limits world_limits;
@@ -27,6 +27,7 @@ extern struct world_limits world_limits;
 #define PREFETCH_MIN_BYTES    (world_limits.prefetch_min)
 #define SHORT_BYTES           (world_limits.short_bytes)
 #define BACKLOGS_BYTES        (world_limits.backlogs)
+#define SEAL_BYTES            (world_limits.stats)
 
 /* A small pool saves page faults in each forked process. */
 #define CHUNK_MESSAGES 32

@@ -184,7 +184,8 @@ read_counts(const struct line *l, const struct json_object *reply, struct result
 {
     static const char *const counts[] = {"purged", "redriven", "promoted"};
     bool is_deletion = strcmp(l->words[1], "delete") == 0 || strcmp(l->words[1], "unbind") == 0;
-    if (json_find(reply, "task") != NULL && json_find(reply, "ended_ms") == NULL)
+    if (line_has(l, "--dry-run") ||
+        (json_find(reply, "task") != NULL && json_find(reply, "ended_ms") == NULL))
         return;
     if (is_deletion)
         ret_result->count = reply_number(reply, "messages");

@@ -6,6 +6,8 @@
 
 #include "tests/model/observation.h"
 
+#define START_MS UINT64_C(1796083200000) /* 1 December 2026, at midnight in UTC. */
+
 /* The secret of every access key. Clients without a key of their own use ROOT_KEY. */
 #define KEY_SECRET "0123456789012345678901234567890123456789"
 #define ROOT_KEY   "root"
