@@ -272,7 +272,14 @@ void
 end_client(void)
 {
     unsigned client = some_consumer();
-    if (client != 0 && below(8) == 0)
+    const struct object *q = model.consumers[client].queue;
+    if (client != 0 && model.consumers[client].by <= BY_BASE && below(3) == 0) {
+        play_new_line("%s drop", client_names[client]);
+        if (below(2) == 0)
+            play_new_line("wait %u", duration(60));
+        play_new_line("%s consume %s prefetch=%s resume", client_names[client], q->name,
+                      one_of("1 5 1000"));
+    } else if (client != 0 && below(8) == 0)
         play_new_line("ctl consumer end #consumer --queue %s", model.consumers[client].queue->name);
     else
         play_new_line("%s %s", client != 0 ? client_names[client] : some_client(some_protocol()),
