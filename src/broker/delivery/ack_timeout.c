@@ -102,7 +102,9 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
      * were in flight together, even if m is now its only message. */
     bool follows_timeout = consumer->timed_out_ms > m->delivered_ms;
     consumer->timed_out_ms = now_ms;
-    if (!is_working && (consumer->stalls == 0 || !follows_timeout))
+    /* A passive link asks for each message, and would be told that the queue is empty. */
+    if (!is_working && !consumer_is_passive(consumer) &&
+        (consumer->stalls == 0 || !follows_timeout))
         stall(b, consumer);
     consumer_message_leaves(consumer, m);
     if (m->is_unseen)
