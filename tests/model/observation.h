@@ -73,6 +73,8 @@ struct observation {
     uint64_t
         ready_ms; /* The time from which the queue will deliver the message, which may be past. */
     uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */
+    uint64_t
+        previous_ready_ms; /* The ready_ms before the change. It tells two copies with one id apart. */
     uint64_t delay_ms;
     uint64_t forwarded_ms; /* The timestamp of a message that has the header x-death, or 0. */
     uint64_t count, remaining;

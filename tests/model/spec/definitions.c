@@ -158,9 +158,9 @@ change_settings(struct object *o, const struct line *l)
         set_dead_letter_queue(o, text);
     if ((text = line_text(l, "RedrivePolicy")) != NULL) {
         set_dead_letter_queue(o, text);
-        o->settings[MAX_DELIVERIES] =
-            text[0] != '\0' ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
-        o->settings[EXHAUST_ON] = text[0] != '\0' ? ON_DELIVERY : OTHER_WORD;
+        bool has_limit = text[0] != '\0' && o->dead_letter_queue != o;
+        o->settings[MAX_DELIVERIES] = has_limit ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
+        o->settings[EXHAUST_ON] = has_limit ? ON_DELIVERY : OTHER_WORD;
     }
     o->has_changed_dedup_scope |= line_is(l, "queue set") && line_has(l, "dedup-scope");
     o->operator_ms = 0;

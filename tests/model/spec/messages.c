@@ -118,7 +118,7 @@ start_clocks(struct copy *c)
         if (c->delay_ms == NEVER || (c->cause == COPIED && c->delay_ms < queue_delay_ms))
             c->delay_ms = queue_delay_ms;
         set_due_time(c, now_ms + c->delay_ms);
-        c->retention_from_ms = c->cause == PUBLISHED ? now_ms : c->due_ms;
+        c->retention_from_ms = c->is_direct ? now_ms : c->due_ms;
         c->ttl_end_ms = now_ms + c->content.ttl_ms;
     }
 }
@@ -150,6 +150,7 @@ start_waiting(struct copy *c, const struct observation *o, uint64_t min_ms, uint
 {
     struct object *q = c->queue;
     set_state(c, WAITING);
+    c->listed_ready_ms = o->ready_ms;
     c->ready_ms = MAX_OF(o->ready_ms, model.now_ms);
     REQUIRE(c->ready_ms >= min_ms, "Faithful", "message %u of %s is ready too early", SERIAL(c),
             q->name);
@@ -204,6 +205,10 @@ see_arrival(struct object *q, const struct observation *o)
         c->other_delay_ms > q->settings[DELAY])
         c->delay_ms = c->other_delay_ms;
     start_clocks(c);
+    /* A replay does not wait for space that the queue can never have. */
+    c->is_operator_work &=
+        !o->is_replayed || c->content.m->size + (c->content.m->by == BY_AMQP10 ? EXTRA_BYTES : 0) <=
+                               q->settings[MAX_LENGTH_BYTES];
     REQUIRE(o->is_dead == (c->state == DEAD), "Faithful",
             "message %u has entered %s in the wrong state", o->serial, q->name);
     append(c);
@@ -275,8 +280,8 @@ see_assignment(struct copy *c, const struct observation *o)
     bool is_renewed = c->is_polled && line_is(model.line, "extend");
     REQUIRE(c->state == WAITING && (is_renewed || (!q->is_paused && model.now_ms >= c->ready_ms)),
             "Faithful", "message %u of %s was delivered while it had to wait", o->serial, q->name);
-    REQUIRE(model.now_ms < expiry_of(c) + ROUNDING_MS || is_first_offer(c), "Faithful",
-            "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
+    REQUIRE(model.now_ms < expiry_of(c) + ROUNDING_MS + model.slowest_ms || is_first_offer(c),
+            "Faithful", "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
     REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
     c->must_be_leased = false;
@@ -293,7 +298,7 @@ static void
 see_delivery(struct copy *c, const struct observation *o)
 {
     const struct consumer *consumer = &model.consumers[o->client];
-    bool is_polled = o->is_polled;
+    bool is_polled = o->is_polled, is_repeated = c->unseen == 0;
     uint64_t held = 0, held_bytes = 0;
     REQUIRE(o->serial == SERIAL(c) &&
                 (o->color[0] == '?' || strcmp(o->color, c->content.m->color) == 0),
@@ -308,7 +313,7 @@ see_delivery(struct copy *c, const struct observation *o)
     c->unseen -= c->unseen > 0;
     if (c->state == GONE && c->queue->presettled > 0)
         c->queue->presettled--;
-    if (c->state != IN_FLIGHT || c->unseen > 0)
+    if (c->state != IN_FLIGHT)
         return;
     c->holder = o->client;
     c->is_polled = is_polled;
@@ -318,15 +323,16 @@ see_delivery(struct copy *c, const struct observation *o)
         c->held_until_ms =
             c->since_ms + (o->delay_ms != NEVER ? o->delay_ms : c->queue->settings[LEASE]);
     EACH_COPY (other, c->queue) {
-        if (other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled) {
+        if (other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled &&
+            other->unseen == 0) {
             held++;
             held_bytes += other->content.m->size;
         }
     }
     REQUIRE(consumer->by != BY_AMQP091 || held_bytes <= model.prefetch_max_bytes, "Live",
             "a consumer of %s leaves no memory for publishers", c->queue->name);
-    REQUIRE(is_polled || consumer->queue != c->queue || held <= consumer->prefetch, "Honest",
-            "a consumer of %s has more messages than its prefetch", c->queue->name);
+    REQUIRE(is_polled || is_repeated || consumer->queue != c->queue || held <= consumer->prefetch,
+            "Honest", "a consumer of %s has more messages than its prefetch", c->queue->name);
 }
 
 static void
@@ -354,9 +360,9 @@ end_delivery(struct copy *c)
     bool is_settled = c->settlements & (1u << SETTLE_REJECT | 1u << SETTLE_FAIL |
                                         1u << SETTLE_RELEASE | 1u << SETTLE_SNOOZE);
     /* An active consumer that gives way after a timeout loses its other messages too. */
-    bool is_timeout =
-        model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
-        (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->timeout_ms == model.now_ms);
+    bool is_timeout = model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
+                      (q->settings[DISPATCH] == SINGLE_ACTIVE &&
+                       model.now_ms < consumer->timeout_ms + ROUNDING_MS);
     bool has_failed_request = model.line->client == c->holder &&
                               (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
     REQUIRE(is_settled || is_timeout || has_failed_request || model.now_ms >= c->held_until_ms ||
@@ -558,8 +564,12 @@ see_ack(struct copy *c, const struct observation *o)
 {
     const struct line *l = model.line;
     bool is_presettled = false;
-    EACH_IN (consumer, model.consumers)
-        is_presettled = is_presettled || (consumer->queue == c->queue && consumer->is_presettled);
+    EACH_IN (consumer, model.consumers) {
+        if (consumer->queue == c->queue && consumer->is_presettled) {
+            is_presettled = true;
+            consumer->settled_ms = model.now_ms;
+        }
+    }
     if (is_presettled && c->state == WAITING && !HAS_SENT(c, SETTLE_ACK)) {
         see_assignment(c, o);
         c->queue->presettled++;
@@ -623,6 +633,9 @@ see_departure(struct copy *c, const struct observation *o)
             c->content.is_volatile && model.line->by == BY_CLUSTER && !line_is(model.line, "wait");
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
             SERIAL(c), q->name, o->removal);
+    EACH_COPY (twin, q) /* The model does not know which of two restored copies has stayed. */
+        if (o->removal == LEFT_MERGED && twin->id == c->id && twin->cause == RESTORED)
+            twin->attempts_max = MAX_OF(twin->attempts_max, c->attempts_max);
     model.line_count += o->removal == LEFT_DELETED;
     unlink_copy(c);
     set_state(c, GONE);
@@ -634,15 +647,15 @@ see_departure(struct copy *c, const struct observation *o)
 static bool
 can_be_meant(const struct copy *c, const struct observation *o)
 {
-    if (o->type == SAW_ASSIGNMENT || o->type == SAW_RESCHEDULE)
-        return c->state == WAITING && (o->type == SAW_RESCHEDULE || c->ready_ms <= model.now_ms);
+    if (o->previous_ready_ms != 0)
+        return c->state == WAITING && c->listed_ready_ms == o->previous_ready_ms;
     if (o->type == SAW_DELIVERY || o->type == SAW_SETTLEMENT)
         return o->type == SAW_DELIVERY ? c->unseen > 0
                                        : c->holder == o->client && !HAS_SENT(c, o->settlement);
     if (o->type == SAW_DEPARTURE && o->removal == LEFT_ACKED)
         return HAS_SENT(c, SETTLE_ACK);
-    return (c->state == DEAD) ==
-           (o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead));
+    return c->state ==
+           (o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead) ? DEAD : IN_FLIGHT);
 }
 
 static struct copy *

@@ -70,8 +70,13 @@ can_take(const struct consumer *consumer, const struct copy *c)
     /* The key of a message is a group, which another AMQP 1.0 receiver may own. */
     bool may_be_owned =
         consumer->by == BY_AMQP10 && c->content.m->key != '\0' && consumer_count(c->queue) > 1;
-    return (consumer->color[0] == '\0' || strcmp(consumer->color, c->content.m->color) == 0) &&
-           !may_be_owned && is_key_free(c);
+    bool sees_only_next = c->content.m->key != '\0' && c->queue->settings[KEY_MODE] == LIMITED;
+    EACH_COPY (other, c->queue)
+        if ((other == c || (sees_only_next && other->state == WAITING &&
+                            other->content.m->key == c->content.m->key)) &&
+            consumer->color[0] != '\0' && strcmp(consumer->color, other->content.m->color) != 0)
+            return false;
+    return !may_be_owned && is_key_free(c);
 }
 
 static bool
@@ -181,7 +186,7 @@ time_limit_of(const struct copy *c, bool is_at_head)
                                    c->queue->exchange == NULL && c->state != DEAD ? c->ttl_end_ms
                                                                                   : UNLIMITED);
     if (c->held_until_ms == UNLIMITED)
-        return c->since_ms + settings[ACK_TIMEOUT];
+        return MAX_OF(c->since_ms, c->losses > 0 ? model.leader_ms : 0) + settings[ACK_TIMEOUT];
     return c->holder == 0 ? UNLIMITED
                           : MAX_OF(MAX_OF(c->held_until_ms, c->held_at_most_ms),
                                    model.leader_ms + settings[SESSION_TIMEOUT]);

@@ -105,6 +105,7 @@ distribute(struct object *target,
                                    ? c->m->delay_ms
                                    : 0;
         owed->is_optional = !is_certain;
+        owed->is_direct = !script_is_topic(target->name);
     }
 }
 
@@ -401,6 +402,7 @@ void
 publish_end(const struct line *l)
 {
     unsigned first = (unsigned)line_number(l, "first", 0), failed = 0;
+    model.slowest_ms = MAX_OF(model.slowest_ms, model.now_ms - model.line_ms);
     bool has_reason = (line_has(l, "ack") && line_has(l, "transaction")) || line_has(l, "rollback");
     for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
         const struct script_message *m = script_message(first + i);

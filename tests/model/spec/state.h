@@ -100,11 +100,13 @@ struct copy {
     uint64_t since_ms; /* The time at which it entered its state. */
     bool is_optional;  /* It is owed only if an unconfirmed request has taken effect. */
 
-    uint64_t delay_ms;       /* While it is owed, the publisher's delay, or NEVER. */
-    uint64_t other_delay_ms; /* Another delay that it may get, or 0. */
-    uint64_t due_ms;         /* The end of its delay. */
-    uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
+    uint64_t delay_ms;        /* While it is owed, the publisher's delay, or NEVER. */
+    uint64_t other_delay_ms;  /* Another delay that it may get, or 0. */
+    uint64_t due_ms;          /* The end of its delay. */
+    uint64_t ready_ms;        /* The later of the due time and the end of a retry delay. */
+    uint64_t listed_ready_ms; /* The server's value for that, which may be earlier. */
     uint64_t retention_from_ms, ttl_end_ms;
+    bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
 
     unsigned holder;                 /* The client that has it in flight, or 0. */
@@ -225,6 +227,7 @@ extern struct model {
     const struct result *result;
     uint64_t line_ms;    /* The time at which the current line began. */
     uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
+    uint64_t slowest_ms; /* The longest publish so far. Its messages may have started that late. */
     uint64_t line_count; /* The messages that the current line has deleted or delivered. */
 
     struct object objects[OBJECT_MAX];
