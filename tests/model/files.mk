@@ -85,5 +85,5 @@ model-defect:
 	    esac; \
 	    $(COMPILE) $$flags -w -c $(DEFECT_DIR)/$$file -o $(DEFECT_DIR)/$$(echo $$file | tr / _).o || exit; \
 	done
-	$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(tests_model_holdfast_model_LDFLAGS) $(LDFLAGS) -Wl,-z,muldefs -o $(DEFECT_DIR)/model \
-	    $(tests_model_holdfast_model_OBJECTS) $(DEFECT_DIR)/*.o $(tests_model_holdfast_model_LDADD) $(LIBS)
+	$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(LDFLAGS) -Wl,-z,muldefs -o $(DEFECT_DIR)/model $(DEFECT_DIR)/*.o \
+	    $(tests_model_holdfast_model_LDFLAGS) $(tests_model_holdfast_model_OBJECTS) $(tests_model_holdfast_model_LDADD) $(LIBS)

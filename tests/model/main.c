@@ -69,6 +69,7 @@ play_seeds(void)
         pid_t child;
     } jobs[JOBS_MAX] = {0};
     uint64_t started = 0, running = 0;
+    double inherited_secs = cpu_seconds();
     time_t end = time(NULL) + (time_t)options.seconds;
     for (struct job *job = jobs;; running--) {
         for (; running < options.jobs && started < options.seeds && failed < options.failures &&
@@ -95,9 +96,10 @@ play_seeds(void)
     }
     for (unsigned i = 0; i < KINDS_MAX && kinds[i].format != NULL; i++)
         printf("%6u times: %s\n", kinds[i].count, kinds[i].format);
+    double secs = cpu_seconds() - inherited_secs;
     printf("note seeds %llu to %llu: %llu operations in %.1f CPU seconds, %.0f per CPU second\n",
            (unsigned long long)options.from, (unsigned long long)(options.from + started - 1),
-           (unsigned long long)played, cpu_seconds(), (double)played / cpu_seconds());
+           (unsigned long long)played, secs, (double)played / secs);
     if (started >= COVERAGE_SEEDS)
         ++*(coverage_report() == 0 ? &passed : &failed);
 }

@@ -64,7 +64,7 @@ length_limit(void)
 static unsigned
 ttl_ms(void)
 {
-    return below(5) == 0 ? 0 : 1000 * duration(30 * DAY_SECS);
+    return pick("ttl", 5) == 0 ? 0 : 1000 * duration(30 * DAY_SECS);
 }
 
 /* The model ignores these settings, so it checks that they do no harm. */
@@ -115,7 +115,7 @@ add_failure_settings(const char *name, unsigned percent)
     if (chance(RETRIES, percent / 2))
         add("exhaust-on=%s", one_of("delivery failure"));
     if (name[0] != 's' && chance(DEAD_LETTER_QUEUES, 2 * percent))
-        add("dead-letter-queue=%s", below(8) == 0 ? "" : some_plain_queue());
+        add("dead-letter-queue=%s", below(8) == 0 ? "" : some_destination(name));
 }
 
 static void
@@ -127,9 +127,9 @@ add_queue_settings(const char *name, unsigned percent)
     if (chance(DELAYS, percent / 2))
         add("delay-secs=%u", below(4) == 0 ? 0 : duration(900));
     if (chance(RETENTIONS, percent))
-        add("retention-secs=%u", below(6) == 0 ? 0 : 60 + duration(14 * DAY_SECS));
+        add("retention-secs=%u", below(6) == 0 ? 0 : duration(14 * DAY_SECS));
     if (chance(RETENTIONS, percent / 2))
-        add("dlq-retention-secs=%u", 60 + duration(14 * DAY_SECS));
+        add("dlq-retention-secs=%u", duration(14 * DAY_SECS));
     if (is_plain && chance(TIMES_TO_LIVE, percent))
         add("message-ttl-ms=%u", ttl_ms());
     if (is_plain && chance(LENGTH_LIMITS, percent))
@@ -199,7 +199,7 @@ add_filter(void)
         add("--policy {\"color\":[\"%s\"]}", one_of("red blue"));
     else if (chance(COLORS, 25))
         add("--selector color='%s'", one_of("red blue"));
-    else if (below(4) == 0)
+    else if (chance(TOPICS, 20))
         add("--prefix %s", some_route());
 }
 
@@ -256,8 +256,8 @@ add_topic_settings(void)
 {
     if (chance(RETENTIONS, 60))
         add("archive-days=%u", 1 + below(2));
-    if (chance(SIZE_LIMITS, 40))
-        add("archive-max-bytes=%u", below(2) == 0 ? 0 : 16384u << below(6));
+    if (chance(TOPICS, 25))
+        add("archive-max-bytes=%u", pick("archive", 3) != 0 ? 0 : 16384u << below(6));
     if (chance(DELAYS, 10))
         add("delay-secs=%u", duration(900));
 }
@@ -327,9 +327,9 @@ change_binding(void)
     const struct binding *b = below(4) == 0 ? some_binding('x') : NULL;
     const struct object *from = b != NULL ? b->from : object_named(one_of("x1 x1 x2"));
     add("amqp091%s %s %s from=%s", some_key(), b != NULL && below(3) != 0 ? "unbind" : "bind",
-        b != NULL       ? b->to->name
-        : below(5) == 0 ? one_of("x1 x2")
-                        : some_plain_queue(),
+        b != NULL               ? b->to->name
+        : chance(EXCHANGES, 20) ? (from->name[1] == '1' && below(8) != 0 ? "x2" : "x1")
+                                : some_plain_queue(),
         from->name);
     if (b != NULL && b->color[0] != '\0')
         add("color=%s", b->color);
@@ -347,7 +347,7 @@ void
 change_subscription(void)
 {
     const struct binding *b = below(4) != 0 ? some_binding('t') : NULL;
-    unsigned kind = below(10);
+    unsigned kind = pick("subscription", 10);
     if (b == NULL && chance(USES_SQS, 40)) {
         add("sqs%s bind %s from=%s", some_key(), some_plain_queue(), one_of("t1 t1 t2"));
         if (chance(COLORS, 50))

@@ -7,26 +7,51 @@
 
 struct draw draw;
 
-static uint64_t random_state;
+static uint64_t random_state, habits;
 static char text[LINE_BYTES];
 static size_t text_size;
 
 /* --- Random choices --- */
 
+/* This is the output function of SplitMix64. */
+static uint64_t
+mix(uint64_t z)
+{
+    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return z ^ (z >> 31);
+}
+
 unsigned
 below(unsigned bound)
 {
-    /* This is SplitMix64. */
-    uint64_t z = random_state += UINT64_C(0x9e3779b97f4a7c15);
-    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return (unsigned)((z ^ (z >> 31)) % bound);
+    return (unsigned)(mix(random_state += UINT64_C(0x9e3779b97f4a7c15)) % bound);
+}
+
+/* Returns the same random number whenever a seed asks the same question. */
+static uint64_t
+habit(uint64_t question)
+{
+    return mix(mix(question) + habits);
 }
 
 bool
 chance(enum feature feature, unsigned percent)
 {
-    return draw.has[feature] && below(100) < percent;
+    uint64_t level = percent <= 5 || percent >= 100 ? 2 : habit(feature * 1000 + percent) % 6;
+    return draw.has[feature] && below(100) < (level == 0   ? percent / 4
+                                              : level >= 4 ? MAX_OF(percent, 90)
+                                                           : percent);
+}
+
+unsigned
+pick(const char *question, unsigned bound)
+{
+    uint64_t hash = 0;
+    while (*question != '\0')
+        hash = hash * 131 + (unsigned char)*question++;
+    return habit(hash) % 2 == 0 && below(5) != 0 ? (unsigned)(habit(hash) / 2 % bound)
+                                                 : below(bound);
 }
 
 const char *
@@ -37,7 +62,7 @@ one_of(const char *words)
     unsigned count = 1;
     for (const char *at = words; *at != '\0'; at++)
         count += *at == ' ';
-    for (unsigned skip = below(count); skip > 0; skip--)
+    for (unsigned skip = pick(words, count); skip > 0; skip--)
         words = strchr(words, ' ') + 1;
     char *result = results[next++ % COUNT_OF(results)];
     (void)snprintf(result, sizeof *results, "%.*s", (int)strcspn(words, " "), words);
@@ -67,9 +92,17 @@ some_queue(void)
 }
 
 const char *
+some_destination(const char *source)
+{
+    static const char *const names[] = {"a", "b", "c", "d"};
+    unsigned i = pick("destination", draw.queue_count);
+    return names[strcmp(names[i], source) != 0 || below(8) == 0 ? i : (i + 1) % draw.queue_count];
+}
+
+const char *
 some_route(void)
 {
-    return some_plain_queue();
+    return some_destination("");
 }
 
 const char *
@@ -128,7 +161,7 @@ pass_time(void)
     uint64_t deadline_ms = c == NULL                                     ? 0
                            : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
                                                                          : expiry_of(c);
-    unsigned kind = below(10);
+    unsigned kind = pick("wait", 10);
     if (chance(OTHER_SETTINGS, 1)) /* Statistics are kept for five years. */
         play_new_line("wait %u", 6 * 366 * 86400);
     else if (kind < 3)
@@ -148,7 +181,7 @@ change_leader(void)
 static void
 use_backup(void)
 {
-    unsigned kind = below(4);
+    unsigned kind = pick("backup", 4);
     if (kind == 0)
         play_new_line("migrate");
     else if (kind == 1)
@@ -237,6 +270,7 @@ draw_features(void)
     draw.has[ACCESS_KEYS] |= draw.has[QUOTAS] || draw.has[PERMISSIONS];
     draw.percent = 20 + below(50);
     draw.queue_count = 1 + below(4);
+    draw.queue_count += draw.queue_count == 1 && draw.has[DEAD_LETTER_QUEUES];
     draw.size = draw.has[LITTLE_MEMORY] ? 4096u << below(2) : 8u << below(10);
     draw.burst = 2u << (draw.has[LITTLE_MEMORY] ? 3 + below(2) : below(5));
     draw.next_serial = 1;
@@ -249,7 +283,7 @@ start_node(void)
 {
     add("node");
     if (draw.has[PAGING])
-        add("resident=%u segment=%u", 256u << below(7), 256u << below(7));
+        add("resident=%u segment=%u", 256u << below(6), 256u << below(7));
     if (draw.has[LITTLE_MEMORY])
         add("memory=%u", 400000u << below(2));
     else if (chance(SHORTAGES, 50))
@@ -290,7 +324,7 @@ build_topology(void)
             change_binding();
         if (chance(TOPICS, 80))
             change_subscription();
-        if (below(3) == 0)
+        if (below(2) == 0)
             change_queue();
     }
 }
@@ -300,16 +334,20 @@ generate(uint64_t seed)
 {
     unsigned weights[COUNT_OF(OPERATIONS)], total = 0;
     random_state = seed * UINT64_C(0xd1342543de82ef95);
+    habits = mix(seed);
     draw_features();
     for (size_t i = 0; i < COUNT_OF(OPERATIONS); i++)
-        total += weights[i] =
-            draw.has[OPERATIONS[i].feature] ? OPERATIONS[i].weight << below(3) : 0;
+        total += weights[i] = draw.has[OPERATIONS[i].feature] && (i == 0 || below(8) != 0)
+                                  ? OPERATIONS[i].weight << below(i == 0 ? 3 : 4)
+                                  : 0;
     start_node();
     build_topology();
-    for (unsigned left = 30 + below(150); left > 0; left--) {
+    for (unsigned left = 15 + below(20u << below(4)); left > 0; left--) {
         size_t i = 0;
         for (unsigned rest = below(total); rest >= weights[i]; i++)
             rest -= weights[i];
         OPERATIONS[i].run();
     }
+    if (below(2) == 0)
+        play_new_line("wait %u", duration(UINT32_MAX));
 }

@@ -73,10 +73,14 @@ extern struct draw {
 /* Returns a number from 0 to bound - 1. */
 unsigned below(unsigned bound);
 
-/* Returns true in `percent` of 100 calls if the seed has the feature. */
+/* Returns true in about `percent` of 100 calls if the seed has the feature. For the same arguments,
+ * some seeds say yes much less often, and some nearly always. */
 bool chance(enum feature feature, unsigned percent);
 
-/* Returns one of the words of a text, which is valid until eight more calls. */
+/* Works like below(), but half of the seeds have a favourite answer to each question. */
+unsigned pick(const char *question, unsigned bound);
+
+/* Picks one of the words of a text, which is valid until eight more calls. */
 const char *one_of(const char *words);
 
 /* Returns one of the seed's durations, reduced to at most max_secs. */
@@ -86,6 +90,7 @@ unsigned duration(unsigned max_secs);
 const char *some_queue(void);
 const char *some_plain_queue(void);
 const char *some_route(void);
+const char *some_destination(const char *source);
 /* Returns a topic or an exchange, or NULL if the seed has neither. */
 const char *some_topic(void);
 

@@ -123,7 +123,7 @@ publish_messages(void)
     const char *holder = chance(TRANSACTIONS, 40) ? some_holder(&input) : NULL;
     const char *client = holder != NULL ? holder : some_client(some_protocol());
     enum actor_type by = protocol_of(client);
-    const char *target = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
+    const char *target = some_topic() != NULL && chance(ALWAYS, 50) ? some_topic() : some_queue();
     unsigned count = below(3) == 0 ? 1 : 1 + below(draw.burst);
     bool can_commit = (by == BY_LIBRARY && input != 0) || by == BY_AMQP091 || by == BY_AMQP10;
     bool is_transaction = can_commit && (input == 0 ? chance(TRANSACTIONS, 20)
@@ -304,7 +304,7 @@ void
 run_task(void)
 {
     const struct object *q = object_named(some_queue());
-    unsigned kind = below(12);
+    unsigned kind = pick("task", 12);
     if (kind == 0 && chance(USES_BASE, 70)) {
         play_new_line("%s redrive %s", some_client(BY_BASE), q->name);
         return;
@@ -324,7 +324,7 @@ run_task(void)
         add("ctl msg move%s%s", below(4) == 0 ? " --rate 2" : "",
             chance(MESSAGE_KEYS, 20) ? " --filter key=a" : "");
         if (below(4) != 0)
-            add("--to %s", some_queue());
+            add("--to %s", chance(DEDICATED, 20) ? "s1" : some_destination(q->name));
     } else if (kind < 10 && draw.has[TOPICS]) {
         play_new_line("ctl replay start --subscription %s --topic %s --from start", q->name,
                       one_of("t1 t1 t2"));
@@ -345,7 +345,7 @@ remove_messages(void)
     const struct object *q = object_named(some_queue());
     const struct copy *c = some_copy(q, below(2) == 0 ? WAITING : IN_FLIGHT),
                       *dead = some_copy(q, DEAD);
-    unsigned kind = below(8);
+    unsigned kind = pick("removal", 8);
     if (kind < 3 && c != NULL) {
         add("ctl %s #%u", kind == 0 ? "msg delete" : "dlq move", c->content.m->serial);
     } else if (kind == 3 && dead != NULL) {

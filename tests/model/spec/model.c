@@ -78,7 +78,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.has_small_disk = line_has(l, "disk");
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
         model.prefetch_max_bytes =
-            line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 3 * 2 : UNLIMITED;
+            line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;
     } else if (line_is(l, "credit"))
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
     else if (line_is(l, "shortage"))

@@ -214,6 +214,8 @@ backup_run_fence(const struct line *l, struct result *ret_result)
 struct migration {
     struct bytes roots;   /* The number of the first queue or topic of each move. */
     struct bytes members; /* The numbers of all of them, one move after the other. */
+    /* If true, a subscription has a lag, which no move accepts. Each member is then restored instead. */
+    bool is_restore;
 };
 
 static bool
@@ -232,18 +234,25 @@ plan_migration(struct migration *m)
     static struct fence_group group;
     bytes_clear(&m->roots);
     bytes_clear(&m->members);
+    m->is_restore = false;
+    uint64_t unsettled = 0;
     EACH_QUEUE (q, world->leader) {
         for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
             if (task_running(q, kind) != NULL)
                 return false;
-        if (contains(&m->members, q->number) ||
-            fence_plan(world->leader, q, &group).kind != OBSTACLE_NONE)
+        unsettled += q->session_order.count + q->counts.volatile_bytes;
+        if (contains(&m->members, q->number))
             continue;
+        enum fence_obstacle_kind obstacle = fence_plan(world->leader, q, &group).kind;
+        if (obstacle != OBSTACLE_NONE && obstacle != OBSTACLE_BEHIND)
+            continue;
+        m->is_restore = m->is_restore || obstacle == OBSTACLE_BEHIND;
         APPEND(&m->roots, &q->number);
         for (uint32_t i = 0; i < group.count; i++)
             APPEND(&m->members, &group.members[i]->number);
     }
-    return LENGTH(uint64_t, &m->members) == world->leader->queue_count && !world->has_shortage;
+    return LENGTH(uint64_t, &m->members) == world->leader->queue_count && !world->has_shortage &&
+           !(m->is_restore && unsettled > 0);
 }
 
 static struct uuid
@@ -288,6 +297,16 @@ static void
 export_all(const struct migration *m, struct bytes *streams, struct bytes *moves)
 {
     static struct fence_group group;
+    if (m->is_restore) {
+        EACH (uint64_t, number, &m->members) {
+            const struct queue *q = state_queue(world->leader, *number);
+            if (queue_of_dlq(world->leader, q) != NULL)
+                continue;
+            const struct stream s = export_queue(q, NULL);
+            APPEND(streams, &s);
+        }
+        return;
+    }
     if (!world_run(world_now_ms() + DRAIN_MS, is_settled_cb, NULL))
         fail_run("Live", "a closed fence has not ended the sessions");
     world_flush();
@@ -336,8 +355,11 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
         if (result.status != RESULT_DONE)
             fail_run("Owed", "a key cannot be imported: %s", result.text);
     }
-    EACH (struct stream, s, streams)
-        code = code != 0 ? code : send_stream(s, move++);
+    EACH (struct stream, s, streams) {
+        code = code != 0 ? code : send_stream(s, moves->size > 0 ? move++ : NULL);
+        if (code == 0 && moves->size == 0)
+            code = finish_import(s);
+    }
     return code;
 }
 
@@ -363,7 +385,7 @@ copy_all(const struct migration *m, struct result *ret_result)
     }
     for (size_t i = LENGTH(struct stream, &streams); i-- > 0;) {
         struct stream *s = &ITEMS(struct stream, &streams)[i];
-        if (code == 0 && finish_import(s) != 0)
+        if (code == 0 && !m->is_restore && finish_import(s) != 0)
             fail_run("Owed", "the import of %s cannot be finished", s->progress.queue->name);
         stream_fini(s);
     }
@@ -386,8 +408,10 @@ backup_run_migration(struct result *ret_result)
     ret_result->status = RESULT_FAILED;
     if (!plan_migration(&m))
         return;
-    if (fence_all(&m, "draining", ret_result) && fence_all(&m, "closed", ret_result) &&
-        copy_all(&m, ret_result))
+    if (m.is_restore)
+        ret_result->status = copy_all(&m, ret_result) ? RESULT_DONE : RESULT_FAILED;
+    else if (fence_all(&m, "draining", ret_result) && fence_all(&m, "closed", ret_result) &&
+             copy_all(&m, ret_result))
         ret_result->status = RESULT_DONE;
     else if (!fence_all(&m, "none", &aborted))
         fail_run("Live", "a migration cannot be aborted: %s", aborted.text);
