@@ -161,7 +161,7 @@ creator_of_target(const struct queue *q)
 static bool
 may_replace(const struct broker *b, struct slice creator)
 {
-    return (b->actor.kind == ACTOR_KEY || b->actor.kind == ACTOR_USER) && !b->is_full &&
+    return (b->actor.kind == ACTOR_KEY || b->actor.kind == ACTOR_USER) &&
            !slice_equal(creator, grants_creator(b));
 }
 
