@@ -389,6 +389,19 @@ is_searching(const struct step *s)
     return keys_allow_overtaking(s->q) && selective_is_starved(s->lq);
 }
 
+/* Counts the running fetches and one more. They could otherwise take the queue to
+ * LOOK_AHEAD_CROWDED together, where their messages would be paged out and then read again. */
+static bool
+has_ample_memory(const struct step *s)
+{
+    uint64_t average_bytes = pager_average_bytes(s->q);
+    uint64_t bytes = average_bytes;
+    for (unsigned i = 0; i < FETCHES_MAX; i++)
+        if (s->in->fetches[i].quota_bytes > 0)
+            bytes += max_u64(s->in->fetches[i].quota_bytes, average_bytes);
+    return pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE, bytes);
+}
+
 /* Fills the read-ahead window of the key stream whose first segment is g, if that is needed and
  * allowed. Returns what the stream waits for afterwards. */
 static enum key_wait
@@ -403,7 +416,7 @@ plan_key_window(struct step *s, struct backlog_segment *g)
     uint64_t bytes = measure_before(s, &walk, g, low_bytes);
     if (bytes >= low_bytes)
         return KEY_WAIT_SEARCH;
-    bool is_ample = pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE);
+    bool is_ample = has_ample_memory(s);
     bool has_memory = is_ample || pager_may_look_ahead(s->b, s->q);
     if (!is_ample && (bytes > (has_memory ? min_bytes : 0) ||
                       keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
@@ -451,7 +464,7 @@ open_lists(const struct step *s)
     unsigned open = 1u << KEY_WAIT_NONE;
     if (has_memory && is_searching(s))
         return SEARCHED_LISTS;
-    if (pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE))
+    if (has_ample_memory(s))
         open |= 1u << KEY_WAIT_AMPLE;
     if (s->is_starved || has_memory)
         open |= 1u << KEY_WAIT_MEMORY;

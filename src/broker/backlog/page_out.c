@@ -200,7 +200,7 @@ static bool
 is_crowded(const struct broker *b, const struct queue *q)
 {
     return b->state->backlog_segments < PAGER_SEGMENTS_MAX &&
-           !pager_is_below(b, q, LOOK_AHEAD_CROWDED);
+           !pager_is_below(b, q, LOOK_AHEAD_CROWDED, 0);
 }
 
 void

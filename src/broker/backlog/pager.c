@@ -174,21 +174,25 @@ pager_is_starved(const struct broker *b, const struct leader_queue *lq)
 }
 
 bool
-pager_is_below(const struct broker *b, const struct queue *q, enum look_ahead_level level)
+pager_is_below(const struct broker *b,
+               const struct queue *q,
+               enum look_ahead_level level,
+               uint64_t added_bytes)
 {
     const struct backlog_segment *g = backlog_after(q, 0);
     uint64_t account = g == NULL ? q->tenant->account : charges_largest(g->charges);
     uint64_t used_bytes = memory_queue_used_bytes(q);
     uint64_t max_bytes = min_u64(b->memory.budget_bytes / 4,
                                  used_bytes + memory_available(b, MEMORY_SPARE, account, q));
-    return queue_resident_bytes(q) * LOOK_AHEAD_LIMIT < b->pager.limits.look_ahead_bytes * level &&
-           used_bytes * LOOK_AHEAD_LIMIT < max_bytes * level;
+    return (queue_resident_bytes(q) + added_bytes) * LOOK_AHEAD_LIMIT <
+               b->pager.limits.look_ahead_bytes * level &&
+           (used_bytes + added_bytes) * LOOK_AHEAD_LIMIT < max_bytes * level;
 }
 
 bool
 pager_may_look_ahead(const struct broker *b, const struct queue *q)
 {
-    return pager_is_below(b, q, LOOK_AHEAD_LIMIT);
+    return pager_is_below(b, q, LOOK_AHEAD_LIMIT, 0);
 }
 
 uint64_t

@@ -193,8 +193,11 @@ bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
  * no resident message can be delivered to it. */
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
-/* Returns true if the queue's resident messages are below this level. */
-bool pager_is_below(const struct broker *b, const struct queue *q, enum look_ahead_level level);
+/* Returns true if the queue's resident messages and added_bytes together are below this level. */
+bool pager_is_below(const struct broker *b,
+                    const struct queue *q,
+                    enum look_ahead_level level,
+                    uint64_t added_bytes);
 
 /* Returns the latest ready time of the messages that are paged out as ready ones. In an `ordered`
  * queue, delay-secs does not change the order, so it needs no delay segments unless messages

@@ -326,7 +326,7 @@ START_TEST(a_crowded_queue_does_not_make_a_segment_for_each_delayed_message)
     }
     ck_assert_uint_eq(consume(1).count, 0);
     run_for(10, 1);
-    ck_assert(!pager_is_below(w.b, demo(), LOOK_AHEAD_CROWDED));
+    ck_assert(!pager_is_below(w.b, demo(), LOOK_AHEAD_CROWDED, 0));
     size_t segments = demo()->segments.count;
     for (uint32_t i = 0; i < 100; i++, tick(1)) {
         publish_to_key(i, (struct publication){i, .delay_secs = 900 - i, .size_bytes = 3000});
