@@ -140,7 +140,8 @@ restore_messages(struct object *q, struct object *original)
             continue;
         struct copy *owed = owe(q, &a->content, COPIED);
         *owed = copy_of_archived(a, q);
-        owed->cause = is_unread ? COPIED : MOVED;
+        if (!is_unread)
+            restart(owed, owed->due_ms);
         owed->is_optional = !(a->owed & original->bit);
     }
     /* The copy must not delete a message that the original would have forwarded. */

@@ -413,6 +413,7 @@ restore_copy(struct object *q, const struct object *original)
     q->has_changed_dedup_scope = original->has_changed_dedup_scope;
     EACH_IN (id, removed)
         q->settings[*id] = SETTING_TABLE[*id].standard;
+    q->creator = original->creator;
     q->is_paused = original->is_paused;
     q->is_declared = original->is_declared;
     q->has_delivery_limit = original->has_delivery_limit;

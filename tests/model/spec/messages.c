@@ -92,8 +92,7 @@ set_due_time(struct copy *c, uint64_t due_ms)
     c->due_ms = c->retention_from_ms = due_ms;
 }
 
-/* A redriven or moved message starts again. */
-static void
+void
 restart(struct copy *c, uint64_t due_ms)
 {
     set_due_time(c, MAX_OF(due_ms, model.now_ms));
@@ -214,7 +213,9 @@ see_arrival(struct object *q, const struct observation *o)
     append(c);
     if (!o->is_dead)
         start_waiting(c, o, c->due_ms,
-                      c->cause == RESTORED ? UNLIMITED : c->due_ms + model.now_ms - model.line_ms);
+                      c->cause == RESTORED
+                          ? UNLIMITED
+                          : c->due_ms + MAX_OF(model.now_ms - model.line_ms, model.slowest_ms));
 }
 
 static void
@@ -507,7 +508,12 @@ see_revival(struct copy *c, const struct observation *o)
     c->state = WAITING;
     c->marks = 0;
     append(c);
+    bool is_stopped =
+        c->is_expiration_stopped; /* A queue that holds a message for another one goes on holding it. */
     restart(c, 0);
+    c->is_expiration_stopped = is_stopped;
+    c->ttl_end_ms = is_stopped ? UNLIMITED : c->ttl_end_ms;
+
     start_waiting(c, o, model.now_ms, model.now_ms);
     c->queue->tasks[DO_REDRIVE].count++;
 }

@@ -76,6 +76,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         return;
     if (line_is(l, "node")) {
         model.has_small_disk = line_has(l, "disk");
+        model.has_paging = line_has(l, "resident");
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
         model.prefetch_max_bytes =
             line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;

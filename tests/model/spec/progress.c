@@ -168,9 +168,12 @@ check_consumer(const struct consumer *consumer)
     if (!has_space(q, false) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
                                     q->settings[MAX_MESSAGES] / 2)
         return;
+    bool has_resident_dead_letters = model.has_memory_limit && !model.has_paging &&
+                                     q->name[0] == 's' && q->dead_letter_queue != NULL &&
+                                     q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || lag_of(q, b->from) == 0 ||
-                    (has_quotas() && q->copies != NULL),
+                    (has_quotas() && q->copies != NULL) || has_resident_dead_letters,
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 

@@ -130,6 +130,9 @@ forward_destinations(const struct copy *c)
     /* A topic that is not an exchange counts as one destination, and its archive keeps the message. */
     if (exchange->name[0] == 't' && exchange->exists)
         return queues | (exchange->settings[ARCHIVE_MAX_BYTES] > 0 ? exchange->bit : 0);
+    EACH_OBJECT (q) /* Such a queue rejects a publish, which would expire before it is due. */
+        if (exchange->name[0] == '\0' && q->settings[DELAY] >= q->settings[RETENTION])
+            queues &= ~q->bit;
     return queues & ~cycle_of(died_in);
 }
 

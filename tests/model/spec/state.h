@@ -242,7 +242,7 @@ extern struct model {
 
     bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
 
-    bool has_shortage, has_small_disk;
+    bool has_shortage, has_small_disk, has_paging;
     bool has_memory_limit;       /* Also true for a small disk. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
@@ -310,6 +310,8 @@ uint64_t retention_end_of(const struct copy *c);
 uint64_t expiry_of(const struct copy *c);
 /* Returns the earliest time at which the message may be deleted because of its age. */
 uint64_t deletion_time_of(const struct copy *c);
+/* Restarts the clocks and the attempts of a redriven, moved or replayed message. */
+void restart(struct copy *c, uint64_t due_ms);
 /* Returns q's pending job with this id, or NULL. */
 struct copy *pending_job(const struct object *q, unsigned job);
 /* Returns true if the ready messages of q certainly exceed a length limit, or if they may. */

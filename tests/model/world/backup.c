@@ -7,6 +7,7 @@
 #include "base/topic_name.h"
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
+#include "broker/backlog/pager_status.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -155,6 +156,7 @@ backup_run_restore(const struct line *l, struct result *ret_result)
 {
     char id[UUID_TEXT_SIZE + 1] = "";
     struct result cancelled;
+    broker_sync_appends(world->broker); /* The time of a backup is that of its last entry. */
     world_flush();
     if (find_queue(l->words[1]) == NULL || !line_has(l, "as"))
         return;

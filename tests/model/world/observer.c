@@ -220,7 +220,12 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
     /* A migration is not a change, even if it gives one of two copies another id. */
     if (is_muted && m != NULL && uuid_compare(&m->id, &stored.message.id) != 0)
         listing_keep_id(&m->id, world_hash_id(stored.message.id.b));
-    const struct listed copy = listed_of(m != NULL ? m : queue_message(q, &stored.message.id));
+    if (m ==
+        NULL) { /* The discarded copy has its own clocks, and the body of the one that stays. */
+        stored.message.queue = q;
+        stored.message.body = queue_message(q, &stored.message.id)->body;
+    }
+    const struct listed copy = listed_of(m != NULL ? m : &stored.message);
     add_arrival(q, &copy, false);
     if (m == NULL)
         add_departure(q, &copy, &counted, 0);
