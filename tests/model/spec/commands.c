@@ -170,9 +170,11 @@ commands_begin(const struct line *l)
     } else if (line_is(l, "dlq move")) {
         mark_pending(l, q, TO_KILL, true);
     } else if (line_is(l, "dlq redrive") || line_is(l, "redrive")) {
-        require_permission(q, MAY_MANAGE);
+        if (model.result->status == RESULT_DONE)
+            require_permission(q, MAY_MANAGE);
         mark_dead(l, q, TO_REDRIVE);
-        q->tasks[DO_REDRIVE].is_running |= model.result->count == NEVER;
+        q->tasks[DO_REDRIVE].is_running |=
+            model.result->status == RESULT_DONE && model.result->count == NEVER;
     } else if (line_is(l, "move") || line_is(l, "msg move")) {
         start_task(q, DO_MOVE, line_text(l, l->by == BY_SQS ? "to" : "--to"));
         require_permission(q, MAY_MANAGE);

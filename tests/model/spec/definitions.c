@@ -159,6 +159,7 @@ change_settings(struct object *o, const struct line *l)
     if ((text = line_text(l, "RedrivePolicy")) != NULL) {
         set_dead_letter_queue(o, text);
         bool has_limit = text[0] != '\0' && o->dead_letter_queue != o;
+        o->dead_letter_queue = has_limit ? o->dead_letter_queue : NULL;
         o->settings[MAX_DELIVERIES] = has_limit ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
         o->settings[EXHAUST_ON] = has_limit ? ON_DELIVERY : OTHER_WORD;
     }
@@ -338,6 +339,14 @@ remove_binding(struct binding *b)
     *b = (struct binding){0};
 }
 
+/* A queue that loses its destination keeps its failed messages from then on. */
+static void
+keep_failures(struct object *q)
+{
+    for (enum setting id = ON_EXHAUSTED; id <= ON_REJECT; id++)
+        q->settings[id] = q->settings[id] == AUTO ? OTHER_WORD : q->settings[id];
+}
+
 static void
 delete_key(struct key *k, bool unbinds)
 {
@@ -349,7 +358,7 @@ delete_key(struct key *k, bool unbinds)
         if (unbinds && (o->exchange != NULL || o->dead_letter_queue != NULL) &&
             o->target_creator == k) {
             o->exchange = o->dead_letter_queue = NULL;
-            o->has_lost_destination = true;
+            keep_failures(o);
         }
 }
 
@@ -417,8 +426,9 @@ restore_copy(struct object *q, const struct object *original)
     q->is_paused = original->is_paused;
     q->is_declared = original->is_declared;
     q->has_delivery_limit = original->has_delivery_limit;
-    q->has_lost_destination = original->has_lost_destination || original->exchange != NULL ||
-                              original->dead_letter_queue != NULL;
+    if (original->has_lost_destination || original->exchange != NULL ||
+        original->dead_letter_queue != NULL)
+        keep_failures(q);
     q->has_had_delays = true;
     q->may_end = model.result->count == NEVER; /* The restore was cancelled. */
     REQUIRE(!q->may_end || model.has_shortage || has_quotas(), "Live",
@@ -459,6 +469,10 @@ definitions_apply(const struct line *l)
         apply_command(l);
     } else if (line_is(l, "restore")) {
         restore_copy(object_named(line_text(l, "as")), object_named(l->words[1]));
+    } else if (line_is(l, "migrate")) {
+        EACH_OBJECT (q)
+            if (q->has_lost_destination)
+                keep_failures(q);
     } else if (line_is(l, "create")) {
         create_unless_present(object_named(l->words[1]), l);
     } else if (line_is(l, "set")) {
@@ -538,7 +552,8 @@ definitions_see_deletion(struct object *o)
              (!line_has(model.line, "if-empty") || count_in(o, WAITING) + count_in(o, DEAD) == 0)),
         "Excused", "%s was deleted against the condition of the request", o->name);
     o->exists = false;
-    o->copies = NULL;
+    while (o->copies != NULL) /* Their deliveries may still arrive. */
+        remove_copy(o->copies);
     for (struct copy *c = model.owed; c != NULL; c = c->next) /* The publish may have come later. */
         c->is_optional = c->is_optional || c->queue == o || script_is_topic(o->name);
     EACH_IN (b, model.bindings)

@@ -172,6 +172,15 @@ unlink_copy(const struct copy *c)
     *at = c->next;
 }
 
+void
+remove_copy(struct copy *c)
+{
+    unlink_copy(c);
+    set_state(c, GONE);
+    c->next = model.gone;
+    model.gone = c;
+}
+
 static void
 append(struct copy *c)
 {
@@ -189,7 +198,7 @@ static void
 see_arrival(struct object *q, const struct observation *o)
 {
     struct copy *c = take_obligation(q, o);
-    if (c->cause == PUBLISHED) {
+    if (c->cause == PUBLISHED && !(c->content.m->replaces && model.line_count > 0)) {
         bool is_counted = o->ready_ms <= model.now_ms && q->settings[ON_OVERFLOW] != DROP_HEAD;
         REQUIRE(count_all(q) < q->settings[MAX_MESSAGES] &&
                     !(is_counted && exceeds_length(q, true)),
@@ -332,14 +341,19 @@ see_delivery(struct copy *c, const struct observation *o)
     }
     REQUIRE(consumer->by != BY_AMQP091 || held_bytes <= model.prefetch_max_bytes, "Live",
             "a consumer of %s leaves no memory for publishers", c->queue->name);
-    REQUIRE(is_polled || is_repeated || consumer->queue != c->queue || held <= consumer->prefetch,
+    REQUIRE(is_polled || is_repeated || line_is(model.line, "credit") ||
+                consumer->queue != c->queue || held <= consumer->prefetch,
             "Honest", "a consumer of %s has more messages than its prefetch", c->queue->name);
 }
 
 static void
 see_settlement(struct copy *c, const struct observation *o)
 {
-    if (o->settlement != SETTLE_ACK && c->holder != o->client)
+    /* WebSocket refuses to reject a message of durability 0. */
+    enum actor_type by = model.consumers[o->client].by;
+    if ((o->settlement != SETTLE_ACK && c->holder != o->client) ||
+        (o->settlement == SETTLE_REJECT && c->content.is_volatile &&
+         (by == BY_LIBRARY || by == BY_BASE)))
         return;
     c->settlements |= 1u << o->settlement;
     c->snooze_ms = o->delay_ms;
@@ -350,6 +364,21 @@ see_settlement(struct copy *c, const struct observation *o)
     c->held_at_most_ms =
         has_succeeded ? 0 : MAX_OF(c->held_at_most_ms, MAX_OF(c->held_until_ms, end_ms));
     c->held_until_ms = has_succeeded ? end_ms : MIN_OF(c->held_until_ms, end_ms);
+}
+
+/* Returns true if the current line of the message's holder may have closed its channel. */
+static bool
+has_failed_request(const struct copy *c)
+{
+    return model.line->client == c->holder &&
+           (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
+}
+
+/* A retry after a failed transaction, which has left its ack, has other rules. */
+static bool
+is_plain_retry(const struct copy *c)
+{
+    return HAS_SENT(c, SETTLE_FAIL) && !HAS_SENT(c, SETTLE_ACK) && !has_failed_request(c);
 }
 
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
@@ -364,18 +393,16 @@ end_delivery(struct copy *c)
     bool is_timeout = model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
                       (q->settings[DISPATCH] == SINGLE_ACTIVE &&
                        model.now_ms < consumer->timeout_ms + ROUNDING_MS);
-    bool has_failed_request = model.line->client == c->holder &&
-                              (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
-    REQUIRE(is_settled || is_timeout || has_failed_request || model.now_ms >= c->held_until_ms ||
+
+    REQUIRE(is_settled || is_timeout || has_failed_request(c) || model.now_ms >= c->held_until_ms ||
                 model.now_ms < model.disrupted_until_ms,
             "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
     c->was_taken_from[c->holder] = true;
     c->losses += !is_settled && !c->is_polled;
     c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) ||
                        (HAS_SENT(c, SETTLE_RELEASE) && !c->is_polled && consumer->by != BY_AMQP091);
-    /* A failed transaction, which has left its ack, or an earlier message of the key may spare it. */
-    if (HAS_SENT(c, SETTLE_FAIL) && !HAS_SENT(c, SETTLE_ACK) && !is_timeout &&
-        !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
+    /* An earlier message of the key may spare a leased one. */
+    if (is_plain_retry(c) && !is_timeout && !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
         c->attempts_max == c->attempts_min + 1)
         c->attempts_min++;
     if (is_timeout && !is_settled && consumer->timeout_ms != model.now_ms) {
@@ -393,7 +420,7 @@ see_return(struct copy *c, const struct observation *o)
     end_delivery(c);
     if (HAS_SENT(c, SETTLE_SNOOZE)) {
         set_due_time(c, min_ms = max_ms = model.now_ms + c->snooze_ms);
-    } else if (HAS_SENT(c, SETTLE_FAIL) && !c->is_polled) {
+    } else if (is_plain_retry(c) && !c->is_polled) {
         REQUIRE(c->attempts_min < settings[MAX_DELIVERIES] || settings[EXHAUST_ON] == ON_DELIVERY,
                 "Honest", "message %u of %s is retried beyond max-deliveries", SERIAL(c),
                 c->queue->name);
@@ -506,10 +533,10 @@ see_revival(struct copy *c, const struct observation *o)
             SERIAL(c), c->queue->name);
     unlink_copy(c);
     c->state = WAITING;
-    c->marks = 0;
+    c->marks = c->source != NULL && c->source->tasks[DO_REDRIVE].is_running ? TO_REDRIVE : 0;
     append(c);
-    bool is_stopped =
-        c->is_expiration_stopped; /* A queue that holds a message for another one goes on holding it. */
+    /* A queue that holds a message for another one goes on holding it. */
+    bool is_stopped = c->is_expiration_stopped;
     restart(c, 0);
     c->is_expiration_stopped = is_stopped;
     c->ttl_end_ms = is_stopped ? UNLIMITED : c->ttl_end_ms;
@@ -640,13 +667,10 @@ see_departure(struct copy *c, const struct observation *o)
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
             SERIAL(c), q->name, o->removal);
     EACH_COPY (twin, q) /* The model does not know which of two restored copies has stayed. */
-        if (o->removal == LEFT_MERGED && twin->id == c->id && twin->cause == RESTORED)
+        if (o->removal == LEFT_MERGED && twin->id == c->id && line_is(model.line, "restore"))
             twin->attempts_max = MAX_OF(twin->attempts_max, c->attempts_max);
     model.line_count += o->removal == LEFT_DELETED;
-    unlink_copy(c);
-    set_state(c, GONE);
-    c->next = model.gone;
-    model.gone = c;
+    remove_copy(c);
 }
 
 /* Two copies of a topic's message can have one id while one of them is paged out. */
@@ -655,6 +679,9 @@ can_be_meant(const struct copy *c, const struct observation *o)
 {
     if (o->previous_ready_ms != 0)
         return c->state == WAITING && c->listed_ready_ms == o->previous_ready_ms;
+    if (o->type == SAW_RETURN)
+        return c->state == IN_FLIGHT &&
+               MIN_OF(o->expires_ms, UNLIMITED) - MIN_OF(expiry_of(c), UNLIMITED) <= ROUNDING_MS;
     if (o->type == SAW_DELIVERY || o->type == SAW_SETTLEMENT)
         return o->type == SAW_DELIVERY ? c->unseen > 0
                                        : c->holder == o->client && !HAS_SENT(c, o->settlement);
@@ -669,7 +696,9 @@ find_copy(const struct object *q, const struct observation *o)
 {
     struct copy *found = NULL;
     EACH_COPY (c, q)
-        if (c->id == o->id && (found == NULL || !can_be_meant(found, o)))
+        if (c->id == o->id &&
+            (found == NULL ||
+             (!can_be_meant(found, o) && (can_be_meant(c, o) || found->state != IN_FLIGHT))))
             found = c;
     for (struct copy *c = model.gone;
          c != NULL && o->type == SAW_DELIVERY && (found == NULL || found->unseen == 0); c = c->next)

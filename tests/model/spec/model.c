@@ -72,14 +72,18 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
             q->was_full = may_be_full(q, at_once());
         publish_begin(l);
     }
+    /* These lines can fail after a part of their work. */
+    if (r->status == RESULT_FAILED &&
+        (line_is(l, "migrate") || (line_is(l, "dlq redrive") && line_has(l, "--count"))))
+        commands_begin(l);
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {
         model.has_small_disk = line_has(l, "disk");
+        model.memory_bytes = line_number(l, "memory", UNLIMITED);
         model.has_paging = line_has(l, "resident");
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
-        model.prefetch_max_bytes =
-            line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;
+        model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;
     } else if (line_is(l, "credit"))
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
     else if (line_is(l, "shortage"))
@@ -94,7 +98,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
                            object_named(l->words[1])->owner != NULL ? MAY_MANAGE : MAY_CONSUME);
         object_named(l->words[1])->used_ms = now_ms;
     }
-    if (l->by == BY_OPERATOR || line_is(l, "restore") ||
+    if (l->by == BY_OPERATOR || line_is(l, "restore") || line_is(l, "migrate") ||
         (l->by != BY_CLUSTER && l->count > 1 && l->words[1][0] > '9'))
         definitions_apply(l);
     if (l->by != BY_CLUSTER ? l->by == BY_OPERATOR || line_is(l, "purge") || line_is(l, "move") ||
@@ -111,12 +115,18 @@ model_observe(const struct observation *o)
         end_consumer(o);
         return;
     }
+    if (line_is(model.line, "publish"))
+        model.slowest_ms =
+            MAX_OF(model.slowest_ms, MAX_OF(o->at_ms, model.line_ms) - model.line_ms);
     struct object *q = object_named(o->queue);
     struct consumer *consumer = &model.consumers[o->client];
     q->changed_ms = o->at_ms;
     if (o->type == SAW_DELIVERY && consumer->queue == q && !consumer->is_presettled)
         consumer->unsettled++;
-    if (o->type == SAW_SETTLEMENT) {
+    /* A client keeps a delivery whose ack was part of a transaction without effect. */
+    bool is_undone = line_number(model.line, "ack", 0) == o->serial &&
+                     (line_has(model.line, "rollback") || model.result->status != RESULT_DONE);
+    if (o->type == SAW_SETTLEMENT && !is_undone) {
         consumer->unsettled -= consumer->unsettled > 0;
         consumer->timeouts = 0;
         consumer->is_ready &=

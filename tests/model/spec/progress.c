@@ -103,11 +103,22 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
+/* While its consumers have messages, a queue gets no reserve for reading the next one from disk. */
+static bool
+may_lack_memory(const struct object *q)
+{
+    uint64_t bytes = 0;
+    EACH_OBJECT (other)
+        EACH_COPY (c, other)
+            bytes += c->state == IN_FLIGHT ? c->content.m->size : 0;
+    return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 8;
+}
+
 void
 progress_check_receive(const struct object *q)
 {
     if (q->is_paused || is_throttled(q) || model.has_shortage || q->changed_ms >= model.line_ms ||
-        q->owner != NULL)
+        q->owner != NULL || may_lack_memory(q))
         return;
     EACH_COPY (c, q)
         REQUIRE(!has_been_ready_for(c, model.now_ms - model.line_ms + ROUNDING_MS) ||
@@ -160,7 +171,8 @@ check_consumer(const struct consumer *consumer)
 {
     const struct object *q = consumer->queue;
     EACH_COPY (c, q) /* Reading past a message needs memory. */
-        if (c->state == WAITING && !can_take(consumer, c) && model.has_shortage)
+        if (c->state == WAITING && !can_take(consumer, c) &&
+            (model.has_shortage || (model.has_memory_limit && model.has_paging)))
             return;
     EACH_COPY (c, q)
         REQUIRE(!has_been_ready_for(c, GRACE_MS) || !can_take(consumer, c), "Live",
@@ -257,7 +269,7 @@ model_check_progress(void)
         const struct object *q = consumer->queue;
         if (q == NULL || !q->exists)
             continue;
-        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer))
+        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) && !may_lack_memory(q))
             check_consumer(consumer);
         if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->timeouts >= 2)
             check_standby(consumer);

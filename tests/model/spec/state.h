@@ -244,6 +244,7 @@ extern struct model {
 
     bool has_shortage, has_small_disk, has_paging;
     bool has_memory_limit;       /* Also true for a small disk. */
+    uint64_t memory_bytes;       /* The memory budget. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
@@ -316,6 +317,8 @@ void restart(struct copy *c, uint64_t due_ms);
 struct copy *pending_job(const struct object *q, unsigned job);
 /* Returns true if the ready messages of q certainly exceed a length limit, or if they may. */
 bool exceeds_length(const struct object *q, bool is_certain);
+/* Takes the message out of its queue. */
+void remove_copy(struct copy *c);
 void messages_observe(struct object *q, const struct observation *o);
 
 /* --- commands.c --- */
