@@ -229,6 +229,19 @@ remove_obstacles(void)
             play_extra("ctl queue resume %s", q->name);
 }
 
+/* Only a durable subscriber outlasts its consumers. */
+static void
+drain_subscriber(const struct object *q)
+{
+    EACH_IN (b, model.bindings)
+        if (b->to == q && consumer_count(q) == 0)
+            play_extra("amqp10.%u consume %s from=%s durable prefetch=20 auto-ack %s%s",
+                       100 + (unsigned)(q - model.objects), q->name, b->from->name,
+                       b->color[0] != '\0' ? "color=" : "", b->color);
+    if (consumer_count(q) == 0)
+        play_extra("ctl queue delete %s", q->name);
+}
+
 /* Returns the time until which the queue's messages have to wait, or 0 if it is empty. */
 static uint64_t
 drain(const struct object *q, unsigned round)
@@ -241,7 +254,9 @@ drain(const struct object *q, unsigned round)
                                                    : MAX_OF(model.now_ms, session_end_of(q))));
     if (end_ms == 0 || end_ms >= UNLIMITED)
         return end_ms == 0 ? 0 : model.now_ms;
-    if (q->owner == NULL && consumer_count(q) == 0)
+    if (script_is_subscriber(q->name))
+        drain_subscriber(q);
+    else if (q->owner == NULL && consumer_count(q) == 0)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
                    100 + (unsigned)(q - model.objects), q->name);
     if (round > 0 && q->name[0] != 's' &&

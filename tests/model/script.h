@@ -66,6 +66,13 @@ script_is_topic(const char *name)
     return name[0] == 't' || name[0] == 'x';
 }
 
+/* Returns true if the name is that of a JMS subscriber's queue. */
+static inline bool
+script_is_subscriber(const char *name)
+{
+    return name[0] == 'j' && name[1] >= '0' && name[1] <= '9';
+}
+
 /* What the publisher of a message has learned. */
 enum publish_result {
     PUBLISH_UNSENT,

@@ -18,6 +18,8 @@
 #define BROWSED_MAX        200
 /* The descriptor of a selector, in hexadecimal. */
 #define SELECTOR           "00800000468c00000004"
+/* An array of the symbols "shared" and "global". */
+#define SHARED_GLOBAL      "[e01002a30673686172656406676c6f62616c]"
 
 enum handle { RECEIVER, SENDER, COORDINATOR, BROWSER, HANDLES };
 
@@ -265,7 +267,7 @@ on_detach(struct amqp10_client *a, struct amqp_fields *f)
     amqp_skip(f, 1); /* closed */
     const struct amqp_value error = amqp_next(f);
     if (link->is_attached) {
-        SEND(a, "DETACH(%d yes)", (int)(link - a->links));
+        SEND(a, "DETACH(%d %s)", (int)(link - a->links), is_receiver ? "no" : "yes");
         if (is_receiver && a->client.consumer.is_active) {
             client_end(&a->client, LOST_CHANNEL, true);
         } else {
@@ -274,6 +276,8 @@ on_detach(struct amqp10_client *a, struct amqp_fields *f)
             for (enum handle handle = RECEIVER; handle < HANDLES; handle++)
                 a->links[handle].is_awaited = false;
         }
+    } else if (link == &a->links[BROWSER] && error.type != AMQP_NULL) {
+        report_error(a, RESULT_FAILED, &error);
     }
     link->is_attached = false;
     end_wait(a, link);
@@ -443,19 +447,42 @@ control_transaction(struct amqp10_client *a, bool is_rollback)
     return is_sent && await(a);
 }
 
+/* Returns true if the line has the options of the first line for its subscriber. Others would
+ * replace the subscriber. */
+static bool
+keeps_subscriber(const struct line *l)
+{
+    static char known[10][LINE_BYTES];
+    char options[LINE_BYTES], *first = known[l->words[1][1] - '0'];
+    (void)snprintf(options, sizeof options, "%s %s %d", line_text(l, "from"),
+                   line_has(l, "color") ? line_text(l, "color") : "", line_has(l, "durable"));
+    if (first[0] == '\0')
+        memcpy(first, options, sizeof options);
+    return strcmp(first, options) == 0;
+}
+
 static bool
 prepare(struct client *c, const struct line *l)
 {
     struct amqp10_client *a = amqp10_of(c);
     const struct state *state = world_committed_state();
-    struct slice name = slice_from_text(l->words[1]);
-    bool is_topic = script_is_topic(l->words[1]);
+    bool is_subscriber = script_is_subscriber(l->words[1]) && line_has(l, "from");
+    const char *address = is_subscriber ? line_text(l, "from") : l->words[1];
+    struct slice name = slice_from_text(address);
+    bool is_topic = script_is_topic(address);
     uint64_t durability = line_number(l, "durability", 2);
     char target[LINE_BYTES];
+    if (line_is(l, "credit"))
+        return true;
+    if (line_is(l, "delete"))
+        return script_is_subscriber(l->words[1]) && l->key == NULL
+                   ? a->connection.is_open || open_session(a)
+                   : client_skip(c, "only a subscriber can be deleted");
     if ((is_topic ? state_topic_by_name(state, name) : state_queue_by_name(state, name)) == NULL)
         return client_skip(c, "the queue or topic does not exist");
-    if (is_topic && !line_is(l, "publish"))
-        return client_skip(c, "a receiver on a topic would create a queue");
+    if (is_subscriber ? l->key != NULL || !keeps_subscriber(l)
+                      : is_topic && (line_is(l, "consume") || line_is(l, "inspect")))
+        return client_skip(c, "the receiver would create a queue that the script cannot name");
     if (durability < 1 || durability > 2 || line_number(l, "priority", 0) > UINT8_MAX ||
         line_number(l, "ttl", 0) > UINT32_MAX / 1000)
         return client_skip(c, "the protocol cannot express an option");
@@ -577,9 +604,17 @@ attach_receiver(struct amqp10_client *a, enum handle handle, const struct line *
         bytes_put(&filter, "]}", 3);
     }
     a->links[handle] = (struct link){.is_attached = true};
-    SEND(a, "ATTACH('link%u' %u yes [500%d] _ SOURCE('%s' _ _ _ _ _ %s %s) TARGET())", handle,
-         handle, line_has(l, "no-ack"), l->words[1], handle == BROWSER ? "#copy#" : "_",
-         filter.size > 0 ? (const char *)filter.data : "_");
+    const char *filters = filter.size > 0 ? (const char *)filter.data : "_";
+    if (script_is_subscriber(l->words[1]))
+        SEND(a,
+             "ATTACH('%s' %u yes [500%d] _ SOURCE('topic://%s' %d _ _ _ _ _ %s _ _ " SHARED_GLOBAL
+             ") TARGET())",
+             l->words[1], handle, line_has(l, "no-ack"), line_text(l, "from"),
+             line_has(l, "durable"), filters);
+    else
+        SEND(a, "ATTACH('link%u' %u yes [500%d] _ SOURCE('%s' _ _ _ _ _ %s %s) TARGET())", handle,
+             handle, line_has(l, "no-ack"), l->words[1], handle == BROWSER ? "#copy#" : "_",
+             filters);
     bytes_fini(&filter);
 }
 
@@ -599,6 +634,31 @@ change_credit(struct client *c, const struct line *l)
     (void)l;
     renew_credit(amqp10_of(c));
     (void)client_await_broker(c, &amqp10_of(c)->connection);
+}
+
+/* A JMS client unsubscribes by closing a link that has no source. */
+static void
+unsubscribe(struct client *c, const struct line *l)
+{
+    struct amqp10_client *a = amqp10_of(c);
+    a->links[BROWSER] = (struct link){.is_attached = true};
+    SEND(a, "ATTACH('%s|global' %u yes _ _ _ TARGET())", l->words[1], BROWSER);
+    if (client_await_broker(c, &a->connection))
+        detach_others(a);
+}
+
+/* Creates a temporary queue and a temporary topic, which end with their links. */
+static void
+use_temporaries(struct client *c, const struct line *l)
+{
+    struct amqp10_client *a = amqp10_of(c);
+    (void)l;
+    a->links[BROWSER] = (struct link){.is_attached = true};
+    SEND(a, "ATTACH('temporary' %u yes _ _ SOURCE(_ _ _ _ yes) TARGET())", BROWSER);
+    send_credit(a, BROWSER, 1);
+    if (await_link(a, BROWSER))
+        (void)attach_sender(a, SENDER, "TARGET(_ _ _ _ yes _ #temporary-topic#)");
+    detach_others(a);
 }
 
 static size_t
@@ -657,10 +717,12 @@ static const struct operation operations[] = {
      " first count size key route color delay ttl priority durability dedup transaction ack "
      "rollback ",
      publish},
-    {"consume", " prefetch auto-ack rejects fails no-ack color ", consume},
+    {"consume", " prefetch auto-ack rejects fails no-ack color from durable ", consume},
     {"credit", " prefetch ", change_credit},
     {"inspect", " color ", inspect},
+    {"delete", "", unsubscribe},
     {"duplicate", "", duplicate},
+    {"temporary", "", use_temporaries},
     {"ack", "", NULL},
     {"reject", "", NULL},
     {"fail", " elsewhere ", NULL},

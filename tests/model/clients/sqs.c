@@ -128,6 +128,11 @@ prepare(struct client *c, const struct line *l)
     bool is_binding = line_is(l, "bind") || line_is(l, "unbind");
     if (is_topic && (line_has(l, "delay") || is_binding || (line_is(l, "set") && l->count != 3)))
         return client_skip(c, "SNS cannot express the line");
+    if (line_is(l, "publish") && name_is_fifo(slice_from_text(l->words[1])) &&
+        (!line_has(l, "key") || !line_has(l, "dedup") || line_has(l, "delay")))
+        return client_skip(c, "a FIFO queue needs both ids, and takes no delay");
+    if (line_is(l, "browse") && l->key == NULL)
+        return client_skip(c, "the client has all permissions");
     if (line_is(l, "poll") && sqs_of(c)->poll.connection.is_open && sqs_of(c)->poll.status == 0)
         return client_skip(c, "the client has a pending poll");
     if (line_is(l, "cancel")) {
@@ -258,9 +263,9 @@ publish(struct client *c, const struct line *l)
 }
 
 /* A key that may only inspect a dead-letter queue gets handles without a lease, which are no
- * deliveries. Returns true for a delivery. */
+ * deliveries. Neither is a handle that a repeated receive returns again. Returns true for a delivery. */
 static bool
-on_message(struct client *c, struct held delivery, const struct json_node *m)
+on_message(struct client *c, struct held delivery, const struct json_node *m, bool is_repeated)
 {
     const struct json_node *color = json_tree_get(json_tree_get(m, "MessageAttributes"), "color");
     const char *receipt = json_tree_get(m, "ReceiptHandle")->text;
@@ -272,6 +277,9 @@ on_message(struct client *c, struct held delivery, const struct json_node *m)
     if (handle.lease == 0)
         return false;
     delivery.id = world_hash_id(&id);
+    for (size_t i = 0; is_repeated && i < c->held_count; i++)
+        if (c->held[i].id == delivery.id && strcmp(c->held[i].receipt, receipt) == 0)
+            return false;
     (void)snprintf(delivery.receipt, sizeof delivery.receipt, "%s", receipt);
     client_receive(c, &delivery, slice_from_text(json_tree_get(m, "Body")->text),
                    slice_from_text(json_tree_get(color, "StringValue")->text), false);
@@ -280,7 +288,7 @@ on_message(struct client *c, struct held delivery, const struct json_node *m)
 
 /* Reports the deliveries in the reply to a receive, and returns their number. */
 static uint64_t
-on_messages(struct client *c, const struct held *asked, const char *reply)
+on_messages(struct client *c, const struct held *asked, const char *reply, bool is_repeated)
 {
     struct json_tree_error error;
     struct json_node root;
@@ -289,14 +297,14 @@ on_messages(struct client *c, const struct held *asked, const char *reply)
         fail_run("Protocol", "an SQS client has received invalid JSON: %s", error.text);
     const struct json_node *messages = json_tree_get(&root, "Messages");
     for (uint32_t i = 0; i < messages->count; i++)
-        count += on_message(c, *asked, &messages->children[i]);
+        count += on_message(c, *asked, &messages->children[i], is_repeated);
     json_tree_fini(&root);
     return count;
 }
 
 /* Writes a receive to `body`, and returns what its deliveries have in common. */
 static struct held
-put_receive(const struct line *l)
+put_receive(const struct line *l, uint64_t attempt)
 {
     static const char *const options[][2] = {{"count", "MaxNumberOfMessages"},
                                              {"lease", "VisibilityTimeout"},
@@ -309,6 +317,8 @@ put_receive(const struct line *l)
         if (line_has(l, options[i][0]))
             bytes_printf(&body, ",\"%s\":%" PRIu64, options[i][1],
                          line_number(l, options[i][0], 0));
+    if (line_has(l, "attempt"))
+        bytes_printf(&body, ",\"ReceiveRequestAttemptId\":\"%" PRIu64 "\"", attempt);
     bytes_put_text(&body, ",\"MessageAttributeNames\":[\"All\"]}");
     return asked;
 }
@@ -316,10 +326,25 @@ put_receive(const struct line *l)
 static void
 receive(struct client *c, const struct line *l)
 {
-    const struct held asked = put_receive(l);
+    uint64_t attempt = world_now_ms();
+    const struct held asked = put_receive(l, attempt);
     const char *reply = call(c, "ReceiveMessage");
     if (reply != NULL)
-        c->result->count = on_messages(c, &asked, reply);
+        c->result->count = on_messages(c, &asked, reply, false);
+    if (reply == NULL || c->result->count == 0 || !line_has(l, "attempt"))
+        return;
+    (void)put_receive(l, attempt);
+    start(c, &calls[0], "ReceiveMessage");
+    if ((reply = finish(c, &calls[0], RESULT_DONE)) != NULL)
+        c->result->count += on_messages(c, &asked, reply, true);
+}
+
+static void
+browse(struct client *c, const struct line *l)
+{
+    receive(c, l);
+    if (c->result->count != NEVER && c->result->count > 0)
+        fail_run("Permitted", "a key that may only inspect has leased a message");
 }
 
 static void
@@ -327,7 +352,7 @@ replied_cb(struct aws_call *call)
 {
     struct sqs_client *s = CONTAINER_OF(call, struct sqs_client, poll);
     if (call->status == HTTP_OK)
-        (void)on_messages(&s->client, &s->polled, (const char *)call->reply.data);
+        (void)on_messages(&s->client, &s->polled, (const char *)call->reply.data, false);
 }
 
 static void
@@ -335,7 +360,7 @@ start_poll(struct client *c, const struct line *l)
 {
     struct sqs_client *s = sqs_of(c);
     connection_drop(&s->poll.connection);
-    s->polled = put_receive(l);
+    s->polled = put_receive(l, 0);
     s->poll.replied_cb = replied_cb;
     start(c, &s->poll, "ReceiveMessage");
     world_flush();
@@ -511,6 +536,11 @@ inspect_topic(struct client *c, const char *topic)
     }
     bytes_printf(&body, "Action=ListTagsForResource&ResourceArn=" TOPIC_ARN "%s", topic);
     (void)call(c, NULL);
+    bytes_put_text(&body,
+                   "Protocol=sqs&Endpoint=" QUEUE_ARN "none"
+                   "&Attributes.entry.1.key=FilterPolicy&Attributes.entry.1.value={\"color\":1}&");
+    if (call_on_topic(c, "Subscribe", topic) != NULL)
+        fail_run("Honest", "an invalid filter policy was accepted");
     bytes_put_text(&body, "Action=ListTopics");
     (void)call(c, NULL);
     bytes_put_text(&body, "Action=ListSubscriptions");
@@ -557,7 +587,8 @@ disconnect(struct client *c, bool is_orderly)
 
 static const struct operation operations[] = {
     {"publish", " first count size key route color delay dedup batch ", publish},
-    {"receive", " count lease wait ", receive},
+    {"receive", " count lease wait attempt ", receive},
+    {"browse", " count wait ", browse},
     {"poll", " count lease wait ", start_poll},
     {"create", NULL, configure},
     {"set", NULL, configure},

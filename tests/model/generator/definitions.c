@@ -388,7 +388,7 @@ change_schedule(void)
         add("ctl schedule create %s --%s %s --body %s", name,
             script_is_topic(target) ? "topic" : "queue", target, body);
         if (below(4) == 0)
-            add("--cron 0~*~*~*~*");
+            add("--cron 0~*~*~*~* %s", below(2) == 0 ? "--time-zone Europe/Paris" : "");
         else
             add("--every %us", 100 + duration(DAY_SECS));
         if (below(2) == 0)

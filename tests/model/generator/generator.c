@@ -79,8 +79,7 @@ duration(unsigned max_secs)
 const char *
 some_plain_queue(void)
 {
-    static const char *const names[] = {"a", "b", "c", "d"};
-    return object_named("r")->exists && below(4) == 0 ? "r" : names[below(draw.queue_count)];
+    return object_named("r")->exists && below(4) == 0 ? "r" : draw.queues[below(draw.queue_count)];
 }
 
 const char *
@@ -193,6 +192,13 @@ use_backup(void)
 }
 
 static void
+recover_segment(void)
+{
+    if (draw.has[BACKUPS])
+        play_new_line("recover %s", some_queue());
+}
+
+static void
 change_shortage(void)
 {
     play_new_line("shortage %s", model.has_shortage ? "none" : one_of("memory disk"));
@@ -236,6 +242,8 @@ static const struct {
     {run_harmless_command, OTHER_SETTINGS, 4},
     {change_binding, EXCHANGES, 4},
     {change_subscription, TOPICS, 5},
+    {use_subscriber, SUBSCRIBERS, 6},
+    {recover_segment, PAGING, 1},
     {change_topic, TOPICS, 1},
     {change_key, ACCESS_KEYS, 2},
     {change_schedule, SCHEDULES, 3},
@@ -264,6 +272,10 @@ draw_features(void)
     draw.has[USES_LIBRARY] |= draw.has[JOBS];
     draw.has[USES_AMQP091] |= draw.has[EXCHANGES] || draw.has[FORWARDING];
     draw.has[TOPICS] |= draw.has[DEDICATED];
+    draw.has[SUBSCRIBERS] &= draw.has[TOPICS] && draw.has[USES_AMQP10];
+    draw.has[FIFO] &= draw.has[USES_SQS];
+    memcpy(draw.queues, (const char *[]){"a", draw.has[FIFO] ? "b.fifo" : "b", "c", "d"},
+           sizeof draw.queues);
     draw.has[PERMISSIONS] &= below(2) == 0; /* These three features hold the others back. */
     draw.has[SHORTAGES] &= below(2) == 0;
     draw.has[LITTLE_MEMORY] &= below(3) == 0;
@@ -306,7 +318,6 @@ start_node(void)
 static void
 build_topology(void)
 {
-    static const char *const queues[] = {"a", "b", "c", "d"};
     if (draw.has[ACCESS_KEYS]) {
         create_key("k1");
         create_key("k2");
@@ -315,8 +326,8 @@ build_topology(void)
         if (draw.has[i < 2 ? TOPICS : EXCHANGES])
             create_topic(i == 0 ? "t1" : i == 1 ? "t2" : i == 2 ? "x1" : "x2");
     for (unsigned i = 3 * draw.queue_count; i-- > 0;) /* A creation can fail. */
-        if (!object_named(queues[i % draw.queue_count])->exists)
-            create_queue(queues[i % draw.queue_count]);
+        if (!object_named(draw.queues[i % draw.queue_count])->exists)
+            create_queue(draw.queues[i % draw.queue_count]);
     if (draw.has[DEDICATED])
         create_queue("s1");
     for (unsigned i = 0; i < 2 * draw.queue_count; i++) {

@@ -23,6 +23,8 @@ enum feature {
     USES_AMQP10,
     TOPICS,
     DEDICATED,
+    SUBSCRIBERS,
+    FIFO,
     EXCHANGES,
     FORWARDING,
     DEAD_LETTER_QUEUES,
@@ -67,6 +69,7 @@ extern struct draw {
     unsigned percent;      /* The chance of each setting in a new queue. */
     unsigned durations[4]; /* In seconds. */
     unsigned next_serial;
+    const char *queues[4];
     const char *focus; /* The queue of the previous operation. */
 } draw;
 
@@ -124,6 +127,7 @@ void delete_object(void);
 void publish_messages(void);
 void retry_publish(void);
 void change_consumer(void);
+void use_subscriber(void);
 void start_consuming(void);
 void receive_messages(void);
 void settle_messages(void);

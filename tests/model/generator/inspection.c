@@ -8,8 +8,13 @@ inspect_object(void)
     const char *name = some_topic() != NULL && below(3) == 0 ? some_topic() : some_queue();
     enum actor_type by = some_protocol();
     const char *verb = by == BY_BASE     ? one_of("inspect inspect watch watch broadcast")
-                       : by == BY_AMQP10 ? one_of("inspect inspect inspect duplicate")
+                       : by == BY_AMQP10 ? one_of("inspect inspect inspect duplicate temporary")
                                          : "inspect";
+    if (by == BY_SQS && name[0] == 's') {
+        if (!key_named("reader")->exists)
+            play_new_line("ctl key create reader --allow *:inspect");
+        play_new_line("sqs@reader browse %s.dlq count=3 wait=0", name);
+    }
     add("%s %s %s", some_client(by), verb, name);
     if (verb[0] == 'w' && below(2) == 0)
         add("copy");

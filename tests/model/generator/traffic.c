@@ -21,16 +21,23 @@ some_protocol(void)
     }
 }
 
+static const char *
+remember_client(const char *name)
+{
+    struct line l;
+    (void)line_parse(&l, name);
+    (void)snprintf(client_names[l.client], sizeof *client_names, "%s", name);
+    return client_names[l.client];
+}
+
 const char *
 some_client(enum actor_type by)
 {
     static const char *const protocols[] = {"library", "base", "sqs", "amqp091", "amqp10"};
     char name[sizeof *client_names];
-    struct line l;
     (void)snprintf(name, sizeof name, "%s%s%s", protocols[by - BY_LIBRARY], one_of("  .2 .3"),
                    some_key());
-    (void)line_parse(&l, name);
-    return memcpy(client_names[l.client], name, sizeof name);
+    return remember_client(name);
 }
 
 static enum actor_type
@@ -81,10 +88,16 @@ static struct {
     unsigned count;
 } last_publish;
 
+static bool
+is_fifo(const char *name)
+{
+    return strstr(name, ".fifo") != NULL;
+}
+
 static void
 add_times(enum actor_type by, const char *target)
 {
-    if (by == BY_SQS && script_is_topic(target))
+    if (by == BY_SQS && (script_is_topic(target) || is_fifo(target)))
         return;
     if (by == BY_AMQP091 && target[0] == 'x' && chance(DELAYS, 50))
         add("x-delay=%u", 1000 * duration(30 * DAY_SECS) + below(1000));
@@ -106,6 +119,7 @@ add_identity(enum actor_type by, const char *target, bool is_transaction)
         by == BY_LIBRARY && !script_is_topic(target) && !is_transaction && chance(JOBS, 60);
     bool has_id = (is_websocket || by == BY_AMQP10 || (by == BY_SQS && !script_is_topic(target))) &&
                   chance(DEDUPLICATION, 40);
+    has_id |= by == BY_SQS && is_fifo(target);
     if (is_job)
         add("job=%u%s", 1 + below(2 * draw.burst), below(4) == 0 ? " replace" : "");
     if (has_id)
@@ -133,7 +147,7 @@ publish_messages(void)
     add("%s publish %s first=%u count=%u", client, target, draw.next_serial, count);
     draw.next_serial += count;
     add("size=%u", below(4) == 0 ? 8 + below(4 * draw.size) : draw.size);
-    if (by != BY_AMQP091 && chance(MESSAGE_KEYS, 80))
+    if (by != BY_AMQP091 && (chance(MESSAGE_KEYS, 80) || is_fifo(target)))
         add("key=%s", one_of("a a b ab aab abc aaaaab"));
     if (script_is_topic(target) && (by != BY_AMQP091 || target[0] == 'x') && below(8) != 0)
         add("route=%s", some_route());
@@ -200,6 +214,29 @@ start_consuming(void)
     emit();
 }
 
+/* j1 is not durable. j2 and j3 are, and j3 has a selector. */
+void
+use_subscriber(void)
+{
+    const struct object *q = object_named(one_of("j1 j2 j2 j3"));
+    unsigned kind = q->exists ? below(8) : 0;
+    if (kind < 4) {
+        char name[NAME_BYTES];
+        (void)snprintf(name, sizeof name, "amqp10%s", one_of(" .2 .4"));
+        add("%s consume %s from=t1 prefetch=%s %s", remember_client(name), q->name,
+            one_of("1 2 20"), one_of("  auto-ack no-ack"));
+        add("%s %s", q->name[1] != '1' ? "durable" : "", q->name[1] == '3' ? "color=red" : "");
+    } else if (kind == 4 && q->name[1] != '1') {
+        add("amqp10.4 delete %s", q->name);
+    } else if (kind < 7) {
+        add("ctl queue set %s max-messages=%u max-deliveries=%u", q->name,
+            1 + below(2 * draw.burst), 1 + below(3));
+    } else {
+        add("ctl %s --queue %s", below(2) == 0 ? "msg purge --all" : "dlq redrive --all", q->name);
+    }
+    emit();
+}
+
 void
 receive_messages(void)
 {
@@ -211,6 +248,8 @@ receive_messages(void)
             one_of("1 3 10 10"), below(3));
         if (below(2) == 0)
             add("lease=%u", duration(43200));
+        if (is_fifo(draw.focus) && below(2) == 0)
+            add("attempt");
         emit();
     } else if (draw.has[USES_AMQP091]) {
         const char *client = some_client(BY_AMQP091);
@@ -378,5 +417,7 @@ change_job(void)
         c != NULL && c->content.job != 0 ? c->content.job : 1 + below(draw.burst), q->name);
     if (verb[0] == 'r')
         add("--delay %u", below(4) == 0 ? 0 : duration(30 * DAY_SECS));
+    if (verb[0] != 's' && below(2) == 0)
+        add("--request-id request-%u", below(UINT32_MAX));
     emit();
 }

@@ -177,6 +177,8 @@ create(struct object *o)
     memcpy(fresh.name, o->name, sizeof fresh.name);
     for (enum setting id = 0; id < SETTINGS; id++)
         fresh.settings[id] = SETTING_TABLE[id].standard;
+    if (strstr(o->name, ".fifo") != NULL)
+        fresh.settings[KEY_MODE] = ORDERED;
     *o = fresh;
 }
 
@@ -325,6 +327,21 @@ bind_objects(struct object *from, struct object *to, const struct line *l)
         if (other->from == from && other->to == to)
             other->creator = key;
     from->has_been_used = true;
+}
+
+/* The first consumer of a JMS subscriber creates its queue. */
+static void
+subscribe(struct object *q, const struct line *l)
+{
+    if (!q->exists) {
+        create(q);
+        q->has_been_used = q->is_auto_delete = !line_has(l, "durable");
+        if (!q->is_auto_delete) {
+            q->settings[RETENTION] = q->settings[DLQ_RETENTION] = 14 * DAY_MS;
+            q->settings[DELETE_UNUSED] = 30 * DAY_MS;
+        }
+    }
+    bind_objects(object_named(line_text(l, "from")), q, l);
 }
 
 static void
@@ -480,6 +497,8 @@ definitions_apply(const struct line *l)
         change_settings(object_named(l->words[1]), l);
     } else if (line_is(l, "bind")) {
         bind_objects(object_named(line_text(l, "from")), object_named(l->words[1]), l);
+    } else if (line_is(l, "consume") && line_has(l, "from")) {
+        subscribe(object_named(l->words[1]), l);
     } else if (line_is(l, "unbind")) {
         remove_binding(
             find_binding(object_named(line_text(l, "from")), object_named(l->words[1]), l));
@@ -540,7 +559,10 @@ has_reached_delete_unused(const struct object *q)
 void
 definitions_see_deletion(struct object *o)
 {
-    REQUIRE(o->may_end || (o->owner != NULL && o->owner->may_end) ||
+    bool has_lost_topic = script_is_subscriber(o->name) && o->copies == NULL;
+    EACH_IN (b, model.bindings)
+        has_lost_topic = has_lost_topic && b->to != o;
+    REQUIRE(o->may_end || has_lost_topic || (o->owner != NULL && o->owner->may_end) ||
                 (o->is_auto_delete && o->has_been_used &&
                  (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
                 (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||

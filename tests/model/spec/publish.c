@@ -9,7 +9,7 @@
 
 /* --- Routing --- */
 
-/* Scripts use only the patterns "#" and "*", and routing keys of one word. */
+/* Scripts use only the wildcard patterns "#" and "*". */
 bool
 binding_selects(const struct binding *b, const struct content *c, const char *route)
 {
@@ -19,7 +19,8 @@ binding_selects(const struct binding *b, const struct content *c, const char *ro
     if (strcmp(b->from->type, "headers") == 0)
         return has_color;
     if (strcmp(b->from->type, "topic") == 0 &&
-        (b->route[0] == '#' || (b->route[0] == '*' && route[0] != '\0')))
+        (b->route[0] == '#' ||
+         (b->route[0] == '*' && route[0] != '\0' && strchr(route, '.') == NULL)))
         return true;
     return strcmp(b->from->type, "fanout") == 0 || strcmp(b->route, route) == 0;
 }
@@ -179,7 +180,11 @@ excuse_missed_messages(void)
             a->is_certain = false;
         for (uint32_t set = a->owed; set != 0; set &= set - 1) {
             struct copy c = copy_of_archived(a, &model.objects[__builtin_ctz(set)]);
-            if (is_too_large || model.now_ms >= deletion_time_of(&c))
+            /* A subscriber's spool has a part of the disk, and keeps what the archive would keep. */
+            bool may_be_trimmed = script_is_subscriber(c.queue->name) && max_bytes == 0 &&
+                                  (model.has_small_disk ||
+                                   model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS]);
+            if (is_too_large || may_be_trimmed || model.now_ms >= deletion_time_of(&c))
                 a->owed &= ~c.queue->bit;
         }
     }

@@ -365,6 +365,21 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
     return code;
 }
 
+/* Replaces the queues of the source cluster with placeholders. */
+static void
+finish_source(const struct migration *m, struct world *source)
+{
+    struct world *target = world;
+    struct result result;
+    world = source;
+    observer_mute(true);
+    if (!fence_all(m, "committed", &result) || !fence_all(m, "moved", &result))
+        fail_run("Live", "the source cannot finish a move: %s", result.text);
+    world_flush();
+    observer_mute(false);
+    world = target;
+}
+
 /* Copies the closed queues. Returns to the source cluster if the target does not accept them. */
 static bool
 copy_all(const struct migration *m, struct result *ret_result)
@@ -379,6 +394,7 @@ copy_all(const struct migration *m, struct result *ret_result)
     observer_mute(false);
     if (code == 0) {
         view_migrate(source->leader);
+        finish_source(m, source);
     } else {
         fail_import(ret_result, code);
         world->other = source->other;

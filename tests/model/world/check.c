@@ -170,4 +170,6 @@ world_finish(void)
     EACH (struct segment_file, f, &world->files)
         if (f->bytes.size > 0)
             fail_run("Bounded", "a segment file remains after all deletions");
+    gateway_leader_end(world->gateway_leader);
+    broker_free(world->broker);
 }

@@ -410,6 +410,19 @@ cluster_create(void)
     leader_begin();
 }
 
+/* Every time zone is one hour ahead of UTC. The TZif file has no transitions. */
+static enum status
+read_zone_cb(const char *name, struct bytes *out)
+{
+    static const uint8_t block[54] = {
+        'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 4, [46] = 14, 16, [50] = 'C', 'E', 'T'};
+    (void)name;
+    bytes_put(out, block, sizeof block);
+    bytes_put(out, block, sizeof block);
+    bytes_put_text(out, "\nCET-1\n");
+    return ST_OK;
+}
+
 void
 world_start(const struct line *node)
 {
@@ -419,6 +432,7 @@ world_start(const struct line *node)
         .messages_bytes = line_number(node, "memory", 0),
         .resident_bytes = line_number(node, "resident", 0),
         .segment_bytes = (uint32_t)line_number(node, "segment", 0),
+        .read_zone_cb = read_zone_cb,
     };
     latency_ms = line_number(node, "latency", 0);
     disk_bytes = line_number(node, "disk", 0);

@@ -28,7 +28,6 @@ static const struct exemption {
     {RECORDS, "format-version", "There is only one format version."},
     {RECORDS, "time-offset", "The replica writes it. The simulator varies the clocks."},
     {RECORDS, "access-used", "The replica writes it, and it changes no queue."},
-    {TIMERS, "RECOVERY", "It needs a corrupt segment. The simulator injects disk faults."},
 };
 
 static bool (*is_exercised)[ROWS_MAX];

@@ -169,6 +169,9 @@ struct change {
     struct listed before, after; /* An id of 0 stands for no message. */
 };
 
+/* Writes the name that scripts use for a queue or topic. */
+void script_name_of(const struct queue *q, char ret_name[NAME_BYTES]);
+
 /* Returns a change of q at the current time. `before` and `after` may be NULL. */
 struct change change_of(enum observation_type type,
                         const struct queue *q,

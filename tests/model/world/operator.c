@@ -1,6 +1,7 @@
 /* Runs the lines of the operator and of the cluster. A `ctl` line is parsed as holdfastctl parses its
  * command line, and becomes the request that holdfastctl would send to the control socket. */
 #include "base/text/calendar.h"
+#include "broker/backlog/segment_recovery.h"
 #include "command/table.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
@@ -11,8 +12,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WORD_BYTES 160
-#define ARGV_MAX   (LINE_WORDS + 4)
+#define RECOVERY_MS 10000
+#define WORD_BYTES  160
+#define ARGV_MAX    (LINE_WORDS + 4)
 
 /* The commands that holdfastctl implements with an admin request of the base protocol. */
 static const struct {
@@ -29,6 +31,18 @@ static const struct {
 };
 
 /* --- Placeholders --- */
+
+static const struct queue *
+find_queue(const char *wanted)
+{
+    char name[NAME_BYTES];
+    EACH_QUEUE (q, world->leader) {
+        script_name_of(q, name);
+        if (q->topic == NULL && strcmp(name, wanted) == 0)
+            return q;
+    }
+    return NULL;
+}
 
 /* Finds a copy of a message in q, and prefers one that is dead if wants_dead is true. */
 static bool
@@ -52,7 +66,7 @@ static bool
 resolve(const struct line *l, char word[WORD_BYTES])
 {
     const char *name = line_has(l, "--queue") ? line_text(l, "--queue") : l->words[2];
-    const struct queue *q = state_queue_by_name(world->leader, slice_from_text(name));
+    const struct queue *q = find_queue(name);
     unsigned serial = (unsigned)strtoul(word + 1, NULL, 10);
     bool wants_dead = line_is(l, "dlq") && !line_is(l, "dlq move");
     struct uuid id;
@@ -118,6 +132,8 @@ parse(const struct line *l, struct invocation *x, struct result *ret_result)
             put_archive_start(l, word);
         for (char *space = word; (space = strchr(space, '~')) != NULL;)
             *space = ' ';
+        if (script_is_subscriber(word) && find_queue(word) != NULL)
+            (void)snprintf(word, WORD_BYTES, "%s", find_queue(word)->name);
         if (word[0] == '#' && !resolve(l, word))
             return false;
     }
@@ -215,6 +231,33 @@ set_shortage(const char *resource)
     world->has_shortage = strcmp(resource, "memory") == 0 || strcmp(resource, "disk") == 0;
 }
 
+static bool
+is_recovered_cb(void *ctx)
+{
+    (void)ctx;
+    const struct recovery_progress *p = broker_recovery_progress(world->broker);
+    return p == NULL || p->stage != RECOVERY_READING;
+}
+
+/* Does what `backlog drop` does, with a segment that is intact. */
+static void
+recover(const struct queue *q, struct result *ret_result)
+{
+    const struct backlog_segment *g = q != NULL ? backlog_after(q, 0) : NULL;
+    if (g == NULL)
+        return;
+    uint64_t number = q->number;
+    broker_recovery_start(world->broker, number, g->id);
+    if (!world_run(world_now_ms() + RECOVERY_MS, is_recovered_cb, NULL))
+        fail_run("Live", "the recovery of a segment does not end");
+    const struct recovery_progress *p = broker_recovery_progress(world->broker);
+    if (p != NULL && p->stage == RECOVERY_DONE && state_queue(world->leader, number) != NULL &&
+        broker_recovery_finish(world->broker) > 0)
+        fail_run("Excused", "the recovery of an intact segment has deleted messages");
+    broker_recovery_cancel(world->broker);
+    ret_result->status = RESULT_DONE;
+}
+
 void
 world_operate(const struct line *l, struct result *ret_result)
 {
@@ -227,6 +270,8 @@ world_operate(const struct line *l, struct result *ret_result)
         backup_run_migration(ret_result);
     } else if (line_is(l, "fence")) {
         backup_run_fence(l, ret_result);
+    } else if (line_is(l, "recover")) {
+        recover(find_queue(l->words[1]), ret_result);
     } else if (line_is(l, "shortage")) {
         set_shortage(l->words[1]);
         ret_result->status = RESULT_DONE;

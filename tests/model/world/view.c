@@ -67,6 +67,17 @@ change_type(const struct listed *before, const struct listed *after)
     return before->state == LISTED_DEAD ? SAW_REVIVAL : SAW_RETURN;
 }
 
+/* The stored name of a subscriber's queue has the link's name after this text. */
+#define GLOBAL_SUBSCRIBER ".global."
+
+void
+script_name_of(const struct queue *q, char ret_name[NAME_BYTES])
+{
+    const char *name = name_plain_text(q->name), *link = strstr(name, GLOBAL_SUBSCRIBER);
+    name = link != NULL ? link + strlen(GLOBAL_SUBSCRIBER) : name;
+    (void)snprintf(ret_name, NAME_BYTES, "%.*s", (int)strcspn(name, link != NULL ? "." : ""), name);
+}
+
 struct change
 change_of(enum observation_type type,
           const struct queue *q,
@@ -90,8 +101,7 @@ change_of(enum observation_type type,
         .before = before != NULL ? *before : none,
         .after = after != NULL ? *after : none,
     };
-    const char *name = name_plain_text(q->name);
-    memcpy(c.observation.queue, name, strnlen(name, NAME_BYTES - 1));
+    script_name_of(q, c.observation.queue);
     return c;
 }
 
@@ -110,7 +120,8 @@ view_apply(const struct change *c)
     if (o->type == SAW_DELETION)
         bytes_fini(&v->messages);
     cluster_note_progress();
-    observe(o);
+    if (o->queue[0] != '_') /* The model does not know the temporary queues, which stay empty. */
+        observe(o);
 }
 
 static void
