@@ -13,6 +13,7 @@
 #include "broker/tenant/authz.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
+#include "queue/name_defaults.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
@@ -87,6 +88,7 @@ create_with(struct broker *b, const struct api_request *r, struct slice map)
 {
     struct queue_spec spec = {.name = api_queue_name(r), .tier = TIER_STANDARD, .metadata = map};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    name_defaults_apply(spec.name, spec.settings);
     apply_settings(r, name_is_topic(spec.name), spec.settings);
     unsigned code = grants_allow_forwarding(b, spec.name, map) ? topics_check_queue(b, &spec, 1)
                                                                : FAILURE_DENIED;

@@ -12,6 +12,7 @@
 #include "diagnostics/declared.h"
 #include "node/parts.h"
 #include "queue/forward_fields.h"
+#include "queue/name_defaults.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -58,6 +59,7 @@ kind_of(const char *stored_name, const struct json_node *definition)
 /* Replaces the defaults if the metadata has a declaration. */
 static void
 use_declared_defaults(const struct command *command,
+                      const char *name,
                       struct slice map,
                       enum queue_tier tier,
                       uint64_t *values)
@@ -65,6 +67,7 @@ use_declared_defaults(const struct command *command,
     if (!metadata_has(map, METADATA_HOST))
         return;
     node_queue_settings(command->node, tier, values);
+    name_defaults_apply(slice_from_text(name), values);
     declare_apply_defaults(map, metadata_has(map, METADATA_ROUTING_TYPE), values);
 }
 
@@ -79,7 +82,7 @@ get_defaults(const struct command *command, const struct queue *q, uint64_t *ret
         return;
     }
     command_default_settings(command, q->name, command_kind_of(command, q), q->tier, ret_values);
-    use_declared_defaults(command, metadata_slice(q->metadata), q->tier, ret_values);
+    use_declared_defaults(command, q->name, metadata_slice(q->metadata), q->tier, ret_values);
     uint64_t here = ret_values[SETTING_MAX_TASKS], stored = q->settings[SETTING_MAX_TASKS];
     if (q->tier == TIER_STANDARD && !command->node->config->has_setting[SETTING_MAX_TASKS] &&
         here < setting_info(SETTING_MAX_TASKS)->max &&
@@ -345,7 +348,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
         command_default_settings(item->command, plan->stored_name, plan->kind, plan->spec.tier,
                                  defaults);
     plan->spec.metadata = slice_of(plan->declaration.data, plan->declaration.size);
-    use_declared_defaults(item->command, plan->spec.metadata, plan->spec.tier, defaults);
+    use_declared_defaults(item->command, plan->stored_name, plan->spec.metadata, plan->spec.tier,
+                          defaults);
     memcpy(wanted, defaults, sizeof defaults);
     if (!read_settings(item, plan))
         return false;
