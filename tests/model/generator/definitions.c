@@ -356,9 +356,10 @@ change_subscription(void)
         add("ctl subscription bind %s --topic %s%s", some_queue(), one_of("t1 t1 t2"),
             below(4) == 0 ? " --from start" : "");
         add_filter();
-    } else if (kind == 0 && chance(USES_SQS, 50)) {
+    } else if (kind == 0 && !script_is_subscriber(b->to->name) && chance(USES_SQS, 50)) {
         add("sqs %s %s from=%s", one_of("bind unbind"), b->to->name, b->from->name);
-    } else if (kind == 1) {
+    } else if (kind == 1 &&
+               !script_is_subscriber(b->to->name)) { /* The next attach would replace it. */
         add("ctl subscription set %s --topic %s", b->to->name, b->from->name);
         add_filter();
     } else {

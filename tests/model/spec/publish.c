@@ -415,7 +415,7 @@ publish_end(const struct line *l)
     for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
         const struct script_message *m = script_message(first + i);
         has_reason = has_reason || may_be_rejected(m, object_named(l->words[1])) ||
-                     (m->original != NULL && m->original->result != PUBLISH_CONFIRMED);
+                     (m->original != NULL && !model.was_stored[m->original->serial]);
         if (m->result == PUBLISH_REJECTED || m->result == PUBLISH_UNKNOWN)
             failed = m->serial;
     }

@@ -394,7 +394,8 @@ copy_all(const struct migration *m, struct result *ret_result)
     observer_mute(false);
     if (code == 0) {
         view_migrate(source->leader);
-        finish_source(m, source);
+        if (!m->is_restore)
+            finish_source(m, source);
     } else {
         fail_import(ret_result, code);
         world->other = source->other;
