@@ -211,8 +211,7 @@ put_stored(struct exporter *e,
 {
     struct import_frame frame = {.type = IMPORT_MESSAGE,
                                  .name = name_of(e, m->delivery.source_queue)};
-    if (is_copy(e) && message_has_ttl(m) && m->state != MESSAGE_DEAD &&
-        queue_forwards(e->queues[index]))
+    if (is_copy(e) && message_has_ttl(m) && queue_forwards(e->queues[index]))
         frame.name = slice_from_text(e->names[index]);
     frame.message.queue = index;
     frame.message.segment = segment;
