@@ -535,7 +535,7 @@ has_reached_x_expires(const struct object *q)
         bool was_dead = c->state == DEAD && c->is_forwarded && c->since_ms < end_ms;
         bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
                            expiry_of(c) + ROUNDING_MS < MIN_OF(end_ms, deletion_time_of(c));
-        REQUIRE(!(was_dead || was_expired) || forward_destinations(c) == 0, "Excused",
+        REQUIRE(!(was_dead || was_expired) || !must_forward(c), "Excused",
                 "%s has ended before it forwarded message %u", q->name, c->content.m->serial);
     }
     return true;

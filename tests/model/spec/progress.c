@@ -156,11 +156,11 @@ check_forwarding(const struct object *q)
         model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
         return;
     EACH_OBJECT (to)
-        if (!has_space(to, true) || to->settings[MAX_MESSAGE_BYTES] != UNLIMITED ||
-            (has_quotas() && to->copies != NULL))
+        if (!has_space(to, true) || (has_quotas() && to->copies != NULL))
             blocked |= to->bit;
     EACH_COPY (c, q) {
-        uint32_t queues = c->state == DEAD && c->is_forwarded ? forward_destinations(c) : 0;
+        uint32_t queues =
+            c->state == DEAD && c->is_forwarded && must_forward(c) ? forward_destinations(c) : 0;
         REQUIRE(queues == 0 || (queues & blocked) || (q->exchange->name[0] == 't' && blocked != 0),
                 "Live", "%s does not forward message %u", q->name, c->content.m->serial);
     }

@@ -131,10 +131,23 @@ forward_destinations(const struct copy *c)
     /* A topic that is not an exchange counts as one destination, and its archive keeps the message. */
     if (exchange->name[0] == 't' && exchange->exists)
         return queues | (exchange->settings[ARCHIVE_MAX_BYTES] > 0 ? exchange->bit : 0);
-    EACH_OBJECT (q) /* Such a queue rejects a publish, which would expire before it is due. */
-        if (exchange->name[0] == '\0' && q->settings[DELAY] >= q->settings[RETENTION])
-            queues &= ~q->bit;
     return queues & ~cycle_of(died_in);
+}
+
+/* The default exchange publishes to a queue, so the queue's rules for publishers apply. */
+bool
+must_forward(const struct copy *c)
+{
+    uint32_t queues = forward_destinations(c);
+    uint64_t size = c->content.m->size + ARCHIVED_EXTRA_BYTES;
+    EACH_OBJECT (q)
+        if ((queues & q->bit) &&
+            ((q->settings[ON_OVERFLOW] != DROP_HEAD && size > q->settings[MAX_LENGTH_BYTES]) ||
+             (c->queue->exchange->name[0] == '\0' &&
+              (q->settings[DELAY] >= q->settings[RETENTION] ||
+               size > q->settings[MAX_MESSAGE_BYTES]))))
+            return false;
+    return queues != 0;
 }
 
 void

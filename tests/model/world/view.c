@@ -5,6 +5,7 @@
 #include "tests/model/world/internal.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define REMOVALS (LEFT_MOVED + 1)
@@ -154,6 +155,12 @@ report(const struct queue *q, const struct listed *before, const struct listed *
     observe(&c.observation);
 }
 
+static int
+compare_uuids(const void *x, const void *y)
+{
+    return uuid_compare(&((const struct listed *)x)->uuid, &((const struct listed *)y)->uuid);
+}
+
 /* Reports the differences between `old`, which it empties, and the messages of q. */
 static void
 migrate_queue(const struct queue *q, struct bytes *old)
@@ -165,6 +172,8 @@ migrate_queue(const struct queue *q, struct bytes *old)
     EACH (struct listed, m, now)
         if (!take(old, m, true, &before))
             APPEND(&changed, m);
+    if (changed.size > 0) /* The messages of a topic arrive in the order of their ids. */
+        qsort(changed.data, LENGTH(struct listed, &changed), sizeof(struct listed), compare_uuids);
     EACH (struct listed, m, &changed)
         report(q, take(old, m, false, &before) ? &before : NULL, m);
     EACH (struct listed, m, old)
