@@ -244,7 +244,7 @@ check_capacity(const struct step *step,
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
-    added->is_promotion = step->task->kind == TASK_PROMOTE;
+    added->ignores_delayed = step->task->kind == TASK_PROMOTE;
     unsigned code = admission_check_limits(step->b, leader_queue_of(to), ADMIT_OPERATOR, added);
     return code == 0 || code == FAILURE_TARGET_EXPIRES ? code : FAILURE_TARGET_FULL;
 }
@@ -846,7 +846,7 @@ broker_promote(struct broker *b, struct message *m)
     if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
         return ST_EXISTS;
     const struct addition added = {.size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)},
-                                   .is_promotion = true};
+                                   .ignores_delayed = true};
     unsigned code = admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &added);
     if (code != 0)
         return code == FAILURE_TARGET_EXPIRES ? ST_DENIED : ST_RANGE;

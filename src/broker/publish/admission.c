@@ -37,7 +37,7 @@ admission_check_limits(const struct broker *b,
             trim_length_with(b, lq,
                              (struct queue_length){size.waiting + lq->admitted.messages,
                                                    size.waiting_bytes + lq->admitted.body_bytes},
-                             queue_drops_head(q) && !added->is_promotion);
+                             queue_drops_head(q) && !added->ignores_delayed);
         bool leaves_half =
             queue_drops_head(q) && length.messages > 1 && leader_queue_has_consumers(b, lq);
         size.waiting = length.messages * (leaves_half ? 2 : 1);

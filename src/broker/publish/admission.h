@@ -60,7 +60,7 @@ struct admission_result admission_check(const struct broker *b,
 struct addition {
     struct queue_size size;
     uint64_t freed_bytes; /* The memory of a message that is replaced. */
-    bool is_promotion;    /* If set, the added messages are delayed ones of the same queue. */
+    bool ignores_delayed; /* If set, ADMIT_OPERATOR does not count the queue's delayed messages. */
     /* If not 0, max-messages and max-messages-memory count as this many quarters of their values. */
     uint8_t quarters;
 };
