@@ -147,6 +147,7 @@ restore_messages(struct object *q, struct object *original)
     /* The copy must not delete a message that the original would have forwarded. */
     for (struct copy *c = model.owed; c != NULL && original->exchange != NULL; c = c->next) {
         if (c->queue == q) {
+            c->source = c->content.job != 0 && c->content.ttl_ms != UNLIMITED ? q : c->source;
             c->ttl_end_ms = UNLIMITED;
             c->is_expiration_stopped = true;
         }

@@ -236,6 +236,8 @@ see_reschedule(struct copy *c, const struct observation *o)
     REQUIRE((c->marks & TO_RESCHEDULE) || c->queue->tasks[DO_PROMOTE].is_running, "Faithful",
             "message %u of %s was rescheduled without a reason", SERIAL(c), c->queue->name);
     set_due_time(c, delay_ms > 0 ? model.line_ms + delay_ms : model.now_ms);
+    if (!c->is_expiration_stopped) /* No limit starts after the due time. */
+        c->ttl_end_ms = MIN_OF(c->ttl_end_ms, c->due_ms + c->content.ttl_ms);
     c->is_operator_work = !line_is(model.line, "job reschedule");
     start_waiting(c, o, c->due_ms, model.now_ms + delay_ms);
 }
