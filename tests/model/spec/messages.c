@@ -300,6 +300,10 @@ see_assignment(struct copy *c, const struct observation *o)
     if (c->content.m->key != '\0')
         check_key(c);
     set_state(c, IN_FLIGHT);
+    for (struct copy *owed = model.owed; owed != NULL;
+         owed = owed->next) /* A job in flight is not replaced. */
+        owed->is_optional |=
+            owed->queue == q && c->content.job != 0 && owed->content.job == c->content.job;
     c->unseen++;
     c->attempts_max++;
     c->held_until_ms = c->held_at_most_ms = 0;

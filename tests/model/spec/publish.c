@@ -156,8 +156,12 @@ publish_successor(const struct copy *c)
     struct content successor = {c->content.m, forward_route(c), UNLIMITED, UNLIMITED,
                                 .died_in = c->content.died_in};
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
-    if (c->queue->exchange->name[0] == 't')
-        model.archive[model.archive_count - 1].forwarded_ms = model.now_ms;
+    if (c->queue->exchange->name[0] != 't')
+        return;
+    struct archived *a = &model.archive[model.archive_count - 1];
+    a->forwarded_ms = model.now_ms;
+    if (line_has(model.line, "from")) /* The line's subscription may begin after this message. */
+        a->owed &= ~object_named(model.line->words[1])->bit;
 }
 
 /* --- Topics --- */
