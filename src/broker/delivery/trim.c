@@ -124,7 +124,8 @@ static bool
 has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
 {
     return (leader_queue_accepts_any(lq) || !list_is_empty(&lq->pager.polls)) &&
-           (page_in_is_expected(b, lq) || waiting_ready(lq->queue, b->clock.time_ms) != NULL);
+           (page_in_is_expected(b, lq) || page_in_may_look_further(b, lq) ||
+            waiting_ready(lq->queue, b->clock.time_ms) != NULL);
 }
 
 /* Returns true if messages of size_bytes must stay for a consumer that is about to take them. They
