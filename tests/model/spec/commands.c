@@ -48,7 +48,7 @@ mark_pending(const struct line *l, const struct object *q, enum mark mark, bool 
 static bool
 is_dead_letter_of(const struct copy *c, const struct object *q)
 {
-    return c->state == DEAD ? c->queue == q : c->source == q;
+    return c->state == DEAD ? c->queue == q : c->source == q && c->queue == q->dead_letter_queue;
 }
 
 static void
@@ -93,6 +93,14 @@ commands_delete(const struct copy *c)
             line_is(l, "job cancel")) &&
            c->queue == queue_of(l) && (c->state == WAITING || (c->state == IN_FLIGHT && is_all)) &&
            is_selected(l, c);
+}
+
+unsigned
+commands_mark_dead_letter(const struct object *q)
+{
+    const struct line *l = model.line;
+    return (line_is(l, "dlq redrive") || line_is(l, "redrive")) && queue_of(l) == q ? TO_REDRIVE
+                                                                                    : 0;
 }
 
 /* A purge of all messages also skips the lag. */

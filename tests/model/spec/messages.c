@@ -209,7 +209,8 @@ see_arrival(struct object *q, const struct observation *o)
     c->content.is_volatile = o->is_volatile;
     c->id = o->id;
     /* An exchange other than the first may have delayed the message. */
-    if (c->other_delay_ms != 0 && o->ready_ms >= model.line_ms + c->other_delay_ms &&
+    if (c->other_delay_ms != 0 &&
+        o->ready_ms >= MAX_OF(model.line_ms, o->forwarded_ms) + c->other_delay_ms &&
         c->other_delay_ms > q->settings[DELAY])
         c->delay_ms = c->other_delay_ms;
     start_clocks(c);
@@ -384,7 +385,8 @@ has_failed_request(const struct copy *c)
 static bool
 is_plain_retry(const struct copy *c)
 {
-    return HAS_SENT(c, SETTLE_FAIL) && !HAS_SENT(c, SETTLE_ACK) && !has_failed_request(c);
+    return HAS_SENT(c, SETTLE_FAIL) && !HAS_SENT(c, SETTLE_ACK) && !has_failed_request(c) &&
+           model.now_ms < c->held_until_ms;
 }
 
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
@@ -411,7 +413,7 @@ end_delivery(struct copy *c)
     if (is_plain_retry(c) && !is_timeout && !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
         c->attempts_max == c->attempts_min + 1)
         c->attempts_min++;
-    if (is_timeout && !is_settled && consumer->timeout_ms != model.now_ms) {
+    if (is_timeout && !is_settled && !c->is_polled && consumer->timeout_ms != model.now_ms) {
         consumer->timeouts++;
         consumer->timeout_ms = model.now_ms;
     }
@@ -463,9 +465,9 @@ fate_of(struct copy *c)
 
 /* Neither a length limit nor a time to live of 0 removes a message that a consumer could take. */
 static void
-check_trim(const struct copy *c)
+check_trim(const struct copy *c, uint64_t since_ms)
 {
-    REQUIRE(!has_ready_consumer(c), "Excused",
+    REQUIRE(!has_ready_consumer(c, since_ms), "Excused",
             "%s has dropped message %u although a consumer was ready", c->queue->name, SERIAL(c));
 }
 
@@ -476,7 +478,7 @@ may_be_dropped(const struct copy *c)
     if (c->state != WAITING || c->ready_ms > model.now_ms ||
         q->settings[ON_OVERFLOW] != DROP_HEAD || !exceeds_length(q, false))
         return false;
-    check_trim(c);
+    check_trim(c, UNLIMITED);
     EACH_COPY (other, q) /* A delay that has ended since then explains the surplus. */
         if (other->state == WAITING && !other->is_operator_work &&
             other->ready_ms > other->since_ms && other->ready_ms <= model.now_ms &&
@@ -498,7 +500,7 @@ check_expiry(struct copy *c, uint64_t end_ms)
     if (c->state == WAITING && q->settings[MESSAGE_TTL] == 0 && model.now_ms == c->since_ms &&
         c->attempts_max == 0 && c->due_ms == model.now_ms &&
         model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
-        check_trim(c);
+        check_trim(c, c->since_ms);
     REQUIRE(c->state != WAITING || c->cause != MOVED || !c->is_operator_work ||
                 q->settings[MESSAGE_TTL] > 0 || q->exchange != NULL || q->operator_ms == 0,
             "Honest", "an operator's work has put message %u into %s, which deleted it at once",
@@ -528,7 +530,7 @@ see_death(struct copy *c, const struct observation *o)
     c->is_forwarded = o->death == DIED_REJECTED ||
                       (o->death != DIED_BY_OPERATOR && !(c->content.died_in & q->bit));
     c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
-    c->marks = 0;
+    c->marks = commands_mark_dead_letter(q);
     set_state(c, DEAD);
 }
 
@@ -559,7 +561,7 @@ target_of(const struct copy *c)
 {
     if (c->state == WAITING && (c->marks & TO_REDRIVE))
         return c->source;
-    if (c->state == WAITING && (c->marks & TO_MOVE))
+    if (c->state == WAITING && (c->marks & (TO_MOVE | TO_KILL)) == TO_MOVE)
         return c->queue->tasks[DO_MOVE].other != NULL ? c->queue->tasks[DO_MOVE].other : c->source;
     return NULL;
 }
@@ -584,6 +586,7 @@ pass_on(struct copy *c)
         bool keeps_retention = q->settings[EXHAUST_ON] == ON_DELIVERY &&
                                q->settings[KEY_MODE] != ORDERED && q->name[0] != 's';
         dead->source = q;
+        dead->marks = commands_mark_dead_letter(q);
         dead->retention_from_ms = keeps_retention ? MIN_OF(c->due_ms, model.now_ms) : model.now_ms;
     }
 }

@@ -86,13 +86,14 @@ is_throttled(const struct object *q)
 }
 
 bool
-has_ready_consumer(const struct copy *c)
+has_ready_consumer(const struct copy *c, uint64_t since_ms)
 {
     if (is_throttled(c->queue) || model.has_shortage || model.has_memory_limit || c->losses > 0 ||
         model.now_ms < model.disrupted_until_ms)
         return false;
     EACH_IN (consumer, model.consumers)
-        if (consumer->queue == c->queue && is_idle(consumer) && can_take(consumer, c))
+        if (consumer->queue == c->queue && consumer->settled_ms < since_ms && is_idle(consumer) &&
+            can_take(consumer, c))
             return true;
     return false;
 }
@@ -189,6 +190,15 @@ check_consumer(const struct consumer *consumer)
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 
+static bool
+follows_loss(const struct copy *c)
+{
+    EACH_COPY (other, c->queue)
+        if (other->holder == c->holder && other->losses > 0)
+            return true;
+    return false;
+}
+
 /* Returns the time by which a message must leave its state. A message that has waited too long leaves
  * only from the head of the queue, as in RabbitMQ. */
 static uint64_t
@@ -201,7 +211,7 @@ time_limit_of(const struct copy *c, bool is_at_head)
                                    c->queue->exchange == NULL && c->state != DEAD ? c->ttl_end_ms
                                                                                   : UNLIMITED);
     if (c->held_until_ms == UNLIMITED)
-        return MAX_OF(c->since_ms, c->losses > 0 ? model.leader_ms : 0) + settings[ACK_TIMEOUT];
+        return MAX_OF(c->since_ms, follows_loss(c) ? model.leader_ms : 0) + settings[ACK_TIMEOUT];
     return c->holder == 0 ? UNLIMITED
                           : MAX_OF(MAX_OF(c->held_until_ms, c->held_at_most_ms),
                                    model.leader_ms + settings[SESSION_TIMEOUT]);

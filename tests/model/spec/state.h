@@ -328,13 +328,16 @@ void messages_observe(struct object *q, const struct observation *o);
 void commands_begin(const struct line *l);
 /* Returns true if the current line is a command that deletes messages such as this one. */
 bool commands_delete(const struct copy *c);
+/* Returns the marks of a new dead letter of q. A redrive may begin only late in its line. */
+unsigned commands_mark_dead_letter(const struct object *q);
 void commands_end(const struct line *l);
 void commands_see_task_end(struct object *q, const struct observation *o);
 
 /* --- progress.c --- */
 
-/* Returns true if a consumer is certain to be able to take the message now. */
-bool has_ready_consumer(const struct copy *c);
+/* Returns true if a consumer is certain to be able to take the message now, and has settled nothing
+ * since since_ms. */
+bool has_ready_consumer(const struct copy *c, uint64_t since_ms);
 /* Returns true if the node has a memory limit, or if any access key has a quota. */
 bool has_quotas(void);
 /* Returns the number of q's consumers. */
