@@ -420,6 +420,17 @@ clients_held_serial(unsigned client, unsigned index)
 }
 
 void
+clients_drop_all(void)
+{
+    for (unsigned i = 0; i < CLIENT_MAX; i++) {
+        if (clients[i] == NULL)
+            continue;
+        (void)clients[i]->type->disconnect(clients[i], false);
+        finish(clients[i]);
+    }
+}
+
+void
 clients_close_all(void)
 {
     for (unsigned i = 0; i < CLIENT_MAX; i++) {

@@ -28,6 +28,9 @@ void clients_close_all(void);
 
 /* --- For the world --- */
 
+/* Ends all connections without a word, and without running the world. */
+void clients_drop_all(void);
+
 /* Passes an RPC message from the gateway to its connection, and takes ownership of it. The client
  * reads the resulting output before this returns. */
 void connections_deliver(struct rpc_msg *rpc);

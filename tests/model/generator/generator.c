@@ -174,7 +174,8 @@ pass_time(void)
 static void
 change_leader(void)
 {
-    play_new_line("%s", one_of("failover failover transfer restart snapshot"));
+    play_new_line("%s", one_of("failover failover failover transfer transfer restart restart "
+                               "snapshot snapshot crash"));
 }
 
 static void

@@ -24,8 +24,8 @@ end_consumer(const struct observation *o)
 {
     struct consumer *consumer = &model.consumers[o->client];
     struct object *own = consumer->queue;
-    bool is_saved =
-        line_is(model.line, "drop") && (consumer->by == BY_LIBRARY || consumer->by == BY_BASE);
+    bool is_saved = (line_is(model.line, "drop") || line_is(model.line, "crash")) &&
+                    (consumer->by == BY_LIBRARY || consumer->by == BY_BASE);
     if (own != NULL) {
         REQUIRE(!o->is_by_server || !own->exists || model.line->client == o->client ||
                     model.now_ms < model.disrupted_until_ms ||

@@ -190,6 +190,14 @@ event_cb(void *ctx, const char *event, const char *fields)
         printf("      %s %s\n", event, fields);
 }
 
+static struct gateway *
+new_gateway(uint64_t node)
+{
+    static uint64_t last_id;
+    const struct gateway_options o = {++last_id, node, ELECTION_MS, {send_cb, event_cb, world}};
+    return gateway_new(&o, world->follower);
+}
+
 static bool
 pass_frames(void)
 {
@@ -260,6 +268,22 @@ run_output(void)
         node_handle(CONTAINER_OF(m, struct rpc_msg, mail));
     }
     return pass_frames() || out.first != NULL;
+}
+
+void
+cluster_crash_gateway(void)
+{
+    clients_drop_all();
+    gateway_free(world->gateway);
+    EACH (struct frame, f, &world->frames)
+        blob_put(f->bytes);
+    bytes_clear(&world->frames);
+    world->gateway = new_gateway(CLIENT_NODE);
+    gateway_set_delivered_index(world->gateway, world->follower->applied);
+    gateway_leader_peer_down(world->gateway_leader, CLIENT_NODE, true, GATEWAY_MS);
+    gateway_leader_tick(world->gateway_leader, GATEWAY_MS);
+    gateway_leader_peer_up(world->gateway_leader, CLIENT_NODE);
+    world_flush();
 }
 
 /* --- Iterations --- */
@@ -398,12 +422,8 @@ cluster_create(void)
         *limits = (struct work_limits){max_u64(limits->class_steps / divisor, 1),
                                        max_u64(limits->turn_steps / divisor, 1)};
     }
-    w->own_gateway = gateway_new(&(struct gateway_options){options.seed << 8 | LEADER_NODE,
-                                                           LEADER_NODE, ELECTION_MS, sender},
-                                 w->follower);
-    w->gateway = gateway_new(&(struct gateway_options){options.seed << 8 | CLIENT_NODE, CLIENT_NODE,
-                                                       ELECTION_MS, sender},
-                             w->follower);
+    w->own_gateway = new_gateway(LEADER_NODE);
+    w->gateway = new_gateway(CLIENT_NODE);
     w->gateway_leader = gateway_leader_new(
         &(struct gateway_leader_options){w->broker, w->own_gateway, ELECTION_MS, sender});
     gateway_leader_peer_up(w->gateway_leader, CLIENT_NODE);

@@ -64,6 +64,9 @@ void cluster_exchange(void);
 /* Submits and commits all entries, and reports their changes. */
 void cluster_commit(void);
 
+/* Restarts the clients' node. The leader learns only that the node has failed. */
+void cluster_crash_gateway(void);
+
 /* Discards the uncommitted entries. */
 void cluster_drop_log(void);
 

@@ -270,6 +270,9 @@ world_operate(const struct line *l, struct result *ret_result)
         backup_run_migration(ret_result);
     } else if (line_is(l, "fence")) {
         backup_run_fence(l, ret_result);
+    } else if (line_is(l, "crash")) {
+        cluster_crash_gateway();
+        ret_result->status = RESULT_DONE;
     } else if (line_is(l, "recover")) {
         recover(find_queue(l->words[1]), ret_result);
     } else if (line_is(l, "shortage")) {
