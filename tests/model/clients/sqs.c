@@ -458,6 +458,11 @@ configure(struct client *c, const struct line *l)
                          "\"{\\\"deadLetterTargetArn\\\":\\\"" QUEUE_ARN
                          "%.*s\\\",\\\"maxReceiveCount\\\":%s}\"",
                          (int)(colon - value), value, colon + 1);
+        else if (strcmp(name, "RedriveAllowPolicy") == 0)
+            bytes_printf(&body,
+                         "\"{\\\"redrivePermission\\\":\\\"byQueue\\\","
+                         "\\\"sourceQueueArns\\\":[\\\"" QUEUE_ARN "%s\\\"]}\"",
+                         value);
         else
             bytes_printf(&body, "\"%s\"", value);
     }
@@ -536,11 +541,12 @@ inspect_topic(struct client *c, const char *topic)
     }
     bytes_printf(&body, "Action=ListTagsForResource&ResourceArn=" TOPIC_ARN "%s", topic);
     (void)call(c, NULL);
-    bytes_put_text(&body,
-                   "Protocol=sqs&Endpoint=" QUEUE_ARN "none"
-                   "&Attributes.entry.1.key=FilterPolicy&Attributes.entry.1.value={\"color\":1}&");
+    bytes_put_text(
+        &body,
+        "Protocol=sqs&Endpoint=" QUEUE_ARN "none"
+        "&Attributes.entry.1.key=FilterPolicy&Attributes.entry.1.value={\"a\":{\"b\":[1]}}&");
     if (call_on_topic(c, "Subscribe", topic) != NULL)
-        fail_run("Honest", "an invalid filter policy was accepted");
+        fail_run("Honest", "a nested filter policy for attributes was accepted");
     bytes_put_text(&body, "Action=ListTopics");
     (void)call(c, NULL);
     bytes_put_text(&body, "Action=ListSubscriptions");

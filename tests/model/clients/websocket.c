@@ -586,7 +586,11 @@ inspect(struct client *c, const struct line *l)
         const char *command, *options;
         enum addition addition;
     } requests[] = {{"getlivestats", "", NOTHING},
+                    {"getlivestats", ",\"subscribe\":60", NOTHING},
+                    {"getlivestats", ",\"subscribe\":0", NOTHING},
+                    {"getlivestats", ",\"subscribe\":0", NOTHING},
                     {"getcfg", "", NOTHING},
+                    {"setcfg", ",\"max-messages\":1", NOTHING}, /* It is read-only. */
                     {"setcfg", ",\"no-reply-timeout-secs\":30", NOTHING},
                     {"getstats", ",\"average\":false", FIRST_DAY},
                     {"getstats", ",\"average\":true", TODAY},

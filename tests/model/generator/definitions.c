@@ -163,6 +163,8 @@ add_sqs_attributes(unsigned percent)
         add("MessageRetentionPeriod=%u", 60 + duration(13 * DAY_SECS));
     if (chance(DEAD_LETTER_QUEUES, 2 * percent))
         add("RedrivePolicy=%s:%u", some_plain_queue(), 1 + below(3));
+    if (chance(OTHER_SETTINGS, percent / 2))
+        add("RedriveAllowPolicy=%s", some_plain_queue());
 }
 
 static void
