@@ -689,6 +689,12 @@ inspect(struct client *c, const struct line *l)
 {
     struct amqp10_client *a = amqp10_of(c);
     attach_receiver(a, BROWSER, l);
+    /* The server looks for new messages every 100 ms until the drain. */
+    SEND(a, "FLOW(%u " WINDOW " %u " WINDOW " %u 0 %u)", a->frames_received, a->frames_sent,
+         BROWSER, BROWSED_MAX);
+    (void)world_run(world_now_ms() + 150, NULL, NULL);
+    if (!a->connection.is_open || !a->links[BROWSER].is_attached)
+        return;
     send_credit(a, BROWSER, BROWSED_MAX);
     if (await_link(a, BROWSER))
         (void)snprintf(c->result->text, sizeof c->result->text, "browsed %u",

@@ -229,32 +229,19 @@ static const struct {
     enum feature feature;
     unsigned weight;
 } OPERATIONS[] = {
-    {publish_messages, ALWAYS, 30},
-    {start_consuming, ALWAYS, 8},
-    {receive_messages, ALWAYS, 8},
-    {settle_messages, ALWAYS, 24},
-    {end_client, ALWAYS, 4},
-    {pass_time, ALWAYS, 14},
-    {create_object, ALWAYS, 3},
-    {change_queue, ALWAYS, 3},
-    {retry_publish, DEDUPLICATION, 5},
-    {change_consumer, TIMEOUTS, 2},
-    {inspect_object, OTHER_SETTINGS, 3},
-    {run_harmless_command, OTHER_SETTINGS, 4},
-    {change_binding, EXCHANGES, 4},
-    {change_subscription, TOPICS, 5},
-    {use_subscriber, SUBSCRIBERS, 6},
-    {recover_segment, PAGING, 1},
-    {change_topic, TOPICS, 1},
-    {change_key, ACCESS_KEYS, 2},
-    {change_schedule, SCHEDULES, 3},
-    {change_job, JOBS, 6},
-    {pause_or_resume, PAUSES, 2},
-    {run_task, TASKS, 8},
-    {remove_messages, PURGES, 3},
-    {delete_object, DELETIONS, 1},
-    {change_shortage, SHORTAGES, 2},
-    {change_leader, LEADER_CHANGES, 5},
+    {publish_messages, ALWAYS, 30},    {start_consuming, ALWAYS, 8},
+    {receive_messages, ALWAYS, 8},     {settle_messages, ALWAYS, 24},
+    {end_client, ALWAYS, 4},           {pass_time, ALWAYS, 14},
+    {create_object, ALWAYS, 3},        {change_queue, ALWAYS, 3},
+    {retry_publish, DEDUPLICATION, 5}, {change_consumer, TIMEOUTS, 2},
+    {inspect_object, ALWAYS, 2},       {run_harmless_command, OTHER_SETTINGS, 4},
+    {change_binding, EXCHANGES, 4},    {change_subscription, TOPICS, 5},
+    {use_subscriber, SUBSCRIBERS, 6},  {recover_segment, PAGING, 1},
+    {change_topic, TOPICS, 1},         {change_key, ACCESS_KEYS, 2},
+    {change_schedule, SCHEDULES, 3},   {change_job, JOBS, 6},
+    {pause_or_resume, PAUSES, 2},      {run_task, TASKS, 8},
+    {remove_messages, PURGES, 3},      {delete_object, DELETIONS, 1},
+    {change_shortage, SHORTAGES, 2},   {change_leader, LEADER_CHANGES, 5},
     {use_backup, BACKUPS, 3},
 };
 
@@ -304,7 +291,7 @@ start_node(void)
     if (chance(ALWAYS, 40))
         add("latency=%u", 1 + below(5));
     if (chance(SMALL_LIMITS, 70))
-        add("work=%u", 4u << below(10));
+        add("work=%u", 16u << below(10));
     if (draw.has[SMALL_LIMITS])
         add("bulk=%u task-step=%u archive-segment=%u listed=%u", 1 + below(8), 1 + below(8),
             256u << below(5), 1 + below(8));

@@ -344,19 +344,20 @@ run_task(void)
 {
     const struct object *q = object_named(some_queue());
     unsigned kind = pick("task", 12);
-    if (kind == 0 && chance(USES_BASE, 70)) {
+    if ((kind == 0 || count_in(q, DEAD) > 0) && chance(ALWAYS, 40)) {
         play_new_line("%s redrive %s", some_client(BY_BASE), q->name);
         return;
     } else if (kind < 4) {
         add("ctl dlq redrive");
         add_selection(some_copy(q, DEAD), true, below(4) == 0 ? "--all --rate 2" : "--all");
-    } else if (kind < 7 && chance(USES_SQS, 50)) {
+    } else if (kind < 7 && chance(q->dead_letter_queue != NULL ? ALWAYS : USES_SQS, 50)) {
         q = q->dead_letter_queue != NULL ? q->dead_letter_queue : q;
         add("sqs%s %s %s", some_key(), q->tasks[DO_MOVE].is_running ? "cancel" : "move", q->name);
         if (below(2) == 0)
-            add("to=%s rate=%u", some_plain_queue(), 1u << below(8));
+            add("to=%s", some_plain_queue());
+        add("rate=%u", 1u << below(3) * 3);
         emit();
-        if (q->tasks[DO_MOVE].is_running && below(2) == 0)
+        if (q->tasks[DO_MOVE].is_running && below(3) != 0)
             play_new_line("sqs cancel %s", q->name);
         return;
     } else if (kind < 8) {
@@ -389,10 +390,10 @@ remove_messages(void)
         add("ctl %s #%u", kind == 0 ? "msg delete" : "dlq move", c->content.m->serial);
     } else if (kind == 3 && dead != NULL) {
         add("ctl dlq delete #%u", dead->content.m->serial);
-    } else if (kind < 5) {
+    } else if (kind == 3 || kind == 4) {
         add("ctl dlq purge");
         add_selection(NULL, true, "--yes");
-    } else if (kind == 5 && (draw.has[USES_SQS] || draw.has[USES_AMQP091])) {
+    } else if (kind < 6 || (kind == 7 && below(2) == 0)) {
         play_new_line("%s purge %s", some_client(chance(USES_SQS, 50) ? BY_SQS : BY_AMQP091),
                       q->name);
         return;
