@@ -182,7 +182,7 @@ create(struct object *o)
     *o = fresh;
 }
 
-/* Whoever connects an object to an exchange can read its messages and publish there. The default
+/* A key that connects an object to an exchange can read its messages and publish there. The default
  * exchange without a routing key stands for all queues, and only a rule for all matches its name. */
 static bool
 may_connect(const struct object *o)

@@ -89,6 +89,8 @@ distribute(struct object *target,
                                0,
                                is_certain,
                                .line_ms = model.line_ms};
+        if (line_is(model.line, "consume") && line_has(model.line, "from")) /* It may come later. */
+            a->owed &= ~object_named(model.line->words[1])->bit;
         EACH_IN (b, model.bindings) /* The queue of an SNS subscription may be created later. */
             if (b->from == target && !b->to->exists && binding_selects(b, c, route))
                 a->allowed |= b->to->bit;
