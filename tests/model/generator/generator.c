@@ -183,7 +183,7 @@ use_backup(void)
 {
     unsigned kind = pick("backup", 4);
     if (kind == 0)
-        play_new_line("migrate");
+        play_new_line("migrate%s", below(2) == 0 ? " reversed" : "");
     else if (kind == 1)
         play_new_line("fence %s %u",
                       some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue(),

@@ -218,6 +218,7 @@ struct migration {
     struct bytes members; /* The numbers of all of them, one move after the other. */
     /* If true, a subscription has a lag, which no move accepts. Each member is then restored instead. */
     bool is_restore;
+    bool is_reversed; /* If true, the queues are restored before their topics. */
 };
 
 static bool
@@ -302,8 +303,10 @@ export_all(const struct migration *m, struct bytes *streams, struct bytes *moves
 {
     static struct fence_group group;
     if (m->is_restore) {
-        EACH (uint64_t, number, &m->members) {
-            const struct queue *q = state_queue(world->leader, *number);
+        size_t count = LENGTH(uint64_t, &m->members);
+        for (size_t i = 0; i < count; i++) {
+            const struct queue *q = state_queue(
+                world->leader, ITEMS(uint64_t, &m->members)[m->is_reversed ? count - 1 - i : i]);
             if (queue_of_dlq(world->leader, q) != NULL)
                 continue;
             const struct stream s = export_queue(q, NULL);
@@ -417,9 +420,10 @@ copy_all(const struct migration *m, struct result *ret_result)
 }
 
 void
-backup_run_migration(struct result *ret_result)
+backup_run_migration(const struct line *l, struct result *ret_result)
 {
     static struct migration m;
+    m.is_reversed = line_has(l, "reversed");
     struct result aborted;
     world_flush();
     if (!plan_migration(&m))

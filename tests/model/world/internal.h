@@ -227,7 +227,7 @@ uint64_t reply_number(const struct json_object *reply, const char *name);
 
 /* These run the lines `restore`, `migrate` and `fence`. */
 void backup_run_restore(const struct line *l, struct result *ret_result);
-void backup_run_migration(struct result *ret_result);
+void backup_run_migration(const struct line *l, struct result *ret_result);
 void backup_run_fence(const struct line *l, struct result *ret_result);
 
 /* --- check.c and coverage.c --- */

@@ -267,7 +267,7 @@ world_operate(const struct line *l, struct result *ret_result)
     } else if (line_is(l, "restore")) {
         backup_run_restore(l, ret_result);
     } else if (line_is(l, "migrate")) {
-        backup_run_migration(ret_result);
+        backup_run_migration(l, ret_result);
     } else if (line_is(l, "fence")) {
         backup_run_fence(l, ret_result);
     } else if (line_is(l, "crash")) {
