@@ -420,8 +420,8 @@ continue_selection(struct broker *b)
         selective_wake(lq);
         if (lq->ready_selective > 0)
             dispatch_soon(b, lq);
-        if (pager_has_consumers(b, lq))
-            timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
+        /* A consumer may have attached since the selection, when nothing was paged out. */
+        timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
     }
     if (bytes == 0 || selection->next == selected_count(selection)) {
         selection_fini(selection);
