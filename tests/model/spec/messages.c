@@ -587,7 +587,10 @@ pass_on(struct copy *c)
                                q->settings[KEY_MODE] != ORDERED && q->name[0] != 's';
         dead->source = q;
         dead->marks = commands_mark_dead_letter(q);
-        dead->retention_from_ms = keeps_retention ? MIN_OF(c->due_ms, model.now_ms) : model.now_ms;
+        dead->retention_from_ms =
+            keeps_retention
+                ? MIN_OF(c->cause == DEAD_LETTERED ? c->retention_from_ms : c->due_ms, model.now_ms)
+                : model.now_ms;
     }
 }
 
