@@ -468,7 +468,8 @@ void
 trim_begin(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    end_offer(b, lq);
+    if (lq->offered.ready_ms == 0) /* After a change of settings, only a dispatch ends the offer. */
+        end_offer(b, lq);
     lq->surplus_mib = may_have_surplus(q); /* The first pass measures it. */
     if (lq->surplus_mib > 0 || (trim_has_ttl(q) && waiting_length(q).messages > 0))
         timer_advance(b, queue_timer(lq, TIMER_TRIM), 0);
