@@ -561,15 +561,15 @@ target_of(const struct copy *c)
 {
     if (c->state == WAITING && (c->marks & TO_REDRIVE))
         return c->source;
-    if (c->state == WAITING && (c->marks & (TO_MOVE | TO_KILL)) == TO_MOVE)
+    if (c->state == WAITING && (c->marks & TO_MOVE))
         return c->queue->tasks[DO_MOVE].other != NULL ? c->queue->tasks[DO_MOVE].other : c->source;
     return NULL;
 }
 
 static void
-pass_on(struct copy *c)
+pass_on(struct copy *c, const struct observation *o)
 {
-    struct object *q = c->queue, *target = target_of(c);
+    struct object *q = c->queue, *target = o->death == DIED_OTHERWISE ? target_of(c) : NULL;
     if (c->state == DEAD) {
         REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
@@ -659,7 +659,7 @@ see_departure(struct copy *c, const struct observation *o)
     if (o->removal == LEFT_ACKED)
         see_ack(c, o);
     else if (o->removal == LEFT_MOVED)
-        pass_on(c);
+        pass_on(c, o);
     else if (o->removal == LEFT_EXPIRED)
         check_expiry(c, deletion_time_of(c));
     else if (o->removal == LEFT_DELETED)
