@@ -1,6 +1,7 @@
 # The model test (README.md).
 check_PROGRAMS += tests/model/holdfast-model
 tests_model_holdfast_model_SOURCES = \
+	tests/model/compare.c tests/model/compare.h \
 	tests/model/main.c \
 	tests/model/observation.h \
 	tests/model/play.c tests/model/play.h \

@@ -16,9 +16,9 @@
 #define COVERAGE_SEEDS 1000 /* A run of fewer seeds need not exercise everything. */
 
 static struct {
-    uint64_t from, seeds, seconds, jobs, failures, reductions;
+    uint64_t from, step, seeds, seconds, jobs, failures, reductions;
     const char *only; /* Only the failures whose message contains this text are reduced. */
-} options = {.from = 1, .failures = NEVER, .reductions = 1, .only = ""};
+} options = {.from = 1, .step = 1, .failures = NEVER, .reductions = 1, .only = ""};
 
 static struct {
     const char *format;
@@ -78,7 +78,7 @@ play_seeds(void)
             for (job = jobs; job->child != 0;)
                 job++;
             job->run = job->run != NULL ? job->run : run_new();
-            job->seed = options.from + started++;
+            job->seed = options.from + options.step * started++;
             job->child = run_start(job->run, job->seed);
         }
         int status;
@@ -98,9 +98,10 @@ play_seeds(void)
         printf("%6u times: %s\n", kinds[i].count, kinds[i].format);
     double secs = cpu_seconds() - inherited_secs;
     printf("note seeds %llu to %llu: %llu operations in %.1f CPU seconds, %.0f per CPU second\n",
-           (unsigned long long)options.from, (unsigned long long)(options.from + started - 1),
+           (unsigned long long)options.from,
+           (unsigned long long)(options.from + options.step * (started - 1)),
            (unsigned long long)played, secs, (double)played / secs);
-    if (started >= COVERAGE_SEEDS)
+    if (started >= COVERAGE_SEEDS && options.step == 1)
         ++*(coverage_report() == 0 ? &passed : &failed);
 }
 
@@ -134,7 +135,8 @@ parse_options(int argc, char **argv)
         uint64_t *value;
     } table[] = {{"--from", &options.from},         {"--seeds", &options.seeds},
                  {"--seconds", &options.seconds},   {"--jobs", &options.jobs},
-                 {"--failures", &options.failures}, {"--reductions", &options.reductions}};
+                 {"--failures", &options.failures}, {"--reductions", &options.reductions},
+                 {"--step", &options.step}};
     int at = 1;
     for (; at < argc && argv[at][0] == '-'; at++) {
         size_t i = 0;
@@ -154,8 +156,9 @@ parse_options(int argc, char **argv)
         if (end == NULL || end == argv[at] || *end != '\0' || options.from == 0 ||
             options.jobs > JOBS_MAX) {
             (void)fprintf(
-                stderr, "usage: holdfast-model [--from SEED] [--seeds N] [--seconds N] [--jobs N] "
-                        "[--failures N] [--reductions N] [--only TEXT] [--verbose] [SCRIPT...]\n");
+                stderr, "usage: holdfast-model [--from SEED] [--step N] [--seeds N] [--seconds N] "
+                        "[--jobs N] [--failures N] [--reductions N] [--only TEXT] [--verbose] "
+                        "[SCRIPT...]\n");
             exit(2);
         }
     }

@@ -3,6 +3,7 @@
 #include "tests/model/play.h"
 
 #include "tests/model/clients/clients.h"
+#include "tests/model/compare.h"
 #include "tests/model/generator/generator.h"
 #include "tests/model/spec/state.h"
 #include "tests/model/world/world.h"
@@ -14,7 +15,8 @@
 
 #define CHECK_EVERY_LINES 16
 #define HELD_MAX          200000
-#define SETTLE_MS         2000 /* The start of a long wait, in which running work can end. */
+#define SETTLE_MS         2000  /* The start of a long wait, in which running work can end. */
+#define PERIODIC_MS       25000 /* The time in which each queue has its periodic expiry step. */
 #define LEAPS             3
 #define DRAIN_ROUNDS      12
 
@@ -24,6 +26,7 @@ static struct run *current;
 static struct observation held[HELD_MAX];
 static unsigned held_count;
 static uint64_t start_ms;
+static bool uses_slots;
 
 static void
 leave(int status)
@@ -36,7 +39,9 @@ void
 fail_run(const char *property, const char *format, ...)
 {
     va_list args;
-    int size = snprintf(current->failure, sizeof current->failure, "%s: ", property);
+    int size = snprintf(
+        current->failure, sizeof current->failure, "%s: %s", property,
+        compare_is_plain() && strcmp(property, "Comparison") != 0 ? "in the plain run, " : "");
     va_start(args, format);
     (void)vsnprintf(current->failure + size, sizeof current->failure - (size_t)size, format, args);
     va_end(args);
@@ -87,8 +92,10 @@ static void
 judge(const struct line *l, const struct result *r, uint64_t begun_ms)
 {
     model_begin_line(l, r, begun_ms);
-    for (unsigned i = 0; i < held_count; i++)
+    for (unsigned i = 0; i < held_count; i++) {
+        compare_observe(&held[i]);
         model_observe(&held[i]);
+    }
     held_count = 0;
     model_end_line(world_now_ms());
 }
@@ -106,13 +113,18 @@ judge_background(void)
     model.now_ms = world_now_ms();
 }
 
-/* Time leaps over the middle of a long wait, as if the leader had been suspended. */
-static void
-play_wait(const char *duration)
+static uint64_t
+wait_ms(const char *duration)
 {
     char *unit;
-    uint64_t ms = strtoull(duration, &unit, 10);
-    ms *= strcmp(unit, "ms") == 0 ? 1 : 1000;
+    uint64_t number = strtoull(duration, &unit, 10);
+    return strcmp(unit, "ms") == 0 ? number : 1000 * number;
+}
+
+/* Time leaps over the middle of a long wait, as if the leader had been suspended. */
+static void
+play_wait(uint64_t ms)
+{
     uint64_t end_ms = world_now_ms() + ms, quiet_ms = GRACE_MS + SETTLE_MS;
     if (ms >= 2 * GRACE_MS) {
         uint64_t leap_ms = (ms - quiet_ms) / LEAPS - SETTLE_MS;
@@ -150,13 +162,56 @@ play_request(const struct line *l)
         world_flush();
     judge_background();
     uint64_t begun_ms = world_now_ms();
+    if (compare_is_on() && line_is(l, "migrate"))
+        clients_close_all();
     if (l->by > BY_OPERATOR)
         clients_operate(l, &r);
-    else
+    else if (!compare_omits(l))
         world_operate(l, &r);
+    compare_result(l, &r);
     if (verbosity > 0)
         print_result(&r);
     judge(l, &r, begun_ms);
+}
+
+/* Returns the first time after since_ms at which a message becomes ready, expires or is requeued. */
+static uint64_t
+next_deadline_ms(uint64_t since_ms)
+{
+    uint64_t next_ms = NEVER;
+    EACH_OBJECT (q)
+        EACH_COPY (c, q) {
+            const uint64_t all[] = {c->ready_ms, c->held_until_ms, c->ttl_end_ms, expiry_of(c),
+                                    retention_end_of(c)};
+            EACH_IN (at_ms, all)
+                next_ms = *at_ms > since_ms ? MIN_OF(next_ms, *at_ms) : next_ms;
+        }
+    return next_ms;
+}
+
+/* Gives the background work the rest of the slot. Time leaps only between deadlines, which would
+ * otherwise coincide. */
+static void
+end_slot(const struct line *l)
+{
+    uint64_t slot_ms = 1000 * SLOT_SECS;
+    uint64_t min_ms = line_is(l, "wait") ? wait_ms(l->words[1]) : 2 * GRACE_MS;
+    uint64_t slots = (world_now_ms() - start_ms + min_ms + slot_ms - 1) / slot_ms;
+    uint64_t end_ms = start_ms + slots * slot_ms;
+    while (world_now_ms() + GRACE_MS < end_ms) {
+        (void)world_run(world_now_ms() + PERIODIC_MS, NULL, NULL);
+        judge_background();
+        uint64_t now_ms = world_now_ms();
+        uint64_t until_ms =
+            MIN_OF(next_deadline_ms(now_ms - PERIODIC_MS + SETTLE_MS), end_ms - GRACE_MS);
+        if (until_ms > now_ms + SETTLE_MS)
+            (void)world_tick(until_ms - SETTLE_MS - now_ms);
+    }
+    (void)world_run(end_ms, NULL, NULL);
+    world_flush();
+    judge_background();
+    compare_end_slot(l);
+    model_check_progress();
 }
 
 static void
@@ -164,7 +219,7 @@ play_line(const char *text)
 {
     static const struct result done = {.status = RESULT_DONE};
     static struct line l;
-    if (!line_parse(&l, text))
+    if (!line_parse(&l, compare_is_plain() && start_ms == 0 ? "node" : text))
         return;
     if (verbosity > 0)
         printf("%s\n", text);
@@ -175,11 +230,13 @@ play_line(const char *text)
     if (line_is(&l, "node")) {
         world_start(&l);
         judge(&l, &done, start_ms = world_now_ms());
-    } else if (line_is(&l, "wait")) {
-        play_wait(l.words[1]);
-    } else {
+    } else if (!line_is(&l, "wait")) {
         play_request(&l);
+    } else if (!uses_slots) {
+        play_wait(wait_ms(l.words[1]));
     }
+    if (uses_slots)
+        end_slot(&l);
     if (++current->played % CHECK_EVERY_LINES == 0)
         world_check();
 }
@@ -312,11 +369,13 @@ void
 play(struct run *run, uint64_t seed)
 {
     current = run;
+    uses_slots = compare_is_on();
     if (seed != 0)
         generate(seed);
     else
         for (unsigned i = 0; i < run->count; i++)
             play_line(run->lines[i]);
+    uses_slots = false;
     if (start_ms != 0)
         finish();
     leave(0);

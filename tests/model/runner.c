@@ -1,7 +1,8 @@
 /* Implements runner.h. */
 #include "tests/model/runner.h"
 
-#include "tests/model/observation.h"
+#include "tests/model/compare.h"
+#include "tests/model/generator/generator.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -28,6 +29,21 @@ run_new(void)
     return run;
 }
 
+/* Plays the script as written in a child process. Returns only if that run has passed. */
+static void
+play_as_written(struct run *run, uint64_t seed)
+{
+    int status;
+    compare_start();
+    pid_t child = fork();
+    if (child == 0)
+        play(run, seed);
+    if (child < 0 || waitpid(child, &status, 0) < 0)
+        abort();
+    if (!run_end(run, status))
+        _Exit(1);
+}
+
 pid_t
 run_start(struct run *run, uint64_t seed)
 {
@@ -44,7 +60,14 @@ run_start(struct run *run, uint64_t seed)
     (void)setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
     if (is_reducing) /* Each attempt would repeat the report of a crash. */
         (void)dup2(open("/dev/null", O_WRONLY), STDERR_FILENO);
-    play(run, seed);
+    if (seed != 0 ? !generates_comparison(seed)
+                  : run->count == 0 || strstr(run->lines[0], " compare") == NULL)
+        play(run, seed);
+    play_as_written(run, seed);
+    compare_begin_plain_run();
+    if (verbosity > 0)
+        printf("# The plain run begins.\n");
+    play(run, 0);
 }
 
 bool

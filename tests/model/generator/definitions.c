@@ -108,7 +108,8 @@ add_failure_settings(const char *name, unsigned percent)
         add("max-deliveries=%s", one_of("1 2 2 3 auto unlimited"));
     if (chance(RETRIES, percent)) {
         unsigned secs = duration(3600);
-        add("retry-delay-secs=%u retry-delay-max-secs=%u", secs, secs * (1 + below(3)));
+        add("retry-delay-secs=%u retry-delay-max-secs=%u", secs,
+            compare_is_on() ? secs : secs * (1 + below(3)));
     }
     if (chance(RETRIES, percent / 2))
         add("on-%s=%s", one_of("exhausted reject"), one_of("dead discard auto"));
@@ -160,7 +161,7 @@ add_sqs_attributes(unsigned percent)
     if (chance(DELAYS, percent))
         add("DelaySeconds=%u", duration(900));
     if (chance(RETENTIONS, percent))
-        add("MessageRetentionPeriod=%u", 60 + duration(13 * DAY_SECS));
+        add("MessageRetentionPeriod=%u", duration_above(60, 13 * DAY_SECS));
     if (chance(DEAD_LETTER_QUEUES, 2 * percent))
         add("RedrivePolicy=%s:%u", some_plain_queue(), 1 + below(3));
     if (chance(OTHER_SETTINGS, percent / 2))
@@ -212,7 +213,7 @@ static void
 add_fixed_settings(void)
 {
     if (chance(DEDUPLICATION, 50))
-        add("dedup-window-secs=%u", 10 + duration(3600));
+        add("dedup-window-secs=%u", duration_above(10, 3600));
     if (chance(TIMEOUTS, 30))
         add("saved-session-timeout-secs=%u", 10 + duration(3600));
 }

@@ -73,7 +73,13 @@ unsigned
 duration(unsigned max_secs)
 {
     unsigned secs = draw.durations[below(COUNT_OF(draw.durations))];
-    return MIN_OF(secs, max_secs);
+    return MIN_OF(secs, compare_is_on() ? max_secs - max_secs % SPACING_SECS : max_secs);
+}
+
+unsigned
+duration_above(unsigned min_secs, unsigned max_secs)
+{
+    return (compare_is_on() ? 0 : min_secs) + duration(max_secs);
 }
 
 const char *
@@ -161,7 +167,9 @@ pass_time(void)
                            : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
                                                                          : expiry_of(c);
     unsigned kind = pick("wait", 10);
-    if (chance(OTHER_SETTINGS, 1)) /* Statistics are kept for five years. */
+    if (compare_is_on())
+        play_new_line("wait %u", SLOT_SECS);
+    else if (chance(OTHER_SETTINGS, 1)) /* Statistics are kept for five years. */
         play_new_line("wait %u", 6 * 366 * 86400);
     else if (kind < 3)
         play_new_line("wait %ums", 1u << below(11));
@@ -182,7 +190,10 @@ static void
 use_backup(void)
 {
     unsigned kind = pick("backup", 4);
-    if (kind == 0)
+    bool has_deliveries = false;
+    EACH_OBJECT (q)
+        has_deliveries |= count_in(q, IN_FLIGHT) > 0;
+    if (kind == 0 && !(compare_is_on() && has_deliveries))
         play_new_line("migrate%s", below(2) == 0 ? " reversed" : "");
     else if (kind == 1)
         play_new_line("fence %s %u",
@@ -278,10 +289,32 @@ draw_features(void)
         draw.durations[i] = scale[below(COUNT_OF(*scales))];
 }
 
+/* Removes the features whose outcome depends on timing, on memory or on the age of the leader. */
+static void
+draw_comparison(void)
+{
+    static const enum feature timed[] = {DELAYS, TIMES_TO_LIVE, RETRIES};
+    static const enum feature omitted[] = {QUOTAS,   LITTLE_MEMORY, SHORTAGES, RATES,
+                                           TIMEOUTS, LIFETIMES,     SCHEDULES};
+    for (size_t i = 0; i < COUNT_OF(omitted); i++)
+        draw.has[omitted[i]] = false;
+    draw.has[PAGING] = below(8) != 0;
+    /* A comparison has few lines, so it needs more deadlines in each. */
+    for (size_t i = 0; i < COUNT_OF(timed); i++)
+        draw.has[timed[i]] |= below(2) == 0;
+    /* "Messages of durability 0 are lost whenever the leader changes" (docs/guarantees.md). */
+    draw.has[VOLATILITY] &= !draw.has[LEADER_CHANGES] && !draw.has[BACKUPS];
+    draw.has_one_key = below(3) != 0;
+    /* Expiry is prompt only in a queue with at most 1 MiB on disk (docs/guarantees.md). */
+    draw.size = MIN_OF(draw.size, 512);
+    for (unsigned i = 0; i < COUNT_OF(draw.durations); i++)
+        draw.durations[i] = SPACING_SECS * (1 + below(2u << i));
+}
+
 static void
 start_node(void)
 {
-    add("node");
+    add(compare_is_on() ? "node compare" : "node");
     if (draw.has[PAGING])
         add("resident=%u segment=%u", 256u << below(6), 256u << below(7));
     if (draw.has[LITTLE_MEMORY])
@@ -292,12 +325,15 @@ start_node(void)
         add("latency=%u", 1 + below(5));
     if (chance(SMALL_LIMITS, 70))
         add("work=%u", 16u << below(10));
+    /* The bulk limit also bounds the search for the 10 messages of an SQS receive. */
+    unsigned bulk_min = compare_is_on() && draw.has[USES_SQS] ? 11 : 1;
     if (draw.has[SMALL_LIMITS])
-        add("bulk=%u task-step=%u archive-segment=%u listed=%u", 1 + below(8), 1 + below(8),
+        add("bulk=%u task-step=%u archive-segment=%u listed=%u", bulk_min + below(8), 1 + below(8),
             256u << below(5), 1 + below(8));
     if (chance(SMALL_LIMITS, 50))
         add("stats=128");
-    if (chance(SMALL_LIMITS, 70) || draw.has[LITTLE_MEMORY])
+    /* These limits decide how many messages are in flight, and how many are only in the archive. */
+    if ((chance(SMALL_LIMITS, 70) || draw.has[LITTLE_MEMORY]) && !compare_is_on())
         add("budget-min=%u prefetch-min=%u short=%u backlogs=%u", 64u << below(7), 64u << below(7),
             64u << below(7), 64u << below(8));
     emit();
@@ -335,13 +371,16 @@ generate(uint64_t seed)
     random_state = seed * UINT64_C(0xd1342543de82ef95);
     habits = mix(seed);
     draw_features();
+    if (compare_is_on())
+        draw_comparison();
     for (size_t i = 0; i < COUNT_OF(OPERATIONS); i++)
         total += weights[i] = draw.has[OPERATIONS[i].feature] && (i == 0 || below(8) != 0)
                                   ? OPERATIONS[i].weight << below(i == 0 ? 3 : 4)
                                   : 0;
     start_node();
     build_topology();
-    for (unsigned left = 15 + below(20u << below(4)); left > 0; left--) {
+    for (unsigned left = compare_is_on() ? SPACED_SLOTS : 15 + below(20u << below(4));
+         left > 0 && !compare_has_ended(); left--) {
         size_t i = 0;
         for (unsigned rest = below(total); rest >= weights[i]; i++)
             rest -= weights[i];

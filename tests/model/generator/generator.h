@@ -6,11 +6,19 @@
 #ifndef HF_TESTS_MODEL_GENERATOR_H
 #define HF_TESTS_MODEL_GENERATOR_H
 
+#include "tests/model/compare.h"
 #include "tests/model/play.h"
 #include "tests/model/spec/state.h"
 
 /* Generates and plays the script of a seed. */
 void generate(uint64_t seed);
+
+/* Returns true if the script of the seed is played twice and compared. */
+static inline bool
+generates_comparison(uint64_t seed)
+{
+    return seed % 4 == 0;
+}
 
 /* --- Internal to the generator --- */
 
@@ -70,6 +78,7 @@ extern struct draw {
     unsigned durations[4]; /* In seconds. */
     unsigned next_serial;
     const char *queues[4];
+    bool has_one_key;  /* True if all messages with a key have the same. */
     const char *focus; /* The queue of the previous operation. */
 } draw;
 
@@ -88,6 +97,9 @@ const char *one_of(const char *words);
 
 /* Returns one of the seed's durations, reduced to at most max_secs. */
 unsigned duration(unsigned max_secs);
+
+/* Returns a duration of at least min_secs more. In a comparison, all durations are long enough. */
+unsigned duration_above(unsigned min_secs, unsigned max_secs);
 
 /* Return a name that the seed uses. A queue may be a dedicated one, and need not exist. */
 const char *some_queue(void);

@@ -100,7 +100,7 @@ add_times(enum actor_type by, const char *target)
     if (by == BY_SQS && (script_is_topic(target) || is_fifo(target)))
         return;
     if (by == BY_AMQP091 && target[0] == 'x' && chance(DELAYS, 50))
-        add("x-delay=%u", 1000 * duration(30 * DAY_SECS) + below(1000));
+        add("x-delay=%u", 1000 * duration(30 * DAY_SECS) + (compare_is_on() ? 0 : below(1000)));
     else if (by != BY_AMQP091 && chance(DELAYS, 35))
         add("delay=%u", duration(by == BY_SQS    ? 900
                                  : by == BY_BASE ? 2 * DAY_SECS
@@ -108,7 +108,7 @@ add_times(enum actor_type by, const char *target)
     if (by == BY_AMQP091 && chance(TIMES_TO_LIVE, 25))
         add("expiration=%u", 1000 * duration(30 * DAY_SECS));
     else if (by != BY_AMQP091 && by != BY_SQS && chance(TIMES_TO_LIVE, 25))
-        add("ttl=%u", 1 + duration(30 * DAY_SECS));
+        add("ttl=%u", duration_above(1, 30 * DAY_SECS));
 }
 
 static void
@@ -147,8 +147,8 @@ publish_messages(void)
     add("%s publish %s first=%u count=%u", client, target, draw.next_serial, count);
     draw.next_serial += count;
     add("size=%u", below(4) == 0 ? 8 + below(4 * draw.size) : draw.size);
-    if (by != BY_AMQP091 && (chance(MESSAGE_KEYS, 80) || is_fifo(target)))
-        add("key=%s", one_of("a a b ab aab abc aaaaab"));
+    if (by != BY_AMQP091 && (chance(MESSAGE_KEYS, draw.has_one_key ? 100 : 80) || is_fifo(target)))
+        add("key=%s", draw.has_one_key ? "a" : one_of("a a b ab aab abc aaaaab"));
     if (script_is_topic(target) && (by != BY_AMQP091 || target[0] == 'x') && below(8) != 0)
         add("route=%s", some_route());
     if (chance(COLORS, 80))
@@ -198,15 +198,19 @@ start_consuming(void)
         receive_messages();
         return;
     }
+    const char *name = some_queue();
+    /* Nothing specifies which of two consumers gets a message. */
+    if (compare_is_on() && consumer_count(object_named(name)) > 0)
+        return;
     const char *client = some_client(by);
-    add("%s consume %s prefetch=%s", client, some_queue(), one_of("1 1 2 5 20 1000"));
+    add("%s consume %s prefetch=%s", client, name, one_of("1 1 2 5 20 1000"));
     if (is_transacted(client))
         add("transaction");
     else if (below(5) == 0)
         add("%s", by >= BY_AMQP091 && below(2) == 0 ? "no-ack" : "auto-ack");
-    else if (chance(FAILING_WORKERS, 60))
-        add("%s=%u%s", one_of("rejects rejects fails"), 1u << below(9),
-            below(2) == 0 ? " auto-ack" : "");
+    else if (chance(FAILING_WORKERS, 60)) /* An immediate retry competes with the next page-in. */
+        add("%s=%u%s", compare_is_on() ? "rejects" : one_of("rejects rejects fails"),
+            1u << below(9), below(2) == 0 ? " auto-ack" : "");
     if (by == BY_AMQP10 && chance(COLORS, 60))
         add("color=%s", one_of("red blue"));
     if (by <= BY_BASE && below(6) == 0)
@@ -240,13 +244,14 @@ use_subscriber(void)
 void
 receive_messages(void)
 {
-    if (chance(USES_SQS, 20)) {
+    /* A pending receive gets as many messages as have arrived when it is served. */
+    if (chance(USES_SQS, 20) && !compare_is_on()) {
         play_new_line("%s poll %s count=%s wait=20 lease=%u", some_client(BY_SQS), some_queue(),
                       one_of("1 3 10"), duration(43200));
     } else if (chance(USES_SQS, 75)) {
         add("%s receive %s count=%s wait=%u", some_client(BY_SQS), some_queue(),
             one_of("1 3 10 10"), below(3));
-        if (below(2) == 0)
+        if (below(2) == 0 || compare_is_on())
             add("lease=%u", duration(43200));
         if (is_fifo(draw.focus) && below(2) == 0)
             add("attempt");
@@ -272,14 +277,17 @@ settle_messages(void)
                               : by == BY_AMQP091 ? "ack ack reject reject fail"
                               : by == BY_LIBRARY ? "ack ack reject fail fail release snooze"
                                                  : "ack ack reject fail fail release");
-    add("%s %s", client, verb);
+    /* A back-off has jitter, so a comparison names the delay or needs equal limits. */
+    bool has_jitter = compare_is_on() && strcmp(verb, "fail") == 0 && c != NULL &&
+                      c->queue->settings[RETRY_DELAY] == 0;
+    add("%s %s", client, has_jitter && by == BY_AMQP10 ? "release" : verb);
     if (c != NULL && below(2) == 0)
         add("%u", c->content.m->serial);
     if (by == BY_SQS && below(3) == 0)
         add("batch");
     if (by == BY_AMQP10 && verb[0] == 'f' && chance(COLORS, 25))
         add("elsewhere");
-    if (strcmp(verb, "snooze") == 0 || strcmp(verb, "extend") == 0)
+    if (strcmp(verb, "snooze") == 0 || strcmp(verb, "extend") == 0 || (has_jitter && by <= BY_BASE))
         add("delay=%u", duration(by == BY_SQS ? 3600 : 7 * DAY_SECS));
     emit();
 }
@@ -339,6 +347,13 @@ add_selection(const struct copy *c, bool may_count, const char *all)
         add("%s%s", all, chance(MESSAGE_KEYS, 25) ? " --filter key=a" : "");
 }
 
+/* A rate spreads the deadlines of a task's messages over the slot of a comparison. */
+static bool
+has_rate(void)
+{
+    return below(4) == 0 && !compare_is_on();
+}
+
 void
 run_task(void)
 {
@@ -349,19 +364,22 @@ run_task(void)
         return;
     } else if (kind < 4) {
         add("ctl dlq redrive");
-        add_selection(some_copy(q, DEAD), true, below(4) == 0 ? "--all --rate 2" : "--all");
+        /* A count must fit into a step of a task, so small limits would reject it. */
+        bool may_count = !compare_is_on() || !draw.has[SMALL_LIMITS];
+        add_selection(some_copy(q, DEAD), may_count, has_rate() ? "--all --rate 2" : "--all");
     } else if (kind < 7 && chance(q->dead_letter_queue != NULL ? ALWAYS : USES_SQS, 50)) {
         q = q->dead_letter_queue != NULL ? q->dead_letter_queue : q;
         add("sqs%s %s %s", some_key(), q->tasks[DO_MOVE].is_running ? "cancel" : "move", q->name);
         if (below(2) == 0)
             add("to=%s", some_plain_queue());
-        add("rate=%u", 1u << below(3) * 3);
+        if (!compare_is_on())
+            add("rate=%u", 1u << below(3) * 3);
         emit();
         if (q->tasks[DO_MOVE].is_running && below(3) != 0)
             play_new_line("sqs cancel %s", q->name);
         return;
     } else if (kind < 8) {
-        add("ctl msg move%s%s", below(4) == 0 ? " --rate 2" : "",
+        add("ctl msg move%s%s", has_rate() ? " --rate 2" : "",
             chance(MESSAGE_KEYS, 20) ? " --filter key=a" : "");
         if (below(4) != 0)
             add("--to %s", chance(DEDICATED, 20) ? "s1" : some_destination(q->name));

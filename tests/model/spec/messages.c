@@ -434,6 +434,8 @@ see_return(struct copy *c, const struct observation *o)
                 c->queue->name);
         min_ms += MIN_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
     }
+    if (HAS_SENT(c, SETTLE_FAIL) && !c->is_polled && c->snooze_ms > 0) /* It has named a delay. */
+        min_ms = max_ms = model.now_ms + c->snooze_ms;
     start_waiting(c, o, min_ms, max_ms);
 }
 

@@ -123,3 +123,10 @@ observer_list(observer_list_cb *cb, void *ctx)
     }
     bytes_fini(&all);
 }
+
+bool
+observer_uses_keys(const char *queue)
+{
+    const struct queue *q = state_queue_by_name(world->leader, slice_from_text(queue));
+    return q != NULL && q->settings[SETTING_KEY_MODE] != KEY_MODE_NONE;
+}

@@ -2,6 +2,7 @@
 #ifndef HF_TESTS_MODEL_OBSERVER_H
 #define HF_TESTS_MODEL_OBSERVER_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Receives a message. `state` is 0 if it is waiting, 1 if it is in flight and 2 if it is dead.
@@ -15,5 +16,8 @@ typedef void observer_list_cb(void *ctx,
 
 /* Calls `cb` for each of the leader's messages, in the order of queue names and serial numbers. */
 void observer_list(observer_list_cb *cb, void *ctx);
+
+/* Returns true if the queue exists, and its key-mode is not `none`. */
+bool observer_uses_keys(const char *queue);
 
 #endif
