@@ -584,7 +584,12 @@ scan_find(struct broker *b,
           struct message **ret_message)
 {
     const struct queue *dlq = dead_letters_shared_queue(b->state, q);
-    enum status status = find_owned(b, q, id, flags, ret_message);
+    enum status status = ST_NOTFOUND;
+    /* The dead letters of a dedicated queue are in the segments of another queue. */
+    if ((flags & FIND_LIVE) != 0 && (flags & FIND_DEAD) != 0 && queue_owns_dlq(q))
+        status = find_owned(b, q, id, flags & ~FIND_DEAD, ret_message);
+    if (status == ST_NOTFOUND)
+        status = find_owned(b, q, id, flags, ret_message);
     if (status != ST_NOTFOUND || (flags & FIND_SHARED) == 0 || dlq == NULL)
         return status;
     *ret_message = find_resident_copy(q, dlq, id);
