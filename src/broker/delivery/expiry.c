@@ -267,6 +267,15 @@ needs_ttl_scan(const struct queue *q)
     return q->counts.with_ttl > 0 && !queue_forwards(q);
 }
 
+/* Only trimming applies message-ttl-ms, whether the message is resident or paged out. */
+static bool
+is_past_ttl_or_retention(const struct broker *b, const struct message *m)
+{
+    struct message_clocks clocks = message_clocks(m);
+    clocks.waiting_ms = CLOCK_STOPPED;
+    return queue_deadline_ms(m->queue, false, clocks) <= b->clock.time_ms;
+}
+
 /* Scans a bounded number of messages for expiry, and returns true at the end of the
  * queue. TTLs have no index, because an index would add a cost to messages without a
  * TTL. */
@@ -287,7 +296,7 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
             break;
         next = tree_next(next);
         lq->ttl_seen = m->id;
-        if (scans_ttl ? message_is_expired(m, b->clock.time_ms) && !trim_spares(m, b->clock.time_ms)
+        if (scans_ttl ? is_past_ttl_or_retention(b, m) && !trim_spares(m, b->clock.time_ms)
                       : is_past_retention(b, &m->in_ids))
             expiry_remove(b, lq, m);
     }
