@@ -190,9 +190,8 @@ front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
     const struct backlog_head *head = &g->leader.head;
     bool is_known = head->waiting_ms != 0 && backlog_has_message(g, head->number);
-    /* The wait of a message that was retried began before its ready time. */
-    uint64_t since_ms =
-        min_u64(g->front.ready_ms, g->left.delivered > 0 ? g->min_retained_ms : UINT64_MAX);
+    /* The wait of a message that was requeued began before its ready time. */
+    uint64_t since_ms = min_u64(g->front.ready_ms, g->min_retained_ms);
     uint64_t at_ms = queue_ttl_end_ms(q, is_known ? head->waiting_ms : since_ms);
     /* The periodic search deletes other expired messages more cheaply. */
     if (g->left.with_ttl > 0 && (g->has_wait_ttl || queue_forwards(q)))
