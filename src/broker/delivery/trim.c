@@ -343,9 +343,12 @@ drop_surplus(struct pass *p, bool is_complete)
     bool is_expiring = p->next_ms <= p->now_ms || p->lq->pager.is_trimming;
     struct queue_length ready = ready_length(p->b, p->lq, &p->next_ms);
     struct backlog_segment *g = NULL;
-    for (unsigned i = 0; i <= MESSAGE_PRIORITIES && g == NULL; i++)
-        if (p->fronts[i] != NULL && p->fronts[i]->front.ready_ms <= p->now_ms)
-            g = p->fronts[i];
+    for (unsigned i = 0; i <= MESSAGE_PRIORITIES; i++) {
+        struct backlog_segment *f = p->fronts[i];
+        if (f != NULL && f->front.ready_ms <= p->now_ms &&
+            (g == NULL || follows(p, f, front_place(f), g->stream.priority, front_place(g))))
+            g = f;
+    }
     while (exceeds_limit(p->q, ready)) {
         uint64_t bytes = surplus_bytes(p->q, ready);
         if (!is_complete || awaits_consumer(p->b, p->lq, bytes)) {
