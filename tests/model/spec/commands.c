@@ -99,8 +99,11 @@ unsigned
 commands_mark_dead_letter(const struct object *q)
 {
     const struct line *l = model.line;
-    return (line_is(l, "dlq redrive") || line_is(l, "redrive")) && queue_of(l) == q ? TO_REDRIVE
-                                                                                    : 0;
+    bool is_starting = (line_is(l, "dlq redrive") || line_is(l, "redrive")) && queue_of(l) == q;
+    return is_starting || (q->tasks[DO_REDRIVE].is_running && model.now_ms <= model.request_ms &&
+                           line_is(l, "wait"))
+               ? TO_REDRIVE
+               : 0;
 }
 
 /* A purge of all messages also skips the lag. */

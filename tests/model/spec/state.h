@@ -328,7 +328,7 @@ void messages_observe(struct object *q, const struct observation *o);
 void commands_begin(const struct line *l);
 /* Returns true if the current line is a command that deletes messages such as this one. */
 bool commands_delete(const struct copy *c);
-/* Returns the marks of a new dead letter of q. A redrive may begin only late in its line. */
+/* Returns the marks of a new dead letter of q. A redrive includes those up to the last millisecond of its line. */
 unsigned commands_mark_dead_letter(const struct object *q);
 void commands_end(const struct line *l);
 void commands_see_task_end(struct object *q, const struct observation *o);
