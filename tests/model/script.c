@@ -114,6 +114,10 @@ script_add_messages(const struct line *l)
     const char *keys = line_text(l, is_schedule ? "--key" : "key");
     if (first == 0 || count == 0 || first + count > SERIAL_MAX || size > BODY_MAX || size < 8)
         return false;
+    if (count == 1 && messages[first].result == PUBLISH_REJECTED && messages[first].by == l->by) {
+        messages[first].result = PUBLISH_UNSENT;
+        return true;
+    }
     for (unsigned i = 0; i < count; i++)
         if (script_message((unsigned)first + i) != NULL)
             return false;
@@ -133,6 +137,7 @@ script_add_messages(const struct line *l)
             .dedup = line_has(l, "dedup") ? (unsigned)line_number(l, "dedup", 0) + i : 0,
             .has_priority = line_has(l, "priority"),
             .has_durability = line_has(l, "durability"),
+            .is_sequence = line_has(l, "sequence"),
             .replaces = line_has(l, "replace"),
         };
         copy_option(l, "route", m->route);

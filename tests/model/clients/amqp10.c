@@ -150,6 +150,10 @@ read_sections(struct slice rest, struct slice *ret_body, struct slice *ret_color
     for (struct amqp_value section; amqp_read(&rest, &section);) {
         if (section.descriptor == AMQP_DATA || section.descriptor == AMQP_VALUE)
             *ret_body = section.data;
+        if (section.descriptor == AMQP_SEQUENCE) {
+            struct amqp_fields items = amqp_fields_of(&section);
+            *ret_body = amqp_next(&items).data;
+        }
         if (section.descriptor != AMQP_APPLICATION_PROPERTIES)
             continue;
         for (struct amqp_fields f = amqp_fields_of(&section); f.left > 0 && !f.is_bad;) {
@@ -527,8 +531,17 @@ encode_message(const struct script_message *m)
         put_values(&out, "PROPERTIES(_ _ _ _ _ _ _ _ _ _ '%c')", m->key);
     if (color[0] != '\0' || route[0] != '\0')
         put_values(&out, "APPLICATION_PROPERTIES{%s %s}", color, route);
-    amqp_put_descriptor(&out, AMQP_VALUE);
-    amqp_put_string(&out, body_of(m));
+    amqp_put_descriptor(&out, m->is_sequence ? AMQP_SEQUENCE : AMQP_VALUE);
+    if (m->is_sequence) { /* A list of one string, both in their long forms. */
+        bytes_put_u8(&out, 0xd0);
+        bytes_put_u32be(&out, 9 + m->size);
+        bytes_put_u32be(&out, 1);
+        bytes_put_u8(&out, 0xb1);
+        bytes_put_u32be(&out, m->size);
+        bytes_put_slice(&out, body_of(m));
+    } else {
+        amqp_put_string(&out, body_of(m));
+    }
     return slice_of_bytes(&out);
 }
 
@@ -721,7 +734,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish",
      " first count size key route color delay ttl priority durability dedup transaction ack "
-     "rollback ",
+     "rollback sequence ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack color from durable ", consume},
     {"credit", " prefetch ", change_credit},

@@ -3,11 +3,14 @@
 #include "tests/model/clients/client.h"
 
 #include "base/mem.h"
+#include "base/text/text.h"
 #include "tests/model/clients/aws.h"
 #include "tests/model/clients/clients.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+
+#define SEQUENCE_HEADER_BYTES 17
 
 #define REPLY_MS       15000
 #define LONG_POLL_SECS 20 /* The longest wait that a queue can give to a receive. */
@@ -149,6 +152,19 @@ client_hold(struct client *c, const struct held *delivery)
     c->held[c->held_count++] = *delivery;
 }
 
+/* The other protocols get an AMQP 1.0 sequence in its encoding, and possibly in base64. */
+static unsigned
+serial_of_sequence(struct slice body)
+{
+    struct bytes decoded = {0};
+    if (base64_decode(body, &decoded) == ST_OK)
+        body = slice_of_bytes(&decoded);
+    body = slice_after(body, min_u64(body.size, SEQUENCE_HEADER_BYTES));
+    unsigned serial = script_serial_of(body.data, body.size);
+    bytes_fini(&decoded);
+    return serial != 0 && script_message(serial)->is_sequence ? serial : 0;
+}
+
 void
 client_receive(
     struct client *c, struct held *delivery, struct slice body, struct slice color, bool is_pushed)
@@ -156,6 +172,8 @@ client_receive(
     if (is_pushed)
         memcpy(delivery->queue, c->consumer.queue, sizeof delivery->queue);
     delivery->serial = script_serial_of(body.data, body.size);
+    if (delivery->serial == 0 && c->type != &amqp10_client)
+        delivery->serial = serial_of_sequence(body);
     struct observation o = observation_of(c, SAW_DELIVERY, delivery);
     o.is_polled = !is_pushed;
     o.is_leased = c->type == &sqs_client;

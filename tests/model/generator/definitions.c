@@ -283,6 +283,8 @@ create_topic(const char *name)
         add_topic_settings();
     }
     emit();
+    if (object_named(name)->exists && chance(DEDUPLICATION, 30))
+        play_new_line("ctl topic set %s content-dedup=yes", name);
 }
 
 void

@@ -88,6 +88,10 @@ static struct {
     unsigned count;
 } last_publish;
 
+/* The last rejected AMQP 0-9-1 message, which has no id, and the line that repeats it. */
+static const struct script_message *rejected;
+static char rejected_line[LINE_BYTES];
+
 static bool
 is_fifo(const char *name)
 {
@@ -155,6 +159,8 @@ publish_messages(void)
         add("color=%s", one_of("red blue"));
     if (by != BY_SQS && chance(PRIORITIES, 50))
         add("priority=%u", 1 + below(7));
+    if (by == BY_AMQP10 && chance(COLORS, 30))
+        add("sequence");
     add_times(by, target);
     add_identity(by, target, is_transaction);
     if (is_transaction)
@@ -167,6 +173,12 @@ publish_messages(void)
     if (input != 0 && can_commit)
         add("ack=%u", input);
     emit();
+    const struct script_message *last = script_message(draw.next_serial - 1);
+    if (input == 0 && last != NULL && last->result == PUBLISH_REJECTED && last->by == BY_AMQP091) {
+        rejected = last;
+        (void)snprintf(rejected_line, LINE_BYTES, "%s publish %s first=%u count=1 %s", client,
+                       target, last->serial, strstr(model.line->text, "size="));
+    }
     if (input == 0 && (by == BY_LIBRARY || line_has(model.line, "dedup"))) {
         last_publish = (__typeof__(last_publish)){client, .count = count};
         (void)snprintf(last_publish.target, NAME_BYTES, "%s", target);
@@ -178,6 +190,10 @@ publish_messages(void)
 void
 retry_publish(void)
 {
+    if (rejected != NULL && rejected->result == PUBLISH_REJECTED) {
+        play_new_line("%s", rejected_line);
+        return;
+    }
     if (last_publish.client == NULL || draw.next_serial + last_publish.count >= SERIAL_MAX / 2)
         return;
     add("%s publish %s first=%u %s", last_publish.client, last_publish.target, draw.next_serial,
