@@ -239,6 +239,8 @@ play_line(const char *text)
         end_slot(&l);
     if (++current->played % CHECK_EVERY_LINES == 0)
         world_check();
+    else
+        world_check_broker();
 }
 
 void
@@ -341,7 +343,7 @@ finish(void)
     if (verbosity > 0)
         printf("# The script has ended.\n");
     play_extra("snapshot");
-    play_extra("wait 60");
+    play_extra("wait 160");
     clients_close_all();
     judge_background();
     remove_obstacles();

@@ -202,7 +202,7 @@ add_filter(void)
         add("--policy {\"color\":[\"%s\"]}", one_of("red blue"));
     else if (chance(COLORS, 25))
         add("--selector color='%s'", one_of("red blue"));
-    else if (chance(TOPICS, 20))
+    else if (chance(TOPICS, 35))
         add("--prefix %s", some_route());
 }
 

@@ -10,6 +10,7 @@ struct draw draw;
 static uint64_t random_state, habits;
 static char text[LINE_BYTES];
 static size_t text_size;
+static bool is_sweeping; /* True while one operation is repeated for each queue. */
 
 /* --- Random choices --- */
 
@@ -91,6 +92,8 @@ some_plain_queue(void)
 const char *
 some_queue(void)
 {
+    if (is_sweeping)
+        return draw.focus;
     if (draw.focus == NULL || below(3) == 0 || !object_named(draw.focus)->exists)
         draw.focus = chance(DEDICATED, 30) ? (below(8) == 0 ? "s2" : "s1") : some_plain_queue();
     return draw.focus;
@@ -166,6 +169,9 @@ pass_time(void)
     uint64_t deadline_ms = c == NULL                                     ? 0
                            : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
                                                                          : expiry_of(c);
+    const struct archived *a = &model.archive[below(model.archive_count + 1)];
+    if (a->owed != 0)
+        deadline_ms = a->at_ms + a->delay_ms;
     unsigned kind = pick("wait", 10);
     if (compare_is_on())
         play_new_line("wait %u", SLOT_SECS);
@@ -173,8 +179,8 @@ pass_time(void)
         play_new_line("wait %u", 6 * 366 * 86400);
     else if (kind < 3)
         play_new_line("wait %ums", 1u << below(11));
-    else if (kind < 5 && deadline_ms > model.now_ms + 1000 && deadline_ms < UNLIMITED)
-        play_new_line("wait %u", (unsigned)((deadline_ms - model.now_ms) / 1000) + below(3));
+    else if (kind < 6 && deadline_ms > model.now_ms + 1000 && deadline_ms < UNLIMITED)
+        play_new_line("wait %u", (unsigned)((deadline_ms - model.now_ms) / 1000) + below(6) - 1);
     else
         play_new_line("wait %u", kind < 8 ? duration(UINT32_MAX) : 60 + 100 * below(2));
 }
@@ -339,6 +345,20 @@ start_node(void)
     emit();
 }
 
+/* Repeats an operation for each queue, because loops and shared destinations need several. */
+static void
+sweep(void (*run)(void))
+{
+    is_sweeping = true;
+    EACH_OBJECT (q) {
+        if (!q->exists || script_is_topic(q->name) || q->owner != NULL || q->name[0] == 'j')
+            continue;
+        draw.focus = q->name;
+        run();
+    }
+    is_sweeping = false;
+}
+
 static void
 build_topology(void)
 {
@@ -359,9 +379,9 @@ build_topology(void)
             change_binding();
         if (chance(TOPICS, 80))
             change_subscription();
-        if (below(2) == 0)
-            change_queue();
     }
+    for (unsigned i = below(3); i > 0; i--)
+        sweep(change_queue);
 }
 
 void
@@ -384,8 +404,15 @@ generate(uint64_t seed)
         size_t i = 0;
         for (unsigned rest = below(total); rest >= weights[i]; i++)
             rest -= weights[i];
-        OPERATIONS[i].run();
+        if (!compare_is_on() && OPERATIONS[i].run != pass_time && chance(ALWAYS, 5))
+            sweep(OPERATIONS[i].run);
+        else
+            OPERATIONS[i].run();
     }
+    if (compare_is_on())
+        return;
     if (below(2) == 0)
-        play_new_line("wait %u", duration(UINT32_MAX));
+        sweep(start_consuming);
+    for (unsigned left = below(3); left > 0; left--)
+        pass_time();
 }

@@ -596,12 +596,14 @@ pass_on(struct copy *c, const struct observation *o)
     }
 }
 
+/* The dead letters of two queues are never twins, because each must return to its own source. */
 static bool
 has_twin(const struct object *q, const struct copy *c)
 {
     for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
          other = other->next)
-        if (other != c && other->id == c->id)
+        if (other != c && other->id == c->id &&
+            (q != c->queue || other->source == c->source || !other->source || !c->source))
             return true;
     return false;
 }

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define RECEIVE_MS 200 /* This allows for many reads and commits. */
+
 struct model model;
 
 static void
@@ -64,6 +66,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.result = r;
     model.now_ms = model.line_ms = now_ms;
     model.line_count = 0;
+    model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
     if (l->by == BY_OPERATOR || line_is(l, "set") || line_is(l, "restore") ||
         line_is(l, "shortage"))
         excuse_missed_messages(); /* The line may change the settings that excuse them. */
@@ -143,6 +146,20 @@ model_observe(const struct observation *o)
         q->was_full = may_be_full(q, at_once());
 }
 
+/* A receive returns a ready message at once, unless something else happens to that message. */
+static void
+check_receive(const struct object *q)
+{
+    if (model.receivable == 0)
+        return;
+    REQUIRE(model.result->count > 0 || q->changed_ms >= model.line_ms, "Live",
+            "a receive from %s has missed message %u", q->name, model.receivable);
+    REQUIRE(model.result->count == 0 || model.line->by != BY_SQS ||
+                model.now_ms < model.line_ms + RECEIVE_MS,
+            "Live", "a receive from %s has waited although message %u was ready", q->name,
+            model.receivable);
+}
+
 void
 model_end_line(uint64_t now_ms)
 {
@@ -163,8 +180,7 @@ model_end_line(uint64_t now_ms)
         publish_end(l);
     else if (line_is(l, "consume") && model.result->status == RESULT_DONE)
         model.consumers[l->client].is_ready = true;
-    else if (line_is(l, "receive") && model.result->status == RESULT_DONE &&
-             model.result->count == 0)
-        progress_check_receive(object_named(l->words[1]));
+    else if (line_is(l, "receive") && model.result->status == RESULT_DONE)
+        check_receive(object_named(l->words[1]));
     commands_end(l);
 }

@@ -47,17 +47,17 @@ static bool
 is_idle(const struct consumer *consumer)
 {
     const struct object *q = consumer->queue;
-    unsigned held = 0,
+    unsigned held = consumer->by == BY_AMQP10 ? consumer->unsettled : 0,
              limit = model.has_memory_limit || model.has_shortage ? 1 : consumer->prefetch;
     EACH_COPY (c, q) {
-        held +=
-            c->state == IN_FLIGHT && (c->holder == 0 || &model.consumers[c->holder] == consumer);
+        /* An AMQP 1.0 receiver grants new credit only when it settles, even if it has lost the message. */
+        held += c->state == IN_FLIGHT &&
+                (c->holder == 0 ||
+                 (&model.consumers[c->holder] == consumer && consumer->by != BY_AMQP10));
         limit = c->losses > 0 ? 1 : limit;
     }
 
-    /* An AMQP 1.0 receiver grants new credit only when it settles. */
-    if (consumer->by == BY_AMQP10 &&
-        (consumer->unsettled >= limit || model.now_ms < consumer->settled_ms + ROUNDING_MS))
+    if (consumer->by == BY_AMQP10 && model.now_ms < consumer->settled_ms + ROUNDING_MS)
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
@@ -115,16 +115,17 @@ may_lack_memory(const struct object *q)
     return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 8;
 }
 
-void
-progress_check_receive(const struct object *q)
+unsigned
+receivable_serial(const struct object *q)
 {
-    if (q->is_paused || is_throttled(q) || model.has_shortage || q->changed_ms >= model.line_ms ||
-        q->owner != NULL || may_lack_memory(q))
-        return;
+    if (q->is_paused || is_throttled(q) || model.has_shortage || q->owner != NULL ||
+        may_lack_memory(q))
+        return 0;
     EACH_COPY (c, q)
-        REQUIRE(!has_been_ready_for(c, model.now_ms - model.line_ms + ROUNDING_MS) ||
-                    !is_key_free(c),
-                "Live", "a receive from %s has missed message %u", q->name, c->content.m->serial);
+        if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&
+            is_key_free(c))
+            return c->content.m->serial;
+    return 0;
 }
 
 static bool

@@ -228,6 +228,7 @@ extern struct model {
     uint64_t line_ms;    /* The time at which the current line began. */
     uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
     uint64_t slowest_ms; /* The longest publish so far. Its messages may have started that late. */
+    unsigned receivable; /* A message that the current receive could get when it began, or 0. */
     uint64_t line_count; /* The messages that the current line has deleted or delivered. */
 
     struct object objects[OBJECT_MAX];
@@ -344,7 +345,7 @@ bool has_quotas(void);
 unsigned consumer_count(const struct object *q);
 /* Returns the time at which q's last saved session ends, or 0. */
 uint64_t session_end_of(const struct object *q);
-/* Checks that a receive which returned nothing had nothing to return. */
-void progress_check_receive(const struct object *q);
+/* Returns a message that a receive from q could get now, or 0. */
+unsigned receivable_serial(const struct object *q);
 
 #endif

@@ -99,14 +99,20 @@ quotas_check(void)
 /* --- Invariants --- */
 
 void
+world_check_broker(void)
+{
+    const char *broken = broker_check(world->broker);
+    if (broken != NULL)
+        fail_run("Invariant", "the broker is invalid: %s", broken);
+}
+
+void
 world_check(void)
 {
     char fault[STATE_FAULT_BYTES];
     if (observer_needs_commit())
         cluster_commit();
-    const char *broken = broker_check(world->broker);
-    if (broken != NULL)
-        fail_run("Invariant", "the broker is invalid: %s", broken);
+    world_check_broker();
     if (!state_check(world->leader, fault) || !state_check(world->follower, fault))
         fail_run("Invariant", "the state is invalid: %s", fault);
     if (world->log.size == 0 && broker_is_settled(world->broker) &&

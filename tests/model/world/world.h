@@ -37,6 +37,9 @@ void world_operate(const struct line *l, struct result *ret_result);
  * observer's view with both, and each key's stored bytes with its quota. Fails the run otherwise. */
 void world_check(void);
 
+/* Checks only the invariants of the broker, which is much cheaper. */
+void world_check_broker(void);
+
 /* Checks that a snapshot loads, deletes every queue and topic without reporting observations, and
  * checks that all accounts are zero and no file remains. */
 void world_finish(void);
