@@ -614,23 +614,18 @@ put_outcomes(struct exporter *e, bool is_dry)
 
 /* --- The header --- */
 
-/* Without its target, `auto` could delete the failed messages that a queue has kept or passed on. */
-static void
-keep_failed_messages(uint64_t *settings)
-{
-    if (settings[SETTING_ON_REJECT] == POLICY_AUTO)
-        settings[SETTING_ON_REJECT] = POLICY_DEAD_LETTER;
-    if (settings[SETTING_ON_EXHAUSTED] == POLICY_AUTO)
-        settings[SETTING_ON_EXHAUSTED] = POLICY_DEAD_LETTER;
-}
-
 /* Removes the active settings and attributes from the copy of q. out->metadata then borrows from
  * `map`. */
 static void
 deactivate(const struct queue *q, struct import_queue *out, struct bytes *map)
 {
-    if (queue_forwards(q) || (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q)))
-        keep_failed_messages(out->create.settings);
+    /* Without its target, `auto` could delete the failed messages that q would have passed on. */
+    bool loses_target =
+        queue_forwards(q) || (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !queue_owns_dlq(q));
+    if (loses_target && q->settings[SETTING_ON_REJECT] == POLICY_AUTO)
+        out->create.settings[SETTING_ON_REJECT] = POLICY_DEAD_LETTER;
+    if (loses_target && q->settings[SETTING_ON_EXHAUSTED] == POLICY_AUTO)
+        out->create.settings[SETTING_ON_EXHAUSTED] = POLICY_DEAD_LETTER;
     for (size_t i = 0; i < sizeof ACTIVE_SETTINGS / sizeof ACTIVE_SETTINGS[0]; i++)
         out->create.settings[ACTIVE_SETTINGS[i]] =
             setting_default(TIER_STANDARD, ACTIVE_SETTINGS[i]);
@@ -658,8 +653,6 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
         out->previous_logins[role] = *queue_previous_login(q, role);
     }
     out->dead_letter_queue = name_of(e, q->settings[SETTING_DEAD_LETTER_QUEUE]);
-    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && out->dead_letter_queue.size == 0)
-        keep_failed_messages(out->create.settings);
     out->metadata = metadata_slice(q->metadata);
     out->is_paused = q->is_paused;
     memcpy(out->removed, q->ledger.removed, sizeof out->removed);

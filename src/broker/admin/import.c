@@ -199,16 +199,16 @@ note_unusable_dlq(const struct import *x, struct slice name, const struct queue 
                  (int)name.size, (const char *)name.data);
 }
 
-/* Returns the value of the dead-letter-queue setting for an imported queue. If the stream
- * names a dead-letter queue that is missing or unusable, returns IMPORT_MISSING_QUEUE, which
- * behaves like the number of a deleted queue. If the dead-letter queue is imported later,
- * add_dead_source() corrects the setting. */
+/* Returns the value of the dead-letter-queue setting for an imported queue. If its dead-letter
+ * queue is missing or unusable, or has no name because the backup lacks it too, returns
+ * IMPORT_MISSING_QUEUE, which behaves like the number of a deleted queue. If the dead-letter
+ * queue is imported later, add_dead_source() corrects the setting. */
 static uint64_t
 resolve_dead_letter_queue(const struct import *x, const struct import_queue *from)
 {
     struct slice name = from->dead_letter_queue;
     const struct queue *q = state_queue_by_name(x->b->state, name);
-    if (name.size == 0)
+    if (name.size == 0 && from->create.settings[SETTING_DEAD_LETTER_QUEUE] == 0)
         return 0;
     if (q != NULL && q->topic == NULL && q->fence.phase == FENCE_NONE &&
         queue_of_dlq(x->b->state, q) == NULL)

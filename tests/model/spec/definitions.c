@@ -486,10 +486,6 @@ definitions_apply(const struct line *l)
         apply_command(l);
     } else if (line_is(l, "restore")) {
         restore_copy(object_named(line_text(l, "as")), object_named(l->words[1]));
-    } else if (line_is(l, "migrate")) {
-        EACH_OBJECT (q)
-            if (q->has_lost_destination)
-                keep_failures(q);
     } else if (line_is(l, "create")) {
         create_unless_present(object_named(l->words[1]), l);
     } else if (line_is(l, "set")) {

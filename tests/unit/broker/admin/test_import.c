@@ -26,6 +26,7 @@ struct stream {
     struct bytes frames;
     struct import_progress progress;
     bool lacks_archive;
+    uint64_t dead_letter_number; /* The setting dead-letter-queue in the source cluster. */
     bool is_dedicated;
     const struct uuid *move;
     struct slice metadata;
@@ -75,6 +76,7 @@ begin_named(struct stream *s, const char *name, const char *dead_letter_queue, u
     world_spec(&spec, name);
     if (s->lacks_archive)
         spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    spec.settings[SETTING_DEAD_LETTER_QUEUE] = s->dead_letter_number;
     q->create.name = spec.name;
     q->dead_letter_queue = slice_from_text(dead_letter_queue);
     q->messages = messages;
@@ -284,6 +286,14 @@ START_TEST(the_note_about_an_unusable_dead_letter_queue_gives_the_reason)
     const char *note = (const char *)queue.progress.notes.data;
     ck_assert_msg(strstr(note, notes[_i]) != NULL, "the note is: %s", note);
     ck_assert(_i == 0 || strstr(note, "queue set demo dead-letter-queue=") != NULL);
+}
+END_TEST
+
+START_TEST(a_queue_whose_dead_letter_queue_was_deleted_still_lacks_it)
+{
+    queue.dead_letter_number = 1;
+    begin_named(&queue, "demo", "", 0);
+    ck_assert_uint_eq(world_queue(w)->settings[SETTING_DEAD_LETTER_QUEUE], IMPORT_MISSING_QUEUE);
 }
 END_TEST
 
@@ -972,6 +982,7 @@ suite_import(void)
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
     tcase_add_loop_test(tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
+    tcase_add_test(tc, a_queue_whose_dead_letter_queue_was_deleted_still_lacks_it);
     tcase_add_test(tc, partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
     tcase_add_test(tc, imported_producers_stay_within_their_pool);
     tcase_add_test(tc, an_import_raises_a_length_limit_that_would_drop_its_messages);
