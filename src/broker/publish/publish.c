@@ -135,14 +135,14 @@ apply_default_durability(const struct queue *q, struct publish_fields *publish)
 {
     struct message_fields *f = &publish->fields;
     f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
-    if (f->durability == 0 && (q->topic != NULL || f->job_size > 0)) {
-        f->durability = 1; /* Topic messages and jobs with ids are always logged. */
-    } else if (f->durability == 0) {
-        /* A durability-0 message is not logged, so a new leader could not detect a
-         * duplicate. Drop the fields that serve that purpose. */
-        publish->producer.seq = 0;
-        publish->dedup_size = 0;
-    }
+    if (f->durability > 0)
+        return;
+    /* Topic messages are always logged, and so are job ids and deduplication ids. */
+    if (q->topic != NULL || f->job_size > 0 || publish->dedup_size > 0 ||
+        q->settings[SETTING_CONTENT_DEDUP] != 0)
+        f->durability = 1;
+    else
+        publish->producer.seq = 0; /* A new leader could not detect a retry. */
 }
 
 void

@@ -135,8 +135,12 @@ test("the login reply has the queue's settings, whose defaults apply to a publis
     delay: 0,
   });
   ctl("queue", "set", "defaults", "default-durability=0");
-  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", producerseq: 2, dedupid: "d" })), {
+  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", producerseq: 2 })), {
     durability: 0,
+    delay: 600,
+  });
+  assert.deepEqual(await stored(admin, await publish(publisher, { body: "x", dedupid: "d" })), {
+    durability: 1,
     delay: 600,
   });
 });

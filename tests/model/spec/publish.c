@@ -341,7 +341,7 @@ content_of(const struct script_message *m, const struct object *target)
         .expiration_ms = MIN_OF(m->expiration_ms, UNLIMITED),
         .job = m->job,
         .is_volatile = durability == 0 && !script_is_topic(target->name) && m->job == 0 &&
-                       !line_has(model.line, "transaction") &&
+                       m->dedup == 0 && !line_has(model.line, "transaction") &&
                        !(m->by == BY_LIBRARY && line_has(model.line, "ack")),
     };
 }
@@ -367,9 +367,8 @@ publish_one(const struct script_message *m, struct object *target)
 {
     struct content c = content_of(m, target);
     struct copy *job = pending_job(target, m->job);
-    struct dedup_id none = {0}; /* A message of durability 0 is never a duplicate. */
-    struct dedup_id *id =
-        m->dedup == 0 || c.is_volatile ? &none : &target->dedup_ids[m->dedup % DEDUP_MAX];
+    struct dedup_id none = {0};
+    struct dedup_id *id = m->dedup == 0 ? &none : &target->dedup_ids[m->dedup % DEDUP_MAX];
     uint64_t until_ms = model.now_ms + target->settings[DEDUP_WINDOW];
     bool is_certain = m->result == PUBLISH_CONFIRMED && model.now_ms > id->at_most_ms &&
                       (m->original == NULL || m->original->result == PUBLISH_REJECTED);

@@ -186,12 +186,16 @@ START_TEST(a_purge_clears_dedup_ids)
 }
 END_TEST
 
-START_TEST(messages_of_durability_0_are_not_deduplicated)
+START_TEST(a_default_durability_of_0_keeps_deduplication)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
     struct uuid first = send_with_dedup_id("one", "a");
     struct uuid again = send_with_dedup_id("one", "a");
-    ck_assert(!IS_SAME(first, again));
+    ck_assert(IS_SAME(first, again));
+    set_setting(&w, SETTING_CONTENT_DEDUP, 1);
+    first = send_text(&w, "two", 0);
+    again = send_text(&w, "two", 0);
+    ck_assert(IS_SAME(first, again));
 }
 END_TEST
 
@@ -361,7 +365,7 @@ suite_send(void)
     tcase_add_test(tc, a_dedup_id_can_be_reused_after_the_window);
     tcase_add_test(tc, an_uncommitted_dedup_id_is_lost_in_a_failover);
     tcase_add_test(tc, a_purge_clears_dedup_ids);
-    tcase_add_test(tc, messages_of_durability_0_are_not_deduplicated);
+    tcase_add_test(tc, a_default_durability_of_0_keeps_deduplication);
     tcase_add_test(tc, a_content_based_dedup_id_requires_content_dedup);
     tcase_add_loop_test(tc, an_expired_message_is_not_delivered_and_is_deleted, 0, 3);
     tcase_add_test(tc, a_long_poll_skips_many_expired_messages);
