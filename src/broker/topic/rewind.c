@@ -8,6 +8,16 @@
 #include "broker/topic/topics.h"
 
 unsigned
+rewind_check_settings(const uint64_t *settings, bool forwards)
+{
+    if (settings[SETTING_MESSAGE_TTL_MS] == 0 && !forwards)
+        return FAILURE_TARGET_EXPIRES;
+    return settings[SETTING_MAX_LENGTH] == 0 || settings[SETTING_MAX_LENGTH_BYTES] == 0
+               ? FAILURE_LENGTH_LIMIT
+               : 0;
+}
+
+unsigned
 rewind_check(const struct broker *b,
              const struct queue *topic,
              struct slice queue,
@@ -18,8 +28,7 @@ rewind_check(const struct broker *b,
         return FAILURE_RANGE;
     if (q == NULL)
         return 0;
-    unsigned code =
-        admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &(struct addition){0});
+    unsigned code = rewind_check_settings(q->settings, queue_forwards(q));
     return code != 0 ? code : task_admit_replay(b, q);
 }
 

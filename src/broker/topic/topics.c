@@ -18,6 +18,7 @@
 #include "broker/tenant/grants.h"
 #include "broker/tenant/quota.h"
 #include "broker/topic/exchanges.h"
+#include "broker/topic/rewind.h"
 #include "filter/bindings.h"
 #include "queue/record/record_check.h"
 
@@ -287,7 +288,10 @@ broker_bind(struct broker *b,
         return code;
     if (q == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
-    code = topics_admit_bindings(b, 1);
+    if (from_ms != 0 && q != NULL)
+        code = rewind_check_settings(q->settings, queue_forwards(q));
+    if (code == 0)
+        code = topics_admit_bindings(b, 1);
     if (code != 0)
         return code;
     record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);
@@ -533,6 +537,8 @@ create_dedicated(struct broker *b, const struct subscription_spec *spec, bool is
     if (is_bound)
         code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
                                  &spec->options, spec->from_ms, false, &subscribe);
+    if (code == 0 && spec->from_ms != 0)
+        code = rewind_check_settings(queue.settings, false);
     if (code != 0)
         return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);

@@ -294,6 +294,13 @@ set_filter(struct binding *b, const struct line *l)
     }
 }
 
+static bool
+keeps_waiting_messages(const struct object *q)
+{
+    return q->settings[MAX_LENGTH] > 0 && q->settings[MAX_LENGTH_BYTES] > 0 &&
+           (q->settings[MESSAGE_TTL] > 0 || q->exchange != NULL);
+}
+
 static void
 bind_objects(struct object *from, struct object *to, const struct line *l)
 {
@@ -316,6 +323,8 @@ bind_objects(struct object *from, struct object *to, const struct line *l)
         REQUIRE(b != NULL, "Script", "it has too many bindings");
         *b = (struct binding){from, to, .first = line_has(l, "--from") ? 0 : model.archive_count,
                               .outlives_queue = l->by == BY_SQS};
+        REQUIRE(!line_has(l, "--from") || keeps_waiting_messages(to), "Honest",
+                "%s cannot keep the archived messages that it has asked for", to->name);
         EACH_ARCHIVED (a)
             a->received &= a->topic == from ? ~to->bit : UINT32_MAX;
         set_filter(b, l);
