@@ -466,7 +466,8 @@ apply_command(const struct line *l)
 {
     const char *verb = l->words[1];
     if (line_is(l, "key")) {
-        model.disrupted_until_ms = model.now_ms + GRACE_MS;
+        if (!line_is(l, "key list") && !line_is(l, "key show") && key_named(l->words[2])->exists)
+            model.disrupted_until_ms = model.now_ms + GRACE_MS;
         if (line_is(l, "key delete"))
             delete_key(key_named(l->words[2]), line_has(l, "--unbind"));
         else if (line_is(l, "key create") || line_is(l, "key set"))

@@ -48,8 +48,9 @@ bool
 may_be_full(const struct object *q, uint64_t more)
 {
     return count_all(q) + more > q->settings[MAX_MESSAGES] ||
-           q->settings[MAX_LENGTH_BYTES] < UNLIMITED ||
-           count_in(q, WAITING) + more > q->settings[MAX_LENGTH];
+           (q->settings[ON_OVERFLOW] != DROP_HEAD &&
+            (q->settings[MAX_LENGTH_BYTES] < UNLIMITED ||
+             count_in(q, WAITING) + more > q->settings[MAX_LENGTH]));
 }
 
 /* --- Clocks: MESSAGE CLOCKS in holdfastctl(8) --- */
@@ -208,6 +209,7 @@ see_arrival(struct object *q, const struct observation *o)
             o->serial, q->name);
     c->content.is_volatile = o->is_volatile;
     c->id = o->id;
+    q->replaced_id = q->replaced_id == c->id ? 0 : q->replaced_id;
     /* An exchange other than the first may have delayed the message. */
     if (c->other_delay_ms != 0 &&
         o->ready_ms >= MAX_OF(model.line_ms, o->forwarded_ms) + c->other_delay_ms &&
@@ -268,7 +270,8 @@ check_key(struct copy *c)
 static bool
 may_lack_space(const struct object *q)
 {
-    return q == NULL || may_be_full(q, 1) || q->settings[MAX_LENGTH] < UNLIMITED ||
+    return q == NULL || may_be_full(q, 1) ||
+           MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES]) < UNLIMITED ||
            model.has_shortage || model.has_memory_limit ||
            (q->creator != NULL && q->creator->has_quota);
 }
@@ -509,6 +512,18 @@ check_expiry(struct copy *c, uint64_t end_ms)
             SERIAL(c), q->name);
 }
 
+/* The dead letters of two queues are never twins, because each must return to its own source. */
+static bool
+has_twin(const struct object *q, const struct copy *c)
+{
+    for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
+         other = other->next)
+        if (other != c && other->id == c->id &&
+            (q != c->queue || other->source == c->source || !other->source || !c->source))
+            return true;
+    return false;
+}
+
 static void
 see_death(struct copy *c, const struct observation *o)
 {
@@ -516,8 +531,8 @@ see_death(struct copy *c, const struct observation *o)
     if (o->death == DIED_REJECTED || o->death == DIED_EXHAUSTED) {
         enum fate fate = fate_of(c);
         /* Ids are unique within a queue, so a second copy of a topic's message may stay too. */
-        REQUIRE(fate == KEPT || (fate == SENT_TO_QUEUE &&
-                                 (may_lack_space(q->dead_letter_queue) || c->cause != PUBLISHED)),
+        REQUIRE(fate == KEPT || (fate == SENT_TO_QUEUE && (may_lack_space(q->dead_letter_queue) ||
+                                                           has_twin(q->dead_letter_queue, c))),
                 "Honest", "message %u has become a dead letter of %s against its settings",
                 SERIAL(c), q->name);
     } else if (o->death == DIED_EXPIRED) {
@@ -596,18 +611,6 @@ pass_on(struct copy *c, const struct observation *o)
     }
 }
 
-/* The dead letters of two queues are never twins, because each must return to its own source. */
-static bool
-has_twin(const struct object *q, const struct copy *c)
-{
-    for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
-         other = other->next)
-        if (other != c && other->id == c->id &&
-            (q != c->queue || other->source == c->source || !other->source || !c->source))
-            return true;
-    return false;
-}
-
 static void
 see_ack(struct copy *c, const struct observation *o)
 {
@@ -655,6 +658,15 @@ see_confirmed_ack(const struct copy *c, const struct observation *o)
             o->serial);
 }
 
+/* A copy from an archive replaces the dead letter with its id, and must be the next arrival. */
+static bool
+await_replacement(const struct copy *c)
+{
+    bool is_first = c->queue->replaced_id == 0;
+    c->queue->replaced_id = c->id;
+    return is_first && c->state == DEAD;
+}
+
 static void
 see_departure(struct copy *c, const struct observation *o)
 {
@@ -673,13 +685,10 @@ see_departure(struct copy *c, const struct observation *o)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
-        is_excused = (c->state == DEAD &&
-                      (q->tasks[DO_REPLAY].is_running || find_archived(q, o, false) != NULL)) ||
-                     has_twin(q, c) || has_twin(target_of(c), c) ||
-                     has_twin(q->dead_letter_queue, c);
+        is_excused = has_twin(q, c) || has_twin(target_of(c), c) ||
+                     has_twin(q->dead_letter_queue, c) || await_replacement(c);
     else
-        is_excused =
-            c->content.is_volatile && model.line->by == BY_CLUSTER && !line_is(model.line, "wait");
+        is_excused = c->content.is_volatile && model.leader_ms >= model.line_ms;
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
             SERIAL(c), q->name, o->removal);
     EACH_COPY (twin, q) /* The model does not know which of two restored copies has stayed. */

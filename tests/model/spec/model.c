@@ -170,9 +170,11 @@ model_end_line(uint64_t now_ms)
                 c->queue->name);
     if (model.result->status != RESULT_UNKNOWN)
         model.owed = NULL;
-    EACH_OBJECT (q)
+    EACH_OBJECT (q) {
         REQUIRE(q->presettled == 0, "Owed",
                 "a presettled message of %s has not reached its consumer", q->name);
+        REQUIRE(q->replaced_id == 0, "Owed", "no copy has replaced a dead letter of %s", q->name);
+    }
     if (line_is(l, "wait"))
         return;
     model.request_ms = now_ms;

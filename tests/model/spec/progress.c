@@ -112,14 +112,13 @@ may_lack_memory(const struct object *q)
     EACH_OBJECT (other)
         EACH_COPY (c, other)
             bytes += c->state == IN_FLIGHT ? c->content.m->size : 0;
-    return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 8;
+    return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 4;
 }
 
 unsigned
 receivable_serial(const struct object *q)
 {
-    if (q->is_paused || is_throttled(q) || model.has_shortage || q->owner != NULL ||
-        may_lack_memory(q))
+    if (q->is_paused || is_throttled(q) || model.has_shortage || may_lack_memory(q))
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&
@@ -158,7 +157,7 @@ check_forwarding(const struct object *q)
         model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
         return;
     EACH_OBJECT (to)
-        if (!has_space(to, true) || (has_quotas() && to->copies != NULL))
+        if (to->exists && (!has_space(to, true) || (has_quotas() && to->copies != NULL)))
             blocked |= to->bit;
     EACH_COPY (c, q) {
         uint32_t queues =

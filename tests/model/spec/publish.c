@@ -89,7 +89,8 @@ distribute(struct object *target,
                                0,
                                is_certain,
                                .line_ms = model.line_ms};
-        if (line_is(model.line, "consume") && line_has(model.line, "from")) /* It may come later. */
+        if (line_has(model.line,
+                     "from")) /* The line's subscription may begin after this message. */
             a->owed &= ~object_named(model.line->words[1])->bit;
         EACH_IN (b, model.bindings) /* The queue of an SNS subscription may be created later. */
             if (b->from == target && !b->to->exists && binding_selects(b, c, route))
@@ -158,12 +159,8 @@ publish_successor(const struct copy *c)
     struct content successor = {c->content.m, forward_route(c), UNLIMITED, UNLIMITED,
                                 .died_in = c->content.died_in};
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
-    if (c->queue->exchange->name[0] != 't')
-        return;
-    struct archived *a = &model.archive[model.archive_count - 1];
-    a->forwarded_ms = model.now_ms;
-    if (line_has(model.line, "from")) /* The line's subscription may begin after this message. */
-        a->owed &= ~object_named(model.line->words[1])->bit;
+    if (c->queue->exchange->name[0] == 't')
+        model.archive[model.archive_count - 1].forwarded_ms = model.now_ms;
 }
 
 /* --- Topics --- */

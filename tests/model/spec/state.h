@@ -174,6 +174,7 @@ struct object {
     bool was_full;        /* It has been at a limit during the current line. */
     bool has_had_delays;  /* Its length limits are then approximate while it is deep. */
     uint64_t operator_ms; /* When an operator has added the newest waiting message, or 0. */
+    uint64_t replaced_id; /* A dead letter whose live copy is about to arrive, or 0. */
     unsigned presettled;  /* The messages that it has deleted before they reached a client. */
 };
 
