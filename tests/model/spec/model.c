@@ -59,6 +59,15 @@ at_once(void)
                : 1;
 }
 
+/* A node closes a connection if two leaders fail just as they receive its request. */
+static void
+change_leader(void)
+{
+    if (model.leader_ms != 0 && model.now_ms < model.leader_ms + ROUNDING_MS)
+        model.disrupted_until_ms = MAX_OF(model.disrupted_until_ms, model.now_ms + ROUNDING_MS);
+    model.leader_ms = model.now_ms;
+}
+
 void
 model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
 {
@@ -93,7 +102,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.has_shortage = strcmp(l->words[1], "none") != 0;
     else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
              line_is(l, "migrate"))
-        model.leader_ms = now_ms;
+        change_leader();
     else if (line_is(l, "consume"))
         start_consumer(l);
     if (line_is(l, "consume") || line_is(l, "receive")) {
