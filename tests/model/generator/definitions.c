@@ -330,11 +330,11 @@ void
 change_binding(void)
 {
     const struct binding *b = below(4) == 0 ? some_binding('x') : NULL;
-    const struct object *from = b != NULL ? b->from : object_named(one_of("x1 x1 x2"));
+    const struct object *from = b != NULL ? b->from : object_named(below(3) == 0 ? "x2" : "x1");
     add("amqp091%s %s %s from=%s", some_key(), b != NULL && below(3) != 0 ? "unbind" : "bind",
         b != NULL               ? b->to->name
         : chance(EXCHANGES, 20) ? (from->name[1] == '1' && below(8) != 0 ? "x2" : "x1")
-                                : some_plain_queue(),
+                                : some_queue(),
         from->name);
     if (b != NULL && b->color[0] != '\0')
         add("color=%s", b->color);
@@ -349,19 +349,31 @@ change_binding(void)
 }
 
 void
-change_subscription(void)
+subscribe_queue(void)
 {
-    const struct binding *b = below(4) != 0 ? some_binding('t') : NULL;
-    unsigned kind = pick("subscription", 10);
-    if (b == NULL && chance(USES_SQS, 40)) {
-        add("sqs%s bind %s from=%s", some_key(), some_plain_queue(), one_of("t1 t1 t2"));
+    const char *name = some_queue();
+    if (name[0] != 's' && chance(USES_SQS, 25)) {
+        add("sqs%s bind %s from=%s", some_key(), name, one_of("t1 t1 t2"));
         if (chance(COLORS, 50))
             add("color=%s", one_of("red blue"));
-    } else if (b == NULL || kind > 6) {
-        add("ctl subscription bind %s --topic %s%s", some_queue(), one_of("t1 t1 t2"),
+    } else {
+        add("ctl subscription bind %s --topic %s%s", name, one_of("t1 t1 t2"),
             below(4) == 0 ? " --from start" : "");
         add_filter();
-    } else if (kind == 0 && !script_is_subscriber(b->to->name) && chance(USES_SQS, 50)) {
+    }
+    emit();
+}
+
+void
+change_subscription(void)
+{
+    const struct binding *b = some_binding('t');
+    unsigned kind = pick("subscription", 10);
+    if (b == NULL || kind > 6) {
+        subscribe_queue();
+        return;
+    }
+    if (kind == 0 && !script_is_subscriber(b->to->name) && chance(USES_SQS, 50)) {
         add("sqs %s %s from=%s", one_of("bind unbind"), b->to->name, b->from->name);
     } else if (kind == 1 &&
                !script_is_subscriber(b->to->name)) { /* The next attach would replace it. */

@@ -193,6 +193,12 @@ change_leader(void)
 }
 
 static void
+take_snapshot(void)
+{
+    play_new_line("snapshot");
+}
+
+static void
 use_backup(void)
 {
     unsigned kind = pick("backup", 4);
@@ -259,7 +265,7 @@ static const struct {
     {pause_or_resume, PAUSES, 2},      {run_task, TASKS, 8},
     {remove_messages, PURGES, 3},      {delete_object, DELETIONS, 1},
     {change_shortage, SHORTAGES, 2},   {change_leader, LEADER_CHANGES, 5},
-    {use_backup, BACKUPS, 3},
+    {use_backup, BACKUPS, 3},          {take_snapshot, ALWAYS, 2},
 };
 
 static void
@@ -322,7 +328,8 @@ start_node(void)
 {
     add(compare_is_on() ? "node compare" : "node");
     if (draw.has[PAGING])
-        add("resident=%u segment=%u", 256u << below(6), 256u << below(7));
+        add("resident=%u segment=%u", (draw.size + 256) << below(6) >> 1,
+            (draw.size + 256) << below(5));
     if (draw.has[LITTLE_MEMORY])
         add("memory=%u", 400000u << below(2));
     else if (chance(SHORTAGES, 50))
@@ -374,12 +381,12 @@ build_topology(void)
             create_queue(draw.queues[i % draw.queue_count]);
     if (draw.has[DEDICATED])
         create_queue("s1");
-    for (unsigned i = 0; i < 2 * draw.queue_count; i++) {
-        if (chance(EXCHANGES, 80))
-            change_binding();
-        if (chance(TOPICS, 80))
-            change_subscription();
-    }
+    for (unsigned i = draw.has[EXCHANGES] ? 1 + below(4) : 0; i > 0; i--)
+        sweep(change_binding);
+    if (chance(TOPICS, 50))
+        sweep(subscribe_queue);
+    for (unsigned i = draw.has[TOPICS] ? 1 + below(3) : 0; i > 0; i--)
+        change_subscription();
     for (unsigned i = below(3); i > 0; i--)
         sweep(change_queue);
 }

@@ -129,6 +129,7 @@ void create_queue(const char *name);
 void create_topic(const char *name);
 void change_key(void);
 void change_binding(void);
+void subscribe_queue(void);
 void change_subscription(void);
 void change_queue(void);
 void change_topic(void);

@@ -124,8 +124,13 @@ add_identity(enum actor_type by, const char *target, bool is_transaction)
     bool has_id = (is_websocket || by == BY_AMQP10 || (by == BY_SQS && !script_is_topic(target))) &&
                   chance(DEDUPLICATION, 40);
     has_id |= by == BY_SQS && is_fifo(target);
+    const struct copy *known =
+        is_job && below(2) == 0 ? some_copy(object_named(target), WAITING) : NULL;
     if (is_job)
-        add("job=%u%s", 1 + below(2 * draw.burst), below(4) == 0 ? " replace" : "");
+        add("job=%u%s",
+            known != NULL && known->content.job != 0 ? known->content.job
+                                                     : 1 + below(4 * draw.burst),
+            below(4) == 0 ? " replace" : "");
     if (has_id)
         add("dedup=%u", 1 + below(16));
     if (is_websocket && !is_job && !has_id && !is_transaction && chance(VOLATILITY, 35))
@@ -139,9 +144,13 @@ publish_messages(void)
 {
     unsigned input = 0;
     const char *holder = chance(TRANSACTIONS, 40) ? some_holder(&input) : NULL;
-    const char *client = holder != NULL ? holder : some_client(some_protocol());
-    enum actor_type by = protocol_of(client);
     const char *target = some_topic() != NULL && chance(ALWAYS, 50) ? some_topic() : some_queue();
+    /* Only AMQP 0-9-1 has all options for an exchange, and only the library has jobs. */
+    enum actor_type by = target[0] == 'x' && below(2) == 0              ? BY_AMQP091
+                         : !script_is_topic(target) && chance(JOBS, 30) ? BY_LIBRARY
+                                                                        : some_protocol();
+    const char *client = holder != NULL ? holder : some_client(by);
+    by = protocol_of(client);
     unsigned count = below(3) == 0 ? 1 : 1 + below(draw.burst);
     bool can_commit = (by == BY_LIBRARY && input != 0) || by == BY_AMQP091 || by == BY_AMQP10;
     bool is_transaction = can_commit && (input == 0 ? chance(TRANSACTIONS, 20)

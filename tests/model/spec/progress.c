@@ -130,9 +130,9 @@ receivable_serial(const struct object *q)
 static bool
 has_space(const struct object *q, bool is_forwarded)
 {
-    /* A queue that is full of its own dead letters accepts forwarded messages up to twice its limit. */
+    /* A queue with dead letters of its own to forward accepts forwarded messages up to twice its limit. */
     unsigned dead = count_in(q, DEAD), live = count_in(q, WAITING) + count_in(q, IN_FLIGHT);
-    bool is_in_loop = is_forwarded && live == 0 && q->exchange != NULL;
+    bool is_in_loop = is_forwarded && dead > 0 && q->exchange != NULL;
     return live + dead < q->settings[MAX_MESSAGES] * (is_in_loop ? 2 : 1) &&
            count_in(q, WAITING) <
                MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES] / BODY_MAX) &&
