@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#define DAY_SECS 86400
-
 /* --- Access keys --- */
 
 static void
@@ -16,7 +14,7 @@ add_rules(void)
         return;
     }
     for (unsigned i = 2 + below(5); i > 0; i--) {
-        const char *name = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
+        const char *name = some_object(2);
         add("--allow %s%s:%s", script_is_topic(name) ? "topics/" : "", name,
             one_of("publish consume publish,consume publish,consume publish,consume,manage,admin"));
     }
@@ -189,10 +187,12 @@ add_queue_arguments(void)
         add("x-max-priority=%s", one_of("3 10 255"));
     if (chance(TIMEOUTS, 25))
         add("x-single-active-consumer");
-    if (chance(LIFETIMES, 40))
-        add("x-expires=%u", 1000 * duration(30 * DAY_SECS) + 1000 * below(60));
-    else if (chance(LIFETIMES, 25))
+    if (chance(LIFETIMES, 40)) {
+        unsigned secs = duration(30 * DAY_SECS);
+        add("x-expires=%u", 1000 * (secs + below(60)));
+    } else if (chance(LIFETIMES, 25)) {
         add("%s", one_of("auto-delete exclusive"));
+    }
 }
 
 static void
@@ -302,7 +302,7 @@ change_topic(void)
 void
 delete_object(void)
 {
-    const char *name = some_topic() != NULL && below(3) == 0 ? some_topic() : some_queue();
+    const char *name = some_object(3);
     if (name[0] == 's')
         play_new_line("ctl subscription delete %s", name);
     else if (name[0] != 't' && chance(USES_AMQP091, 50))

@@ -123,6 +123,12 @@ some_topic(void)
     return !draw.has[TOPICS] ? NULL : below(5) == 0 ? "t2" : "t1";
 }
 
+const char *
+some_object(unsigned odds)
+{
+    return some_topic() != NULL && below(odds) == 0 ? some_topic() : some_queue();
+}
+
 const struct copy *
 some_copy(const struct object *q, enum copy_state state)
 {
@@ -140,8 +146,7 @@ some_key(void)
     return !chance(ACCESS_KEYS, 50) ? "" : below(2) == 0 ? "@k1" : "@k2";
 }
 
-void
-add(const char *format, ...)
+void(add)(const char *format, ...)
 {
     va_list args;
     if (text_size > 0 && text_size < sizeof text - 1)
@@ -152,11 +157,12 @@ add(const char *format, ...)
     REQUIRE(text_size < sizeof text, "Script", "a line is too long");
 }
 
-void
+const char *
 emit(void)
 {
     text_size = 0;
     play_new_line("%s", text);
+    return text;
 }
 
 /* --- Operations on the cluster --- */
@@ -170,7 +176,7 @@ pass_time(void)
                            : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
                                                                          : expiry_of(c);
     const struct archived *a = &model.archive[below(model.archive_count + 1)];
-    if (a->owed != 0)
+    if (a < model.archive + model.archive_count && a->owed != 0)
         deadline_ms = a->at_ms + a->delay_ms;
     unsigned kind = pick("wait", 10);
     if (compare_is_on())
@@ -208,9 +214,7 @@ use_backup(void)
     if (kind == 0 && !(compare_is_on() && has_deliveries))
         play_new_line("migrate%s", below(2) == 0 ? " reversed" : "");
     else if (kind == 1)
-        play_new_line("fence %s %u",
-                      some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue(),
-                      below(3));
+        play_new_line("fence %s %u", some_object(2), below(3));
     else if (!object_named("r")->exists)
         play_new_line("restore %s as=r", some_plain_queue());
 }
@@ -238,7 +242,7 @@ pause_or_resume(void)
 static void
 create_object(void)
 {
-    const char *name = some_topic() != NULL && below(3) == 0 ? some_topic() : some_queue();
+    const char *name = some_object(3);
     if (script_is_topic(name))
         create_topic(name);
     else

@@ -22,6 +22,8 @@ generates_comparison(uint64_t seed)
 
 /* --- Internal to the generator --- */
 
+#define DAY_SECS 86400
+
 enum feature {
     ALWAYS,
     USES_LIBRARY,
@@ -92,13 +94,13 @@ bool chance(enum feature feature, unsigned percent);
 /* Works like below(), but half of the seeds have a favourite answer to each question. */
 unsigned pick(const char *question, unsigned bound);
 
-/* Picks one of the words of a text, which is valid until eight more calls. */
+/* Picks one of the words of a text. The result is valid for the next seven calls. */
 const char *one_of(const char *words);
 
 /* Returns one of the seed's durations, reduced to at most max_secs. */
 unsigned duration(unsigned max_secs);
 
-/* Returns a duration of at least min_secs more. In a comparison, all durations are long enough. */
+/* Returns duration() plus min_secs. A comparison adds nothing, because its durations are long enough. */
 unsigned duration_above(unsigned min_secs, unsigned max_secs);
 
 /* Return a name that the seed uses. A queue may be a dedicated one, and need not exist. */
@@ -108,6 +110,8 @@ const char *some_route(void);
 const char *some_destination(const char *source);
 /* Returns a topic or an exchange, or NULL if the seed has neither. */
 const char *some_topic(void);
+/* Returns a topic or an exchange in one of `odds` calls if the seed has any, and otherwise a queue. */
+const char *some_object(unsigned odds);
 
 /* Returns one of q's messages in this state, or NULL. */
 const struct copy *some_copy(const struct object *q, enum copy_state state);
@@ -119,9 +123,33 @@ const char *some_key(void);
 enum actor_type some_protocol(void);
 const char *some_client(enum actor_type by);
 
-/* Build a line word by word, and play it. */
+/* Appends words to the line that is being built. */
 void add(const char *format, ...) __attribute__((format(printf, 1, 2)));
-void emit(void);
+
+/* Plays that line. Returns its text, which is valid until the next call of add(). */
+const char *emit(void);
+
+/* C leaves the order of a call's arguments to the compiler, and a seed must mean the same script
+ * with every compiler. These macros therefore evaluate up to four values from right to left. No
+ * other call or operator may have two operands that draw random numbers. */
+#define add(...)           CALL_IN_ORDER(add, __VA_ARGS__)
+#define play_new_line(...) CALL_IN_ORDER(play_new_line, __VA_ARGS__)
+
+#define CALL_IN_ORDER(function, ...)                                                               \
+    SIXTH_OF(__VA_ARGS__, CALL_WITH_4, CALL_WITH_3, CALL_WITH_2, CALL, CALL, )                     \
+    (function, __VA_ARGS__)
+#define SIXTH_OF(a, b, c, d, e, sixth, ...) sixth
+#define CALL(function, ...)                 (function)(__VA_ARGS__)
+#define CALL_WITH_2(f, format, a, b)        AFTER(second, b, CALL(f, format, a, second))
+#define CALL_WITH_3(f, format, a, b, c)                                                            \
+    AFTER(third, c, AFTER(second, b, CALL(f, format, a, second, third)))
+#define CALL_WITH_4(f, format, a, b, c, d)                                                         \
+    AFTER(fourth, d, AFTER(third, c, AFTER(second, b, CALL(f, format, a, second, third, fourth))))
+#define AFTER(name, value, statement)                                                              \
+    do {                                                                                           \
+        __auto_type name = (value);                                                                \
+        statement;                                                                                 \
+    } while (0)
 
 /* The operations of definitions.c. */
 void create_key(const char *name);

@@ -5,7 +5,7 @@
 void
 inspect_object(void)
 {
-    const char *name = some_topic() != NULL && below(2) == 0 ? some_topic() : some_queue();
+    const char *name = some_object(2);
     enum actor_type by = some_protocol();
     const char *verb = by == BY_BASE     ? one_of("inspect inspect watch watch broadcast")
                        : by == BY_AMQP10 ? one_of("inspect inspect inspect duplicate temporary")

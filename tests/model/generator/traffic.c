@@ -6,8 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define DAY_SECS 86400
-
 /* The names of the clients that the script has used, by their numbers. */
 static char client_names[CLIENT_MAX][2 * NAME_BYTES];
 
@@ -35,8 +33,8 @@ some_client(enum actor_type by)
 {
     static const char *const protocols[] = {"library", "base", "sqs", "amqp091", "amqp10"};
     char name[sizeof *client_names];
-    (void)snprintf(name, sizeof name, "%s%s%s", protocols[by - BY_LIBRARY], one_of("  .2 .3"),
-                   some_key());
+    const char *key = some_key();
+    (void)snprintf(name, sizeof name, "%s%s%s", protocols[by - BY_LIBRARY], one_of("  .2 .3"), key);
     return remember_client(name);
 }
 
@@ -103,12 +101,14 @@ add_times(enum actor_type by, const char *target)
 {
     if (by == BY_SQS && (script_is_topic(target) || is_fifo(target)))
         return;
-    if (by == BY_AMQP091 && target[0] == 'x' && chance(DELAYS, 50))
-        add("x-delay=%u", 1000 * duration(30 * DAY_SECS) + (compare_is_on() ? 0 : below(1000)));
-    else if (by != BY_AMQP091 && chance(DELAYS, 35))
+    if (by == BY_AMQP091 && target[0] == 'x' && chance(DELAYS, 50)) {
+        unsigned secs = duration(30 * DAY_SECS);
+        add("x-delay=%u", 1000 * secs + (compare_is_on() ? 0 : below(1000)));
+    } else if (by != BY_AMQP091 && chance(DELAYS, 35)) {
         add("delay=%u", duration(by == BY_SQS    ? 900
                                  : by == BY_BASE ? 2 * DAY_SECS
                                                  : 30 * DAY_SECS));
+    }
     if (by == BY_AMQP091 && chance(TIMES_TO_LIVE, 25))
         add("expiration=%u", 1000 * duration(30 * DAY_SECS));
     else if (by != BY_AMQP091 && by != BY_SQS && chance(TIMES_TO_LIVE, 25))
@@ -181,17 +181,17 @@ publish_messages(void)
         add("%s", by == BY_BASE ? "admin" : "unconfirmed");
     if (input != 0 && can_commit)
         add("ack=%u", input);
-    emit();
+    const char *text = emit();
     const struct script_message *last = script_message(draw.next_serial - 1);
     if (input == 0 && last != NULL && last->result == PUBLISH_REJECTED && last->by == BY_AMQP091) {
         rejected = last;
         (void)snprintf(rejected_line, LINE_BYTES, "%s publish %s first=%u count=1 %s", client,
-                       target, last->serial, strstr(model.line->text, "size="));
+                       target, last->serial, strstr(text, "size="));
     }
-    if (input == 0 && (by == BY_LIBRARY || line_has(model.line, "dedup"))) {
+    if (input == 0 && (by == BY_LIBRARY || strstr(text, " dedup=") != NULL)) {
         last_publish = (__typeof__(last_publish)){client, .count = count};
         (void)snprintf(last_publish.target, NAME_BYTES, "%s", target);
-        (void)snprintf(last_publish.options, LINE_BYTES, "%s", strstr(model.line->text, "count="));
+        (void)snprintf(last_publish.options, LINE_BYTES, "%s", strstr(text, "count="));
     }
 }
 
@@ -391,7 +391,8 @@ run_task(void)
         add("ctl dlq redrive");
         /* A count must fit into a step of a task, so small limits would reject it. */
         bool may_count = !compare_is_on() || !draw.has[SMALL_LIMITS];
-        add_selection(some_copy(q, DEAD), may_count, has_rate() ? "--all --rate 2" : "--all");
+        const char *all = has_rate() ? "--all --rate 2" : "--all";
+        add_selection(some_copy(q, DEAD), may_count, all);
     } else if (kind < 7 && chance(q->dead_letter_queue != NULL ? ALWAYS : USES_SQS, 50)) {
         q = q->dead_letter_queue != NULL ? q->dead_letter_queue : q;
         add("sqs%s %s %s", some_key(), q->tasks[DO_MOVE].is_running ? "cancel" : "move", q->name);
