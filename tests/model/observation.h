@@ -70,11 +70,10 @@ struct observation {
     uint64_t id;            /* A nonzero hash of the message id. */
     unsigned serial;        /* Set in every observation about a message. */
     unsigned client;
-    uint64_t
-        ready_ms; /* The time from which the queue will deliver the message, which may be past. */
+    uint64_t ready_ms;   /* The time from which the message can be delivered. It may be past. */
     uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */
-    uint64_t
-        previous_ready_ms; /* The ready_ms before the change. It tells two copies with one id apart. */
+    /* The ready_ms before the change. It tells two copies with one id apart. */
+    uint64_t previous_ready_ms;
     uint64_t delay_ms;
     uint64_t forwarded_ms; /* The timestamp of a message that has the header x-death, or 0. */
     uint64_t count, remaining;
@@ -86,6 +85,8 @@ struct observation {
     bool is_replayed, is_volatile, is_dead, is_finished, is_connection, is_by_server;
     bool is_polled, is_leased;
 };
+
+#define REPLY_MS 15000 /* The time for which a client waits for a reply. */
 
 enum result_status {
     RESULT_SKIPPED, /* Nothing was sent that could change anything. */
@@ -113,7 +114,8 @@ void observe(const struct observation *o);
 _Noreturn void fail_run(const char *property, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* True if the run prints each line, observation and result. At 2 or more, the world adds its own details. */
+/* At 1, the run prints each line, observation and result. At 2 or more, the world adds its own
+ * details. */
 extern unsigned verbosity;
 
 #endif

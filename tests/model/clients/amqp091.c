@@ -62,6 +62,8 @@ on_confirm(struct amqp091_client *a, enum channel channel, const struct amqp091_
         m->delivery_tag >= a->next_number[channel])
         fail_run("Protocol", "an AMQP 0-9-1 client has received a confirm without a publish");
     unsigned last = a->published.first + (unsigned)(m->delivery_tag - a->first_number);
+    if (!m->multiple && script_message(last)->result != PUBLISH_UNKNOWN)
+        fail_run("Protocol", "an AMQP 0-9-1 client has received two confirms for one message");
     for (unsigned serial = m->multiple ? a->published.first : last; serial <= last; serial++) {
         a->connection.awaited -= script_message(serial)->result == PUBLISH_UNKNOWN;
         serials_set_result((struct serials){serial, serial + 1},

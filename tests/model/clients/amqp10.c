@@ -179,12 +179,14 @@ on_transfer(struct amqp10_client *a, struct amqp_fields *f, struct slice payload
     if (tag.size != UUID_SIZE || delivery.tag * sizeof delivery != a->deliveries.size)
         fail_run("Protocol", "an AMQP 1.0 transfer has a wrong tag or delivery id");
     link->count++;
+    read_sections(slice_of_bytes(&a->message), &body, &color);
     if (link == &a->links[RECEIVER]) {
         delivery.id = world_hash_id(tag.data);
-        read_sections(slice_of_bytes(&a->message), &body, &color);
         client_receive(&a->client, &delivery, body, color, true);
         if (a->client.consumer.is_presettled)
             renew_credit(a);
+    } else if (script_serial_of(body.data, body.size) == 0) {
+        fail_run("Faithful", "an AMQP 1.0 browser has received a body that nobody has published");
     }
     bytes_put(&a->deliveries, &delivery, sizeof delivery);
     bytes_clear(&a->message);
@@ -216,6 +218,8 @@ on_outcome(struct amqp10_client *a, uint32_t id, const struct amqp_value *state)
         serials = (struct serials){(unsigned)serial, (unsigned)serial + 1};
     if (is_rejected || state->descriptor == AMQP_ACCEPTED)
         serials_set_result(serials, is_rejected ? PUBLISH_REJECTED : PUBLISH_CONFIRMED);
+    else if (state->descriptor != AMQP_DECLARED)
+        fail_run("Protocol", "an AMQP 1.0 transfer was neither accepted nor rejected");
 }
 
 static void
@@ -329,6 +333,8 @@ read_cb(struct connection *connection, struct slice output)
     struct slice rest = slice_after(slice_of(output.data, size), FRAME_HEADER_BYTES);
     if (amqp_read(&rest, &performative))
         on_performative(a, &performative, rest);
+    else if (size != FRAME_HEADER_BYTES)
+        fail_run("Protocol", "an AMQP 1.0 client has received a malformed frame");
     return size;
 }
 

@@ -12,7 +12,6 @@
 
 #define SEQUENCE_HEADER_BYTES 17
 
-#define REPLY_MS       15000
 #define LONG_POLL_SECS 20 /* The longest wait that a queue can give to a receive. */
 
 static const char *const settlement_verbs[] = {

@@ -274,6 +274,8 @@ on_message(struct client *c, struct held delivery, const struct json_node *m, bo
     if (uuid_parse(slice_from_text(json_tree_get(m, "MessageId")->text), &id) != ST_OK ||
         handle_parse(slice_from_text(receipt), slice_from_text(delivery.queue), &handle) != ST_OK)
         fail_run("Protocol", "an SQS message has no id or no receipt handle");
+    if (handle.lease == 0 && strcmp(c->key, ROOT_KEY) == 0)
+        fail_run("Faithful", "an SQS receive has returned a message without a lease");
     if (handle.lease == 0)
         return false;
     delivery.id = world_hash_id(&id);

@@ -179,6 +179,8 @@ model_end_line(uint64_t now_ms)
                 c->queue->name);
     if (model.result->status != RESULT_UNKNOWN)
         model.owed = NULL;
+    else if (!line_is(l, "publish") && now_ms >= model.line_ms + REPLY_MS)
+        REQUIRE(model.has_shortage || has_quotas(), "Live", "a request has got no reply");
     EACH_OBJECT (q) {
         REQUIRE(q->presettled == 0, "Owed",
                 "a presettled message of %s has not reached its consumer", q->name);
