@@ -22,7 +22,7 @@ static struct {
 
 static struct {
     const char *format;
-    unsigned count;
+    unsigned count, reductions;
 } kinds[KINDS_MAX];
 
 static uint64_t passed, failed, played;
@@ -43,8 +43,9 @@ report_seed(struct run *run, uint64_t seed)
         i++;
     kinds[i].format = run->kind;
     printf("FAIL seed %llu: %s\n", (unsigned long long)seed, run->failure);
-    if (kinds[i].count++ >= options.reductions || verbosity > 0 ||
-        strstr(run->failure, options.only) == NULL)
+    kinds[i].count++;
+    if (verbosity > 0 || strstr(run->failure, options.only) == NULL ||
+        kinds[i].reductions++ >= options.reductions)
         return;
     run_reduce(run);
     printf("    # %s\n", run->failure);
@@ -105,6 +106,25 @@ play_seeds(void)
         ++*(coverage_report() == 0 ? &passed : &failed);
 }
 
+/* Returns false if the script exceeds SCRIPT_LINES or LINE_BYTES. */
+static bool
+read_script(struct run *run, FILE *file)
+{
+    char line[LINE_BYTES];
+    for (run->count = 0; fgets(line, sizeof line, file) != NULL;) {
+        if (strchr(line, '\n') == NULL && !feof(file))
+            return false;
+        line[strcspn(line, "\n")] = '\0';
+        char first = line[strspn(line, " ")];
+        if (first == '#' || first == '\0')
+            continue;
+        if (run->count == SCRIPT_LINES)
+            return false;
+        memcpy(run->lines[run->count++], line, sizeof line);
+    }
+    return true;
+}
+
 static void
 play_file(struct run *run, const char *path)
 {
@@ -113,17 +133,13 @@ play_file(struct run *run, const char *path)
         perror(path);
         exit(2);
     }
-    for (run->count = 0;
-         run->count < SCRIPT_LINES && fgets(run->lines[run->count], LINE_BYTES, file) != NULL;) {
-        char *line = run->lines[run->count];
-        line[strcspn(line, "\n")] = '\0';
-        run->count += line[strspn(line, " ")] != '#' && line[0] != '\0';
-    }
+    bool fits = read_script(run, file);
     (void)fclose(file);
-    bool has_passed = run_play(run);
+    bool has_passed = fits && run_play(run);
     ++*(has_passed ? &passed : &failed);
     if (!has_passed)
-        printf("FAIL %s: %s\n", path, run->failure);
+        printf("FAIL %s: %s\n", path,
+               fits ? run->failure : "Script: it has too many lines, or one that is too long");
 }
 
 /* Returns the index of the first file. */

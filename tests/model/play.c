@@ -28,7 +28,7 @@ static unsigned held_count;
 static uint64_t start_ms;
 static bool uses_slots;
 
-static void
+static _Noreturn void
 leave(int status)
 {
     (void)fflush(stdout);
@@ -49,7 +49,6 @@ fail_run(const char *property, const char *format, ...)
     if (verbosity > 0)
         printf("The model was at %.3f.\n", (double)(model.now_ms - start_ms) / 1000);
     leave(1);
-    abort();
 }
 
 static void
@@ -223,6 +222,7 @@ play_line(const char *text)
         return;
     if (verbosity > 0)
         printf("%s\n", text);
+    REQUIRE(l.count < LINE_WORDS - 1, "Script", "a line has too many words: %s", text);
     if (line_is(&l, "node") != (start_ms == 0))
         fail_run("Script", "it must have one line `node`, which is the first");
     if ((line_is(&l, "publish") || line_has(&l, "--body")) && !script_add_messages(&l))
@@ -247,8 +247,7 @@ void
 play_new_line(const char *format, ...)
 {
     va_list args;
-    if (current->count == SCRIPT_LINES)
-        return;
+    REQUIRE(current->count < SCRIPT_LINES, "Script", "it has too many lines");
     char *text = current->lines[current->count++];
     va_start(args, format);
     (void)vsnprintf(text, LINE_BYTES, format, args);
@@ -378,8 +377,7 @@ play(struct run *run, uint64_t seed)
         for (unsigned i = 0; i < run->count; i++)
             play_line(run->lines[i]);
     uses_slots = false;
-    if (start_ms != 0)
-        finish();
+    REQUIRE(start_ms != 0, "Script", "it is empty");
+    finish();
     leave(0);
-    abort();
 }

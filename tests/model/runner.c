@@ -14,8 +14,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define RUN_CPU_SECS    10
 #define REDUCE_RUNS_MAX 1500
+
+/* A run that takes longer counts as a hang. Sanitizers make a run about ten times slower. */
+#ifdef __SANITIZE_ADDRESS__
+#define RUN_CPU_SECS 200
+#else
+#define RUN_CPU_SECS 20
+#endif
 
 static bool is_reducing;
 

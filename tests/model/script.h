@@ -95,7 +95,7 @@ struct script_message {
     unsigned priority;      /* Also see has_priority. */
     unsigned durability;    /* 2 if the line has none. */
     unsigned job, dedup;    /* The ids are these numbers in decimal. */
-    bool is_sequence; /* Its body is an AMQP 1.0 sequence. */
+    bool is_sequence;       /* Its body is an AMQP 1.0 sequence. */
     bool has_priority, has_durability, replaces;
     /* The client sets these. A producer's retry has the sequence number of an earlier message. */
     enum publish_result result;
@@ -106,7 +106,8 @@ struct script_message {
 struct script_message *script_message(unsigned serial);
 
 /* Describes the messages of a publish line, or the one of a schedule, whose option --body has 8
- * bytes. Returns false if a number is out of range or already in use. A line may repeat one message that was rejected. */
+ * bytes. Returns false if a number is out of range or already in use. A line may repeat one
+ * message that was rejected. */
 bool script_add_messages(const struct line *l);
 
 /* Writes the m->size bytes of the message's body, which is printable ASCII that needs no escapes in
