@@ -28,7 +28,7 @@
 /* How long the drain of a passive link waits for a page-in that makes no progress. */
 #define DRAIN_WAIT_MS 10000
 /* A queue may have this much in flight, however little memory is left for publishes. */
-#ifndef PREFETCH_MIN_BYTES
+#ifndef PREFETCH_MIN_BYTES /* The model test lowers it. */
 #define PREFETCH_MIN_BYTES (1u << 20)
 #endif
 #define MEMORY_RECHECK_MS       250

@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-#ifndef LISTED_MAX
+#ifndef LISTED_MAX /* The model test lowers it. */
 #define LISTED_MAX 4096
 #endif
 #define HELD_MAX          256 /* A further full route makes all new dead letters wait. */

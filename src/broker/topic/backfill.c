@@ -44,11 +44,11 @@
 #define CALLER_SKEW_MS 1000
 #define STALLED_MS     1000
 /* A subscription with more than this in memory has enough work for its consumers. */
-#ifndef SHORT_BYTES
+#ifndef SHORT_BYTES /* The model test lowers it. */
 #define SHORT_BYTES (1u << 20)
 #endif
 /* The subscriptions of a topic divide this size among them, but each gets at least SHORT_BYTES. */
-#ifndef BACKLOGS_BYTES
+#ifndef BACKLOGS_BYTES /* The model test lowers it. */
 #define BACKLOGS_BYTES (32u << 20)
 #endif
 

@@ -23,7 +23,7 @@
 #include <string.h>
 
 #define BUDGET_DIVISOR 32
-#ifndef BUDGET_MIN_BYTES
+#ifndef BUDGET_MIN_BYTES /* The model test lowers it. */
 #define BUDGET_MIN_BYTES (256u << 10)
 #endif
 #define CHUNK_MIN_BYTES 192

@@ -13,7 +13,7 @@
 #include <assert.h>
 #include <string.h>
 
-#ifndef CHUNK_MESSAGES
+#ifndef CHUNK_MESSAGES /* The model test lowers it. */
 #define CHUNK_MESSAGES 1000
 #endif
 
