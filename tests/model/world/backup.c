@@ -160,6 +160,7 @@ backup_run_restore(const struct line *l, struct result *ret_result)
     world_flush();
     if (find_queue(l->words[1]) == NULL || !line_has(l, "as"))
         return;
+    view_check();
     struct stream s = export_queue(find_queue(l->words[1]), line_text(l, "as"));
     unsigned code = send_stream(&s, NULL);
     if (code == 0)
@@ -394,6 +395,7 @@ copy_all(const struct migration *m, struct result *ret_result)
     export_keys(&keys);
     export_all(m, &streams, &moves);
     leader_step_snapshot(UINT32_MAX);
+    view_check();
     observer_mute(true);
     unsigned code = fill_target(&keys, &streams, &moves);
     observer_mute(false);
@@ -403,8 +405,6 @@ copy_all(const struct migration *m, struct result *ret_result)
             finish_source(m, source);
     } else {
         fail_import(ret_result, code);
-        world->other = source->other;
-        source->other = world;
         world = source;
     }
     for (size_t i = LENGTH(struct stream, &streams); i-- > 0;) {

@@ -76,13 +76,6 @@ world_committed_state(void)
     return world->follower;
 }
 
-static void
-remove_front(struct bytes *array, size_t size)
-{
-    array->size -= size;
-    memmove(array->data, array->data + size, array->size);
-}
-
 /* --- The log and the files --- */
 
 /* Returns true if the record is periodic work, which may go on for ever. */
@@ -407,7 +400,6 @@ cluster_create(void)
 {
     struct world *w = mem_calloc(1, sizeof *w);
     const struct gateway_sender sender = {send_cb, event_cb, w};
-    w->other = world;
     world = w;
     w->leader = state_new();
     w->follower = state_new();

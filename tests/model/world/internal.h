@@ -10,6 +10,8 @@
 #include "tests/model/clients/clients.h"
 #include "tests/model/world/world.h"
 
+#include <string.h>
+
 /* Declares a function that replaces `name` at link time (files.mk), and the original. */
 #define WRAP(name) __typeof__(name) __wrap_##name, __real_##name
 
@@ -20,6 +22,15 @@
 #define EACH(type, item, array)                                                                    \
     for (type *item = ITEMS(type, array);                                                          \
          item != NULL && item < ITEMS(type, array) + LENGTH(type, array); item++)
+
+/* Removes the first `size` bytes of an array. */
+static inline void
+remove_front(struct bytes *array, size_t size)
+{
+    array->size -= size;
+    if (size > 0)
+        memmove(array->data, array->data + size, array->size);
+}
 
 #define EACH_QUEUE(q, s)                                                                           \
     for (struct queue *q = state_queue_resume(s, 0); q != NULL; q = state_queue_after(s, q))
@@ -47,7 +58,6 @@ struct world {
     struct snapshot *snapshot; /* The leader's snapshot in progress, or NULL. */
     uint64_t snapshot_digest;
     bool has_shortage;
-    struct world *other; /* The other cluster of the last migration, or NULL. */
 };
 
 /* The current cluster. Only a migration replaces it. */
@@ -55,7 +65,7 @@ extern struct world *world;
 
 /* --- cluster.c --- */
 
-/* Replaces `world` with a new, empty cluster that has a leader. */
+/* Replaces `world` with a new, empty cluster that has a leader. No cluster is ever freed. */
 void cluster_create(void);
 
 /* Exchanges requests and output without advancing the time or forcing a commit. */
@@ -190,7 +200,8 @@ enum removal removal_of(enum removal_reason reason);
 /* Applies a change to the view, and passes its observation to the model. */
 void view_apply(const struct change *c);
 
-/* Accepts the leader's ledgers as they are, after an event that changes them without departures. */
+/* Accepts the leader's ledgers as they are, after an event that changes them without departures.
+ * Call view_check() before that event, or an earlier difference is accepted too. */
 void view_adopt_ledgers(void);
 
 /* Reports how the leader differs from the view of `source`, whose queues it has imported. */
@@ -200,8 +211,6 @@ void view_migrate(const struct state *source);
 void view_check(void);
 
 /* --- node.c and operator.c --- */
-
-struct command;
 
 /* Prepares the node for the admin commands, and gives the new leader its default settings. */
 void node_attach(void);

@@ -105,6 +105,7 @@ leader_change(const struct line *l)
 {
     struct state *next = world->follower;
     cluster_exchange();
+    view_check();
     if (line_is(l, "transfer")) {
         world_flush();
         (void)broker_begin_transfer(world->broker);

@@ -7,7 +7,8 @@
 #include "queue/task.h"
 #include "queue/topic/topic.h"
 
-/* The counts have 16 bits, so that they compare with signed and unsigned numbers as constants do. */
+/* The counts have 16 bits, so that they compare with signed and unsigned numbers as constants do.
+ * world_start() has its own defaults, so a change of the server's constants changes no script. */
 struct world_limits {
     uint16_t bulk, task_step, listed;
     uint32_t archive_segment, budget_min, prefetch_min, short_bytes, backlogs, stats;

@@ -97,14 +97,20 @@ list_queue(const struct queue *q, struct bytes *out)
         list_segment(g, out);
 }
 
+/* The clocks break ties, because qsort() need not be stable. */
 static int
 compare_serials(const void *x, const void *y)
 {
     const struct listed *a = x, *b = y;
     if (a->serial != b->serial)
         return compare_u64(a->serial, b->serial);
-    return a->state != b->state ? compare_u64(a->state, b->state)
-                                : compare_u64(a->ready_ms, b->ready_ms);
+    if (a->state != b->state)
+        return compare_u64(a->state, b->state);
+    if (a->ready_ms != b->ready_ms)
+        return compare_u64(a->ready_ms, b->ready_ms);
+    return a->clocks.retained_ms != b->clocks.retained_ms
+               ? compare_u64(a->clocks.retained_ms, b->clocks.retained_ms)
+               : compare_u64(a->clocks.ttl_end_ms, b->clocks.ttl_end_ms);
 }
 
 void

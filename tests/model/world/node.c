@@ -182,7 +182,8 @@ node_attach(void)
 {
     if (node.config == NULL) {
         node.config = &config;
-        node.replica = (struct replica *)&node; /* The commands only compare it with NULL. */
+        /* This address is not NULL, and crashes any function of the replica that has no wrapper. */
+        node.replica = (struct replica *)_Alignof(max_align_t);
         node.command_handlers = &COMMAND_HANDLERS;
         node.memory.limit_bytes = MACHINE_BYTES;
         diagnostics_init(&node.diagnostics);
@@ -273,8 +274,11 @@ node_command(const char *key, const char *const *argv, struct result *ret)
         (void)snprintf(login.id, sizeof login.id, "%s", key);
         command_set_login(command, &login);
     }
-    for (; *argv != NULL; argv++)
+    for (; *argv != NULL; argv++) {
+        if (command->argc == CONTROL_ARGS_MAX)
+            fail_run("Script", "an admin command has too many arguments");
         command->argv[command->argc++] = mem_copy_text(*argv);
+    }
     sync_keys();
     cluster_note_progress();
     dispatcher_run(&dispatcher, command);

@@ -42,9 +42,7 @@ observer_report(void)
         view_apply(c);
         done += sizeof *c;
     }
-    changes.size -= done;
-    if (done > 0)
-        memmove(changes.data, changes.data + done, changes.size);
+    remove_front(&changes, done);
     has_volatile = has_volatile && changes.size > 0;
 }
 
@@ -220,12 +218,9 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
     /* A migration is not a change, even if it gives one of two copies another id. */
     if (is_muted && m != NULL && uuid_compare(&m->id, &stored.message.id) != 0)
         listing_keep_id(&m->id, world_hash_id(stored.message.id.b));
-    if (m ==
-        NULL) { /* The discarded copy has its own clocks, and the body of the one that stays. */
-        stored.message.queue = q;
-        stored.message.body = queue_message(q, &stored.message.id)->body;
-    }
-    const struct listed copy = listed_of(m != NULL ? m : &stored.message);
+    struct message *discarded = m == NULL ? stored_message_load(s, q, &stored) : NULL;
+    const struct listed copy = listed_of(m != NULL ? m : discarded);
+    stored_message_unload(s, discarded);
     add_arrival(q, &copy, false);
     if (m == NULL)
         add_departure(q, &copy, &counted, 0);
@@ -246,7 +241,21 @@ __wrap_backlog_page_out(struct state *s, struct queue *q, struct record_page_out
 static struct listed
 paged_out(const struct queue *q, uint64_t segment, uint32_t number)
 {
-    return ITEMS(struct listed, &files_get(STORE_BACKLOG, q->number, segment)->listed)[number];
+    const struct bytes *all = &files_get(STORE_BACKLOG, q->number, segment)->listed;
+    if (number >= LENGTH(struct listed, all))
+        fail_run("Observed", "a segment of %s has a message that was never paged out", q->name);
+    return ITEMS(struct listed, all)[number];
+}
+
+/* The view compares only ids, states and ready times. */
+static void
+check_paged_in(const struct listed *was, const struct message *m)
+{
+    const struct listed now = listed_of(m);
+    if (memcmp(&now.clocks, &was->clocks, sizeof now.clocks) != 0 || now.account != was->account ||
+        now.forwarded_ms != was->forwarded_ms)
+        fail_run("Observed", "paging has changed the clocks or the account of message %u of %s",
+                 was->serial, m->queue->name);
 }
 
 /* If a copy with the same id is resident, a page-in discards the message or gives it another id. */
@@ -272,6 +281,7 @@ __wrap_backlog_page_in(struct state *s,
             continue;
         }
         next++;
+        check_paged_in(&was, m);
         if (uuid_compare(&m->id, &was.uuid) != 0)
             listing_keep_id(&m->id, was.id);
     }

@@ -14,7 +14,6 @@
 
 #define RECOVERY_MS 10000
 #define WORD_BYTES  160
-#define ARGV_MAX    (LINE_WORDS + 4)
 
 /* The commands that holdfastctl implements with an admin request of the base protocol. */
 static const struct {
@@ -115,8 +114,8 @@ struct invocation {
     char *args[LINE_WORDS]; /* The noun, the verb and the positional arguments. */
     size_t count;
     struct options options;
-    char texts[OPTION_IDS][2][32]; /* The name and the number of each option. */
-    const char *argv[ARGV_MAX];
+    char texts[OPTION_IDS][2][32];    /* The name and the number of each option. */
+    const char *argv[2 * LINE_WORDS]; /* An option and its value may have been one word. */
     size_t argc;
 };
 
@@ -251,8 +250,9 @@ recover(const struct queue *q, struct result *ret_result)
     if (!world_run(world_now_ms() + RECOVERY_MS, is_recovered_cb, NULL))
         fail_run("Live", "the recovery of a segment does not end");
     const struct recovery_progress *p = broker_recovery_progress(world->broker);
-    if (p != NULL && p->stage == RECOVERY_DONE && state_queue(world->leader, number) != NULL &&
-        broker_recovery_finish(world->broker) > 0)
+    if (p == NULL || p->stage != RECOVERY_DONE)
+        fail_run("Owed", "the recovery of an intact segment has failed");
+    if (state_queue(world->leader, number) != NULL && broker_recovery_finish(world->broker) > 0)
         fail_run("Excused", "the recovery of an intact segment has deleted messages");
     broker_recovery_cancel(world->broker);
     ret_result->status = RESULT_DONE;

@@ -121,7 +121,8 @@ view_apply(const struct change *c)
     if (o->type == SAW_DELETION)
         bytes_fini(&v->messages);
     cluster_note_progress();
-    if (o->queue[0] != '_') /* The model does not know the temporary queues, which stay empty. */
+    /* The model does not know the temporary queues, which must stay empty. */
+    if (o->queue[0] != '_' || o->type != SAW_DELETION)
         observe(o);
 }
 
@@ -232,4 +233,7 @@ view_check(void)
             memcmp(departures, view_of(q->number)->departures, sizeof departures) != 0)
             fail_run("Excused", "the ledger of %s differs from the departures", q->name);
     }
+    for (uint64_t number = 0; number < LENGTH(struct queue_view, &views); number++)
+        if (view_of(number)->messages.size > 0 && state_queue(s, number) == NULL)
+            fail_run("Observed", "a queue with messages has been deleted unobserved");
 }

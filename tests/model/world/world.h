@@ -1,6 +1,6 @@
 /* Runs the server under test in this process: a leader's broker, a follower's state, a gateway, the
  * protocols and the admin commands. Time is virtual, the log and the files are in memory, and there is
- * no Raft. A process has one world, which ends with it. */
+ * no Raft. A process plays one script, and its exit frees the world. */
 #ifndef HF_TESTS_MODEL_WORLD_H
 #define HF_TESTS_MODEL_WORLD_H
 
