@@ -20,7 +20,7 @@
 /* Works like SEND() for a method that has a reply. */
 #define REQUEST(a, channel, ...) (expect(a, channel), SEND(a, channel, __VA_ARGS__))
 
-enum channel {
+enum {
     CHANNEL_ZERO,
     CHANNEL_MAIN, /* Has the consumer and the gets, and either confirms or transactions. */
     CHANNEL_CONFIRMED,
@@ -35,7 +35,7 @@ struct amqp091_client {
     struct connection connection;
     bool is_open[CHANNELS], is_transacted[CHANNELS];
     bool is_partial; /* The last commit has taken effect except in a queue at its length limit. */
-    enum channel awaited_channel;
+    uint16_t awaited_channel;
     /* The messages of the current line, the confirm number of the first, and that of the next. */
     struct serials published;
     uint64_t first_number, next_number[CHANNELS];
@@ -55,7 +55,7 @@ amqp091_of(struct client *c)
 /* --- From the server --- */
 
 static void
-on_confirm(struct amqp091_client *a, enum channel channel, const struct amqp091_method *m)
+on_confirm(struct amqp091_client *a, uint16_t channel, const struct amqp091_method *m)
 {
     bool is_ack = m->id == AMQP091_BASIC_ACK;
     if (channel != a->awaited_channel || m->delivery_tag < a->first_number ||
@@ -74,7 +74,7 @@ on_confirm(struct amqp091_client *a, enum channel channel, const struct amqp091_
 }
 
 static void
-on_channel_close(struct amqp091_client *a, enum channel channel, const struct amqp091_method *m)
+on_channel_close(struct amqp091_client *a, uint16_t channel, const struct amqp091_method *m)
 {
     SEND(a, channel, CHANNEL_CLOSE_OK);
     a->is_open[channel] = false;
@@ -92,7 +92,7 @@ on_channel_close(struct amqp091_client *a, enum channel channel, const struct am
 }
 
 static void
-on_method(struct amqp091_client *a, enum channel channel, const struct amqp091_method *m)
+on_method(struct amqp091_client *a, uint16_t channel, const struct amqp091_method *m)
 {
     struct client *c = &a->client;
     if (m->id == AMQP091_BASIC_DELIVER || m->id == AMQP091_BASIC_GET_OK) {
@@ -162,7 +162,7 @@ read_cb(struct connection *connection, struct slice output)
         return 0;
     if (f.type == AMQP091_FRAME_METHOD && f.channel < CHANNELS &&
         amqp091_method_read(f.payload, &m))
-        on_method(a, (enum channel)f.channel, &m);
+        on_method(a, f.channel, &m);
     else if (f.type != AMQP091_FRAME_HEARTBEAT)
         on_content(a, &f);
     return f.size;
@@ -179,7 +179,7 @@ closed_cb(struct connection *connection)
 /* --- To the server --- */
 
 static void
-expect(struct amqp091_client *a, enum channel channel)
+expect(struct amqp091_client *a, uint16_t channel)
 {
     a->awaited_channel = channel;
     a->connection.awaited++;
@@ -215,7 +215,7 @@ open_connection(struct amqp091_client *a)
     return await(a);
 }
 
-static enum channel
+static uint16_t
 channel_for(const struct amqp091_client *a, const struct line *l)
 {
     bool is_transaction = line_has(l, "transaction");
@@ -259,7 +259,7 @@ prepare(struct client *c, const struct line *l)
         return client_skip(c, "the protocol cannot express an option");
     if (!a->connection.is_open && !open_connection(a))
         return false;
-    enum channel channel = channel_for(a, l);
+    uint16_t channel = channel_for(a, l);
     if (!a->is_open[channel]) {
         REQUEST(a, channel, CHANNEL_OPEN);
         a->is_transacted[channel] = is_transaction;
@@ -338,7 +338,7 @@ static void
 publish(struct client *c, const struct line *l)
 {
     struct amqp091_client *a = amqp091_of(c);
-    enum channel channel = channel_for(a, l);
+    uint16_t channel = channel_for(a, l);
     struct held acked;
     a->published = serials_of(l);
     serials_set_result(a->published, PUBLISH_UNKNOWN);
