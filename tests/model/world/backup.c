@@ -400,6 +400,7 @@ copy_all(const struct migration *m, struct result *ret_result)
     unsigned code = fill_target(&keys, &streams, &moves);
     observer_mute(false);
     if (code == 0) {
+        observer_roll_back(); /* The export lacks what the source has not committed. */
         view_migrate(source->leader);
         if (!m->is_restore)
             finish_source(m, source);
