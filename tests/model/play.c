@@ -323,6 +323,8 @@ drain(const struct object *q, unsigned round)
         play_extra("ctl queue set %s message-ttl-ms=unlimited max-length=unlimited "
                    "max-length-bytes=unlimited",
                    q->name);
+    if (round == 2 && MIN_OF(q->settings[RATE], q->settings[KEY_RATE]) < UNLIMITED)
+        play_extra("ctl queue set %s delivery-rate=unlimited key-delivery-rate=unlimited", q->name);
     if (round == 2 && lag_of(q, NULL) > 0) /* A short queue could need a round for each message. */
         play_extra("ctl queue set %s max-messages=1000", q->name);
     if (round > 0 && q->owner != NULL && consumer_count(q->owner) == 0)

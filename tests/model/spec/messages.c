@@ -336,6 +336,7 @@ see_delivery(struct copy *c, const struct observation *o)
     if (c->state != IN_FLIGHT)
         return;
     c->holder = o->client;
+    c->delivered_ms = model.now_ms;
     c->is_polled = is_polled;
     c->held_until_ms = UNLIMITED;
     c->was_taken_from[o->client] = false;
@@ -651,8 +652,9 @@ see_confirmed_ack(const struct copy *c, const struct observation *o)
             "message %u is in %s after a confirmed ack", o->serial, o->queue);
     for (c = model.gone; c != NULL && (c->id != o->id || strcmp(c->queue->name, o->queue) != 0);)
         c = c->next;
-    REQUIRE(c == NULL || !c->was_taken_from[o->client] || model.line->client != o->client ||
-                line_number(model.line, "ack", 0) != o->serial ||
+    /* A late ack applies to a new delivery that is on its way to the same client. */
+    REQUIRE(c == NULL || !c->was_taken_from[o->client] || c->unseen > 0 ||
+                model.line->client != o->client || line_number(model.line, "ack", 0) != o->serial ||
                 !line_has(model.line, "transaction"),
             "Faithful", "a transaction has committed after its delivery of message %u had ended",
             o->serial);
@@ -712,6 +714,8 @@ can_be_meant(const struct copy *c, const struct observation *o)
                                        : c->holder == o->client && !HAS_SENT(c, o->settlement);
     if (o->type == SAW_DEPARTURE && o->removal == LEFT_ACKED)
         return HAS_SENT(c, SETTLE_ACK);
+    if (o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED && o->is_dead)
+        return c->state == DEAD && c->is_forwarded;
     return c->state ==
            (o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead) ? DEAD : IN_FLIGHT);
 }

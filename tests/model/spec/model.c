@@ -119,6 +119,14 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         commands_begin(l);
 }
 
+static bool
+is_in_failed_commit(const struct observation *o)
+{
+    const struct line *l = model.line;
+    return line_number(l, "ack", 0) == o->serial && line_has(l, "transaction") &&
+           script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_REJECTED;
+}
+
 void
 model_observe(const struct observation *o)
 {
@@ -140,7 +148,8 @@ model_observe(const struct observation *o)
                      (line_has(model.line, "rollback") || model.result->status != RESULT_DONE);
     if (o->type == SAW_SETTLEMENT && !is_undone) {
         consumer->unsettled -= consumer->unsettled > 0;
-        consumer->timeouts = 0;
+        if (consumer->by != BY_AMQP10 || !is_in_failed_commit(o))
+            consumer->timeouts = 0;
         consumer->is_ready &=
             !line_has(model.line, "elsewhere"); /* It now refuses some messages. */
         consumer->settled_ms = o->at_ms;

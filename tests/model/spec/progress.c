@@ -181,12 +181,12 @@ check_consumer(const struct consumer *consumer)
     if (!has_space(q, false) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
                                     q->settings[MAX_MESSAGES] / 2)
         return;
-    bool has_resident_dead_letters = model.has_memory_limit && !model.has_paging &&
-                                     q->name[0] == 's' && q->dead_letter_queue != NULL &&
-                                     q->dead_letter_queue->copies != NULL;
+    bool may_have_full_dlq =
+        (model.has_small_disk || (model.has_memory_limit && !model.has_paging)) &&
+        q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || lag_of(q, b->from) == 0 ||
-                    (has_quotas() && q->copies != NULL) || has_resident_dead_letters,
+                    (has_quotas() && q->copies != NULL) || may_have_full_dlq,
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 
@@ -211,7 +211,8 @@ time_limit_of(const struct copy *c, bool is_at_head)
                                    c->queue->exchange == NULL && c->state != DEAD ? c->ttl_end_ms
                                                                                   : UNLIMITED);
     if (c->held_until_ms == UNLIMITED)
-        return MAX_OF(c->since_ms, follows_loss(c) ? model.leader_ms : 0) + settings[ACK_TIMEOUT];
+        return MAX_OF(c->since_ms, follows_loss(c) ? MAX_OF(model.leader_ms, c->delivered_ms) : 0) +
+               settings[ACK_TIMEOUT];
     return c->holder == 0 ? UNLIMITED
                           : MAX_OF(MAX_OF(c->held_until_ms, c->held_at_most_ms),
                                    model.leader_ms + settings[SESSION_TIMEOUT]);

@@ -111,6 +111,7 @@ struct copy {
 
     unsigned holder;                 /* The client that has it in flight, or 0. */
     unsigned unseen;                 /* Its assignments that have not reached a client yet. */
+    uint64_t delivered_ms;           /* The time at which it has last reached a client. */
     uint64_t held_until_ms;          /* The end of its lease or of its consumer. */
     uint64_t held_at_most_ms;        /* A later end, if an extension may have failed. */
     uint64_t snooze_ms;              /* The delay that its consumer has asked for, or NEVER. */
