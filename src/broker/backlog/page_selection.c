@@ -556,9 +556,6 @@ select_waiting(struct selector *s)
         return false;
     for (unsigned i = 0; i < SAMPLES; i++)
         samples[i] = sample_at(s, i);
-    /* Indexing reports messages to the selective consumers. */
-    if (s->lq->ready_selective > 0 && !keys_are_indexed(s->q))
-        dispatch_soon(s->b, s->lq);
     (void)keys_index_earlier(s->q);
     return (keys_are_active(s->q) && select_large_key(s, samples)) || select_arriving_key(s) ||
            select_largest_shared(s, samples);

@@ -642,8 +642,11 @@ keys_index_earlier(const struct queue *q)
     struct tree_node *n = tree_lower(&q->messages, &keys->examined, false, compare_with_id);
     for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES; i++, n = tree_next(n)) {
         struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        struct waiting_changes *changes = q->waiting_changes;
+        m->queue->waiting_changes = NULL; /* Indexing makes no message selectable. */
         if (m->key == NULL && m->state == MESSAGE_WAITING)
             keys_enter(m->queue, m);
+        m->queue->waiting_changes = changes;
         keys->examined = m->id;
         *q->work_steps += WORK_VISIT_STEPS;
     }
