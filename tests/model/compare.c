@@ -209,13 +209,13 @@ dies_out_of_order(const struct copy *c)
     return false;
 }
 
-/* Returns true if the due messages of q have another order by priority and ready time than by arrival. */
+/* Returns true if the waiting messages of q have another order by priority and ready time than by arrival. */
 static bool
-is_unsorted(const struct object *q, uint64_t now_ms)
+is_unsorted(const struct object *q)
 {
     const struct copy *last = NULL;
     EACH_COPY (c, q) {
-        if (c->state != WAITING || c->ready_ms > now_ms)
+        if (c->state != WAITING)
             continue;
         if (last != NULL &&
             (last->ready_ms > c->ready_ms || last->content.m->priority != c->content.m->priority))
@@ -258,7 +258,7 @@ watch_change(const struct copy *c, const struct observation *o)
     /* See "The head with `key-mode=ordered`" in the table. */
     if (c->state == WAITING &&
         (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED)))
-        end_if(q->settings[KEY_MODE] == ORDERED && trims(q) && is_unsorted(q, o->at_ms),
+        end_if(q->settings[KEY_MODE] == ORDERED && trims(q) && is_unsorted(q),
                "the head of an ordered queue depends on paging");
     if (o->type == SAW_DEATH && count_in(q, DEAD) == 0)
         disordered &= ~q->bit;
@@ -335,9 +335,11 @@ watch_line(const struct line *l, const struct result *r)
               pending_job(object_named(line_text(l, "--queue")),
                           (unsigned)strtoul(l->words[2], NULL, 10)) == NULL);
     permit_if(line_is(l, "task show")); /* A migration adds a task, and takes none along. */
-    /* A move ends the leases ("What moves" in docs/operations/scaling.md). */
+    /* A move ends the leases ("What moves" in docs/operations/scaling.md), and a restore can put a lag
+     * into its queue ("Unread messages" in docs/operations/backup.md). */
     EACH_OBJECT (q)
-        end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) > 0, "a migration meets deliveries");
+        end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) + lag_of(q, NULL) > 0,
+               "a migration meets deliveries or a lag");
     /* "The queue forgets a producer after `dedup-window-secs`", which a new leader counts from its start. */
     permit_if(line_is(l, "publish") && line_has(l, "retry"));
     /* A receive "can return fewer messages than are ready". */

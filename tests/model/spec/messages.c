@@ -289,8 +289,8 @@ static void
 see_assignment(struct copy *c, const struct observation *o)
 {
     const struct object *q = c->queue;
-    /* With exhaust-on=delivery, the limit applies now, unless the message cannot leave. */
-    bool is_limited = q->settings[EXHAUST_ON] == ON_DELIVERY &&
+    /* With exhaust-on=delivery, the limit applies now, unless the message is a job or cannot leave. */
+    bool is_limited = q->settings[EXHAUST_ON] == ON_DELIVERY && c->content.job == 0 &&
                       (!may_lack_space(q->dead_letter_queue) && q->dead_letter_queue != q);
     /* A late extension renews a lease, and delivers nothing. */
     bool is_renewed = c->is_polled && line_is(model.line, "extend");
