@@ -303,11 +303,14 @@ watch(const struct observation *o)
 
 /* Watches for work in q whose steps can interleave, because "some operations become slower". */
 static void
-watch_queue(const struct object *q)
+watch_queue(const struct object *q, const struct line *l)
 {
     bool has_delivered = (events.delivered & q->bit) != 0;
     bool has_removed = (events.removed & q->bit) != 0, has_expired = (events.expired & q->bit) != 0;
     permit_if(has_delivered && (has_expired || (events.chose_key & q->bit) != 0));
+    /* A request removes messages in steps. A receive can end, and a delivery can occur, between them. */
+    permit_if(has_removed && (line_is(l, "receive") ||
+                              (has_delivered && (l->by == BY_OPERATOR || line_is(l, "purge")))));
     for (const struct entry *e = entries; e < entries + entry_count; e++) {
         if (e->queue != q || e->last_ms < slot_ms || e->first_ms > world_now_ms())
             continue;
@@ -495,7 +498,7 @@ compare_end_slot(const struct line *l)
         return;
     observer_list(stored_cb, NULL);
     EACH_OBJECT (q)
-        watch_queue(q);
+        watch_queue(q, l);
     qsort(transcript->facts + first_fact, transcript->count - first_fact, sizeof(struct fact),
           order_facts);
     if (is_plain && !compare_has_ended())

@@ -227,6 +227,20 @@ end_redrive(const struct object *q)
     return clear_marks(q, q, TO_REDRIVE) + clear_marks(q->dead_letter_queue, q, TO_REDRIVE);
 }
 
+/* An import raises the length limits of a queue that would drop messages. */
+static void
+keep_surplus(struct object *q)
+{
+    uint64_t count = 0, bytes = 0;
+    EACH_COPY (c, q) {
+        bool is_ready = c->state == WAITING && c->ready_ms <= model.now_ms;
+        count += is_ready;
+        bytes += is_ready ? c->content.m->size : 0;
+    }
+    q->settings[MAX_LENGTH] = MAX_OF(q->settings[MAX_LENGTH], count);
+    q->settings[MAX_LENGTH_BYTES] = MAX_OF(q->settings[MAX_LENGTH_BYTES], bytes);
+}
+
 void
 commands_end(const struct line *l)
 {
@@ -239,6 +253,9 @@ commands_end(const struct line *l)
         !queue_of(l)->tasks[DO_REDRIVE].is_running)
         (void)end_redrive(queue_of(l));
     EACH_OBJECT (q) {
+        if (line_is(l, "migrate") && model.result->status == RESULT_DONE &&
+            q->settings[ON_OVERFLOW] == DROP_HEAD)
+            keep_surplus(q);
         /* A purge of dead letters leaves those that a consumer of the dead-letter queue has. */
         EACH_COPY (c, q)
             c->promises &=

@@ -211,8 +211,7 @@ see_arrival(struct object *q, const struct observation *o)
     c->id = o->id;
     q->replaced_id = q->replaced_id == c->id ? 0 : q->replaced_id;
     /* An exchange other than the first may have delayed the message. */
-    if (c->other_delay_ms != 0 &&
-        o->ready_ms >= MAX_OF(model.line_ms, o->forwarded_ms) + c->other_delay_ms &&
+    if (c->other_delay_ms != 0 && o->ready_ms >= model.now_ms + c->other_delay_ms &&
         c->other_delay_ms > q->settings[DELAY])
         c->delay_ms = c->other_delay_ms;
     start_clocks(c);
@@ -589,8 +588,8 @@ pass_on(struct copy *c, const struct observation *o)
 {
     struct object *q = c->queue, *target = o->death == DIED_OTHERWISE ? target_of(c) : NULL;
     if (c->state == DEAD) {
-        REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
-                "%s has forwarded message %u to no queue", q->name, SERIAL(c));
+        REQUIRE(c->is_forwarded && (forward_destinations(c) != 0 || line_is(model.line, "unbind")),
+                "Owed", "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c);
     } else if (target != NULL) {
         owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;

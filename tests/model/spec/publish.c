@@ -161,6 +161,12 @@ publish_successor(const struct copy *c)
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
     if (c->queue->exchange->name[0] == 't')
         model.archive[model.archive_count - 1].forwarded_ms = model.now_ms;
+    /* The message may pass before the current line has changed its binding. */
+    if (line_is(model.line, "unbind"))
+        owe(object_named(model.line->words[1]), &successor, COPIED)->is_optional = true;
+    for (struct copy *owed = model.owed; owed != NULL && line_is(model.line, "bind");
+         owed = owed->next)
+        owed->is_optional |= owed->queue == object_named(model.line->words[1]);
 }
 
 /* --- Topics --- */
@@ -222,13 +228,24 @@ is_source_of(const struct archived *a, const struct observation *o)
     return a->content.m->serial == o->serial && a->forwarded_ms == o->forwarded_ms;
 }
 
-struct archived *
+/* Returns the oldest entry for the message that q must receive, or that it may, or NULL. If several
+ * topics have one, prefers a topic that owes q nothing earlier and whose subscription is not paused. */
+static struct archived *
 find_archived(const struct object *q, const struct observation *o, bool is_owed)
 {
-    EACH_ARCHIVED (a)
-        if (is_source_of(a, o) && ((is_owed ? a->owed : a->allowed) & q->bit))
+    struct archived *found = NULL;
+    uint32_t behind = 0;
+    EACH_IN (b, model.bindings)
+        behind |= b->to == q && b->is_paused ? b->from->bit : 0;
+    EACH_ARCHIVED (a) {
+        if (a->topic == NULL || !((is_owed ? a->owed : a->allowed) & q->bit))
+            continue;
+        if (is_source_of(a, o) && !(behind & a->topic->bit))
             return a;
-    return NULL;
+        found = found == NULL && is_source_of(a, o) ? a : found;
+        behind |= a->topic->bit;
+    }
+    return found;
 }
 
 static struct copy *

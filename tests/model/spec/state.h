@@ -293,8 +293,6 @@ void publish_successor(const struct copy *c);
 struct copy *owe(struct object *q, const struct content *content, enum cause cause);
 /* Returns the obligation that a topic's message creates for q, with its clocks. */
 struct copy copy_of_archived(const struct archived *a, struct object *q);
-/* Returns the oldest entry for the message that q must receive, or that it may, or NULL. */
-struct archived *find_archived(const struct object *q, const struct observation *o, bool is_owed);
 /* Removes and returns the obligation that an arrival fulfils. */
 struct copy *take_obligation(struct object *q, const struct observation *o);
 /* Ends the obligations of topics for which a rule now excuses a missed message. */

@@ -8,6 +8,7 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/import.h"
 #include "broker/backlog/pager_status.h"
+#include "broker/delivery/trim.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -33,6 +34,7 @@ struct stream {
     size_t size;
     size_t header_bytes;
     struct import_progress progress;
+    bool is_finished;
 };
 
 static struct bytes backup_file;
@@ -365,7 +367,10 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
     }
     EACH (struct stream, s, streams) {
         code = code != 0 ? code : send_stream(s, moves->size > 0 ? move++ : NULL);
-        if (code == 0 && moves->size == 0)
+        /* A queue must not remove messages while the observer is muted. */
+        s->is_finished = code == 0 && moves->size == 0 && !trim_has_ttl(s->progress.queue) &&
+                         !trim_has_length_limit(s->progress.queue);
+        if (s->is_finished)
             code = finish_import(s);
     }
     return code;
@@ -410,7 +415,7 @@ copy_all(const struct migration *m, struct result *ret_result)
     }
     for (size_t i = LENGTH(struct stream, &streams); i-- > 0;) {
         struct stream *s = &ITEMS(struct stream, &streams)[i];
-        if (code == 0 && !m->is_restore && finish_import(s) != 0)
+        if (code == 0 && !s->is_finished && finish_import(s) != 0)
             fail_run("Owed", "the import of %s cannot be finished", s->progress.queue->name);
         stream_fini(s);
     }

@@ -133,6 +133,7 @@ enum listed_state { LISTED_WAITING, LISTED_IN_FLIGHT, LISTED_DEAD };
 struct listed {
     struct uuid uuid;
     uint64_t id; /* See observation.id. */
+    uint64_t order;
     unsigned serial;
     enum listed_state state;
     uint64_t ready_ms;     /* 0 unless it is waiting. */

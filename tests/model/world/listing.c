@@ -60,6 +60,7 @@ listed_of(const struct message *m)
                         amqp091_block_read(message_source_of_stored(m).attributes).is_forwarded;
     return (struct listed){
         .uuid = m->id,
+        .order = m->order,
         .id = world_hash_id(m->id.b),
         .serial = serial_of(message_body(m)),
         .state = m->state == MESSAGE_WAITING ? LISTED_WAITING

@@ -157,9 +157,9 @@ report(const struct queue *q, const struct listed *before, const struct listed *
 }
 
 static int
-compare_uuids(const void *x, const void *y)
+compare_orders(const void *x, const void *y)
 {
-    return uuid_compare(&((const struct listed *)x)->uuid, &((const struct listed *)y)->uuid);
+    return compare_u64(((const struct listed *)x)->order, ((const struct listed *)y)->order);
 }
 
 /* Reports the differences between `old`, which it empties, and the messages of q. */
@@ -173,8 +173,8 @@ migrate_queue(const struct queue *q, struct bytes *old)
     EACH (struct listed, m, now)
         if (!take(old, m, true, &before))
             APPEND(&changed, m);
-    if (changed.size > 0) /* The messages of a topic arrive in the order of their ids. */
-        qsort(changed.data, LENGTH(struct listed, &changed), sizeof(struct listed), compare_uuids);
+    if (changed.size > 0)
+        qsort(changed.data, LENGTH(struct listed, &changed), sizeof(struct listed), compare_orders);
     EACH (struct listed, m, &changed)
         report(q, take(old, m, false, &before) ? &before : NULL, m);
     EACH (struct listed, m, old)
