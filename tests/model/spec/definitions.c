@@ -599,4 +599,8 @@ definitions_see_deletion(struct object *o)
             q->has_lost_destination = true;
         }
     }
+    /* A declaration replaces a queue whose deletion was due. */
+    if (line_is(model.line, "create") && model.result->status == RESULT_DONE &&
+        o == object_named(model.line->words[1]))
+        create_unless_present(o, model.line);
 }

@@ -115,10 +115,23 @@ may_lack_memory(const struct object *q)
     return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 4;
 }
 
+/* What a receive has read ahead in another queue can fill a small budget for some seconds. */
+static bool
+may_await_page_out(const struct object *q)
+{
+    uint64_t bytes = 0;
+    EACH_OBJECT (other)
+        EACH_COPY (c, other)
+            bytes +=
+                other != q && model.now_ms < other->used_ms + GRACE_MS ? c->content.m->size : 0;
+    return model.has_paging && bytes > model.memory_bytes / 2;
+}
+
 unsigned
 receivable_serial(const struct object *q)
 {
-    if (q->is_paused || is_throttled(q) || model.has_shortage || may_lack_memory(q))
+    if (q->is_paused || is_throttled(q) || model.has_shortage || may_lack_memory(q) ||
+        may_await_page_out(q))
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&

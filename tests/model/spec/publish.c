@@ -67,6 +67,20 @@ owe(struct object *q, const struct content *content, enum cause cause)
     return *last = c;
 }
 
+/* Returns the bit of the queue whose binding the current line changes, or 0. The model applies that
+ * change first, but the server may forward or schedule a message before it. */
+static uint32_t
+rebound_queue(void)
+{
+    const struct line *l = model.line;
+    if (line_is(l, "bind") || line_is(l, "unbind") || line_has(l, "from"))
+        return object_named(l->words[1])->bit;
+    return line_is(l, "subscription bind") || line_is(l, "subscription unbind") ||
+                   line_is(l, "subscription create")
+               ? object_named(l->words[2])->bit
+               : 0;
+}
+
 /* Creates the obligations of one message. A topic keeps its own, because a subscription can lag. */
 static void
 distribute(struct object *target,
@@ -75,7 +89,8 @@ distribute(struct object *target,
            uint64_t delay_ms,
            bool is_certain)
 {
-    uint32_t visited = 0, queues = destinations(target, c, route, &visited);
+    uint32_t visited = 0, rebound = rebound_queue();
+    uint32_t queues = destinations(target, c, route, &visited) | rebound;
     if (target->name[0] == 't' && target->exists) {
         REQUIRE(model.archive_count < ARCHIVE_MAX, "Script", "its topics have too many messages");
         struct archived *a = &model.archive[model.archive_count++];
@@ -84,14 +99,11 @@ distribute(struct object *target,
                                route,
                                model.now_ms,
                                delay_ms == NEVER ? target->settings[DELAY] : delay_ms,
-                               is_certain ? queues : 0,
+                               is_certain ? queues & ~rebound : 0,
                                queues,
                                0,
                                is_certain,
                                .line_ms = model.line_ms};
-        if (line_has(model.line,
-                     "from")) /* The line's subscription may begin after this message. */
-            a->owed &= ~object_named(model.line->words[1])->bit;
         EACH_IN (b, model.bindings) /* The queue of an SNS subscription may be created later. */
             if (b->from == target && !b->to->exists && binding_selects(b, c, route))
                 a->allowed |= b->to->bit;
@@ -108,7 +120,7 @@ distribute(struct object *target,
         owed->other_delay_ms = may_be_delayed && c->m->by == BY_AMQP091 && c->m->delay_ms != NEVER
                                    ? c->m->delay_ms
                                    : 0;
-        owed->is_optional = !is_certain;
+        owed->is_optional = !is_certain || q->bit == rebound;
         owed->is_direct = !script_is_topic(target->name);
     }
 }
@@ -161,12 +173,6 @@ publish_successor(const struct copy *c)
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
     if (c->queue->exchange->name[0] == 't')
         model.archive[model.archive_count - 1].forwarded_ms = model.now_ms;
-    /* The message may pass before the current line has changed its binding. */
-    if (line_is(model.line, "unbind"))
-        owe(object_named(model.line->words[1]), &successor, COPIED)->is_optional = true;
-    for (struct copy *owed = model.owed; owed != NULL && line_is(model.line, "bind");
-         owed = owed->next)
-        owed->is_optional |= owed->queue == object_named(model.line->words[1]);
 }
 
 /* --- Topics --- */
