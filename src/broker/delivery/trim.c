@@ -119,10 +119,13 @@ has_reading_consumer(const struct broker *b, const struct leader_queue *lq)
 }
 
 /* Returns true if a consumer or receive request waits for a message that the queue has. The message
- * may be paged out, or a removal may just have unblocked it. */
+ * may be paged out, or a removal may just have unblocked it. A selective consumer counts until it
+ * has examined all messages. */
 static bool
 has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
 {
+    if (lq->ready_selective > 0 && (!selective_is_starved(lq) || page_in_is_expected(b, lq)))
+        return true;
     return (leader_queue_accepts_any(lq) || !list_is_empty(&lq->pager.polls)) &&
            (page_in_is_expected(b, lq) || page_in_may_look_further(b, lq) ||
             waiting_ready(lq->queue, b->clock.time_ms) != NULL);
