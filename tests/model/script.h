@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define LINE_BYTES  512
+#define LINE_BYTES  768
 #define LINE_WORDS  40
 #define NAME_BYTES  24
 #define SERIAL_MAX  4096  /* The serial numbers of messages are from 1 to SERIAL_MAX - 1. */

@@ -313,13 +313,20 @@ publish_occurrence(struct schedule *s)
                NEVER, true);
 }
 
+/* Several obligations can have one serial number. The highest rank is the most likely one. */
+static unsigned
+rank_of(const struct copy *owed, const struct observation *o)
+{
+    return 2u * !owed->is_optional + (owed->due_ms == o->ready_ms);
+}
+
 static struct copy *
-take_owed(const struct object *q, unsigned serial)
+take_owed(const struct object *q, const struct observation *o)
 {
     struct copy **found = NULL;
     for (struct copy **at = &model.owed; *at != NULL; at = &(*at)->next)
-        if ((*at)->queue == q && (*at)->content.m->serial == serial &&
-            (found == NULL || ((*found)->is_optional && !(*at)->is_optional)))
+        if ((*at)->queue == q && (*at)->content.m->serial == o->serial &&
+            (found == NULL || rank_of(*at, o) > rank_of(*found, o)))
             found = at;
     struct copy *c = found != NULL ? *found : NULL;
     if (c != NULL)
@@ -330,13 +337,13 @@ take_owed(const struct object *q, unsigned serial)
 struct copy *
 take_obligation(struct object *q, const struct observation *o)
 {
-    struct copy *c = take_owed(q, o->serial);
+    struct copy *c = take_owed(q, o);
     if (c == NULL)
         c = o->is_replayed ? take_replayed(q, o) : take_from_topic(q, o);
     EACH_IN (s, model.schedules) {
         if (c == NULL && s->target != NULL && s->m->serial == o->serial) {
             publish_occurrence(s);
-            s->previous = c = take_owed(q, o->serial);
+            s->previous = c = take_owed(q, o);
         }
     }
     REQUIRE(c != NULL, "Faithful", "message %u has entered %s without a reason", o->serial,
