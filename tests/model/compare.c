@@ -343,6 +343,8 @@ watch_line(const struct line *l, const struct result *r)
     EACH_OBJECT (q)
         end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) + lag_of(q, NULL) > 0,
                "a migration meets deliveries or a lag");
+    /* A short fence can end before or after it has ended the sessions. */
+    permit_if(line_is(l, "fence") && count_in(object_named(l->words[1]), IN_FLIGHT) > 0);
     /* "The queue forgets a producer after `dedup-window-secs`", which a new leader counts from its start. */
     permit_if(line_is(l, "publish") && line_has(l, "retry"));
     /* A receive "can return fewer messages than are ready". */

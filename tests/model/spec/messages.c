@@ -616,7 +616,8 @@ static void
 see_ack(struct copy *c, const struct observation *o)
 {
     const struct line *l = model.line;
-    bool is_presettled = false;
+    /* The server learns of a consumer's end later than its client reports it. */
+    bool has_ended = c->queue->presettled_end_ms >= model.line_ms, is_presettled = has_ended;
     EACH_IN (consumer, model.consumers) {
         if (consumer->queue == c->queue && consumer->is_presettled) {
             is_presettled = true;
@@ -625,7 +626,7 @@ see_ack(struct copy *c, const struct observation *o)
     }
     if (is_presettled && c->state == WAITING && !HAS_SENT(c, SETTLE_ACK)) {
         see_assignment(c, o);
-        c->queue->presettled++;
+        c->queue->presettled += !has_ended;
         return;
     }
     c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */

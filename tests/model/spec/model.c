@@ -37,6 +37,7 @@ end_consumer(const struct observation *o)
         own->used_ms = model.line->client == o->client ? model.line_ms : own->used_ms;
         own->saved_ms = is_saved ? model.now_ms : own->saved_ms;
         own->presettled = 0;
+        own->presettled_end_ms = consumer->is_presettled ? model.now_ms : own->presettled_end_ms;
     }
     EACH_OBJECT (q) {
         q->may_end = q->may_end || (q->exclusive_to == o->client && o->is_connection);

@@ -111,7 +111,7 @@ may_lack_memory(const struct object *q)
     uint64_t bytes = 0;
     EACH_OBJECT (other)
         EACH_COPY (c, other)
-            bytes += c->state == IN_FLIGHT ? c->content.m->size : 0;
+            bytes += c->state == IN_FLIGHT || c->content.is_volatile ? c->content.m->size : 0;
     return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 4;
 }
 

@@ -172,11 +172,12 @@ struct object {
     struct task tasks[TASK_TYPES];
     struct dedup_id dedup_ids[DEDUP_MAX];
     bool has_changed_dedup_scope;
-    bool was_full;        /* It has been at a limit during the current line. */
-    bool has_had_delays;  /* Its length limits are then approximate while it is deep. */
-    uint64_t operator_ms; /* When an operator has added the newest waiting message, or 0. */
-    uint64_t replaced_id; /* A dead letter whose live copy is about to arrive, or 0. */
-    unsigned presettled;  /* The messages that it has deleted before they reached a client. */
+    uint64_t presettled_end_ms; /* The time at which a presettled consumer has last ended, or 0. */
+    bool was_full;              /* It has been at a limit during the current line. */
+    bool has_had_delays;        /* Its length limits are then approximate while it is deep. */
+    uint64_t operator_ms;       /* When an operator has added the newest waiting message, or 0. */
+    uint64_t replaced_id;       /* A dead letter whose live copy is about to arrive, or 0. */
+    unsigned presettled;        /* The messages that it has deleted before they reached a client. */
 };
 
 /* A binding of an exchange, or a subscription of a topic. */
