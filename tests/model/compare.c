@@ -41,9 +41,17 @@ struct entry {
     bool mixes_priorities;
 };
 
+/* The sets of queues in which something has happened during a slot. A race can end differently in the
+ * two runs, so the plain run adds to the events of the first. */
+struct events {
+    uint32_t delivered, chose_key, expired;
+    uint32_t removed; /* A message has died, or has left without an ack. */
+};
+
 static struct transcript {
     unsigned slot_count; /* The slots that are compared. */
     bool may_differ[SCRIPT_LINES];
+    struct events events[SCRIPT_LINES + 1];
     unsigned count;
     struct fact facts[FACTS_MAX];
 } * transcript;
@@ -55,12 +63,7 @@ static unsigned first_fact;   /* The first fact of the current slot. */
 static unsigned written_fact; /* The same for the first run, while the plain run is played. */
 static struct entry entries[ENTRIES_MAX];
 static unsigned entry_count;
-
-/* The sets of queues in which something has happened during the current slot. */
-static struct events {
-    uint32_t delivered, chose_key, expired;
-    uint32_t removed; /* A message has died, or has left without an ack. */
-} events;
+static struct events events; /* Those of the current slot. */
 
 void
 compare_start(void)
@@ -508,7 +511,7 @@ compare_end_slot(const struct line *l)
     if (is_plain)
         transcript->count = first_fact;
     first_fact = transcript->count;
-    events = (struct events){0};
+    transcript->events[slot++] = events;
+    events = transcript->events[slot];
     slot_ms = world_now_ms();
-    slot++;
 }

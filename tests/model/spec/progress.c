@@ -6,6 +6,8 @@
 
 /* A dead letter that had no destination is tried again after about a minute. */
 #define FORWARD_RETRY_MS 120000
+/* A full queue with this many live messages gets no dead letter, because its consumers can make space. */
+#define STARVED_MESSAGES 16
 
 unsigned
 consumer_count(const struct object *q)
@@ -145,7 +147,7 @@ has_space(const struct object *q, bool is_forwarded)
 {
     /* A queue with dead letters of its own to forward accepts forwarded messages up to twice its limit. */
     unsigned dead = count_in(q, DEAD), live = count_in(q, WAITING) + count_in(q, IN_FLIGHT);
-    bool is_in_loop = is_forwarded && dead > 0 && q->exchange != NULL;
+    bool is_in_loop = is_forwarded && dead > 0 && q->exchange != NULL && live < STARVED_MESSAGES;
     return live + dead < q->settings[MAX_MESSAGES] * (is_in_loop ? 2 : 1) &&
            count_in(q, WAITING) <
                MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES] / BODY_MAX) &&
