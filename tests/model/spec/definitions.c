@@ -524,7 +524,10 @@ is_unused(const struct object *o)
     EACH_IN (b, model.bindings)
         if (b->from == o)
             return false;
-    return consumer_count(o) == 0;
+    /* A failed request can close its channel, which its client learns only afterwards. */
+    bool may_have_closed =
+        model.result->status == RESULT_FAILED && model.consumers[model.line->client].queue == o;
+    return consumer_count(o) <= (may_have_closed ? 1 : 0);
 }
 
 static bool
