@@ -405,8 +405,11 @@ end_delivery(struct copy *c)
                       (q->settings[DISPATCH] == SINGLE_ACTIVE &&
                        model.now_ms < consumer->timeout_ms + ROUNDING_MS);
 
-    REQUIRE(is_settled || is_timeout || has_failed_request(c) || model.now_ms >= c->held_until_ms ||
-                model.now_ms < model.disrupted_until_ms,
+    /* An extension can wait behind other requests until the lease has ended. */
+    bool is_late = HAS_SENT(c, SETTLE_EXTEND) && line_is(model.line, "extend") &&
+                   model.now_ms > model.line_ms + ROUNDING_MS / 2;
+    REQUIRE(is_settled || is_timeout || is_late || has_failed_request(c) ||
+                model.now_ms >= c->held_until_ms || model.now_ms < model.disrupted_until_ms,
             "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
     c->was_taken_from[c->holder] = true;
     c->losses += !is_settled && !c->is_polled;

@@ -208,9 +208,9 @@ excuse_missed_messages(void)
             a->is_certain = false;
         for (uint32_t set = a->owed; set != 0; set &= set - 1) {
             struct copy c = copy_of_archived(a, &model.objects[__builtin_ctz(set)]);
-            /* A subscriber's spool has a part of the disk, and keeps what the archive would keep. */
-            bool may_be_trimmed = script_is_subscriber(c.queue->name) && max_bytes == 0 &&
-                                  (model.has_small_disk ||
+            /* A subscriber's spool has a part of the disk, and no subscriber extends archive-days. */
+            bool may_be_trimmed = script_is_subscriber(c.queue->name) &&
+                                  ((max_bytes == 0 && model.has_small_disk) ||
                                    model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS]);
             if (is_too_large || may_be_trimmed || model.now_ms >= deletion_time_of(&c))
                 a->owed &= ~c.queue->bit;
