@@ -241,7 +241,8 @@ watch_expiry(const struct copy *c, const struct observation *o)
     /* Retention applies "within 20 seconds", so before or after a time to live of the same queue. */
     EACH_COPY (other, q)
         end_if(q->exchange != NULL && c->state != DEAD &&
-                   MIN_OF(other->ttl_end_ms, q->settings[MESSAGE_TTL]) < UNLIMITED,
+                   MIN_OF(MIN_OF(other->ttl_end_ms, other->content.expiration_ms),
+                          q->settings[MESSAGE_TTL]) < UNLIMITED,
                "retention competes with forwarding");
 }
 
@@ -276,6 +277,8 @@ watch_change(const struct copy *c, const struct observation *o)
            "two copies of a message meet");
     /* "A request with the handle of a paged-out message waits for a search", and others pass it. */
     permit_if(o->type == SAW_SETTLEMENT && c->state == WAITING && model.line->by == BY_SQS);
+    end_if(o->type == SAW_ASSIGNMENT && line_is(model.line, "extend"),
+           "a search delays the end of a lease");
     /* The jitter of holdfast-retries(7) depends on the ids, which differ between the runs. */
     end_if(o->type == SAW_RETURN && o->ready_ms > o->at_ms && !line_has(model.line, "delay") &&
                q->settings[RETRY_DELAY] != q->settings[RETRY_DELAY_MAX],

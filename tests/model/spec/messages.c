@@ -704,6 +704,15 @@ see_departure(struct copy *c, const struct observation *o)
     remove_copy(c);
 }
 
+static bool
+may_leave_flight(const struct copy *c)
+{
+    return c->state == IN_FLIGHT &&
+           (c->settlements != 0 ||
+            model.now_ms >=
+                MIN_OF(c->held_until_ms, c->since_ms + c->queue->settings[ACK_TIMEOUT]));
+}
+
 /* Two copies of a topic's message can have one id while one of them is paged out. */
 static bool
 can_be_meant(const struct copy *c, const struct observation *o)
@@ -711,7 +720,7 @@ can_be_meant(const struct copy *c, const struct observation *o)
     if (o->previous_ready_ms != 0)
         return c->state == WAITING && c->listed_ready_ms == o->previous_ready_ms;
     if (o->type == SAW_RETURN)
-        return c->state == IN_FLIGHT &&
+        return may_leave_flight(c) &&
                MIN_OF(o->expires_ms, UNLIMITED) - MIN_OF(expiry_of(c), UNLIMITED) <= ROUNDING_MS;
     if (o->type == SAW_DELIVERY || o->type == SAW_SETTLEMENT)
         return o->type == SAW_DELIVERY ? c->unseen > 0
@@ -720,8 +729,8 @@ can_be_meant(const struct copy *c, const struct observation *o)
         return HAS_SENT(c, SETTLE_ACK);
     if (o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED && o->is_dead)
         return c->state == DEAD && c->is_forwarded;
-    return c->state ==
-           (o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead) ? DEAD : IN_FLIGHT);
+    return o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead) ? c->state == DEAD
+                                                                              : may_leave_flight(c);
 }
 
 static struct copy *

@@ -6,7 +6,7 @@
 
 /* A dead letter that had no destination is tried again after about a minute. */
 #define FORWARD_RETRY_MS 120000
-/* A full queue with this many live messages gets no dead letter, because its consumers can make space. */
+/* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
 #define STARVED_MESSAGES 16
 
 unsigned
@@ -137,7 +137,9 @@ receivable_serial(const struct object *q)
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&
-            is_key_free(c))
+            is_key_free(c) &&
+            (q->settings[EXHAUST_ON] != ON_DELIVERY ||
+             c->attempts_max < q->settings[MAX_DELIVERIES]))
             return c->content.m->serial;
     return 0;
 }
@@ -147,7 +149,7 @@ has_space(const struct object *q, bool is_forwarded)
 {
     /* A queue with dead letters of its own to forward accepts forwarded messages up to twice its limit. */
     unsigned dead = count_in(q, DEAD), live = count_in(q, WAITING) + count_in(q, IN_FLIGHT);
-    bool is_in_loop = is_forwarded && dead > 0 && q->exchange != NULL && live < STARVED_MESSAGES;
+    bool is_in_loop = is_forwarded && dead > 0 && q->exchange != NULL;
     return live + dead < q->settings[MAX_MESSAGES] * (is_in_loop ? 2 : 1) &&
            count_in(q, WAITING) <
                MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES] / BODY_MAX) &&
@@ -167,17 +169,22 @@ has_quotas(void)
 static void
 check_forwarding(const struct object *q)
 {
-    uint32_t blocked = 0;
+    uint32_t blocked = 0, full = 0, supplied = 0;
     if (q->exchange == NULL ||
         model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
         return;
-    EACH_OBJECT (to)
+    EACH_OBJECT (to) {
         if (to->exists && (!has_space(to, true) || (has_quotas() && to->copies != NULL)))
             blocked |= to->bit;
+        full |= to->exists && !has_space(to, false) ? to->bit : 0;
+        supplied |=
+            count_in(to, WAITING) + count_in(to, IN_FLIGHT) >= STARVED_MESSAGES ? to->bit : 0;
+    }
     EACH_COPY (c, q) {
         uint32_t queues =
             c->state == DEAD && c->is_forwarded && must_forward(c) ? forward_destinations(c) : 0;
-        REQUIRE(queues == 0 || (queues & blocked) || (q->exchange->name[0] == 't' && blocked != 0),
+        uint32_t waits = blocked | ((queues & supplied) ? full : 0);
+        REQUIRE(queues == 0 || (queues & waits) || (q->exchange->name[0] == 't' && waits != 0),
                 "Live", "%s does not forward message %u", q->name, c->content.m->serial);
     }
 }
