@@ -314,6 +314,8 @@ watch_queue(const struct object *q, const struct line *l)
     bool has_delivered = (events.delivered & q->bit) != 0;
     bool has_removed = (events.removed & q->bit) != 0, has_expired = (events.expired & q->bit) != 0;
     permit_if(has_delivered && (has_expired || (events.chose_key & q->bit) != 0));
+    /* A publish can find the id of a job that is about to be removed. */
+    permit_if(has_removed && line_has(l, "job"));
     /* A request removes messages in steps. A receive can end, and a delivery can occur, between them. */
     permit_if(has_removed && (line_is(l, "receive") ||
                               (has_delivered && (l->by == BY_OPERATOR || line_is(l, "purge")))));

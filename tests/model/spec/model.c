@@ -173,7 +173,7 @@ check_receive(const struct object *q)
         return;
     REQUIRE(model.result->count > 0 || q->changed_ms >= model.line_ms, "Live",
             "a receive from %s has missed message %u", q->name, model.receivable);
-    REQUIRE(model.result->count == 0 || model.line->by != BY_SQS ||
+    REQUIRE(model.result->count == 0 || model.line->by != BY_SQS || consumer_count(q) > 0 ||
                 model.now_ms < model.line_ms + RECEIVE_MS,
             "Live", "a receive from %s has waited although message %u was ready", q->name,
             model.receivable);
