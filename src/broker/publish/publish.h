@@ -17,8 +17,8 @@ struct tenant;
  * before the request's reply, so an admitted request always fits in one log entry. */
 bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes);
 /* Applies the settings of q to a publish. Fills in the durability and the delay if the publish
- * leaves them open. If that gives durability 0, removes the sequence number and the deduplication
- * id. With content-dedup, derives a missing deduplication id, which replaces publish->body. */
+ * leaves them open. If that gives durability 0, removes the sequence number. With content-dedup,
+ * derives a missing deduplication id, which replaces publish->body. */
 void
 publish_apply_defaults(struct broker *b, const struct queue *q, struct publish_fields *publish);
 /* Returns FAILURE_BODY_SIZE if the message exceeds the max-message-bytes of q, or else 0. */
