@@ -292,7 +292,7 @@ watch(const struct observation *o)
     static unsigned left_serial;
     const struct object *q = object_named(o->queue);
     EACH_COPY (c, q)
-        if (c->id == o->id)
+        if (o->copy != 0 ? c->first_id == o->first_id : c->id == o->id)
             watch_change(c, o);
     if (o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED) {
         left = q;

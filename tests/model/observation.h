@@ -11,7 +11,7 @@
 #include "tests/model/script.h"
 
 enum observation_type {
-    /* --- From the observer. A message is identified by `queue` and `id` --- */
+    /* --- From the observer. A message is identified by `queue` and `copy` --- */
     SAW_ARRIVAL,    /* It has entered the queue. Has ready_ms and the flags. */
     SAW_ASSIGNMENT, /* It is now in flight. A presettled delivery has none. */
     SAW_RETURN,     /* It was in flight, and is waiting again. Has ready_ms. */
@@ -68,12 +68,12 @@ struct observation {
     uint64_t at_ms;         /* The cluster time at which the leader or the client has acted. */
     char queue[NAME_BYTES]; /* The name, without "topics/". */
     uint64_t id;            /* A nonzero hash of the message id. */
+    uint64_t first_id;      /* From the observer: `id` before paging or a migration changed it. */
+    unsigned copy;          /* From the observer: a number that differs for each arrival. */
     unsigned serial;        /* Set in every observation about a message. */
     unsigned client;
     uint64_t ready_ms;   /* The time from which the message can be delivered. It may be past. */
     uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */
-    /* The ready_ms before the change. It tells two copies with one id apart. */
-    uint64_t previous_ready_ms;
     uint64_t delay_ms;
     uint64_t forwarded_ms; /* The timestamp of a message that has the header x-death, or 0. */
     uint64_t count, remaining;

@@ -150,7 +150,6 @@ start_waiting(struct copy *c, const struct observation *o, uint64_t min_ms, uint
 {
     struct object *q = c->queue;
     set_state(c, WAITING);
-    c->listed_ready_ms = o->ready_ms;
     c->ready_ms = MAX_OF(o->ready_ms, model.now_ms);
     REQUIRE(c->ready_ms >= min_ms, "Faithful", "message %u of %s is ready too early", SERIAL(c),
             q->name);
@@ -208,8 +207,10 @@ see_arrival(struct object *q, const struct observation *o)
     REQUIRE(!o->is_volatile || c->content.is_volatile, "Honest", "message %u is not durable in %s",
             o->serial, q->name);
     c->content.is_volatile = o->is_volatile;
+    c->number = o->copy;
     c->id = o->id;
-    q->replaced_id = q->replaced_id == c->id ? 0 : q->replaced_id;
+    c->first_id = o->first_id;
+    q->replaced_id = q->replaced_id == c->first_id ? 0 : q->replaced_id;
     /* An exchange other than the first may have delayed the message. */
     if (c->other_delay_ms != 0 && o->ready_ms >= model.now_ms + c->other_delay_ms &&
         c->other_delay_ms > q->settings[DELAY])
@@ -521,7 +522,7 @@ has_twin(const struct object *q, const struct copy *c)
 {
     for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
          other = other->next)
-        if (other != c && other->id == c->id &&
+        if (other != c && other->first_id == c->first_id &&
             (q != c->queue || other->source == c->source || !other->source || !c->source))
             return true;
     return false;
@@ -669,7 +670,7 @@ static bool
 await_replacement(const struct copy *c)
 {
     bool is_first = c->queue->replaced_id == 0;
-    c->queue->replaced_id = c->id;
+    c->queue->replaced_id = c->first_id;
     return is_first && c->state == DEAD;
 }
 
@@ -698,50 +699,34 @@ see_departure(struct copy *c, const struct observation *o)
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
             SERIAL(c), q->name, o->removal);
     EACH_COPY (twin, q) /* The model does not know which of two restored copies has stayed. */
-        if (o->removal == LEFT_MERGED && twin->id == c->id && line_is(model.line, "restore"))
+        if (o->removal == LEFT_MERGED && twin->first_id == c->first_id &&
+            line_is(model.line, "restore"))
             twin->attempts_max = MAX_OF(twin->attempts_max, c->attempts_max);
     model.line_count += o->removal == LEFT_DELETED;
     remove_copy(c);
 }
 
-static bool
-may_leave_flight(const struct copy *c)
+/* A client knows only the id, which a paged-out copy can share with the one that it has received. */
+static unsigned
+client_rank_of(const struct copy *c, const struct observation *o)
 {
-    return c->state == IN_FLIGHT &&
-           (c->settlements != 0 ||
-            model.now_ms >=
-                MIN_OF(c->held_until_ms, c->since_ms + c->queue->settings[ACK_TIMEOUT]));
-}
-
-/* Two copies of a topic's message can have one id while one of them is paged out. */
-static bool
-can_be_meant(const struct copy *c, const struct observation *o)
-{
-    if (o->previous_ready_ms != 0)
-        return c->state == WAITING && c->listed_ready_ms == o->previous_ready_ms;
-    if (o->type == SAW_RETURN)
-        return may_leave_flight(c) &&
-               MIN_OF(o->expires_ms, UNLIMITED) - MIN_OF(expiry_of(c), UNLIMITED) <= ROUNDING_MS;
-    if (o->type == SAW_DELIVERY || o->type == SAW_SETTLEMENT)
-        return o->type == SAW_DELIVERY ? c->unseen > 0
-                                       : c->holder == o->client && !HAS_SENT(c, o->settlement);
-    if (o->type == SAW_DEPARTURE && o->removal == LEFT_ACKED)
-        return HAS_SENT(c, SETTLE_ACK);
-    if (o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED && o->is_dead)
-        return c->state == DEAD && c->is_forwarded;
-    return o->type == SAW_REVIVAL || (o->type == SAW_DEPARTURE && o->is_dead) ? c->state == DEAD
-                                                                              : may_leave_flight(c);
+    return 4u * (o->type == SAW_DELIVERY && c->unseen > 0) + 2u * (c->state == IN_FLIGHT) +
+           c->was_taken_from[o->client];
 }
 
 static struct copy *
 find_copy(const struct object *q, const struct observation *o)
 {
     struct copy *found = NULL;
-    EACH_COPY (c, q)
-        if (c->id == o->id &&
-            (found == NULL ||
-             (!can_be_meant(found, o) && (can_be_meant(c, o) || found->state != IN_FLIGHT))))
+    EACH_COPY (c, q) {
+        if (c->number == o->copy) {
+            c->id = o->id;
+            return c;
+        }
+        if (o->copy == 0 && c->id == o->id &&
+            (found == NULL || client_rank_of(c, o) > client_rank_of(found, o)))
             found = c;
+    }
     for (struct copy *c = model.gone;
          c != NULL && o->type == SAW_DELIVERY && (found == NULL || found->unseen == 0); c = c->next)
         if (c->id == o->id && c->queue == q && c->unseen > 0)

@@ -96,15 +96,15 @@ struct copy {
     struct content content;
     enum copy_state state;
     enum cause cause;
-    uint64_t id;
-    uint64_t since_ms; /* The time at which it entered its state. */
-    bool is_optional;  /* It is owed only if an unconfirmed request has taken effect. */
+    unsigned number;       /* See observation.copy. */
+    uint64_t id, first_id; /* As in the last observation of the observer. */
+    uint64_t since_ms;     /* The time at which it entered its state. */
+    bool is_optional;      /* It is owed only if an unconfirmed request has taken effect. */
 
-    uint64_t delay_ms;        /* While it is owed, the publisher's delay, or NEVER. */
-    uint64_t other_delay_ms;  /* Another delay that it may get, or 0. */
-    uint64_t due_ms;          /* The end of its delay. */
-    uint64_t ready_ms;        /* The later of the due time and the end of a retry delay. */
-    uint64_t listed_ready_ms; /* The server's value for that, which may be earlier. */
+    uint64_t delay_ms;       /* While it is owed, the publisher's delay, or NEVER. */
+    uint64_t other_delay_ms; /* Another delay that it may get, or 0. */
+    uint64_t due_ms;         /* The end of its delay. */
+    uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
     uint64_t retention_from_ms, ttl_end_ms;
     bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;

@@ -132,7 +132,8 @@ enum listed_state { LISTED_WAITING, LISTED_IN_FLIGHT, LISTED_DEAD };
 /* A message as an operator could list it. */
 struct listed {
     struct uuid uuid;
-    uint64_t id; /* See observation.id. */
+    uint64_t id;   /* See observation.first_id. */
+    unsigned copy; /* See observation.copy. Only the view sets it. */
     uint64_t order;
     unsigned serial;
     enum listed_state state;
@@ -153,8 +154,11 @@ void list_segment(const struct backlog_segment *g, struct bytes *out);
 /* Appends a struct listed for each message of q, whether resident or paged out. */
 void list_queue(const struct queue *q, struct bytes *out);
 
-/* Makes world_hash_id() return `id` for a message id that has replaced another during paging. */
+/* Makes `id` the listed.id of a message id that has replaced another during paging. */
 void listing_keep_id(const struct uuid *replacement, uint64_t id);
+
+/* Returns the listed.id of a message id. */
+uint64_t listing_first_id(const struct uuid *id);
 
 /* --- observer.c --- */
 
@@ -198,8 +202,8 @@ enum observation_type change_type(const struct listed *before, const struct list
 /* Returns the observation's name for a reason of the ledger. */
 enum removal removal_of(enum removal_reason reason);
 
-/* Applies a change to the view, and passes its observation to the model. */
-void view_apply(const struct change *c);
+/* Applies a change to the view, sets its copy number, and passes its observation to the model. */
+void view_apply(struct change *c);
 
 /* Accepts the leader's ledgers as they are, after an event that changes them without departures.
  * Call view_check() before that event, or an earlier difference is accepted too. */

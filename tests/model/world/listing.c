@@ -28,10 +28,16 @@ listing_keep_id(const struct uuid *replacement, uint64_t id)
 uint64_t
 world_hash_id(const void *id)
 {
-    EACH (struct kept_id, kept, &kept_ids)
-        if (memcmp(kept->replacement.b, id, UUID_SIZE) == 0)
-            return kept->id;
     return map_hash(id, UUID_SIZE) | UINT64_C(1) << 63;
+}
+
+uint64_t
+listing_first_id(const struct uuid *id)
+{
+    EACH (struct kept_id, kept, &kept_ids)
+        if (uuid_compare(&kept->replacement, id) == 0)
+            return kept->id;
+    return world_hash_id(id->b);
 }
 
 /* Finds the published body within a stored one, which may be an SNS notification or AMQP sections. */
@@ -61,7 +67,7 @@ listed_of(const struct message *m)
     return (struct listed){
         .uuid = m->id,
         .order = m->order,
-        .id = world_hash_id(m->id.b),
+        .id = listing_first_id(&m->id),
         .serial = serial_of(message_body(m)),
         .state = m->state == MESSAGE_WAITING ? LISTED_WAITING
                  : m->state == MESSAGE_DEAD  ? LISTED_DEAD

@@ -217,7 +217,7 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
         return m;
     /* A migration is not a change, even if it gives one of two copies another id. */
     if (is_muted && m != NULL && uuid_compare(&m->id, &stored.message.id) != 0)
-        listing_keep_id(&m->id, world_hash_id(stored.message.id.b));
+        listing_keep_id(&m->id, listing_first_id(&stored.message.id));
     struct message *discarded = m == NULL ? stored_message_load(s, q, &stored) : NULL;
     const struct listed copy = listed_of(m != NULL ? m : discarded);
     stored_message_unload(s, discarded);

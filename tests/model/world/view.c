@@ -16,6 +16,7 @@ struct queue_view {
 };
 
 static struct bytes views; /* Indexed by the number of the queue. */
+static unsigned copy_count;
 
 static struct queue_view *
 view_of(uint64_t queue)
@@ -26,20 +27,29 @@ view_of(uint64_t queue)
     return &ITEMS(struct queue_view, &views)[queue];
 }
 
+/* A migration keeps the clocks of a message, but not its order. */
+static unsigned
+likeness(const struct listed *x, const struct listed *m)
+{
+    return 2u * (memcmp(&x->clocks, &m->clocks, sizeof m->clocks) == 0) + (x->order == m->order);
+}
+
 /* Removes a message that equals m, or only has its id unless is_exact is true. */
 static bool
 take(struct bytes *messages, const struct listed *m, bool is_exact, struct listed *ret_taken)
 {
-    EACH (struct listed, x, messages) {
-        if (x->id != m->id || x->serial != m->serial ||
-            (is_exact && (x->state != m->state || x->ready_ms != m->ready_ms)))
-            continue;
-        *ret_taken = *x;
-        messages->size -= sizeof *x;
-        *x = ITEMS(struct listed, messages)[LENGTH(struct listed, messages)];
-        return true;
-    }
-    return false;
+    struct listed *found = NULL;
+    EACH (struct listed, x, messages)
+        if (x->id == m->id && x->serial == m->serial &&
+            (!is_exact || (x->state == m->state && x->ready_ms == m->ready_ms)) &&
+            (found == NULL || likeness(x, m) > likeness(found, m)))
+            found = x;
+    if (found == NULL)
+        return false;
+    *ret_taken = *found;
+    messages->size -= sizeof *found;
+    *found = ITEMS(struct listed, messages)[LENGTH(struct listed, messages)];
+    return true;
 }
 
 enum removal
@@ -90,10 +100,11 @@ change_of(enum observation_type type,
     struct change c = {
         .observation = {.type = type,
                         .at_ms = broker_cluster_time_ms(world->broker),
-                        .id = m->id,
+                        .id = world_hash_id(m->uuid.b),
+                        .first_id = m->id,
+                        .copy = m->copy,
                         .serial = m->serial,
                         .ready_ms = m->ready_ms,
-                        .previous_ready_ms = before != NULL ? before->ready_ms : 0,
                         .expires_ms = queue_deadline_ms(q, m->state == LISTED_DEAD, m->clocks),
                         .forwarded_ms = m->forwarded_ms,
                         .death = DIED_OTHERWISE,
@@ -107,13 +118,14 @@ change_of(enum observation_type type,
 }
 
 void
-view_apply(const struct change *c)
+view_apply(struct change *c)
 {
-    const struct observation *o = &c->observation;
+    struct observation *o = &c->observation;
     struct queue_view *v = view_of(c->queue);
-    struct listed taken;
+    struct listed taken = {0};
     if (c->before.id != 0 && !take(&v->messages, &c->before, true, &taken))
         fail_run("Observed", "message %u of %s has changed unobserved", o->serial, o->queue);
+    o->copy = c->after.copy = o->type == SAW_ARRIVAL ? ++copy_count : taken.copy;
     if (c->after.id != 0)
         APPEND(&v->messages, &c->after);
     if (o->type == SAW_DEPARTURE)
@@ -167,19 +179,21 @@ static void
 migrate_queue(const struct queue *q, struct bytes *old)
 {
     struct bytes *now = &view_of(q->number)->messages;
-    struct bytes changed = {0};
     struct listed before;
     list_queue(q, now);
+    if (now->size > 0)
+        qsort(now->data, LENGTH(struct listed, now), sizeof(struct listed), compare_orders);
     EACH (struct listed, m, now)
-        if (!take(old, m, true, &before))
-            APPEND(&changed, m);
-    if (changed.size > 0)
-        qsort(changed.data, LENGTH(struct listed, &changed), sizeof(struct listed), compare_orders);
-    EACH (struct listed, m, &changed)
-        report(q, take(old, m, false, &before) ? &before : NULL, m);
+        m->copy = take(old, m, true, &before) ? before.copy : 0;
+    EACH (struct listed, m, now) {
+        if (m->copy != 0)
+            continue;
+        bool is_known = take(old, m, false, &before);
+        m->copy = is_known ? before.copy : ++copy_count;
+        report(q, is_known ? &before : NULL, m);
+    }
     EACH (struct listed, m, old)
         report(q, m, NULL);
-    bytes_fini(&changed);
     bytes_fini(old);
 }
 
