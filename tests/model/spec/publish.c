@@ -235,20 +235,25 @@ is_source_of(const struct archived *a, const struct observation *o)
 }
 
 /* Returns the oldest entry for the message that q must receive, or that it may, or NULL. If several
- * topics have one, prefers a topic that owes q nothing earlier and whose subscription is not paused. */
+ * topics have one, prefers the observed ready time, and then a topic that owes q nothing earlier and
+ * whose subscription is not paused. */
 static struct archived *
-find_archived(const struct object *q, const struct observation *o, bool is_owed)
+find_archived(struct object *q, const struct observation *o, bool is_owed)
 {
     struct archived *found = NULL;
     uint32_t behind = 0;
+    unsigned best = 0;
     EACH_IN (b, model.bindings)
         behind |= b->to == q && b->is_paused ? b->from->bit : 0;
     EACH_ARCHIVED (a) {
         if (a->topic == NULL || !((is_owed ? a->owed : a->allowed) & q->bit))
             continue;
-        if (is_source_of(a, o) && !(behind & a->topic->bit))
-            return a;
-        found = found == NULL && is_source_of(a, o) ? a : found;
+        unsigned rank = is_source_of(a, o)
+                            ? 1 + 2u * (copy_of_archived(a, q).due_ms == o->ready_ms) +
+                                  !(behind & a->topic->bit)
+                            : 0;
+        found = rank > best ? a : found;
+        best = MAX_OF(best, rank);
         behind |= a->topic->bit;
     }
     return found;
