@@ -311,6 +311,10 @@ see_assignment(struct copy *c, const struct observation *o)
     c->unseen++;
     c->attempts_max++;
     c->held_until_ms = c->held_at_most_ms = 0;
+    if (is_renewed && c->was_taken_from[model.line->client]) {
+        c->holder = model.line->client;
+        c->held_at_most_ms = model.now_ms + 1000 * line_number(model.line, "delay", 0);
+    }
     c->is_operator_work = false;
 }
 
@@ -339,6 +343,7 @@ see_delivery(struct copy *c, const struct observation *o)
     c->delivered_ms = model.now_ms;
     c->is_polled = is_polled;
     c->held_until_ms = UNLIMITED;
+    c->held_at_most_ms = is_repeated ? c->held_at_most_ms : 0;
     c->was_taken_from[o->client] = false;
     if (o->is_leased)
         c->held_until_ms =
