@@ -26,13 +26,21 @@ is_selected(const struct line *l, const struct copy *c)
     return filter == NULL || filter[strlen("key=")] == c->content.m->key;
 }
 
+/* Returns true if the line redrives dead letters itself, possibly beside a running task. */
+static bool
+redrives_without_task(const struct line *l)
+{
+    return (line_is(l, "dlq redrive") || line_is(l, "redrive")) && model.result->count != NEVER;
+}
+
 static void
 mark_copy(const struct line *l, struct copy *c, enum mark mark)
 {
     if (!is_selected(l, c))
         return;
     c->marks |= mark;
-    if (l->words[2][0] != '#' && !line_has(l, "--count") && model.result->status == RESULT_DONE)
+    if (l->words[2][0] != '#' && !line_has(l, "--count") && model.result->status == RESULT_DONE &&
+        !redrives_without_task(l))
         c->promises |= mark;
 }
 
@@ -280,4 +288,6 @@ commands_see_task_end(struct object *q, const struct observation *o)
     EACH_ARCHIVED (a)
         a->movable &= o->task == DO_MOVE ? ~q->bit : UINT32_MAX;
     *task = (struct task){0};
+    if (redrives_without_task(model.line) && queue_of(model.line) == q)
+        mark_dead(model.line, q, TO_REDRIVE);
 }
