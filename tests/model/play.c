@@ -22,6 +22,9 @@
 
 unsigned verbosity;
 
+static const struct result DONE = {.status = RESULT_DONE};
+
+static struct line background; /* Stands for the time without a request. */
 static struct run *current;
 static struct observation held[HELD_MAX];
 static unsigned held_count;
@@ -54,10 +57,10 @@ fail_run(const char *property, const char *format, ...)
 static void
 print_observation(const struct observation *o)
 {
-    static const char *const types[] = {"arrival",     "assignment", "return",     "reschedule",
-                                        "death",       "revival",    "departure",  "deletion",
-                                        "task-end",    "delivery",   "settlement", "confirmed-ack",
-                                        "consumer-end"};
+    static const char *const types[] = {"arrival",       "assignment",  "return",    "reschedule",
+                                        "death",         "revival",     "departure", "deletion",
+                                        "task-end",      "settings",    "delivery",  "settlement",
+                                        "confirmed-ack", "consumer-end"};
     static const char *const removals[] = {"deleted", "expired", "discarded", "merged",
                                            "lost",    "acked",   "moved"};
     static const char *const deaths[] = {"rejected", "exhausted", "operator",
@@ -88,13 +91,36 @@ observe(const struct observation *o)
 }
 
 static void
+judge_held(unsigned from, unsigned to)
+{
+    for (const struct observation *o = held + from; o < held + to; o++) {
+        if (o->type == SAW_SETTINGS)
+            continue;
+        compare_observe(o);
+        model_observe(o);
+    }
+}
+
+/* Returns the number of held observations that precede the line's change of settings. */
+static unsigned
+count_before_settings(const struct line *l)
+{
+    bool sets = line_is(l, "set") || (l->by == BY_OPERATOR && strcmp(l->words[1], "set") == 0);
+    for (unsigned i = 0; sets && i < held_count; i++)
+        if (held[i].type == SAW_SETTINGS)
+            return i;
+    return 0;
+}
+
+static void
 judge(const struct line *l, const struct result *r, uint64_t begun_ms)
 {
-    model_begin_line(l, r, begun_ms);
-    for (unsigned i = 0; i < held_count; i++) {
-        compare_observe(&held[i]);
-        model_observe(&held[i]);
-    }
+    unsigned earlier = count_before_settings(l);
+    if (earlier > 0)
+        model_begin_line(&background, &DONE, begun_ms);
+    judge_held(0, earlier);
+    model_begin_line(l, r, earlier > 0 ? held[earlier].at_ms : begun_ms);
+    judge_held(earlier, held_count);
     held_count = 0;
     model_end_line(world_now_ms());
 }
@@ -103,12 +129,8 @@ judge(const struct line *l, const struct result *r, uint64_t begun_ms)
 static void
 judge_background(void)
 {
-    static const struct result done = {.status = RESULT_DONE};
-    static struct line wait;
-    if (wait.count == 0)
-        (void)line_parse(&wait, "wait");
     if (held_count > 0)
-        judge(&wait, &done, held[0].at_ms);
+        judge(&background, &DONE, held[0].at_ms);
     model.now_ms = world_now_ms();
 }
 
@@ -216,7 +238,6 @@ end_slot(const struct line *l)
 static void
 play_line(const char *text)
 {
-    static const struct result done = {.status = RESULT_DONE};
     static struct line l;
     if (!line_parse(&l, compare_is_plain() && start_ms == 0 ? "node" : text))
         return;
@@ -229,7 +250,7 @@ play_line(const char *text)
         fail_run("Script", "invalid messages in: %s", text);
     if (line_is(&l, "node")) {
         world_start(&l);
-        judge(&l, &done, start_ms = world_now_ms());
+        judge(&l, &DONE, start_ms = world_now_ms());
     } else if (!line_is(&l, "wait")) {
         play_request(&l);
     } else if (!uses_slots) {
@@ -372,6 +393,7 @@ void
 play(struct run *run, uint64_t seed)
 {
     current = run;
+    (void)line_parse(&background, "wait");
     uses_slots = compare_is_on();
     if (seed != 0)
         generate(seed);

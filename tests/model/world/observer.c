@@ -18,6 +18,7 @@
 WRAP(message_move);
 WRAP(ledger_add);
 WRAP(queue_delete);
+WRAP(queue_set_settings);
 WRAP(task_set);
 WRAP(import_message);
 WRAP(backlog_page_out);
@@ -176,6 +177,17 @@ __wrap_queue_delete(struct state *s, struct queue *q)
     is_muted = true;
     __real_queue_delete(s, q);
     is_muted = was_muted;
+}
+
+void
+__wrap_queue_set_settings(struct state *s,
+                          struct queue *q,
+                          const struct record_settings_set *set,
+                          uint64_t now_ms)
+{
+    if (is_leader(s))
+        add(change_of(SAW_SETTINGS, q, NULL, NULL));
+    __real_queue_set_settings(s, q, set, now_ms);
 }
 
 void
