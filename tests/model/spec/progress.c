@@ -8,6 +8,8 @@
 #define FORWARD_RETRY_MS 120000
 /* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
 #define STARVED_MESSAGES 16
+/* An upper bound for the memory that a message needs besides its body. */
+#define OVERHEAD_BYTES   512
 
 unsigned
 consumer_count(const struct object *q)
@@ -106,14 +108,17 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
-/* While its consumers have messages, a queue gets no reserve for reading the next one from disk. */
+/* While its consumers have messages, a queue gets no reserve for reading the next one from disk. It
+ * also reads past blocked keys only within a quarter of the budget. */
 static bool
 may_lack_memory(const struct object *q)
 {
     uint64_t bytes = 0;
     EACH_OBJECT (other)
         EACH_COPY (c, other)
-            bytes += c->state == IN_FLIGHT || c->content.is_volatile ? c->content.m->size : 0;
+            bytes += c->state == IN_FLIGHT || c->content.is_volatile
+                         ? c->content.m->size + OVERHEAD_BYTES
+                         : 0;
     return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 4;
 }
 
