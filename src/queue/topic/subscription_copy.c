@@ -337,10 +337,12 @@ subscription_feed(struct state *s,
     for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK; order++) {
         struct record_publish copy = copy_archived(sub, &publish, envelope);
         struct message *dead = queue_message(q, &copy.id);
-        if (dead != NULL) {
-            assert(dead->state == MESSAGE_DEAD && "the message id is already in the queue");
+        if (dead != NULL && dead->state == MESSAGE_DEAD)
             message_remove(s, dead, REMOVED_MERGED);
-        }
+        uint8_t *random_bits = copy.id.b + SUBSCRIPTION_MASK_AT;
+        /* bound: the resident copies of one topic message */
+        while (queue_message(q, &copy.id) != NULL)
+            put_u32(random_bits, get_u32(random_bits) + 1);
         copy.order = order;
         copy.fields.account = q->tenant->account;
         copy.fields.is_replayed =
