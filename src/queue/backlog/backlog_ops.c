@@ -245,7 +245,8 @@ describe_appended(struct backlog_segment *g, const struct message *m, size_t sto
     widen(&g->min_retained_ms, &g->max_retained_ms, message_retained_since_ms(m));
     widen(&g->min_ttl_end_ms, &g->max_ttl_end_ms, message_own_ttl_end_ms(m));
     g->has_wait_ttl = g->has_wait_ttl || m->fields.ttl_kind != TTL_TOTAL;
-    g->last_ready_ms = m->ready_ms;
+    /* The messages of a BACKLOG_ORDERED segment can become ready in any order. */
+    g->last_ready_ms = max_u64(g->last_ready_ms, m->ready_ms);
     g->last_order = m->order;
     g->size_bytes += (uint32_t)stored_bytes;
     charges_add(&g->charges, m->fields.account, (uint32_t)stored_bytes);
