@@ -2,6 +2,7 @@
  * memory, because a full disk also fills the memory. */
 #include "broker/publish/admission.h"
 
+#include "broker/delivery/selective.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/publish/publish.h"
@@ -38,10 +39,15 @@ admission_check_limits(const struct broker *b,
                              (struct queue_length){size.waiting + lq->admitted.messages,
                                                    size.waiting_bytes + lq->admitted.body_bytes},
                              queue_drops_head(q) && !added->ignores_delayed);
+        /* Publishers keep as much space as these messages use. The messages that a starved consumer
+         * cannot take are not among them, because they may stay for ever. */
+        struct queue_length doubled = selective_is_starved(lq)
+                                          ? (struct queue_length){size.waiting, size.waiting_bytes}
+                                          : length;
         bool leaves_half =
-            queue_drops_head(q) && length.messages > 1 && leader_queue_has_consumers(b, lq);
-        size.waiting = length.messages * (leaves_half ? 2 : 1);
-        size.waiting_bytes = length.bytes * (leaves_half ? 2 : 1);
+            queue_drops_head(q) && doubled.messages > 1 && leader_queue_has_consumers(b, lq);
+        size.waiting = length.messages + (leaves_half ? doubled.messages : 0);
+        size.waiting_bytes = length.bytes + (leaves_half ? doubled.bytes : 0);
     } else {
         size.waiting = size.waiting_bytes = 0;
     }
