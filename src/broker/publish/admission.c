@@ -14,6 +14,16 @@
  * can delete only as a whole. */
 #define SURPLUS_MAX_MIB (2 * BACKLOG_SEGMENT_BYTES >> 20)
 
+/* Returns true if the waiting messages must not keep others out of the queue's second half: a
+ * selective consumer has refused them all, or none is deliverable and publishes wait behind a lag. */
+static bool
+lacks_deliverable(const struct broker *b, const struct leader_queue *lq)
+{
+    return selective_is_starved(lq) ||
+           (!list_is_empty(&lq->catch_ups) && page_in_is_exhausted(b, lq) &&
+            waiting_ready(lq->queue, b->clock.time_ms) == NULL);
+}
+
 unsigned
 admission_check_limits(const struct broker *b,
                        const struct leader_queue *lq,
@@ -39,13 +49,12 @@ admission_check_limits(const struct broker *b,
                              (struct queue_length){size.waiting + lq->admitted.messages,
                                                    size.waiting_bytes + lq->admitted.body_bytes},
                              queue_drops_head(q) && !added->ignores_delayed);
-        /* Publishers keep as much space as these messages use. The messages that a starved consumer
-         * cannot take are not among them, because they may stay for ever. */
-        struct queue_length doubled = selective_is_starved(lq)
+        /* Publishers keep as much space as `doubled` uses, unless that is a single message. */
+        bool is_shared = queue_drops_head(q) && leader_queue_has_consumers(b, lq);
+        struct queue_length doubled = is_shared && lacks_deliverable(b, lq)
                                           ? (struct queue_length){size.waiting, size.waiting_bytes}
                                           : length;
-        bool leaves_half =
-            queue_drops_head(q) && doubled.messages > 1 && leader_queue_has_consumers(b, lq);
+        bool leaves_half = is_shared && doubled.messages > 1;
         size.waiting = length.messages + (leaves_half ? doubled.messages : 0);
         size.waiting_bytes = length.bytes + (leaves_half ? doubled.bytes : 0);
     } else {

@@ -213,19 +213,10 @@ catch_up_mode(const struct subscription *sub)
                                                                        : ADMIT_OPERATOR;
 }
 
-/* Delayed messages must not keep a lag from a starved consumer, because all later publishes wait
- * behind that lag. They become due at the same times as they would without it. */
-static bool
-catch_up_ignores_delayed(const struct broker *b, const struct subscription *sub)
-{
-    return queue_drops_head(sub->queue) && !position_is_replaying(&sub->fields.position) &&
-           is_starved(b, sub);
-}
-
 bool
 subscription_may_catch_up(const struct broker *b, const struct subscription *sub)
 {
-    struct addition added = {.ignores_delayed = catch_up_ignores_delayed(b, sub), .quarters = 3};
+    struct addition added = {.quarters = 3};
     return capacity_of(b, sub, 3) > 0 &&
            check_limits(b, sub->queue, catch_up_mode(sub), added, 1) == 0;
 }
@@ -871,7 +862,6 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
         .may_read = subscription_may_catch_up(b, sub),
         .capacity = {UINT64_MAX, capacity_of(b, sub, 4)},
         .mode = catch_up_mode(sub),
-        .added = {.ignores_delayed = catch_up_ignores_delayed(b, sub)},
         .cursor = next_retained(t, position.cursor),
     };
     uint64_t missed = step.cursor.sequence - position.cursor.sequence;

@@ -294,7 +294,7 @@ set_filter(struct binding *b, const struct line *l)
     }
 }
 
-static bool
+bool
 keeps_waiting_messages(const struct object *q)
 {
     return q->settings[MAX_LENGTH] > 0 && q->settings[MAX_LENGTH_BYTES] > 0 &&
@@ -329,8 +329,10 @@ bind_objects(struct object *from, struct object *to, const struct line *l)
             a->received &= a->topic == from ? ~to->bit : UINT32_MAX;
         set_filter(b, l);
         EACH_ARCHIVED (a)
-            if (a->topic == from && a->is_certain)
-                a->owed |= a->allowed & to->bit;
+            if (a->topic == from) {
+                a->owed |= a->is_certain ? a->allowed & to->bit : 0;
+                a->requested |= a->allowed & to->bit;
+            }
     }
     EACH_IN (other, model.bindings) /* All bindings between two ends are one route. */
         if (other->from == from && other->to == to)

@@ -216,9 +216,9 @@ see_arrival(struct object *q, const struct observation *o)
         c->other_delay_ms > q->settings[DELAY])
         c->delay_ms = c->other_delay_ms;
     start_clocks(c);
-    /* A replay does not wait for space that the queue can never have. */
-    c->is_operator_work &=
-        !o->is_replayed || c->content.m->size + (c->content.m->by == BY_AMQP10 ? EXTRA_BYTES : 0) <=
+    /* A copy from an archive does not wait for space that the queue can never have. */
+    c->is_operator_work &= (!o->is_replayed && c->cause != COPIED) ||
+                           c->content.m->size + (c->content.m->by == BY_AMQP10 ? EXTRA_BYTES : 0) <=
                                q->settings[MAX_LENGTH_BYTES];
     REQUIRE(o->is_dead == (c->state == DEAD), "Faithful",
             "message %u has entered %s in the wrong state", o->serial, q->name);

@@ -280,6 +280,7 @@ take_from_topic(struct object *q, const struct observation *o)
     }
     struct copy *c = malloc(sizeof *c);
     *c = copy_of_archived(a, q);
+    c->is_operator_work = (a->requested & q->bit) && keeps_waiting_messages(q);
     return c;
 }
 

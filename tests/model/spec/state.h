@@ -201,6 +201,7 @@ struct archived {
     uint64_t forwarded_ms; /* at_ms if it came from a dead-letter exchange, and otherwise 0. */
     uint64_t line_ms;      /* The start of the line during which the topic has accepted it. */
     uint32_t movable;      /* The queues whose running move may take it when it arrives. */
+    uint32_t requested;    /* The queues for which an operator has asked for it with --from. */
 };
 
 struct consumer {
@@ -277,6 +278,8 @@ void require_permission(const struct object *o, unsigned permissions);
 bool has_permission(const struct object *o, unsigned permissions);
 /* Applies a successful line that changes objects, bindings, keys or schedules. */
 void definitions_apply(const struct line *l);
+/* Returns false if a limit of 0 removes each message that no consumer takes at once. */
+bool keeps_waiting_messages(const struct object *q);
 /* Removes an object that the server has deleted, and checks that it had a reason. */
 void definitions_see_deletion(struct object *o);
 
