@@ -10,11 +10,9 @@
 unsigned
 rewind_check_settings(const uint64_t *settings, bool forwards)
 {
-    if (settings[SETTING_MESSAGE_TTL_MS] == 0 && !forwards)
-        return FAILURE_TARGET_EXPIRES;
-    return settings[SETTING_MAX_LENGTH] == 0 || settings[SETTING_MAX_LENGTH_BYTES] == 0
-               ? FAILURE_LENGTH_LIMIT
-               : 0;
+    bool keeps_none = (settings[SETTING_MESSAGE_TTL_MS] == 0 && !forwards) ||
+                      settings[SETTING_MAX_LENGTH] == 0 || settings[SETTING_MAX_LENGTH_BYTES] == 0;
+    return keeps_none ? FAILURE_TARGET_EXPIRES : 0;
 }
 
 unsigned

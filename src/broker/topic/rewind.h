@@ -10,8 +10,7 @@
 struct broker;
 
 /* Checks that a queue with these settings can keep the messages of a subscription that starts in the
- * past. `forwards` is true if it has a dead-letter exchange. Returns 0, FAILURE_TARGET_EXPIRES or
- * FAILURE_LENGTH_LIMIT. */
+ * past. `forwards` is true if it has a dead-letter exchange. Returns 0 or FAILURE_TARGET_EXPIRES. */
 unsigned rewind_check_settings(const uint64_t *settings, bool forwards) MUST_USE;
 
 /* Checks that the subscription of the named queue, which need not exist yet, may be rewound to

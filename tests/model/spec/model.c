@@ -89,6 +89,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     if (r->status == RESULT_FAILED &&
         (line_is(l, "migrate") || (line_is(l, "dlq redrive") && line_has(l, "--count"))))
         commands_begin(l);
+    REQUIRE(!line_has(l, "--from") || strstr(r->text, "Cannot publish") == NULL, "Honest",
+            "a start in the past was rejected like a publish to a full queue");
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {
