@@ -108,9 +108,11 @@ START_TEST(a_duplicate_is_neither_charged_nor_rejected)
     ck_assert_uint_eq(count_until(RATE_ERROR), 9);
     ck_assert_uint_eq(send_batch("SHOP", 1, "a"), 0);
     ck_assert_uint_eq(send_batch("SHOP", 1, "b"), RATE_ERROR);
-    /* With durability 0, the id has no effect and therefore gives no exemption. */
+    /* The id also has its effect under a default durability of 0. */
     set_setting(w, SETTING_DEFAULT_DURABILITY, 0);
-    ck_assert_uint_eq(send_batch("SHOP", 1, "a"), RATE_ERROR);
+    ck_assert_uint_eq(send_batch("SHOP", 1, "a"), 0);
+    ck_assert_uint_eq(send_batch("SHOP", 1, "b"), RATE_ERROR);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 10);
 }
 END_TEST
 
