@@ -143,8 +143,8 @@ struct backlog_segment {
     /* A reference to the key table if this is a delay segment, and otherwise NULL. */
     struct blob *key_table;
     struct backlog_front front;
-    uint64_t last_ready_ms; /* The ready time and order number of the last message. */
-    uint64_t last_order;
+    uint64_t last_ready_ms; /* The latest ready time of a message in the file. */
+    uint64_t last_order;    /* The order number of the last message. */
     struct backlog_counts left;
     /* The following minima and maxima are bounds for the remaining messages. They are
      * not updated when messages leave, so they can be wider than necessary. The
