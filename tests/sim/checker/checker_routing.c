@@ -148,7 +148,14 @@ __wrap_exchange_execute(struct broker *b, const struct api_request *request)
         char text[24];
         bytes_put(changes, &c, sizeof c);
         (void)snprintf(text, sizeof text, "%zu", changes->size / sizeof c);
+        uint64_t before = account_admitted_bytes(&b->state->accounts.sum);
         broker_metadata_set_attribute(b, journal, "change", slice_from_text(text));
+        /* The journal is the simulator's own, so the memory check must not count its growth. */
+        struct sim *s = checker_world();
+        for (struct sim_node *n = s->nodes; n < s->nodes + sizeof s->nodes / sizeof *n; n++)
+            if (n->replica != NULL && replica_broker(n->replica) == b)
+                n->memory.admitted_bytes +=
+                    account_admitted_bytes(&b->state->accounts.sum) - before;
     } else {
         (void)batch_barrier(b);
     }
