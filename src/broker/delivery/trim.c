@@ -74,6 +74,14 @@ may_have_surplus(const struct queue *q)
     return queue_drops_head(q) && exceeds_limit(q, waiting_length(q));
 }
 
+unsigned
+trim_check_keeps(const uint64_t *settings, const struct queue *q)
+{
+    bool keeps = settings[SETTING_MAX_LENGTH] > 0 && settings[SETTING_MAX_LENGTH_BYTES] > 0 &&
+                 (settings[SETTING_MESSAGE_TTL_MS] > 0 || (q != NULL && queue_forwards(q)));
+    return keeps ? 0 : FAILURE_TARGET_EXPIRES;
+}
+
 uint64_t
 trim_ready_count(const struct broker *b, const struct leader_queue *lq)
 {

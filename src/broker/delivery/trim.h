@@ -35,6 +35,10 @@ trim_has_ttl(const struct queue *q)
     return q->counts.with_ttl > 0 || q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT;
 }
 
+/* Returns 0 if a queue with these settings can keep a message that no consumer takes at once, and
+ * otherwise FAILURE_TARGET_EXPIRES. q is that queue, or NULL if it does not exist yet. */
+unsigned trim_check_keeps(const uint64_t *settings, const struct queue *q) MUST_USE;
+
 /* Schedules a step if the queue needs one. Call it when the queue starts or its settings change. */
 void trim_begin(struct broker *b, struct leader_queue *lq);
 

@@ -33,7 +33,7 @@ admission_check_limits(const struct broker *b,
     const struct queue *q = lq->queue;
     struct queue_size size = added->size;
     unsigned quarters = added->quarters != 0 ? added->quarters : 4;
-    if (mode == ADMIT_OPERATOR && q->settings[SETTING_MESSAGE_TTL_MS] == 0 && !queue_forwards(q))
+    if (mode == ADMIT_OPERATOR && trim_check_keeps(q->settings, q) != 0)
         return FAILURE_TARGET_EXPIRES;
     if (mode == ADMIT_PROGRESS && q->counts.dead > 0 && queue_forwards(q))
         quarters *= 2;

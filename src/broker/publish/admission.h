@@ -77,7 +77,7 @@ addition_add(struct addition *added, uint64_t cost_bytes, uint64_t length_bytes)
 
 /* Returns 0 if the length limits of the queue leave space for `added`. Otherwise returns
  * FAILURE_QUEUE_FULL, FAILURE_QUEUE_MEMORY or FAILURE_LENGTH_LIMIT. With ADMIT_OPERATOR, returns
- * FAILURE_TARGET_EXPIRES if the queue deletes each message that it cannot deliver at once. */
+ * FAILURE_TARGET_EXPIRES if the queue can keep no waiting message (trim_check_keeps()). */
 unsigned admission_check_limits(const struct broker *b,
                                 const struct leader_queue *lq,
                                 enum admission_mode mode,

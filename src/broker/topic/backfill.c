@@ -206,11 +206,7 @@ subscription_admit(const struct broker *b,
 static enum admission_mode
 catch_up_mode(const struct subscription *sub)
 {
-    const uint64_t *settings = sub->queue->settings;
-    bool keeps_none = settings[SETTING_MESSAGE_TTL_MS] == 0 || settings[SETTING_MAX_LENGTH] == 0 ||
-                      settings[SETTING_MAX_LENGTH_BYTES] == 0;
-    return keeps_none && !position_is_replaying(&sub->fields.position) ? ADMIT_PUBLISH
-                                                                       : ADMIT_OPERATOR;
+    return trim_check_keeps(sub->queue->settings, sub->queue) == 0 ? ADMIT_OPERATOR : ADMIT_PUBLISH;
 }
 
 bool
@@ -701,8 +697,7 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         return (struct backfill_result){.is_done = true};
     if (f->failing_ms != 0 && b->clock.mono_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};
-    if (task->kind == TASK_REPLAY &&
-        check_limits(b, q, ADMIT_OPERATOR, (struct addition){0}, 0) == FAILURE_TARGET_EXPIRES)
+    if (trim_check_keeps(q->settings, q) != 0)
         return (struct backfill_result){.is_done = true, .failure = FAILURE_TARGET_EXPIRES};
 
     uint64_t ready = delays_count_ready(b, f->lq);

@@ -3,17 +3,10 @@
 #include "broker/topic/rewind.h"
 
 #include "broker/admin/task.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/topics.h"
-
-unsigned
-rewind_check_settings(const uint64_t *settings, bool forwards)
-{
-    bool keeps_none = (settings[SETTING_MESSAGE_TTL_MS] == 0 && !forwards) ||
-                      settings[SETTING_MAX_LENGTH] == 0 || settings[SETTING_MAX_LENGTH_BYTES] == 0;
-    return keeps_none ? FAILURE_TARGET_EXPIRES : 0;
-}
 
 unsigned
 rewind_check(const struct broker *b,
@@ -26,7 +19,7 @@ rewind_check(const struct broker *b,
         return FAILURE_RANGE;
     if (q == NULL)
         return 0;
-    unsigned code = rewind_check_settings(q->settings, queue_forwards(q));
+    unsigned code = trim_check_keeps(q->settings, q);
     return code != 0 ? code : task_admit_replay(b, q);
 }
 

@@ -9,13 +9,9 @@
 
 struct broker;
 
-/* Checks that a queue with these settings can keep the messages of a subscription that starts in the
- * past. `forwards` is true if it has a dead-letter exchange. Returns 0 or FAILURE_TARGET_EXPIRES. */
-unsigned rewind_check_settings(const uint64_t *settings, bool forwards) MUST_USE;
-
 /* Checks that the subscription of the named queue, which need not exist yet, may be rewound to
  * from_ms. Returns 0, FAILURE_RANGE if the archive does not contain that time, or an error of
- * rewind_check_settings() or task_admit_replay(). */
+ * trim_check_keeps() or task_admit_replay(). */
 unsigned rewind_check(const struct broker *b,
                       const struct queue *topic,
                       struct slice queue,

@@ -13,6 +13,7 @@
 #include "broker/client/jms_subscriber.h"
 #include "broker/client/temporary.h"
 #include "broker/delivery/retry.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/tenant/change_rate.h"
 #include "broker/tenant/grants.h"
@@ -289,7 +290,7 @@ broker_bind(struct broker *b,
     if (q == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
     if (from_ms != 0 && q != NULL)
-        code = rewind_check_settings(q->settings, queue_forwards(q));
+        code = trim_check_keeps(q->settings, q);
     if (code == 0)
         code = topics_admit_bindings(b, 1);
     if (code != 0)
@@ -538,7 +539,7 @@ create_dedicated(struct broker *b, const struct subscription_spec *spec, bool is
         code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
                                  &spec->options, spec->from_ms, false, &subscribe);
     if (code == 0 && spec->from_ms != 0)
-        code = rewind_check_settings(queue.settings, false);
+        code = trim_check_keeps(queue.settings, NULL);
     if (code != 0)
         return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);

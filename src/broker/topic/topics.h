@@ -24,7 +24,7 @@ unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MU
  * - FAILURE_BOUND if the subscription exists.
  * - FAILURE_TOPIC_FILTER if predicate_compile() rejects the filter.
  * - FAILURE_ARGUMENT for an unknown form or notes that are too long.
- * - FAILURE_RANGE if the archive lacks from_ms, or an error of rewind_check_settings().
+ * - FAILURE_RANGE if the archive lacks from_ms, or an error of trim_check_keeps().
  * - FAILURE_SUBSCRIPTIONS, FAILURE_QUOTA_QUEUES, FAILURE_QUOTA_STORED_BYTES, FAILURE_NO_MEMORY or
  *   FAILURE_NO_DISK_SPACE. */
 unsigned broker_bind(struct broker *b,

@@ -458,11 +458,16 @@ START_TEST(a_publish_during_a_replay_displaces_nothing)
 }
 END_TEST
 
-START_TEST(a_replay_or_rewind_fails_at_a_time_to_live_of_0)
+static const enum setting_id KEEPING_LIMITS[] = {SETTING_MAX_LENGTH, SETTING_MAX_LENGTH_BYTES,
+                                                 SETTING_MESSAGE_TTL_MS};
+
+START_TEST(a_replay_or_rewind_fails_if_the_queue_keeps_no_message)
 {
     archive(2);
-    news_set(&n, "demo", SETTING_MESSAGE_TTL_MS, 0);
-    ck_assert_uint_eq(news_start(&n, REPLAY), 0);
+    news_set(&n, "demo", KEEPING_LIMITS[_i % 3], 0);
+    const struct task_spec spec = {.kind = _i < 3 ? TASK_REPLAY : TASK_DRY_REPLAY,
+                                   .from_ms = WORLD_WALL_MS};
+    ck_assert_uint_eq(broker_start_task(n.w.b, news_queue(&n, "demo"), &spec), 0);
     news_advance(&n, 10);
     unsigned code = rewind_check(n.w.b, news_subscription(&n, "demo")->topic,
                                  slice_from_text("demo"), WORLD_WALL_MS);
@@ -473,16 +478,28 @@ END_TEST
 
 START_TEST(a_subscription_whose_queue_keeps_no_message_catches_up)
 {
-    static const enum setting_id limits[] = {SETTING_MAX_LENGTH, SETTING_MAX_LENGTH_BYTES,
-                                             SETTING_MESSAGE_TTL_MS};
     news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
-    news_set(&n, "demo", limits[_i], 0);
+    news_set(&n, "demo", KEEPING_LIMITS[_i], 0);
     broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
     news_publish_many(&n, 50);
     broker_set_paused(n.w.b, news_subscription(&n, "demo"), false);
     world_commit(&n.w);
     world_fail_over(&n.w);
     news_advance(&n, 10);
+    ck_assert_str_eq(subscription_state_name(news_subscription(&n, "demo")), "live");
+}
+END_TEST
+
+START_TEST(a_rewind_ends_if_its_queue_stops_keeping_messages)
+{
+    archive(20);
+    news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 4);
+    rewind_start(n.w.b, news_subscription(&n, "demo"), WORLD_WALL_MS, 0);
+    news_advance(&n, 10);
+    ck_assert(position_is_replaying(&news_subscription(&n, "demo")->fields.position));
+    news_set(&n, "demo", KEEPING_LIMITS[_i], 0);
+    news_advance(&n, 50);
     ck_assert_str_eq(subscription_state_name(news_subscription(&n, "demo")), "live");
 }
 END_TEST
@@ -557,7 +574,8 @@ suite_replay(void)
     tcase_add_test(tc, a_replay_whose_next_message_does_not_fit_stops_reading_and_reports_it);
     tcase_add_test(tc, a_replay_keeps_space_for_the_delayed_messages_that_it_has_added);
     tcase_add_test(tc, a_publish_during_a_replay_displaces_nothing);
-    tcase_add_test(tc, a_replay_or_rewind_fails_at_a_time_to_live_of_0);
+    tcase_add_loop_test(tc, a_replay_or_rewind_fails_if_the_queue_keeps_no_message, 0, 6);
+    tcase_add_loop_test(tc, a_rewind_ends_if_its_queue_stops_keeping_messages, 0, 3);
     tcase_add_loop_test(tc, a_subscription_whose_queue_keeps_no_message_catches_up, 0, 3);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
