@@ -95,7 +95,7 @@ remove_message(struct broker *b,
     enum record_type type = RECORD_DELETE;
     if (removal == REMOVED_MOVED) {
         type = RECORD_MOVE_TO_DLQ;
-        struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
+        struct requeue how = requeue_begin(b, lq->queue, trim_length_of(m), timestamp_ms);
         fields.dead_order = how.dead_order;
         fields.cause = m->is_damaged ? MOVE_DAMAGED : MOVE_REQUESTED;
         message_dead_letter(b->state, m, reason, &how);

@@ -199,7 +199,7 @@ dead_letter(struct broker *b,
         message_remove(b->state, m, REMOVED_DISCARDED);
         return;
     }
-    struct requeue how = requeue_begin(b, lq->queue, batch_begin(b, false));
+    struct requeue how = requeue_begin(b, lq->queue, trim_length_of(m), batch_begin(b, false));
     struct record_message fields = {
         .id = m->id, .dead_order = how.dead_order, .cause = (uint8_t)cause};
     message_dead_letter(b->state, m, reason, &how);

@@ -120,22 +120,22 @@ leases_expire(struct broker *b, struct leader_queue *lq)
 {
     struct queue *q = lq->queue;
     uint32_t durable = 0;
-    uint32_t volatile_ones = 0;
+    struct queue_length all = {0, 0};
     const struct message *m = leased_first(q);
     for (; m != NULL && m->until_ms <= b->clock.time_ms; m = leased_next(m)) {
         if (!work_may_continue(b))
             break;
         work_charge(b, LEASE_END_STEPS);
         durable += m->fields.durability > 0;
-        volatile_ones += m->fields.durability == 0;
+        all = (struct queue_length){all.messages + 1, all.bytes + message_length_bytes(m)};
     }
-    if (durable + volatile_ones > 0) {
+    if (all.messages > 0) {
         uint64_t timestamp_ms = durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
-        struct requeue how = requeue_begin(b, q, timestamp_ms);
+        struct requeue how = requeue_begin(b, q, all, timestamp_ms);
         if (durable > 0)
             expire_durable(b, q, durable, &how);
-        expire_volatile(b, q, volatile_ones, &how);
-        q->totals.requeued += durable + volatile_ones;
+        expire_volatile(b, q, (uint32_t)all.messages - durable, &how);
+        q->totals.requeued += all.messages;
     }
     leases_schedule(b, lq);
 }

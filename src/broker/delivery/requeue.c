@@ -47,27 +47,26 @@ on_dead_lettered(void *ctx, const struct message *m, enum dead_reason reason)
 
 /* Returns the order number for the next dead letter of q in its dead-letter queue, or 0 if dead
  * letters must stay in q. Followers cannot count durability-0 messages. If those may be displaced,
- * the leader therefore requires space for all the dead letters that one record can create. */
+ * the leader therefore requires space for all the messages of the record. */
 static uint64_t
-next_dead_order(const struct broker *b, const struct queue *q)
+next_dead_order(const struct broker *b, const struct queue *q, struct queue_length length)
 {
     const struct queue *to = queue_dead_target(b->state, q);
     if (to == NULL)
         return 0;
-    const struct addition most = {
-        .size = {.waiting = max_u64(q->counts.leased, 1), .waiting_bytes = q->counts.memory_bytes}};
+    const struct addition most = {.size = {0, 0, length.messages, length.bytes}};
     bool may_displace = to->counts.volatile_waiting > 0 && queue_drops_head(to) &&
                         admission_check_limits(b, leader_queue_of(to), ADMIT_OPERATOR, &most) != 0;
     return may_displace ? 0 : to->next_order;
 }
 
 struct requeue
-requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
+requeue_begin(struct broker *b, const struct queue *q, struct queue_length length, uint64_t now_ms)
 {
     return (struct requeue){
-        .now_ms = timestamp_ms,
+        .now_ms = now_ms,
         .order = q->next_order,
-        .dead_order = next_dead_order(b, q),
+        .dead_order = next_dead_order(b, q, length),
         .waits_cb = on_requeued,
         .dead_letter_cb = on_dead_lettered,
         .counts_cb = on_counted,
@@ -82,7 +81,7 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     struct queue *q = m->queue;
     bool is_durable = m->fields.durability > 0;
     uint64_t timestamp_ms = is_durable ? batch_begin_now(b, false) : b->clock.time_ms;
-    struct requeue how = requeue_begin(b, q, timestamp_ms);
+    struct requeue how = requeue_begin(b, q, trim_length_of(m), timestamp_ms);
     struct record record;
     record.type = RECORD_RETURN;
     record.queue = q->number;

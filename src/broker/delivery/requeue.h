@@ -2,14 +2,12 @@
 #ifndef HF_BROKER_REQUEUE_H
 #define HF_BROKER_REQUEUE_H
 
-#include "queue/state.h"
+#include "broker/delivery/trim.h"
 
-struct broker;
-
-/* Returns the parameters for requeuing messages of q at timestamp_ms. Its callbacks
- * count delayed messages, failed deliveries and dead letters, and schedule dispatches and
- * dead-letter notifications. */
-struct requeue requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
+/* Returns the parameters for requeuing at most `length` of q's messages at now_ms. Its callbacks count
+ * delayed messages, failures and dead letters, and schedule dispatches and notifications. */
+struct requeue
+requeue_begin(struct broker *b, const struct queue *q, struct queue_length length, uint64_t now_ms);
 /* Requeues an in-flight message that was never sent. `order` is its new place in the
  * delivery order. The delivery is not counted. */
 void requeue_unseen(struct broker *b, struct message *m, uint64_t order);

@@ -122,7 +122,7 @@ settle_as(struct broker *b,
     if (is_ack) {
         message_remove(b->state, m, REMOVED_ACKED);
     } else {
-        struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
+        struct requeue how = requeue_begin(b, lq->queue, trim_length_of(m), timestamp_ms);
         fields.dead_order = how.dead_order;
         if (overrides_discard(m)) {
             how.never_discards = true;

@@ -22,6 +22,12 @@ struct queue_length {
     uint64_t bytes;
 };
 
+static inline struct queue_length
+trim_length_of(const struct message *m)
+{
+    return (struct queue_length){1, message_length_bytes(m)};
+}
+
 static inline bool
 trim_has_length_limit(const struct queue *q)
 {

@@ -416,13 +416,17 @@ START_TEST(a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit)
 }
 END_TEST
 
+/* The source's other messages need no space in the dead-letter queue. */
 START_TEST(a_dead_letter_displaces_no_message_of_durability_0)
 {
     struct world w;
     uint64_t batch;
-    const struct record_settings_set in_memory = {1, {{SETTING_DEFAULT_DURABILITY, 0}}};
+    const struct record_settings_set in_memory = {
+        2, {{SETTING_DEFAULT_DURABILITY, 0}, {SETTING_MAX_LENGTH_BYTES, 40}}};
     begin(&w, TASK_MOVE, 0);
     limit_dlq(&w, 3);
+    for (int i = 0; i < 10 * _i; i++)
+        send_text(&w, "later", 600);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &in_memory, &batch), ST_OK);
     struct api_request *send = api_request_new(API_SEND, 1, slice_from_text("dlq"), 1);
     send->send[0].publish.fields.type = BODY_TEXT;
@@ -576,7 +580,7 @@ suite_tasks(void)
     tcase_add_loop_test(tc, a_task_fails_if_its_target_has_a_time_to_live_of_0, 0, 3);
     tcase_add_test(tc, a_redrive_without_a_task_is_rejected_at_a_time_to_live_of_0);
     tcase_add_loop_test(tc, moved_messages_do_not_displace_each_other_when_their_delays_end, 0, 3);
-    tcase_add_test(tc, a_dead_letter_displaces_no_message_of_durability_0);
+    tcase_add_loop_test(tc, a_dead_letter_displaces_no_message_of_durability_0, 0, 2);
     tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
     tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
                         4);

@@ -91,7 +91,7 @@ static void
 dead_letter(struct message *m, enum dead_reason reason)
 {
     struct leader_queue *lq = leader_queue_of(m->queue);
-    struct requeue how = requeue_begin(w.b, m->queue, batch_begin(w.b, false));
+    struct requeue how = requeue_begin(w.b, m->queue, trim_length_of(m), batch_begin(w.b, false));
     struct record_message fields = {.id = m->id,
                                     .dead_order = how.dead_order,
                                     .cause = reason == DEAD_NACK ? MOVE_REJECTED : MOVE_REQUESTED};
