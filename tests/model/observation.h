@@ -21,7 +21,7 @@ enum observation_type {
     SAW_DEPARTURE, /* It has left the queue. `removal` is the reason that the ledger has counted. */
     SAW_DELETION,  /* The queue or topic is gone. Its messages have no departures. */
     SAW_TASK_END,  /* Has `task`, is_finished, `count` and `remaining`. */
-    SAW_SETTINGS,  /* The settings of `queue` have changed. Only the player uses this. */
+    SAW_DEFINITION, /* A setting or binding of `queue` has changed. Only the player uses this. */
     /* --- From the clients. All have `client` --- */
     /* Has `queue`, `id`, `color`, is_polled, and serial 0 if the body is not a published one. For an
      * SQS lease, it also has is_leased and delay_ms, which is NEVER for the queue's own duration. */

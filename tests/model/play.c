@@ -59,7 +59,7 @@ print_observation(const struct observation *o)
 {
     static const char *const types[] = {"arrival",       "assignment",  "return",    "reschedule",
                                         "death",         "revival",     "departure", "deletion",
-                                        "task-end",      "settings",    "delivery",  "settlement",
+                                        "task-end",      "definition",  "delivery",  "settlement",
                                         "confirmed-ack", "consumer-end"};
     static const char *const removals[] = {"deleted", "expired", "discarded", "merged",
                                            "lost",    "acked",   "moved"};
@@ -94,20 +94,22 @@ static void
 judge_held(unsigned from, unsigned to)
 {
     for (const struct observation *o = held + from; o < held + to; o++) {
-        if (o->type == SAW_SETTINGS)
+        if (o->type == SAW_DEFINITION)
             continue;
         compare_observe(o);
         model_observe(o);
     }
 }
 
-/* Returns the number of held observations that precede the line's change of settings. */
+/* Returns the number of held observations that precede the line's change of a setting or binding. */
 static unsigned
-count_before_settings(const struct line *l)
+count_before_definition(const struct line *l)
 {
-    bool sets = line_is(l, "set") || (l->by == BY_OPERATOR && strcmp(l->words[1], "set") == 0);
-    for (unsigned i = 0; sets && i < held_count; i++)
-        if (held[i].type == SAW_SETTINGS)
+    const char *verb = l->words[l->by == BY_OPERATOR];
+    bool defines = strcmp(verb, "set") == 0 || strstr(verb, "bind") != NULL ||
+                   line_has(l, "from") || line_is(l, "subscription create");
+    for (unsigned i = 0; defines && i < held_count; i++)
+        if (held[i].type == SAW_DEFINITION)
             return i;
     return 0;
 }
@@ -115,7 +117,7 @@ count_before_settings(const struct line *l)
 static void
 judge(const struct line *l, const struct result *r, uint64_t begun_ms)
 {
-    unsigned earlier = count_before_settings(l);
+    unsigned earlier = count_before_definition(l);
     if (earlier > 0)
         model_begin_line(&background, &DONE, begun_ms);
     judge_held(0, earlier);
@@ -274,6 +276,12 @@ play_new_line(const char *format, ...)
     (void)vsnprintf(text, LINE_BYTES, format, args);
     va_end(args);
     play_line(text);
+}
+
+unsigned
+play_line_count(void)
+{
+    return current->count;
 }
 
 /* --- The end of every script --- */

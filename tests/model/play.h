@@ -22,4 +22,7 @@ _Noreturn void play(struct run *run, uint64_t seed);
 /* Formats a line, adds it to the script and plays it. */
 void play_new_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* Returns the number of lines that the script has so far. */
+unsigned play_line_count(void);
+
 #endif

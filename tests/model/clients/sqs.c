@@ -1,6 +1,6 @@
 /* The client of SQS, with the JSON protocol, and of SNS.
  *
- * A line sends up to CALLS_MAX requests at once. Only a `poll` outlasts its line. The client keeps
+ * A line sends up to CALLS_MAX requests at once. Only a `poll` or a pending purge outlasts its line. The client keeps
  * its receipt handles until it deletes or returns their messages. */
 #include "base/json/json_tree.h"
 #include "base/minmax.h"
@@ -21,7 +21,7 @@
 
 struct sqs_client {
     struct client client;
-    struct aws_call poll;
+    struct aws_call poll, purge;
     struct held polled; /* The queue and the lease of that poll. */
 };
 
@@ -505,10 +505,24 @@ unsubscribe(struct client *c, const struct line *l)
 static void
 destroy(struct client *c, const struct line *l)
 {
-    if (line_is(l, "delete") && script_is_topic(l->words[1]))
+    if (script_is_topic(l->words[1]))
         (void)call_on_topic(c, "DeleteTopic", l->words[1]);
     else
-        (void)call_on_queue(c, line_is(l, "purge") ? "PurgeQueue" : "DeleteQueue", l->words[1], "");
+        (void)call_on_queue(c, "DeleteQueue", l->words[1], "");
+}
+
+static void
+purge(struct client *c, const struct line *l)
+{
+    struct aws_call *pending = &sqs_of(c)->purge;
+    bytes_printf(&body, "{" QUEUE_URL "}", l->words[1]);
+    if (!line_has(l, "pending")) {
+        (void)call(c, "PurgeQueue");
+        return;
+    }
+    connection_drop(&pending->connection);
+    start(c, pending, "PurgeQueue");
+    world_flush();
 }
 
 static void
@@ -588,6 +602,7 @@ disconnect(struct client *c, bool is_orderly)
 {
     (void)is_orderly;
     connection_drop(&sqs_of(c)->poll.connection);
+    connection_drop(&sqs_of(c)->purge.connection);
     for (size_t i = 0; i < CALLS_MAX; i++)
         connection_drop(&calls[i].connection);
     return false;
@@ -603,7 +618,7 @@ static const struct operation operations[] = {
     {"bind", " from color ", subscribe},
     {"unbind", " from color ", unsubscribe},
     {"delete", "", destroy},
-    {"purge", "", destroy},
+    {"purge", " pending ", purge},
     {"move", " to rate ", start_move},
     {"cancel", "", cancel_move},
     {"inspect", "", inspect},

@@ -90,6 +90,12 @@ start_replay(const struct line *l, struct object *q)
 }
 
 bool
+may_be_purging(const struct object *q)
+{
+    return q->purged_ms != 0 && MIN_OF(model.now_ms, model.request_ms) < q->purged_ms + GRACE_MS;
+}
+
+bool
 commands_delete(const struct copy *c)
 {
     const struct line *l = model.line;
@@ -177,6 +183,13 @@ void
 commands_begin(const struct line *l)
 {
     struct object *q = queue_of(l);
+    if (line_has(l, "pending")) {
+        q->purged_ms = model.now_ms;
+        EACH_IN (id, q->dedup_ids)
+            id->until_ms = 0;
+        excuse_missed_messages();
+        return;
+    }
     EACH_OBJECT (o)
         EACH_COPY (c, o)
             if (commands_delete(c))

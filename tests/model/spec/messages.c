@@ -598,8 +598,8 @@ pass_on(struct copy *c, const struct observation *o)
 {
     struct object *q = c->queue, *target = o->death == DIED_OTHERWISE ? target_of(c) : NULL;
     if (c->state == DEAD) {
-        REQUIRE(c->is_forwarded && (forward_destinations(c) != 0 || line_is(model.line, "unbind")),
-                "Owed", "%s has forwarded message %u to no queue", q->name, SERIAL(c));
+        REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
+                "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c);
     } else if (target != NULL) {
         owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;
@@ -691,8 +691,8 @@ see_departure(struct copy *c, const struct observation *o)
     else if (o->removal == LEFT_EXPIRED)
         check_expiry(c, deletion_time_of(c));
     else if (o->removal == LEFT_DELETED)
-        is_excused =
-            (c->marks & TO_DELETE) || (model.result->status == RESULT_DONE && commands_delete(c));
+        is_excused = (c->marks & TO_DELETE) || (c->state != DEAD && may_be_purging(q)) ||
+                     (model.result->status == RESULT_DONE && commands_delete(c));
     else if (o->removal == LEFT_DISCARDED)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));

@@ -254,10 +254,7 @@ check_queue(const struct object *q)
         has_unexpired =
             has_unexpired || (c->state == WAITING && model.now_ms < expiry_of(c) + GRACE_MS);
     EACH_COPY (c, q)
-        REQUIRE(model.now_ms <
-                        time_limit_of(c, !has_unexpired && c->ready_ms + GRACE_MS <= model.now_ms) +
-                            GRACE_MS ||
-                    model.has_shortage,
+        REQUIRE(model.now_ms < time_limit_of(c, !has_unexpired) + GRACE_MS || model.has_shortage,
                 "Honest", "message %u of %s has outlasted its time limit", c->content.m->serial,
                 q->name);
     REQUIRE(settings[ON_OVERFLOW] != DROP_HEAD || !exceeds_length(q, true) ||

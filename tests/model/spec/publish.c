@@ -67,20 +67,6 @@ owe(struct object *q, const struct content *content, enum cause cause)
     return *last = c;
 }
 
-/* Returns the bit of the queue whose binding the current line changes, or 0. The model applies that
- * change first, but the server may forward or schedule a message before it. */
-static uint32_t
-rebound_queue(void)
-{
-    const struct line *l = model.line;
-    if (line_is(l, "bind") || line_is(l, "unbind") || line_has(l, "from"))
-        return object_named(l->words[1])->bit;
-    return line_is(l, "subscription bind") || line_is(l, "subscription unbind") ||
-                   line_is(l, "subscription create")
-               ? object_named(l->words[2])->bit
-               : 0;
-}
-
 /* Creates the obligations of one message. A topic keeps its own, because a subscription can lag. */
 static void
 distribute(struct object *target,
@@ -89,8 +75,7 @@ distribute(struct object *target,
            uint64_t delay_ms,
            bool is_certain)
 {
-    uint32_t visited = 0, rebound = rebound_queue();
-    uint32_t queues = destinations(target, c, route, &visited) | rebound;
+    uint32_t visited = 0, queues = destinations(target, c, route, &visited);
     if (target->name[0] == 't' && target->exists) {
         REQUIRE(model.archive_count < ARCHIVE_MAX, "Script", "its topics have too many messages");
         struct archived *a = &model.archive[model.archive_count++];
@@ -99,7 +84,7 @@ distribute(struct object *target,
                                route,
                                model.now_ms,
                                delay_ms == NEVER ? target->settings[DELAY] : delay_ms,
-                               is_certain ? queues & ~rebound : 0,
+                               is_certain ? queues : 0,
                                queues,
                                0,
                                is_certain,
@@ -120,7 +105,7 @@ distribute(struct object *target,
         owed->other_delay_ms = may_be_delayed && c->m->by == BY_AMQP091 && c->m->delay_ms != NEVER
                                    ? c->m->delay_ms
                                    : 0;
-        owed->is_optional = !is_certain || q->bit == rebound;
+        owed->is_optional = !is_certain;
         owed->is_direct = !script_is_topic(target->name);
     }
 }
@@ -212,7 +197,8 @@ excuse_missed_messages(void)
             bool may_be_trimmed = script_is_subscriber(c.queue->name) &&
                                   ((max_bytes == 0 && model.has_small_disk) ||
                                    model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS]);
-            if (is_too_large || may_be_trimmed || model.now_ms >= deletion_time_of(&c))
+            if (is_too_large || may_be_trimmed || may_be_purging(c.queue) ||
+                model.now_ms >= deletion_time_of(&c))
                 a->owed &= ~c.queue->bit;
         }
     }
@@ -418,7 +404,8 @@ publish_one(const struct script_message *m, struct object *target)
                         (!m->replaces && model.now_ms < deletion_time_of(job) + ROUNDING_MS)))
         is_certain = false;
     model.was_stored[m->serial] = is_certain && !c.is_volatile;
-    *id = (struct dedup_id){is_certain ? until_ms : 0, until_ms + GRACE_MS, m->key};
+    *id = (struct dedup_id){is_certain && !may_be_purging(target) ? until_ms : 0,
+                            until_ms + GRACE_MS, m->key};
     distribute(target, &c, m->route, delay_of(m, target), is_certain);
 }
 

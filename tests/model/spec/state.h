@@ -166,6 +166,7 @@ struct object {
     bool may_end;          /* A request or the end of that connection deletes it. */
     uint64_t used_ms;      /* The last time at which a client has used it. */
     uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
+    uint64_t purged_ms;    /* The start of its last purge whose reply nobody awaits, or 0. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
@@ -331,6 +332,8 @@ void messages_observe(struct object *q, const struct observation *o);
 /* --- commands.c --- */
 
 void commands_begin(const struct line *l);
+/* Returns true if a purge of an earlier line may still be running. */
+bool may_be_purging(const struct object *q);
 /* Returns true if the current line is a command that deletes messages such as this one. */
 bool commands_delete(const struct copy *c);
 /* Returns the marks of a new dead letter of q. A redrive includes those up to the last millisecond of its line. */

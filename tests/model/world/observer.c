@@ -11,6 +11,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
 #include "queue/task.h"
+#include "queue/topic/subscription.h"
 #include "tests/model/world/internal.h"
 
 #include <string.h>
@@ -19,6 +20,9 @@ WRAP(message_move);
 WRAP(ledger_add);
 WRAP(queue_delete);
 WRAP(queue_set_settings);
+WRAP(subscription_set);
+WRAP(subscription_edit);
+WRAP(subscription_delete);
 WRAP(task_set);
 WRAP(import_message);
 WRAP(backlog_page_out);
@@ -179,15 +183,46 @@ __wrap_queue_delete(struct state *s, struct queue *q)
     is_muted = was_muted;
 }
 
+static void
+add_definition(const struct state *s, const struct queue *q)
+{
+    if (is_leader(s))
+        add(change_of(SAW_DEFINITION, q, NULL, NULL));
+}
+
 void
 __wrap_queue_set_settings(struct state *s,
                           struct queue *q,
                           const struct record_settings_set *set,
                           uint64_t now_ms)
 {
-    if (is_leader(s))
-        add(change_of(SAW_SETTINGS, q, NULL, NULL));
+    add_definition(s, q);
     __real_queue_set_settings(s, q, set, now_ms);
+}
+
+struct subscription *
+__wrap_subscription_set(struct state *s,
+                        struct queue *topic,
+                        const struct subscription_fields *fields)
+{
+    add_definition(s, topic);
+    return __real_subscription_set(s, topic, fields);
+}
+
+void
+__wrap_subscription_edit(struct state *s,
+                         struct subscription *sub,
+                         const struct subscription_fields *edit)
+{
+    add_definition(s, sub->topic);
+    __real_subscription_edit(s, sub, edit);
+}
+
+void
+__wrap_subscription_delete(struct state *s, struct subscription *sub)
+{
+    add_definition(s, sub->topic);
+    __real_subscription_delete(s, sub);
 }
 
 void
