@@ -25,7 +25,7 @@ create_key(const char *name)
 {
     add("ctl key create %s --force", name);
     if (chance(QUOTAS, 70))
-        add("max-stored-bytes=%u", (draw.size + 512) * draw.burst << below(4));
+        add("max-stored-bytes=%u", (draw.size + 512) * draw.burst << below(4) >> 1);
     if (chance(QUOTAS, 15))
         add("max-publish-rate=%u", 5u << below(4));
     add_rules();
@@ -53,9 +53,13 @@ change_key(void)
 
 /* --- Settings --- */
 
+/* Returns a limit that the queue in focus has just reached, or one near the size of a burst. */
 static unsigned
 length_limit(void)
 {
+    unsigned count = draw.focus != NULL ? count_in(object_named(draw.focus), WAITING) : 0;
+    if (below(3) == 0 && count > 1)
+        return count - below(2);
     return below(8) == 0 ? 0 : 1 + below(2 * draw.burst);
 }
 
@@ -99,6 +103,15 @@ add_delivery_settings(unsigned percent)
         add("dispatch=%s", one_of("single-active single-active round-robin first-available"));
 }
 
+/* The last queue is created first, so all others can name it. */
+static const char *
+some_dead_letter_queue(const char *source)
+{
+    const char *name = some_destination(source);
+    bool is_last = pick("dead-letter queue", 3) != 0 || !object_named(name)->exists;
+    return is_last ? draw.queues[draw.queue_count - 1] : name;
+}
+
 static void
 add_failure_settings(const char *name, unsigned percent)
 {
@@ -113,8 +126,11 @@ add_failure_settings(const char *name, unsigned percent)
         add("on-%s=%s", one_of("exhausted reject"), one_of("dead discard auto"));
     if (chance(RETRIES, percent / 2))
         add("exhaust-on=%s", one_of("delivery failure"));
-    if (name[0] != 's' && chance(DEAD_LETTER_QUEUES, 2 * percent))
-        add("dead-letter-queue=%s", below(8) == 0 ? "" : some_destination(name));
+    const char *target = below(12) == 0 ? "" : some_dead_letter_queue(name);
+    bool is_valid =
+        name[0] != 's' && strcmp(target, name) != 0 && object_named(name)->exchange == NULL;
+    if (chance(DEAD_LETTER_QUEUES, is_valid ? 70 : 3))
+        add("dead-letter-queue=%s", target);
 }
 
 static void
@@ -152,7 +168,7 @@ add_queue_settings(const char *name, unsigned percent)
 }
 
 static void
-add_sqs_attributes(unsigned percent)
+add_sqs_attributes(const char *name, unsigned percent)
 {
     if (chance(ALWAYS, percent))
         add("VisibilityTimeout=%u", duration(43200));
@@ -160,8 +176,9 @@ add_sqs_attributes(unsigned percent)
         add("DelaySeconds=%u", duration(900));
     if (chance(RETENTIONS, percent))
         add("MessageRetentionPeriod=%u", duration_above(60, 13 * DAY_SECS));
-    if (chance(DEAD_LETTER_QUEUES, 2 * percent))
-        add("RedrivePolicy=%s:%u", some_plain_queue(), 1 + below(3));
+    const char *target = some_dead_letter_queue(name);
+    if (chance(DEAD_LETTER_QUEUES, strcmp(target, name) != 0 ? 70 : 3))
+        add("RedrivePolicy=%s:%u", target, 1 + below(3));
     if (chance(OTHER_SETTINGS, percent / 2))
         add("RedriveAllowPolicy=%s", some_plain_queue());
 }
@@ -173,7 +190,7 @@ add_queue_arguments(void)
         bool is_default = some_topic() == NULL || below(3) == 0;
         add("x-dead-letter-exchange=%s", is_default ? "" : some_topic());
         if (below(is_default ? 8 : 2) != 0)
-            add("x-dead-letter-routing-key=%s", some_route());
+            add("x-dead-letter-routing-key=%s", is_default ? some_destination("") : some_route());
     }
     if (chance(TIMES_TO_LIVE, 50))
         add("x-message-ttl=%u", ttl_ms());
@@ -198,6 +215,8 @@ add_queue_arguments(void)
 static void
 add_filter(void)
 {
+    if (!draw.has[FILTERS])
+        return;
     if (chance(COLORS, 25))
         add("--policy {\"color\":[\"%s\"]}", one_of("red blue"));
     else if (chance(COLORS, 25))
@@ -226,12 +245,12 @@ create_queue(const char *name)
             below(4) == 0 ? " --from start" : "");
         add_filter();
         add_queue_settings(name, draw.percent);
-    } else if (chance(USES_AMQP091, draw.has[FORWARDING] ? 75 : 40)) {
+    } else if (chance(USES_AMQP091, draw.has[FORWARDING] ? 75 : 25)) {
         add("amqp091%s create %s", some_key(), name);
         add_queue_arguments();
     } else if (chance(USES_SQS, 30)) {
         add("sqs create %s", name);
-        add_sqs_attributes(40);
+        add_sqs_attributes(name, 40);
     } else {
         add("ctl queue %s %s", one_of("create declare"), name);
         add_queue_settings(name, draw.percent);
@@ -246,7 +265,7 @@ change_queue(void)
     const char *name = some_queue();
     if (name[0] != 's' && chance(USES_SQS, 20)) {
         add("sqs%s set %s", some_key(), name);
-        add_sqs_attributes(40);
+        add_sqs_attributes(name, 40);
     } else {
         add("ctl queue set %s lease-secs=%u", name, duration(3600));
         add_queue_settings(name, draw.percent / 2);
@@ -270,8 +289,9 @@ create_topic(const char *name)
 {
     if (name[0] == 'x') {
         add("amqp091%s create %s %stype=%s", some_key(), name,
-            chance(DELAYS, 40) ? "type=x-delayed-message x-delayed-" : "",
-            one_of(draw.has[COLORS] ? "fanout direct topic headers" : "fanout direct topic"));
+            draw.has[DELAYS] && below(2) == 0 ? "type=x-delayed-message x-delayed-" : "",
+            one_of(draw.has[COLORS] && draw.has[FILTERS] ? "fanout direct topic headers"
+                                                         : "fanout direct topic"));
         if (below(4) == 0)
             add("alternate-exchange=%s", one_of("x1 x2"));
         if (chance(LIFETIMES, 15))
@@ -326,21 +346,11 @@ some_binding(char kind)
     return chosen;
 }
 
-void
-change_binding(void)
+static void
+bind_to_exchange(const char *name, const struct object *from)
 {
-    const struct binding *b = below(4) == 0 ? some_binding('x') : NULL;
-    const struct object *from = b != NULL ? b->from : object_named(below(3) == 0 ? "x2" : "x1");
-    add("amqp091%s %s %s from=%s", some_key(), b != NULL && below(3) != 0 ? "unbind" : "bind",
-        b != NULL               ? b->to->name
-        : chance(EXCHANGES, 20) ? (from->name[1] == '1' && below(8) != 0 ? "x2" : "x1")
-                                : some_queue(),
-        from->name);
-    if (b != NULL && b->color[0] != '\0')
-        add("color=%s", b->color);
-    else if (b != NULL)
-        add("route=%s", b->route);
-    else if (strcmp(from->type, "headers") == 0)
+    add("amqp091%s bind %s from=%s", some_key(), name, from->name);
+    if (strcmp(from->type, "headers") == 0)
         add("color=%s", one_of("red blue"));
     else
         add("route=%s",
@@ -349,19 +359,50 @@ change_binding(void)
 }
 
 void
+chain_exchanges(void)
+{
+    bool is_reversed = below(4) == 0;
+    bind_to_exchange(is_reversed != (below(8) == 0) ? "x1" : "x2",
+                     object_named(is_reversed ? "x2" : "x1"));
+}
+
+void
+change_binding(void)
+{
+    const struct binding *b = below(4) == 0 ? some_binding('x') : NULL;
+    if (b != NULL) {
+        add("amqp091%s %s %s from=%s", some_key(), below(3) != 0 ? "unbind" : "bind", b->to->name,
+            b->from->name);
+        add(b->color[0] != '\0' ? "color=%s" : "route=%s",
+            b->color[0] != '\0' ? b->color : b->route);
+        emit();
+    } else if (below(12) == 0) {
+        chain_exchanges();
+    } else {
+        const char *name = some_queue();
+        /* Some seeds divide the queues between the exchanges. */
+        bool is_second = pick("exchange", 2) == 0 ? name[0] % 2 == 0 : below(3) == 0;
+        bind_to_exchange(name, object_named(is_second ? "x2" : "x1"));
+    }
+}
+
+void
 subscribe_queue(void)
 {
     const char *name = some_queue();
+    const char *topic = chance(FILTERS, 25) ? "t2" : "t1";
     if (name[0] != 's' && chance(USES_SQS, 25)) {
-        add("sqs%s bind %s from=%s", some_key(), name, one_of("t1 t1 t2"));
-        if (chance(COLORS, 50))
+        add("sqs%s bind %s from=%s", some_key(), name, topic);
+        if (draw.has[FILTERS] && chance(COLORS, 50))
             add("color=%s", one_of("red blue"));
     } else {
-        add("ctl subscription bind %s --topic %s%s", name, one_of("t1 t1 t2"),
+        add("ctl subscription bind %s --topic %s%s", name, topic,
             below(4) == 0 ? " --from start" : "");
         add_filter();
     }
     emit();
+    if (chance(PAUSES, 20))
+        play_new_line("ctl subscription pause %s --topic %s", name, topic);
 }
 
 void

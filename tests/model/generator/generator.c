@@ -89,28 +89,38 @@ some_plain_queue(void)
     return object_named("r")->exists && below(4) == 0 ? "r" : draw.queues[below(draw.queue_count)];
 }
 
+static const char *
+any_queue(void)
+{
+    return chance(DEDICATED, 30) ? (below(8) == 0 ? "s2" : "s1") : some_plain_queue();
+}
+
 const char *
 some_queue(void)
 {
     if (is_sweeping)
         return draw.focus;
-    if (draw.focus == NULL || below(3) == 0 || !object_named(draw.focus)->exists)
-        draw.focus = chance(DEDICATED, 30) ? (below(8) == 0 ? "s2" : "s1") : some_plain_queue();
+    bool changes = draw.focus == NULL || (!draw.is_focused && below(3) == 0);
+    for (unsigned tries = 0; tries < 3 && (changes || !object_named(draw.focus)->exists); tries++) {
+        draw.focus = any_queue();
+        changes = false;
+    }
     return draw.focus;
 }
 
 const char *
 some_destination(const char *source)
 {
-    static const char *const names[] = {"a", "b", "c", "d"};
     unsigned i = pick("destination", draw.queue_count);
-    return names[strcmp(names[i], source) != 0 || below(8) == 0 ? i : (i + 1) % draw.queue_count];
+    return draw
+        .queues[strcmp(draw.queues[i], source) != 0 || below(8) == 0 ? i
+                                                                     : (i + 1) % draw.queue_count];
 }
 
 const char *
 some_route(void)
 {
-    return some_destination("");
+    return draw.has[FILTERS] ? some_destination("") : "a";
 }
 
 const char *
@@ -119,31 +129,38 @@ some_topic(void)
     if (chance(EXCHANGES, 3))
         return "x3"; /* It exists only if a client declares it later. */
     if (draw.has[EXCHANGES] && !chance(TOPICS, 50))
-        return below(3) == 0 ? "x2" : "x1";
-    return !draw.has[TOPICS] ? NULL : below(5) == 0 ? "t2" : "t1";
+        return below(4) == 0 ? "x2" : "x1";
+    return !draw.has[TOPICS] ? NULL : chance(FILTERS, 25) ? "t2" : "t1";
 }
 
 const char *
 some_object(unsigned odds)
 {
-    return some_topic() != NULL && below(odds) == 0 ? some_topic() : some_queue();
+    return some_topic() != NULL && !draw.is_focused && below(odds) == 0 ? some_topic()
+                                                                        : some_queue();
 }
 
 const struct copy *
 some_copy(const struct object *q, enum copy_state state)
 {
-    const struct copy *chosen = NULL;
-    unsigned count = 0;
-    EACH_COPY (c, q)
-        if (c->state == state && below(++count) == 0)
-            chosen = c;
-    return chosen;
+    const struct copy *chosen = NULL, *overdue = NULL;
+    unsigned count = count_in(q, state), index = below(MAX_OF(count, 1));
+    EACH_COPY (c, q) {
+        if (c->state != state)
+            continue;
+        chosen = --count == index ? c : chosen;
+        if (model.now_ms >= expiry_of(c) && (overdue == NULL || count >= index))
+            overdue = c;
+    }
+    return below(4) != 0 && overdue != NULL ? overdue : chosen;
 }
 
 const char *
 some_key(void)
 {
-    return !chance(ACCESS_KEYS, 50) ? "" : below(2) == 0 ? "@k1" : "@k2";
+    return !chance(ACCESS_KEYS, draw.has[QUOTAS] ? 80 : 50) ? ""
+           : pick("key", 2) == 0                            ? "@k1"
+                                                            : "@k2";
 }
 
 void(add)(const char *format, ...)
@@ -167,17 +184,59 @@ emit(void)
 
 /* --- Operations on the cluster --- */
 
+bool
+is_ordinary(const struct object *q)
+{
+    return q->exists && !script_is_topic(q->name) && q->owner == NULL &&
+           !script_is_subscriber(q->name);
+}
+
+/* Returns one of the future times at which a message becomes ready or expires, or 0. */
+static uint64_t
+some_deadline_ms(void)
+{
+    uint64_t chosen_ms = 0;
+    unsigned count = 0;
+    EACH_OBJECT (q) {
+        const struct copy *c = some_copy(q, below(4) == 0 ? DEAD : WAITING);
+        uint64_t times[] = {c != NULL ? c->ready_ms : 0, c != NULL ? expiry_of(c) : 0, 0};
+        EACH_ARCHIVED (a)
+            if (a->owed & q->bit)
+                times[2] = MAX_OF(times[2], copy_of_archived(a, q).due_ms);
+        EACH_IN (at_ms, times)
+            if (*at_ms > model.now_ms + 1000 && *at_ms < UNLIMITED && below(++count) == 0)
+                chosen_ms = *at_ms;
+    }
+    return chosen_ms;
+}
+
+/* Waits until shortly before or after a deadline. Returns false if there is none. A message that has
+ * expired and is still stored will be gone soon, so it gets an operation of its own. */
+static bool
+approach_deadline(void)
+{
+    static void (*const followers[])(void) = {repeat_publish,   repeat_publish, repeat_publish,
+                                              receive_messages, run_task,       change_job};
+    uint64_t deadline_ms = some_deadline_ms();
+    if (deadline_ms == 0)
+        return false;
+    play_new_line("wait %u", (unsigned)((deadline_ms - model.now_ms) / 1000) + below(7) - 1);
+    draw.is_focused = true;
+    EACH_OBJECT (q) {
+        const struct copy *c = is_ordinary(q) ? some_copy(q, WAITING) : NULL;
+        if (c == NULL || model.now_ms < expiry_of(c))
+            continue;
+        draw.focus = q->name;
+        followers[below(COUNT_OF(followers))]();
+    }
+    draw.is_focused = false;
+    return true;
+}
+
 /* Waits for a moment, for one of the seed's durations, or until near a deadline of a message. */
 static void
 pass_time(void)
 {
-    const struct copy *c = some_copy(object_named(some_queue()), WAITING);
-    uint64_t deadline_ms = c == NULL                                     ? 0
-                           : c->ready_ms > model.now_ms && below(2) == 0 ? c->ready_ms
-                                                                         : expiry_of(c);
-    const struct archived *a = &model.archive[below(model.archive_count + 1)];
-    if (a < model.archive + model.archive_count && a->owed != 0)
-        deadline_ms = a->at_ms + a->delay_ms;
     unsigned kind = pick("wait", 10);
     if (compare_is_on())
         play_new_line("wait %u", SLOT_SECS);
@@ -185,10 +244,8 @@ pass_time(void)
         play_new_line("wait %u", 6 * 366 * 86400);
     else if (kind < 3)
         play_new_line("wait %ums", 1u << below(11));
-    else if (kind < 6 && deadline_ms > model.now_ms + 1000 && deadline_ms < UNLIMITED)
-        play_new_line("wait %u", (unsigned)((deadline_ms - model.now_ms) / 1000) + below(6) - 1);
-    else
-        play_new_line("wait %u", kind < 8 ? duration(UINT32_MAX) : 60 + 100 * below(2));
+    else if (kind >= 7 || !approach_deadline())
+        play_new_line("wait %u", kind < 9 ? duration(UINT32_MAX) : 60 + 100 * below(2));
 }
 
 static void
@@ -207,7 +264,7 @@ take_snapshot(void)
 static void
 use_backup(void)
 {
-    unsigned kind = pick("backup", 4);
+    unsigned kind = draw.is_focused && below(4) != 0 ? 1 : pick("backup", 4);
     bool has_deliveries = false;
     EACH_OBJECT (q)
         has_deliveries |= count_in(q, IN_FLIGHT) > 0;
@@ -243,6 +300,8 @@ static void
 create_object(void)
 {
     const char *name = some_object(3);
+    if (!script_is_topic(name) && !is_sweeping)
+        name = any_queue();
     if (script_is_topic(name))
         create_topic(name);
     else
@@ -255,21 +314,39 @@ static const struct {
     void (*run)(void);
     enum feature feature;
     unsigned weight;
+    unsigned as_interruption; /* Its weight while the work of the previous line is running. */
 } OPERATIONS[] = {
-    {publish_messages, ALWAYS, 30},    {start_consuming, ALWAYS, 8},
-    {receive_messages, ALWAYS, 8},     {settle_messages, ALWAYS, 24},
-    {end_client, ALWAYS, 4},           {pass_time, ALWAYS, 14},
-    {create_object, ALWAYS, 3},        {change_queue, ALWAYS, 3},
-    {retry_publish, DEDUPLICATION, 5}, {change_consumer, TIMEOUTS, 2},
-    {inspect_object, ALWAYS, 2},       {run_harmless_command, OTHER_SETTINGS, 4},
-    {change_binding, EXCHANGES, 4},    {change_subscription, TOPICS, 5},
-    {use_subscriber, SUBSCRIBERS, 6},  {recover_segment, PAGING, 1},
-    {change_topic, TOPICS, 1},         {change_key, ACCESS_KEYS, 2},
-    {change_schedule, SCHEDULES, 3},   {change_job, JOBS, 6},
-    {pause_or_resume, PAUSES, 2},      {run_task, TASKS, 8},
-    {remove_messages, PURGES, 3},      {delete_object, DELETIONS, 1},
-    {change_shortage, SHORTAGES, 2},   {change_leader, LEADER_CHANGES, 5},
-    {use_backup, BACKUPS, 3},          {take_snapshot, ALWAYS, 2},
+    {publish_messages, ALWAYS, 30, 0},
+    {start_consuming, ALWAYS, 8, 0},
+    {receive_messages, ALWAYS, 8, 0},
+    {settle_messages, ALWAYS, 24, 0},
+    {end_client, ALWAYS, 4, 0},
+    {pass_time, ALWAYS, 14, 0},
+    {create_object, ALWAYS, 3, 0},
+    {change_queue, ALWAYS, 3, 1},
+    {retry_publish, DEDUPLICATION, 5, 0},
+    {repeat_publish, ALWAYS, 5, 0},
+    {change_consumer, TIMEOUTS, 2, 0},
+    {inspect_object, ALWAYS, 2, 0},
+    {run_harmless_command, OTHER_SETTINGS, 4, 0},
+    {change_binding, EXCHANGES, 4, 0},
+    {change_subscription, TOPICS, 5, 0},
+    {use_subscriber, SUBSCRIBERS, 6, 0},
+    {recover_segment, PAGING, 1, 0},
+    {change_topic, TOPICS, 1, 0},
+    {change_key, ACCESS_KEYS, 2, 1},
+    {change_schedule, SCHEDULES, 3, 0},
+    {change_job, JOBS, 6, 0},
+    {pause_or_resume, PAUSES, 2, 1},
+    {run_task, TASKS, 8, 0},
+    {begin_purge, PURGES, 3, 0},
+    {remove_messages, PURGES, 3, 0},
+    {delete_object, DELETIONS, 1, 2},
+    {start_failing, FAILING_WORKERS, 1, 0},
+    {change_shortage, SHORTAGES, 2, 1},
+    {change_leader, LEADER_CHANGES, 5, 4},
+    {use_backup, BACKUPS, 3, 4},
+    {take_snapshot, ALWAYS, 2, 0},
 };
 
 static void
@@ -277,30 +354,41 @@ draw_features(void)
 {
     static const unsigned scales[][6] = {
         {1, 2, 3, 5, 10, 20}, {2, 10, 45, 70, 200, 600}, {5, 100, 3600, 90000, 200000, 1000000}};
-    const unsigned *scale = scales[below(3)];
-    unsigned percent = 25 + below(60);
+    unsigned percent = 35 + below(60);
     for (enum feature feature = 0; feature < FEATURES; feature++)
         draw.has[feature] =
-            feature == ALWAYS ||
-            below(100) < (feature <= USES_AMQP10 || feature == PAGING ? 50 : percent);
+            feature == ALWAYS || below(100) < (feature <= USES_AMQP10 ? 50 : percent);
     draw.has[USES_LIBRARY + below(USES_AMQP10 - USES_LIBRARY + 1)] = true;
     draw.has[USES_LIBRARY] |= draw.has[JOBS];
+    if (draw.has[FORWARDING] && draw.has[DEAD_LETTER_QUEUES] &&
+        below(3) != 0) /* A queue has only one. */
+        draw.has[below(2) == 0 ? FORWARDING : DEAD_LETTER_QUEUES] = false;
     draw.has[USES_AMQP091] |= draw.has[EXCHANGES] || draw.has[FORWARDING];
     draw.has[TOPICS] |= draw.has[DEDICATED];
     draw.has[SUBSCRIBERS] &= draw.has[TOPICS] && draw.has[USES_AMQP10];
     draw.has[FIFO] &= draw.has[USES_SQS];
     memcpy(draw.queues, (const char *[]){"a", draw.has[FIFO] ? "b.fifo" : "b", "c", "d"},
            sizeof draw.queues);
-    draw.has[PERMISSIONS] &= below(2) == 0; /* These three features hold the others back. */
-    draw.has[SHORTAGES] &= below(2) == 0;
-    draw.has[LITTLE_MEMORY] &= below(3) == 0;
+    draw.has[PERMISSIONS] &= below(4) == 0; /* These features hold the others back. */
+    draw.has[FILTERS] &= below(3) != 0;
+    draw.has[RATES] &= below(2) == 0;
+    draw.has[LIFETIMES] &= below(3) != 0;
+    draw.has[QUOTAS] &= below(2) == 0;
+    draw.has[SHORTAGES] &= below(3) == 0;
+    draw.has[LITTLE_MEMORY] &= below(4) == 0;
     draw.has[ACCESS_KEYS] |= draw.has[QUOTAS] || draw.has[PERMISSIONS];
     draw.percent = 20 + below(50);
     draw.queue_count = 1 + below(4);
-    draw.queue_count += draw.queue_count == 1 && draw.has[DEAD_LETTER_QUEUES];
-    draw.size = draw.has[LITTLE_MEMORY] ? 4096u << below(2) : 8u << below(10);
+    draw.queue_count += draw.queue_count < 3 && draw.has[DEAD_LETTER_QUEUES];
+    /* A quota or a memory limit would otherwise be used mainly by the overhead of messages. */
+    draw.size = draw.has[LITTLE_MEMORY] ? 4096u << below(2)
+                : draw.has[QUOTAS]      ? 256u << below(5)
+                                        : 8u << below(10);
     draw.burst = 2u << (draw.has[LITTLE_MEMORY] ? 3 + below(2) : below(5));
+    draw.sweep_percent = 3u << below(4);
     draw.next_serial = 1;
+    /* The limits of an archive are days. */
+    const unsigned *scale = scales[draw.has[TOPICS] && below(3) == 0 ? 2 : below(3)];
     for (unsigned i = 0; i < COUNT_OF(draw.durations); i++)
         draw.durations[i] = scale[below(COUNT_OF(*scales))];
 }
@@ -345,8 +433,8 @@ start_node(void)
     /* The bulk limit also bounds the search for the 10 messages of an SQS receive. */
     unsigned bulk_min = compare_is_on() && draw.has[USES_SQS] ? 11 : 1;
     if (draw.has[SMALL_LIMITS])
-        add("bulk=%u task-step=%u archive-segment=%u listed=%u", bulk_min + below(8), 1 + below(8),
-            256u << below(5), 1 + below(8));
+        add("bulk=%u task-step=%u archive-segment=%u listed=%u", bulk_min + below(1u << below(4)),
+            1 + below(8), 256u << below(5), 1 + below(8));
     if (chance(SMALL_LIMITS, 50))
         add("stats=128");
     /* These limits decide how many messages are in flight, and how many are only in the archive. */
@@ -356,14 +444,20 @@ start_node(void)
     emit();
 }
 
-/* Repeats an operation for each queue, because loops and shared destinations need several. */
+/* Repeats an operation for each queue, because loops and shared destinations need several. Half of the
+ * sweeps make the same choices for all queues. */
 static void
 sweep(void (*run)(void))
 {
+    bool is_uniform = pick("sweep", 2) == 0;
+    unsigned count = model.object_count, first = below(MAX_OF(count, 1));
+    uint64_t start = random_state;
     is_sweeping = true;
-    EACH_OBJECT (q) {
-        if (!q->exists || script_is_topic(q->name) || q->owner != NULL || q->name[0] == 'j')
+    for (unsigned i = 0; i < count; i++) {
+        const struct object *q = &model.objects[(first + i) % count];
+        if (!is_ordinary(q))
             continue;
+        random_state = is_uniform ? start : random_state;
         draw.focus = q->name;
         run();
     }
@@ -380,14 +474,20 @@ build_topology(void)
     for (unsigned i = 0; i < 4; i++)
         if (draw.has[i < 2 ? TOPICS : EXCHANGES])
             create_topic(i == 0 ? "t1" : i == 1 ? "t2" : i == 2 ? "x1" : "x2");
-    for (unsigned i = 3 * draw.queue_count; i-- > 0;) /* A creation can fail. */
+    bool is_uniform = below(2) == 0;
+    uint64_t start = random_state;
+    for (unsigned i = 3 * draw.queue_count; i-- > 0;) { /* A creation can fail. */
+        random_state = is_uniform && i >= 2 * draw.queue_count ? start : random_state;
         if (!object_named(draw.queues[i % draw.queue_count])->exists)
             create_queue(draw.queues[i % draw.queue_count]);
+    }
     if (draw.has[DEDICATED])
         create_queue("s1");
-    for (unsigned i = draw.has[EXCHANGES] ? 1 + below(4) : 0; i > 0; i--)
+    for (unsigned i = draw.has[EXCHANGES] ? 1 + below(draw.has[FILTERS] ? 4 : 2) : 0; i > 0; i--)
         sweep(change_binding);
-    if (chance(TOPICS, 50))
+    if (chance(EXCHANGES, 50))
+        chain_exchanges();
+    if (chance(TOPICS, 80))
         sweep(subscribe_queue);
     for (unsigned i = draw.has[TOPICS] ? 1 + below(3) : 0; i > 0; i--)
         change_subscription();
@@ -395,35 +495,81 @@ build_topology(void)
         sweep(change_queue);
 }
 
+/* Returns the index of an operation, or that of the first if none qualifies. */
+static size_t
+some_operation(const unsigned *weights, bool must_interrupt)
+{
+    size_t chosen = 0;
+    for (unsigned i = 0, total = 0; i < COUNT_OF(OPERATIONS); i++) {
+        unsigned weight =
+            weights[i] > 0 && must_interrupt ? OPERATIONS[i].as_interruption : weights[i];
+        if (weight > 0 && below(total += weight) < weight)
+            chosen = i;
+    }
+    return chosen;
+}
+
+/* Runs an operation. If that leaves a request or task running, a second one may interrupt it. */
+static void
+run_operation(const unsigned *weights)
+{
+    void (*run)(void) = OPERATIONS[some_operation(weights, false)].run;
+    if (!compare_is_on() && run != pass_time && below(100) < draw.sweep_percent)
+        sweep(run);
+    else
+        run();
+    bool is_running = line_is(model.line, "poll") || line_has(model.line, "pending");
+    EACH_IN (task, object_named(draw.focus)->tasks)
+        is_running |= run == run_task && task->is_running;
+    draw.is_focused = true;
+    if (is_running && !compare_is_on() && below(3) != 0)
+        OPERATIONS[some_operation(weights, true)].run();
+    draw.is_focused = false;
+}
+
+/* Replaces the workers with failing ones, so that the messages take every path of a failure. Slow
+ * workers may follow, which have all remaining messages in flight at once. */
+static void
+begin_outage(void)
+{
+    close_consumers();
+    for (unsigned left = 1 + below(3); left > 0; left--)
+        publish_messages();
+    sweep(start_failing);
+    if (below(3) == 0)
+        return;
+    close_consumers();
+    sweep(start_hoarding);
+}
+
 void
 generate(uint64_t seed)
 {
-    unsigned weights[COUNT_OF(OPERATIONS)], total = 0;
+    unsigned weights[COUNT_OF(OPERATIONS)];
     random_state = seed * UINT64_C(0xd1342543de82ef95);
     habits = mix(seed);
     draw_features();
     if (compare_is_on())
         draw_comparison();
     for (size_t i = 0; i < COUNT_OF(OPERATIONS); i++)
-        total += weights[i] = draw.has[OPERATIONS[i].feature] && (i == 0 || below(8) != 0)
-                                  ? OPERATIONS[i].weight << below(i == 0 ? 3 : 4)
-                                  : 0;
+        weights[i] = draw.has[OPERATIONS[i].feature] && (i == 0 || below(8) != 0)
+                         ? OPERATIONS[i].weight << below(i == 0 ? 3 : 4)
+                         : 0;
     start_node();
     build_topology();
+    (void)some_queue();
     for (unsigned left = compare_is_on() ? SPACED_SLOTS : 15 + below(20u << below(4));
-         left > 0 && !compare_has_ended(); left--) {
-        size_t i = 0;
-        for (unsigned rest = below(total); rest >= weights[i]; i++)
-            rest -= weights[i];
-        if (!compare_is_on() && OPERATIONS[i].run != pass_time && chance(ALWAYS, 5))
-            sweep(OPERATIONS[i].run);
-        else
-            OPERATIONS[i].run();
-    }
+         left > 0 && !compare_has_ended() && play_line_count() < SCRIPT_LINES / 2; left--)
+        run_operation(weights);
     if (compare_is_on())
         return;
+    take_snapshot();
     if (below(2) == 0)
+        (void)approach_deadline();
+    if (below(2) == 0)
+        begin_outage();
+    else if (below(2) == 0)
         sweep(start_consuming);
-    for (unsigned left = below(3); left > 0; left--)
-        pass_time();
+    if (below(2) == 0)
+        (void)approach_deadline();
 }

@@ -17,7 +17,7 @@ void generate(uint64_t seed);
 static inline bool
 generates_comparison(uint64_t seed)
 {
-    return seed % 4 == 0;
+    return seed % 8 == 0;
 }
 
 /* --- Internal to the generator --- */
@@ -64,6 +64,7 @@ enum feature {
     PURGES,
     DELETIONS,
     OTHER_SETTINGS,
+    FILTERS,
     PAGING,
     SMALL_LIMITS,
     LITTLE_MEMORY,
@@ -76,12 +77,14 @@ enum feature {
 extern struct draw {
     bool has[FEATURES];
     unsigned queue_count, size, burst;
-    unsigned percent;      /* The chance of each setting in a new queue. */
-    unsigned durations[4]; /* In seconds. */
+    unsigned percent;       /* The chance of each setting in a new queue. */
+    unsigned durations[4];  /* In seconds. */
+    unsigned sweep_percent; /* The chance that an operation is repeated for each queue. */
     unsigned next_serial;
     const char *queues[4];
     bool has_one_key;  /* True if all messages with a key have the same. */
     const char *focus; /* The queue of the previous operation. */
+    bool is_focused;   /* True if the current operation must use that queue too. */
 } draw;
 
 /* Returns a number from 0 to bound - 1. */
@@ -113,7 +116,10 @@ const char *some_topic(void);
 /* Returns a topic or an exchange in one of `odds` calls if the seed has any, and otherwise a queue. */
 const char *some_object(unsigned odds);
 
-/* Returns one of q's messages in this state, or NULL. */
+/* Returns true for an existing queue that every client can name. */
+bool is_ordinary(const struct object *q);
+
+/* Returns one of q's messages in this state, preferably an expired one, or NULL. */
 const struct copy *some_copy(const struct object *q, enum copy_state state);
 
 /* Returns "@KEY" or an empty string. */
@@ -157,6 +163,7 @@ void create_queue(const char *name);
 void create_topic(const char *name);
 void change_key(void);
 void change_binding(void);
+void chain_exchanges(void);
 void subscribe_queue(void);
 void change_subscription(void);
 void change_queue(void);
@@ -167,12 +174,17 @@ void delete_object(void);
 /* The operations of traffic.c. */
 void publish_messages(void);
 void retry_publish(void);
+void repeat_publish(void);
 void change_consumer(void);
 void use_subscriber(void);
 void start_consuming(void);
+void start_failing(void);
+void start_hoarding(void);
 void receive_messages(void);
 void settle_messages(void);
 void end_client(void);
+void close_consumers(void);
+void begin_purge(void);
 void run_task(void);
 void remove_messages(void);
 void change_job(void);

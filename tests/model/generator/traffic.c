@@ -28,14 +28,36 @@ remember_client(const char *name)
     return client_names[l.client];
 }
 
-const char *
-some_client(enum actor_type by)
+static const char *
+client_with(enum actor_type by, const char *number, const char *key)
 {
     static const char *const protocols[] = {"library", "base", "sqs", "amqp091", "amqp10"};
     char name[sizeof *client_names];
-    const char *key = some_key();
-    (void)snprintf(name, sizeof name, "%s%s%s", protocols[by - BY_LIBRARY], one_of("  .2 .3"), key);
+    (void)snprintf(name, sizeof name, "%s%s%s", protocols[by - BY_LIBRARY], number, key);
     return remember_client(name);
+}
+
+const char *
+some_client(enum actor_type by)
+{
+    const char *key = some_key();
+    return client_with(by, one_of("  .2 .3"), key);
+}
+
+/* Returns a client without a consumer, or NULL. */
+static const char *
+some_free_client(enum actor_type by)
+{
+    static const char *const numbers[] = {"", ".2", ".3", ".5"};
+    const char *key = some_key();
+    for (unsigned i = pick("client", 3), left = COUNT_OF(numbers); left > 0; left--, i++) {
+        struct line l;
+        const char *name = client_with(by, numbers[i % COUNT_OF(numbers)], key);
+        (void)line_parse(&l, name);
+        if (model.consumers[l.client].queue == NULL)
+            return name;
+    }
+    return NULL;
 }
 
 static enum actor_type
@@ -79,12 +101,14 @@ is_transacted(const char *client)
 
 /* --- Publishers --- */
 
-/* The last publish that can be retried. Its options begin with its count. */
-static struct {
+/* The publishes that can be repeated. Their options begin with their count. */
+static struct publish {
     const char *client;
     char target[NAME_BYTES], options[LINE_BYTES];
-    unsigned count;
-} last_publish;
+    unsigned first, count;
+} publishes[SCRIPT_LINES];
+static unsigned publish_count;
+static const struct publish *last_with_ids; /* The last one whose retry is a duplicate. */
 
 /* The last rejected AMQP 0-9-1 message, which has no id, and the line that repeats it. */
 static const struct script_message *rejected;
@@ -162,7 +186,7 @@ publish_messages(void)
     add("size=%u", below(4) == 0 ? 8 + below(4 * draw.size) : draw.size);
     if (by != BY_AMQP091 && (chance(MESSAGE_KEYS, draw.has_one_key ? 100 : 80) || is_fifo(target)))
         add("key=%s", draw.has_one_key ? "a" : one_of("a a b ab aab abc aaaaab"));
-    if (script_is_topic(target) && (by != BY_AMQP091 || target[0] == 'x') && below(8) != 0)
+    if (script_is_topic(target) && (by != BY_AMQP091 || target[0] == 'x') && !chance(FILTERS, 15))
         add("route=%s", some_route());
     if (chance(COLORS, 80))
         add("color=%s", one_of("red blue"));
@@ -188,11 +212,37 @@ publish_messages(void)
         (void)snprintf(rejected_line, LINE_BYTES, "%s publish %s first=%u count=1 %s", client,
                        target, last->serial, strstr(text, "size="));
     }
-    if (input == 0 && (by == BY_LIBRARY || strstr(text, " dedup=") != NULL)) {
-        last_publish = (__typeof__(last_publish)){client, .count = count};
-        (void)snprintf(last_publish.target, NAME_BYTES, "%s", target);
-        (void)snprintf(last_publish.options, LINE_BYTES, "%s", strstr(text, "count="));
-    }
+    if (input != 0)
+        return;
+    struct publish *p = &publishes[publish_count++];
+    *p = (struct publish){client, .first = draw.next_serial - count, .count = count};
+    (void)snprintf(p->target, NAME_BYTES, "%s", target);
+    (void)snprintf(p->options, LINE_BYTES, "%s", strstr(text, "count="));
+    if (by == BY_LIBRARY || strstr(text, " dedup=") != NULL)
+        last_with_ids = p;
+}
+
+/* Begins a line that publishes new messages with the options of p. Returns false if it cannot. */
+static bool
+add_repetition(const struct publish *p)
+{
+    if (p == NULL || draw.next_serial + p->count >= SERIAL_MAX / 2)
+        return false;
+    add("%s publish %s first=%u %s", p->client, p->target, draw.next_serial, p->options);
+    draw.next_serial += p->count;
+    return true;
+}
+
+/* Repeats the publish of a message that is still stored, or else any publish. */
+void
+repeat_publish(void)
+{
+    const struct copy *c = some_copy(object_named(some_queue()), WAITING);
+    const struct publish *chosen = publish_count > 0 ? &publishes[below(publish_count)] : NULL;
+    for (const struct publish *p = publishes; c != NULL && p < publishes + publish_count; p++)
+        chosen = c->content.m->serial - p->first < p->count ? p : chosen;
+    if (add_repetition(chosen))
+        emit();
 }
 
 /* The new messages have the deduplication ids, job ids and sequence numbers of the last ones. */
@@ -203,12 +253,9 @@ retry_publish(void)
         play_new_line("%s", rejected_line);
         return;
     }
-    if (last_publish.client == NULL || draw.next_serial + last_publish.count >= SERIAL_MAX / 2)
+    if (!add_repetition(last_with_ids))
         return;
-    add("%s publish %s first=%u %s", last_publish.client, last_publish.target, draw.next_serial,
-        last_publish.options);
-    draw.next_serial += last_publish.count;
-    if (protocol_of(last_publish.client) == BY_LIBRARY && below(4) != 0)
+    if (protocol_of(last_with_ids->client) == BY_LIBRARY && below(4) != 0)
         add("retry");
     emit();
 }
@@ -227,7 +274,11 @@ start_consuming(void)
     /* Nothing specifies which of two consumers gets a message. */
     if (compare_is_on() && consumer_count(object_named(name)) > 0)
         return;
-    const char *client = some_client(by);
+    const char *client = some_free_client(by);
+    if (client == NULL) {
+        end_client();
+        return;
+    }
     add("%s consume %s prefetch=%s", client, name, one_of("1 1 2 5 20 1000"));
     if (is_transacted(client))
         add("transaction");
@@ -238,9 +289,40 @@ start_consuming(void)
             1u << below(9), below(2) == 0 ? " auto-ack" : "");
     if (by == BY_AMQP10 && chance(COLORS, 60))
         add("color=%s", one_of("red blue"));
-    if (by <= BY_BASE && below(6) == 0)
+    if (by <= BY_BASE && below(16) == 0)
         add("resume");
     emit();
+}
+
+/* Starts a consumer with these options, and may give it some time. */
+static void
+start_worker(const char *queue, const char *prefetch, const char *options)
+{
+    enum actor_type by = some_protocol();
+    const char *client = some_free_client(by == BY_SQS ? BY_LIBRARY : by);
+    if (client != NULL)
+        play_new_line("%s consume %s prefetch=%s %s", client, queue, prefetch, options);
+    if (below(3) != 0 && !compare_is_on())
+        play_new_line("wait %ums", 20u << below(6));
+}
+
+void
+start_failing(void)
+{
+    const char *name = some_queue(), *prefetch = one_of("1 5 1000");
+    bool has_workers = true; /* A dead-letter queue seldom has any. */
+    EACH_OBJECT (q)
+        has_workers &= q->dead_letter_queue != object_named(name) || q == object_named(name);
+    if ((below(4) == 0 || has_workers) &&
+        !(compare_is_on() && consumer_count(object_named(name)) > 0))
+        start_worker(name, prefetch,
+                     below(6) == 0 && !compare_is_on() ? "fails=256" : "rejects=256");
+}
+
+void
+start_hoarding(void)
+{
+    start_worker(some_queue(), "1000", "");
 }
 
 /* j1 is not durable. j2 and j3 are, and j3 has a selector. */
@@ -270,7 +352,7 @@ void
 receive_messages(void)
 {
     /* A pending receive gets as many messages as have arrived when it is served. */
-    if (chance(USES_SQS, 20) && !compare_is_on()) {
+    if (chance(USES_SQS, 20) && !compare_is_on() && !line_is(model.line, "poll")) {
         play_new_line("%s poll %s count=%s wait=20 lease=%u", some_client(BY_SQS), some_queue(),
                       one_of("1 3 10"), duration(43200));
     } else if (chance(USES_SQS, 75)) {
@@ -356,6 +438,14 @@ end_client(void)
     else
         play_new_line("%s %s", client != 0 ? client_names[client] : some_client(some_protocol()),
                       one_of("close drop"));
+}
+
+void
+close_consumers(void)
+{
+    for (unsigned i = 1; i < CLIENT_MAX; i++)
+        if (model.consumers[i].queue != NULL)
+            play_new_line("%s close", client_names[i]);
 }
 
 /* --- Operators --- */
@@ -453,11 +543,24 @@ remove_messages(void)
 }
 
 void
+begin_purge(void)
+{
+    const struct object *deepest = object_named(some_queue());
+    EACH_OBJECT (q)
+        deepest = is_ordinary(q) && count_in(q, WAITING) > count_in(deepest, WAITING) ? q : deepest;
+    draw.focus = deepest->name;
+    if (!compare_is_on() && count_in(deepest, WAITING) > 4)
+        play_new_line("sqs purge %s pending", deepest->name);
+}
+
+void
 change_job(void)
 {
     const struct object *q = object_named(some_queue());
     const struct copy *c = some_copy(q, WAITING);
     const char *verb = one_of("cancel reschedule reschedule show");
+    if ((c == NULL || c->content.job == 0) && below(4) != 0)
+        return;
     add("ctl job %s %u --queue %s", verb,
         c != NULL && c->content.job != 0 ? c->content.job : 1 + below(draw.burst), q->name);
     if (verb[0] == 'r')
