@@ -268,7 +268,7 @@ commands_end(const struct line *l)
     bool is_purge = line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
     uint64_t count = model.result->count;
     if (is_purge && count != NEVER)
-        REQUIRE(count >= model.line_count && (l->by != BY_OPERATOR || count == model.line_count),
+        REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
     if ((line_is(l, "dlq redrive") || line_is(l, "redrive")) &&
         !queue_of(l)->tasks[DO_REDRIVE].is_running)

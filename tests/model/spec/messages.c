@@ -198,7 +198,7 @@ static void
 see_arrival(struct object *q, const struct observation *o)
 {
     struct copy *c = take_obligation(q, o);
-    if (c->cause == PUBLISHED && !(c->content.m->replaces && model.line_count > 0)) {
+    if (c->cause == PUBLISHED && !(c->content.m->replaces && model.deleted_max > 0)) {
         bool is_counted = o->ready_ms <= model.now_ms && q->settings[ON_OVERFLOW] != DROP_HEAD;
         REQUIRE(count_all(q) < q->settings[MAX_MESSAGES] &&
                     !(is_counted && exceeds_length(q, true)),
@@ -679,6 +679,18 @@ await_replacement(const struct copy *c)
     return is_first && c->state == DEAD;
 }
 
+/* Returns true if the current line or a pending purge may have deleted the message. */
+static bool
+count_deletion(const struct copy *c)
+{
+    bool by_line =
+        (c->marks & TO_DELETE) || (model.result->status == RESULT_DONE && commands_delete(c));
+    bool by_earlier = c->state != DEAD && may_be_purging(c->queue);
+    model.deleted_min += !by_earlier;
+    model.deleted_max += by_line;
+    return by_line || by_earlier;
+}
+
 static void
 see_departure(struct copy *c, const struct observation *o)
 {
@@ -691,8 +703,7 @@ see_departure(struct copy *c, const struct observation *o)
     else if (o->removal == LEFT_EXPIRED)
         check_expiry(c, deletion_time_of(c));
     else if (o->removal == LEFT_DELETED)
-        is_excused = (c->marks & TO_DELETE) || (c->state != DEAD && may_be_purging(q)) ||
-                     (model.result->status == RESULT_DONE && commands_delete(c));
+        is_excused = count_deletion(c);
     else if (o->removal == LEFT_DISCARDED)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
@@ -707,7 +718,6 @@ see_departure(struct copy *c, const struct observation *o)
         if (o->removal == LEFT_MERGED && twin->first_id == c->first_id &&
             line_is(model.line, "restore"))
             twin->attempts_max = MAX_OF(twin->attempts_max, c->attempts_max);
-    model.line_count += o->removal == LEFT_DELETED;
     remove_copy(c);
 }
 

@@ -75,7 +75,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.line = l;
     model.result = r;
     model.now_ms = model.line_ms = now_ms;
-    model.line_count = 0;
+    model.deleted_min = model.deleted_max = 0;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
     if (l->by == BY_OPERATOR || line_is(l, "set") || line_is(l, "restore") ||
         line_is(l, "shortage"))

@@ -234,7 +234,8 @@ extern struct model {
     uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
     uint64_t slowest_ms; /* The longest publish so far. Its messages may have started that late. */
     unsigned receivable; /* A message that the current receive could get when it began, or 0. */
-    uint64_t line_count; /* The messages that the current line has deleted or delivered. */
+    /* The messages that the current line has certainly deleted, and those that it may have. */
+    uint64_t deleted_min, deleted_max;
 
     struct object objects[OBJECT_MAX];
     unsigned object_count;
