@@ -120,22 +120,26 @@ leases_expire(struct broker *b, struct leader_queue *lq)
 {
     struct queue *q = lq->queue;
     uint32_t durable = 0;
-    struct queue_length all = {0, 0};
+    uint32_t volatile_ones = 0;
+    struct queue_length last = {0, 0}; /* The messages that have had their last delivery. */
+    uint64_t limit = queue_delivery_limit(q);
     const struct message *m = leased_first(q);
     for (; m != NULL && m->until_ms <= b->clock.time_ms; m = leased_next(m)) {
         if (!work_may_continue(b))
             break;
         work_charge(b, LEASE_END_STEPS);
         durable += m->fields.durability > 0;
-        all = (struct queue_length){all.messages + 1, all.bytes + message_length_bytes(m)};
+        volatile_ones += m->fields.durability == 0;
+        if (m->fields.durability > 0 && limit > 0 && message_attempts(m) >= limit)
+            last = (struct queue_length){last.messages + 1, last.bytes + message_length_bytes(m)};
     }
-    if (all.messages > 0) {
+    if (durable + volatile_ones > 0) {
         uint64_t timestamp_ms = durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
-        struct requeue how = requeue_begin(b, q, all, timestamp_ms);
+        struct requeue how = requeue_begin(b, q, last, timestamp_ms);
         if (durable > 0)
             expire_durable(b, q, durable, &how);
-        expire_volatile(b, q, (uint32_t)all.messages - durable, &how);
-        q->totals.requeued += all.messages;
+        expire_volatile(b, q, volatile_ones, &how);
+        q->totals.requeued += durable + volatile_ones;
     }
     leases_schedule(b, lq);
 }

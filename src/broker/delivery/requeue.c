@@ -47,7 +47,7 @@ on_dead_lettered(void *ctx, const struct message *m, enum dead_reason reason)
 
 /* Returns the order number for the next dead letter of q in its dead-letter queue, or 0 if dead
  * letters must stay in q. Followers cannot count durability-0 messages. If those may be displaced,
- * the leader therefore requires space for all the messages of the record. */
+ * the leader therefore requires space for all the dead letters that the record can create. */
 static uint64_t
 next_dead_order(const struct broker *b, const struct queue *q, struct queue_length length)
 {

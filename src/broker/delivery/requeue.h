@@ -4,8 +4,8 @@
 
 #include "broker/delivery/trim.h"
 
-/* Returns the parameters for requeuing at most `length` of q's messages at now_ms. Its callbacks count
- * delayed messages, failures and dead letters, and schedule dispatches and notifications. */
+/* Returns the parameters for requeuing messages of q at now_ms, of which at most `length` die. Its
+ * callbacks count delayed messages, failures and dead letters, and schedule the work that follows. */
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, struct queue_length length, uint64_t now_ms);
 /* Requeues an in-flight message that was never sent. `order` is its new place in the

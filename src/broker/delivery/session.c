@@ -256,17 +256,14 @@ consumer_leave(struct broker *b, struct consumer *consumer)
     consumer->client = NULL;
 }
 
-/* Returns the length of the session's unacked messages. Sets *has_volatile if one has durability 0. */
-static struct queue_length
-unacked_length(const struct session *x, bool *has_volatile)
+static bool
+holds_volatile(const struct session *x)
 {
-    struct queue_length length = {x->unacked_count, 0};
     LIST_FOREACH (node, &x->unacked) {
-        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-        length.bytes += message_length_bytes(m);
-        *has_volatile |= m->fields.durability == 0;
+        if (CONTAINER_OF(node, struct message, in_unacked)->fields.durability == 0)
+            return true;
     }
-    return length;
+    return false;
 }
 
 /* The end of a session causes at most one RETURN record for each unacked message. */
@@ -438,12 +435,11 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     struct session *x = consumer->session;
     struct leader_queue *lq = consumer->lq;
     assert(!tree_is_linked(&consumer->in_ready) && !tree_is_linked(&consumer->in_saved));
-    bool has_volatile = false;
-    struct queue_length length = unacked_length(x, &has_volatile);
+    bool has_volatile = holds_volatile(x);
     work_charge(b, WORK_DECISION_STEPS * (1 + x->unacked_count));
     return_all_sent(b, consumer, ending);
     uint64_t timestamp_ms = batch_begin_now(b, false);
-    struct requeue how = requeue_begin(b, lq->queue, length, timestamp_ms);
+    struct requeue how = requeue_begin(b, lq->queue, (struct queue_length){0, 0}, timestamp_ms);
     return_all_unseen(b, x);
     lq->queue->totals.requeued += x->unacked_count;
     struct record_session fields = {.session = x->number, .order = how.order};

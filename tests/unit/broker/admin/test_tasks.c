@@ -416,6 +416,17 @@ START_TEST(a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit)
 }
 END_TEST
 
+static void
+send_volatile_to_dlq(struct world *w)
+{
+    struct api_request *send = api_request_new(API_SEND, 1, slice_from_text("dlq"), 1);
+    send->send[0].publish.fields.type = BODY_TEXT;
+    ck_assert(publish_set_parts(&send->send[0].publish,
+                                &(struct publish_parts){.body = slice_from_text("volatile")}));
+    rpc_free(&execute(w, send)->rpc);
+    ck_assert_uint_eq(named(w, "dlq")->counts.volatile_waiting, 1);
+}
+
 /* The source's other messages need no space in the dead-letter queue. */
 START_TEST(a_dead_letter_displaces_no_message_of_durability_0)
 {
@@ -428,12 +439,7 @@ START_TEST(a_dead_letter_displaces_no_message_of_durability_0)
     for (int i = 0; i < 10 * _i; i++)
         send_text(&w, "later", 600);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &in_memory, &batch), ST_OK);
-    struct api_request *send = api_request_new(API_SEND, 1, slice_from_text("dlq"), 1);
-    send->send[0].publish.fields.type = BODY_TEXT;
-    ck_assert(publish_set_parts(&send->send[0].publish,
-                                &(struct publish_parts){.body = slice_from_text("volatile")}));
-    rpc_free(&execute(&w, send)->rpc);
-    ck_assert_uint_eq(named(&w, "dlq")->counts.volatile_waiting, 1);
+    send_volatile_to_dlq(&w);
     for (int i = 0; i < 3; i++) {
         send_text(&w, "poison", 0);
         dead_letter_next(&w);
@@ -442,6 +448,29 @@ START_TEST(a_dead_letter_displaces_no_message_of_durability_0)
     ck_assert_uint_eq(ledger_removed(named(&w, "dlq"), REMOVED_DISCARDED), 0);
     ck_assert_uint_eq(named(&w, "dlq")->counts.durable, 2);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(leases_that_end_together_need_space_only_for_their_dead_letters)
+{
+    struct world w;
+    uint64_t batch;
+    const struct record_settings_set in_memory = {1, {{SETTING_DEFAULT_DURABILITY, 0}}};
+    begin(&w, TASK_MOVE, 0);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    limit_dlq(&w, 3);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("dlq"), &in_memory, &batch), ST_OK);
+    send_volatile_to_dlq(&w);
+    send_text(&w, "poison", 0);
+    dead_letter_next(&w);
+    for (int i = 0; i < 5; i++)
+        send_text(&w, "slow", 0);
+    for (int i = 0; i < 6; i++)
+        (void)receive(&w);
+    advance(&w, 3, 10000);
+    ck_assert_uint_eq(named(&w, "dlq")->counts.durable, 1);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 0);
     fixture_end(&w);
 }
 END_TEST
@@ -584,6 +613,7 @@ suite_tasks(void)
     tcase_add_loop_test(tc, a_redrive_without_a_task_stops_at_a_length_limit, 0, 4);
     tcase_add_loop_test(tc, a_dead_letter_stays_if_its_dead_letter_queue_is_at_a_length_limit, 0,
                         4);
+    tcase_add_test(tc, leases_that_end_together_need_space_only_for_their_dead_letters);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
     tcase_add_test(tc, api_requests_start_list_and_cancel_moves);
