@@ -244,7 +244,9 @@ missed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The subscription has missed %s from its topic.",
                  phrase_counted(of->queue->missed, "message").text);
-    bytes_printf(&s->cause, "The %s deleted from the archive before the subscription caught up.",
+    bytes_printf(&s->cause,
+                 "The %s deleted from the archive before the subscription caught up, or a limit of "
+                 "0 has ended a rewind.",
                  of->queue->missed == 1 ? "message was" : "messages were");
     bytes_printf(&s->next, "Publish the message%s again. ", plural(of->queue->missed));
     advise(s, of,

@@ -857,10 +857,12 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
         .may_read = subscription_may_catch_up(b, sub),
         .capacity = {UINT64_MAX, capacity_of(b, sub, 4)},
         .mode = catch_up_mode(sub),
-        .cursor = next_retained(t, position.cursor),
     };
-    uint64_t missed = step.cursor.sequence - position.cursor.sequence;
     f->is_rewound = position_is_replaying(&position);
+    /* A rewind fails if its queue can no longer keep the messages. */
+    bool has_failed = f->is_rewound && step.mode != ADMIT_OPERATOR;
+    step.cursor = next_retained(t, has_failed ? position.rewind.origin : position.cursor);
+    uint64_t missed = step.cursor.sequence - position.cursor.sequence;
     if (missed == 0 && step.cursor.position < t->end.position)
         timer_set(b, f->timer, b->clock.time_ms + advance(b, f, &step));
     position.is_behind = step.cursor.sequence < t->end.sequence;

@@ -197,7 +197,8 @@ excuse_missed_messages(void)
             bool may_be_trimmed = script_is_subscriber(c.queue->name) &&
                                   ((max_bytes == 0 && model.has_small_disk) ||
                                    model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS]);
-            if (is_too_large || may_be_trimmed || may_be_purging(c.queue) ||
+            bool has_failed = (a->requested & c.queue->bit) && !keeps_waiting_messages(c.queue);
+            if (is_too_large || may_be_trimmed || has_failed || may_be_purging(c.queue) ||
                 model.now_ms >= deletion_time_of(&c))
                 a->owed &= ~c.queue->bit;
         }

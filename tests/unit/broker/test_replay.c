@@ -490,17 +490,20 @@ START_TEST(a_subscription_whose_queue_keeps_no_message_catches_up)
 }
 END_TEST
 
-START_TEST(a_rewind_ends_if_its_queue_stops_keeping_messages)
+START_TEST(a_rewind_fails_if_its_queue_stops_keeping_messages)
 {
     archive(20);
-    news_set(&n, "demo", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    news_set(&n, "demo", SETTING_ON_OVERFLOW, _i < 3 ? ON_OVERFLOW_DROP_HEAD : ON_OVERFLOW_REJECT);
     news_set(&n, "demo", SETTING_MAX_LENGTH, 4);
     rewind_start(n.w.b, news_subscription(&n, "demo"), WORLD_WALL_MS, 0);
     news_advance(&n, 10);
     ck_assert(position_is_replaying(&news_subscription(&n, "demo")->fields.position));
-    news_set(&n, "demo", KEEPING_LIMITS[_i], 0);
+    news_set(&n, "demo", KEEPING_LIMITS[_i % 3], 0);
     news_advance(&n, 50);
-    ck_assert_str_eq(subscription_state_name(news_subscription(&n, "demo")), "live");
+    const struct subscription *sub = news_subscription(&n, "demo");
+    ck_assert_str_eq(subscription_state_name(sub), "live");
+    ck_assert(sub->fields.position.rewind.has_gap);
+    ck_assert_uint_eq(sub->fields.position.missed, 16);
 }
 END_TEST
 
@@ -575,7 +578,7 @@ suite_replay(void)
     tcase_add_test(tc, a_replay_keeps_space_for_the_delayed_messages_that_it_has_added);
     tcase_add_test(tc, a_publish_during_a_replay_displaces_nothing);
     tcase_add_loop_test(tc, a_replay_or_rewind_fails_if_the_queue_keeps_no_message, 0, 6);
-    tcase_add_loop_test(tc, a_rewind_ends_if_its_queue_stops_keeping_messages, 0, 3);
+    tcase_add_loop_test(tc, a_rewind_fails_if_its_queue_stops_keeping_messages, 0, 6);
     tcase_add_loop_test(tc, a_subscription_whose_queue_keeps_no_message_catches_up, 0, 3);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
