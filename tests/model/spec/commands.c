@@ -14,16 +14,22 @@ queue_of(const struct line *l)
     return object_named(name != NULL ? name : "");
 }
 
+static char
+key_filter_of(const struct line *l)
+{
+    return line_has(l, "--filter") ? line_text(l, "--filter")[strlen("key=")] : '\0';
+}
+
 /* Returns true if the command's id, job id or filter selects the message. */
 static bool
 is_selected(const struct line *l, const struct copy *c)
 {
-    const char *filter = line_text(l, "--filter");
     if (line_is(l, "job"))
-        return c->content.job == strtoul(l->words[2], NULL, 10) && c->state != DEAD;
+        return c->content.job == strtoul(l->words[2], NULL, 10) && c->state != DEAD &&
+               c->source == NULL;
     if (l->words[2][0] == '#')
         return c->content.m->serial == strtoul(l->words[2] + 1, NULL, 10);
-    return filter == NULL || filter[strlen("key=")] == c->content.m->key;
+    return key_filter_of(l) == '\0' || key_filter_of(l) == c->content.m->key;
 }
 
 /* Returns true if the line redrives dead letters itself, possibly beside a running task. */
@@ -74,7 +80,8 @@ mark_dead(const struct line *l, const struct object *q, enum mark mark)
 static void
 start_task(struct object *q, enum task_type type, const char *other)
 {
-    q->tasks[type] = (struct task){true, other != NULL ? object_named(other) : NULL, 0, 0};
+    q->tasks[type] = (struct task){true, other != NULL ? object_named(other) : NULL,
+                                   .started_ms = UNLIMITED, .key = key_filter_of(model.line)};
 }
 
 static void
@@ -120,22 +127,45 @@ commands_mark_dead_letter(const struct object *q)
                : 0;
 }
 
-/* A purge of all messages also skips the lag. */
+unsigned
+commands_mark_waiting(const struct copy *c)
+{
+    const struct task *move = &c->queue->tasks[DO_MOVE];
+    uint64_t at_ms = c->cause == COPIED && c->archived_ms != 0 ? c->archived_ms : model.now_ms;
+    return move->is_running && at_ms <= move->started_ms &&
+                   (move->key == '\0' || move->key == c->content.m->key)
+               ? TO_MOVE
+               : 0;
+}
+
+/* Returns true if the current line skips the lag of q. A purge over WebSocket always has a count. */
+static bool
+purges_all(const struct object *q)
+{
+    const struct line *l = model.line;
+    return (line_is(l, "purge") || line_is(l, "msg purge")) && queue_of(l) == q &&
+           model.result->status == RESULT_DONE && l->by != BY_BASE && !line_has(l, "--count") &&
+           !line_has(l, "--filter") && !line_has(l, "--dry-run");
+}
+
+void
+commands_skip_lags(void)
+{
+    EACH_IN (b, model.bindings)
+        if (b->to != NULL && !b->is_paused && (may_be_purging(b->to) || purges_all(b->to)))
+            EACH_ARCHIVED (a)
+                a->owed &= a->topic == b->from ? ~b->to->bit : UINT32_MAX;
+}
+
 static void
 purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    if (line_has(l, "--count") || line_has(l, "--filter"))
-        return;
-    EACH_IN (b, model.bindings) {
-        if (b->to != q || b->is_paused)
-            continue;
-        REQUIRE(l->by != BY_OPERATOR || model.result->lag >= lag_of(q, b->from), "Honest",
-                "the purge of %s does not report its lag", q->name);
-        EACH_ARCHIVED (a)
-            a->owed &= a->topic == b->from ? ~q->bit : UINT32_MAX;
-    }
+    EACH_IN (b, model.bindings)
+        REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||
+                    model.result->lag >= lag_of(q, b->from),
+                "Honest", "the purge of %s does not report its lag", q->name);
 }
 
 /* The copy gets each durable message with its clocks, and those that the original had yet to read. */
@@ -151,6 +181,7 @@ restore_messages(struct object *q, struct object *original)
                               .content = c->content,
                               .cause = RESTORED,
                               .state = c->state == DEAD ? DEAD : OWED,
+                              .first_id = c->first_id,
                               .since_ms = c->since_ms,
                               .due_ms = c->due_ms,
                               .retention_from_ms = c->retention_from_ms,
@@ -187,7 +218,6 @@ commands_begin(const struct line *l)
         q->purged_ms = model.now_ms;
         EACH_IN (id, q->dedup_ids)
             id->until_ms = 0;
-        excuse_missed_messages();
         return;
     }
     EACH_OBJECT (o)
@@ -214,8 +244,6 @@ commands_begin(const struct line *l)
         if (q->tasks[DO_MOVE].other != NULL)
             require_permission(q->tasks[DO_MOVE].other, MAY_PUBLISH);
         mark_pending(l, q, TO_MOVE, true);
-        EACH_ARCHIVED (a)
-            a->movable |= is_selected(l, &(struct copy){.content = a->content}) ? q->bit : 0;
     } else if (line_is(l, "msg promote") && line_has(l, "--all")) {
         start_task(q, DO_PROMOTE, NULL);
     } else if (line_is(l, "msg promote") || line_is(l, "job reschedule")) {
@@ -274,6 +302,7 @@ commands_end(const struct line *l)
         !queue_of(l)->tasks[DO_REDRIVE].is_running)
         (void)end_redrive(queue_of(l));
     EACH_OBJECT (q) {
+        q->tasks[DO_MOVE].started_ms = MIN_OF(q->tasks[DO_MOVE].started_ms, model.now_ms);
         if (line_is(l, "migrate") && model.result->status == RESULT_DONE &&
             q->settings[ON_OVERFLOW] == DROP_HEAD)
             keep_surplus(q);
@@ -298,8 +327,6 @@ commands_see_task_end(struct object *q, const struct observation *o)
             "a task of %s has left %u messages and reports fewer", q->name, left);
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
             "a replay to %s has skipped messages", q->name);
-    EACH_ARCHIVED (a)
-        a->movable &= o->task == DO_MOVE ? ~q->bit : UINT32_MAX;
     *task = (struct task){0};
     if (redrives_without_task(model.line) && queue_of(model.line) == q)
         mark_dead(model.line, q, TO_REDRIVE);

@@ -385,6 +385,7 @@ delete_key(struct key *k, bool unbinds)
     EACH_OBJECT (o)
         if (unbinds && (o->exchange != NULL || o->dead_letter_queue != NULL) &&
             o->target_creator == k) {
+            o->unbound_ms = o->exchange != NULL ? model.line_ms : 0;
             o->exchange = o->dead_letter_queue = NULL;
             keep_failures(o);
         }
@@ -564,6 +565,7 @@ has_reached_delete_unused(const struct object *q)
     EACH_IN (s, model.schedules)
         if (s->target == q)
             return false;
+    excuse_missed_messages();
     return lag_of(q, NULL) == 0;
 }
 

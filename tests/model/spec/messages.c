@@ -150,6 +150,7 @@ start_waiting(struct copy *c, const struct observation *o, uint64_t min_ms, uint
 {
     struct object *q = c->queue;
     set_state(c, WAITING);
+    c->marks |= commands_mark_waiting(c);
     c->ready_ms = MAX_OF(o->ready_ms, model.now_ms);
     REQUIRE(c->ready_ms >= min_ms, "Faithful", "message %u of %s is ready too early", SERIAL(c),
             q->name);
@@ -545,7 +546,7 @@ see_death(struct copy *c, const struct observation *o)
                 "Honest", "message %u has become a dead letter of %s against its settings",
                 SERIAL(c), q->name);
     } else if (o->death == DIED_EXPIRED) {
-        bool forwards = q->exchange != NULL || line_has(model.line, "--unbind");
+        bool forwards = q->exchange != NULL || q->unbound_ms == model.line_ms;
         check_expiry(c, forwards ? ttl_end_of(c) : UNLIMITED);
     } else {
         REQUIRE(o->death == DIED_BY_OPERATOR ? (c->marks & TO_KILL) != 0
@@ -684,7 +685,8 @@ static bool
 count_deletion(const struct copy *c)
 {
     bool by_line =
-        (c->marks & TO_DELETE) || (model.result->status == RESULT_DONE && commands_delete(c));
+        (c->marks & TO_DELETE) || (model.result->status == RESULT_DONE &&
+                                   !line_has(model.line, "--dry-run") && commands_delete(c));
     bool by_earlier = c->state != DEAD && may_be_purging(c->queue);
     model.deleted_min += !by_earlier;
     model.deleted_max += by_line;

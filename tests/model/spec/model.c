@@ -198,6 +198,7 @@ model_end_line(uint64_t now_ms)
                 "a presettled message of %s has not reached its consumer", q->name);
         REQUIRE(q->replaced_id == 0, "Owed", "no copy has replaced a dead letter of %s", q->name);
     }
+    commands_skip_lags();
     if (line_is(l, "wait"))
         return;
     model.request_ms = now_ms;

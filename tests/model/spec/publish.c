@@ -172,7 +172,7 @@ copy_of_archived(const struct archived *a, struct object *q)
                          .due_ms = due_ms,
                          .retention_from_ms = due_ms,
                          .ttl_end_ms = a->at_ms + a->content.ttl_ms,
-                         .marks = a->movable & q->bit ? TO_MOVE : 0};
+                         .archived_ms = a->at_ms};
 }
 
 /* A subscription may miss a message that it would have deleted by now, or that exceeds the archive. */
@@ -198,7 +198,7 @@ excuse_missed_messages(void)
                                   ((max_bytes == 0 && model.has_small_disk) ||
                                    model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS]);
             bool has_failed = (a->requested & c.queue->bit) && !keeps_waiting_messages(c.queue);
-            if (is_too_large || may_be_trimmed || has_failed || may_be_purging(c.queue) ||
+            if (is_too_large || may_be_trimmed || has_failed ||
                 model.now_ms >= deletion_time_of(&c))
                 a->owed &= ~c.queue->bit;
         }
@@ -261,6 +261,7 @@ take_from_topic(struct object *q, const struct observation *o)
         if (earlier->topic != a->topic || !(earlier->owed & q->bit) ||
             (earlier->line_ms == a->line_ms && !earlier->forwarded_ms != !a->forwarded_ms))
             continue;
+        commands_skip_lags();
         excuse_missed_messages();
         REQUIRE(!(earlier->owed & q->bit), "Owed", "%s has skipped message %u of its topic",
                 q->name, earlier->content.m->serial);
@@ -310,7 +311,8 @@ publish_occurrence(struct schedule *s)
 static unsigned
 rank_of(const struct copy *owed, const struct observation *o)
 {
-    return 2u * !owed->is_optional + (owed->due_ms == o->ready_ms);
+    return 4u * (owed->first_id == o->first_id) + 2u * !owed->is_optional +
+           (owed->due_ms == o->ready_ms);
 }
 
 static struct copy *

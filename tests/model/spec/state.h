@@ -106,6 +106,7 @@ struct copy {
     uint64_t due_ms;         /* The end of its delay. */
     uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
     uint64_t retention_from_ms, ttl_end_ms;
+    uint64_t archived_ms; /* The time at which its topic has accepted it, or 0. */
     bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
 
@@ -133,6 +134,8 @@ struct task {
     struct object *other; /* The target of a move, or the topic of a replay. */
     uint64_t count;       /* The messages that it has handled. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
+    uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
+    char key;            /* The key that a move selects, or 0 for all messages. */
 };
 
 /* The times until which a deduplication id is certainly known, and until which it may be. */
@@ -167,6 +170,7 @@ struct object {
     uint64_t used_ms;      /* The last time at which a client has used it. */
     uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
     uint64_t purged_ms;    /* The start of its last purge whose reply nobody awaits, or 0. */
+    uint64_t unbound_ms;   /* The start of the line that has removed its exchange, or 0. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
@@ -201,7 +205,6 @@ struct archived {
     bool is_certain;                  /* False if it may not be in the archive. */
     uint64_t forwarded_ms; /* at_ms if it came from a dead-letter exchange, and otherwise 0. */
     uint64_t line_ms;      /* The start of the line during which the topic has accepted it. */
-    uint32_t movable;      /* The queues whose running move may take it when it arrives. */
     uint32_t requested;    /* The queues for which an operator has asked for it with --from. */
 };
 
@@ -339,6 +342,11 @@ bool may_be_purging(const struct object *q);
 bool commands_delete(const struct copy *c);
 /* Returns the marks of a new dead letter of q. A redrive includes those up to the last millisecond of its line. */
 unsigned commands_mark_dead_letter(const struct object *q);
+/* Returns the marks of a message that begins to wait. A move includes the messages that the queue
+ * or its topic has accepted up to the last millisecond of the move's line. */
+unsigned commands_mark_waiting(const struct copy *c);
+/* Ends the obligations of topics that a running purge of all messages may skip. */
+void commands_skip_lags(void);
 void commands_end(const struct line *l);
 void commands_see_task_end(struct object *q, const struct observation *o);
 
