@@ -535,9 +535,10 @@ plan(struct step *s)
 struct page_in_limits {
     uint64_t wanted_bytes;
     uint64_t allowed_bytes;
+    bool is_for_expired; /* If set, the record takes only a message that has expired. */
 };
 
-/* Returns the limits for the fetch's next record. Both are 0 if it must wait for memory. */
+/* Returns the limits for the fetch's next record. They are 0 if it must wait for memory. */
 static struct page_in_limits
 limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_segment *g)
 {
@@ -553,27 +554,31 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
         allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
         max_bytes = 1;
     }
+    /* Trimming may use the last reserve for a message that neither a consumer nor a full disk will
+     * keep in memory. */
+    bool is_deletion = allowed_bytes < min_bytes && g->leader.is_trimmed &&
+                       (s->q->dead.count == 0 || disk_space_allows_page_out(s->b));
+    if (is_deletion)
+        allowed_bytes = pager_available(s->b, g, MEMORY_DELETE);
     if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
-        return (struct page_in_limits){0, 0};
+        return (struct page_in_limits){0};
     if (broker_is_contended(s->b))
         max_bytes = min_u64(max_bytes, PAGER_CONTENDED_BYTES);
-    return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes), allowed_bytes};
+    return (struct page_in_limits){is_deletion ? 1 : min_u64(fetch->quota_bytes, max_bytes),
+                                   allowed_bytes, is_deletion && s->is_starved};
 }
 
-/* Returns true if the message is not due soon, and trimming does not need it either. A time to live
- * can end during a delay, so g then remembers when that happens. */
+/* Returns true if trimming needs the message because it has expired. g remembers when it does. */
 static bool
-is_too_early(const struct step *s, struct backlog_segment *g, const struct stored_message *stored)
+has_expired(const struct step *s, struct backlog_segment *g, const struct stored_message *stored)
 {
     const struct message *m = &stored->message;
-    if (g->stream.kind != BACKLOG_WAITING || m->ready_ms <= s->now_ms + TAKE_MS)
-        return false;
     if (!g->leader.is_trimmed || !backlog_has_message(g, stored->number))
-        return true;
+        return false;
     struct backlog_head head = {stored->number, message_waiting_since_ms(m),
                                 message_own_ttl_end_ms(m)};
     g->leader.head = head;
-    return min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) > s->now_ms;
+    return min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) <= s->now_ms;
 }
 
 /* Pages in the data that the fetch has, within the limits, and starts its next read if it
@@ -592,7 +597,9 @@ run_fetch(struct step *s,
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
     page_in_begin(&builder, g, limits.allowed_bytes);
     while ((result = backlog_reader_next(s->b, reader, g, &stored)) <= READER_CORRUPT_BODY) {
-        is_done = is_too_early(s, g, &stored);
+        bool is_early =
+            g->stream.kind == BACKLOG_WAITING && stored.message.ready_ms > s->now_ms + TAKE_MS;
+        is_done = (is_early || limits.is_for_expired) && !has_expired(s, g, &stored);
         bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;
         if (!page_in_add(&builder, g, &stored, is_wanted) ||
@@ -650,7 +657,7 @@ run_fetches(struct step *s)
             continue;
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
         struct page_in_limits limits =
-            g == NULL ? (struct page_in_limits){0, 0} : limits_of(s, fetch, g);
+            g == NULL ? (struct page_in_limits){0} : limits_of(s, fetch, g);
         if (limits.wanted_bytes > 0) {
             /* A fetch without data can always start its read. */
             if (fetch->reader.read.state != READ_DONE || !is_throttled(s))

@@ -462,8 +462,7 @@ scan_locate(struct broker *b,
     struct tree_node *n = view.entries == NULL ? NULL : tree_first(view.entries);
     for (; n != NULL; n = tree_next(n)) {
         const struct window_entry *entry = CONTAINER_OF(n, struct window_entry, in_window);
-        const struct backlog_segment *g = backlog_find(q, entry->segment);
-        if (g != NULL && backlog_has_message(g, entry->number)) {
+        if (!is_stale(b->state, n)) {
             *ret_segment = entry->segment;
             *ret_number = entry->number;
             return ST_OK;
