@@ -355,6 +355,35 @@ START_TEST(a_search_finds_a_message_that_is_paged_out_meanwhile)
 }
 END_TEST
 
+static enum scan_action
+stop_cb(void *ctx, struct message *m)
+{
+    *(struct uuid *)ctx = m->id;
+    return SCAN_STOP;
+}
+
+/* The scan's window has a stale entry for the message, followed by the current one. */
+START_TEST(a_scan_does_not_pass_a_message_that_was_paged_out_twice)
+{
+    publish_many(2, 10);
+    struct queue *q = world_queue(&w);
+    segments_page_out(&w, q, 10, NULL);
+    const struct scan_range range = {.class = SCAN_FOR_TASK, .queue = q};
+    struct scan_progress progress;
+    struct uuid stopped_at = {{0}};
+    ck_assert_int_eq(scan_range(w.b, &range, stop_cb, &stopped_at, &progress), ST_AGAIN);
+    advance(10);
+    struct message *m;
+    ck_assert_int_eq(scan_find(w.b, q, &ids[0], FIND_LIVE | FIND_PAGE_IN, &m), ST_AGAIN);
+    advance(10);
+    ck_assert_int_eq(scan_find(w.b, q, &ids[0], FIND_LIVE | FIND_PAGE_IN, &m), ST_OK);
+    segments_write(&w, q, &m, 1, false);
+    ck_assert_int_eq(scan_range(w.b, &range, stop_cb, &stopped_at, &progress), ST_OK);
+    ck_assert_int_eq(uuid_compare(&stopped_at, &ids[0]), 0);
+    ck_assert_int_lt(uuid_compare(&progress.seen, &ids[0]), 0);
+}
+END_TEST
+
 /* Each search is for a different message near the end of a 6 MB segment. */
 START_TEST(concurrent_searches_share_one_read_rate_and_all_finish)
 {
@@ -833,6 +862,7 @@ suite_scan(void)
     tcase_add_test(tc, an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile);
     tcase_add_test(tc, an_unreadable_segment_is_an_error_and_not_a_missing_message);
     tcase_add_test(tc, a_search_finds_a_message_that_is_paged_out_meanwhile);
+    tcase_add_test(tc, a_scan_does_not_pass_a_message_that_was_paged_out_twice);
     tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once, 0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
     tcase_add_test(tc, requests_for_an_unavailable_segment_wait_two_seconds_from_their_arrival);
