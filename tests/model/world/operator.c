@@ -1,6 +1,7 @@
 /* Runs the lines of the operator and of the cluster. A `ctl` line is parsed as holdfastctl parses its
  * command line, and becomes the request that holdfastctl would send to the control socket. */
 #include "base/text/calendar.h"
+#include "broker/backlog/page_records.h"
 #include "broker/backlog/segment_recovery.h"
 #include "command/table.h"
 #include "queue/task.h"
@@ -13,6 +14,7 @@
 #include <string.h>
 
 #define RECOVERY_MS 10000
+#define BLOB_MAX    (BODY_MAX + 4096) /* A body with its attributes. */
 #define WORD_BYTES  160
 
 /* The commands that holdfastctl implements with an admin request of the base protocol. */
@@ -238,7 +240,18 @@ is_recovered_cb(void *ctx)
     return p == NULL || p->stage != RECOVERY_READING;
 }
 
-/* Does what `backlog drop` does, with a segment that is intact. */
+/* Returns true if the next message of the segment that is being recovered may not fit into memory. */
+static bool
+lacks_memory(const struct recovery_progress *p)
+{
+    const struct queue *q = state_queue(world->leader, p->queue);
+    const struct backlog_segment *g = q != NULL ? backlog_find(q, p->segment) : NULL;
+    return g != NULL && pager_available(world->broker, g, MEMORY_DELIVER) <
+                            message_max_cost_bytes(min_u64(g->left.memory_bytes, BLOB_MAX), true);
+}
+
+/* Does what `backlog drop` does, with a segment that is intact. The command fails and deletes nothing
+ * if it has had too little memory until its deadline. */
 static void
 recover(const struct queue *q, struct result *ret_result)
 {
@@ -247,15 +260,17 @@ recover(const struct queue *q, struct result *ret_result)
         return;
     uint64_t number = q->number;
     broker_recovery_start(world->broker, number, g->id);
-    if (!world_run(world_now_ms() + RECOVERY_MS, is_recovered_cb, NULL))
-        fail_run("Live", "the recovery of a segment does not end");
+    bool has_ended = world_run(world_now_ms() + RECOVERY_MS, is_recovered_cb, NULL);
     const struct recovery_progress *p = broker_recovery_progress(world->broker);
-    if (p == NULL || p->stage != RECOVERY_DONE)
+    if (!has_ended && !lacks_memory(p))
+        fail_run("Live", "the recovery of a segment does not end");
+    if (has_ended && (p == NULL || p->stage != RECOVERY_DONE))
         fail_run("Owed", "the recovery of an intact segment has failed");
-    if (state_queue(world->leader, number) != NULL && broker_recovery_finish(world->broker) > 0)
+    if (has_ended && state_queue(world->leader, number) != NULL &&
+        broker_recovery_finish(world->broker) > 0)
         fail_run("Excused", "the recovery of an intact segment has deleted messages");
     broker_recovery_cancel(world->broker);
-    ret_result->status = RESULT_DONE;
+    ret_result->status = has_ended ? RESULT_DONE : RESULT_FAILED;
 }
 
 void
