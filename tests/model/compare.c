@@ -228,6 +228,18 @@ is_unsorted(const struct object *q)
     return false;
 }
 
+/* Returns true if a queue other than `source` has a dead letter that waits for space in q. */
+static bool
+has_other_source(const struct object *q, const struct object *source)
+{
+    EACH_OBJECT (other)
+        EACH_COPY (c, other)
+            if (other != source && other->exchange != NULL && c->state == DEAD && c->is_forwarded &&
+                (forward_destinations(c) & q->bit) != 0)
+                return true;
+    return false;
+}
+
 static void
 watch_expiry(const struct copy *c, const struct observation *o)
 {
@@ -320,6 +332,9 @@ watch_queue(const struct object *q, const struct line *l)
     permit_if(has_removed && (line_is(l, "receive") ||
                               (has_delivered && (l->by == BY_OPERATOR || line_is(l, "purge")))));
     for (const struct entry *e = entries; e < entries + entry_count; e++) {
+        /* Either of two sources can get the last space. */
+        permit_if(e->queue == q && e->slot == slot && e->source != q && has_limit(q) &&
+                  has_other_source(q, e->source));
         if (e->queue != q || e->last_ms < slot_ms || e->first_ms > world_now_ms())
             continue;
         permit_if(has_delivered && (has_removed || has_limit(q) || e->mixes_priorities));
