@@ -186,7 +186,7 @@ void
 ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
 {
     uint64_t now_ms = b->clock.time_ms;
-    uint64_t next_ms = UINT64_MAX;
+    uint64_t next_ms = lq->queue->counts.in_flight > 0 ? now_ms + timeout_ms(lq) : UINT64_MAX;
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;) {
         struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         n = tree_next(n);
