@@ -220,6 +220,7 @@ expire_queue_or_messages(struct broker *b, struct leader_queue *lq)
     if (expiry_delete_unused(b, lq))
         return;
     expiry_step(b, lq);
+    dispatch(b, lq);
     /* Requests also run expiry steps, but go on to use the queue. Only the timer may make it idle,
      * and only if the next step is a periodic one. */
     if (lq->timers[TIMER_EXPIRY].node.at > b->clock.time_ms + 1)

@@ -614,9 +614,10 @@ dispatch_schedule_dirty(struct broker *b)
 bool
 dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
 {
+    const struct timer *expiry = &lq->timers[TIMER_EXPIRY];
     return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
-           timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || expiry_is_due(b, lq) ||
-           !throttle_allows(lq);
+           timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY)) || !throttle_allows(lq) ||
+           (timer_is_set(expiry) && expiry->node.at <= b->clock.time_ms + 1);
 }
 
 void
