@@ -151,6 +151,7 @@ start_waiting(struct copy *c, const struct observation *o, uint64_t min_ms, uint
     struct object *q = c->queue;
     set_state(c, WAITING);
     c->marks |= commands_mark_waiting(c);
+    c->must_be_leased = false;
     c->ready_ms = MAX_OF(o->ready_ms, model.now_ms);
     REQUIRE(c->ready_ms >= min_ms, "Faithful", "message %u of %s is ready too early", SERIAL(c),
             q->name);
@@ -301,7 +302,7 @@ see_assignment(struct copy *c, const struct observation *o)
             "Faithful", "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
     REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
-    c->must_be_leased = false;
+    c->is_for_active = q->settings[DISPATCH] == SINGLE_ACTIVE;
     if (c->content.m->key != '\0')
         check_key(c);
     set_state(c, IN_FLIGHT);
@@ -358,19 +359,24 @@ see_delivery(struct copy *c, const struct observation *o)
     }
     REQUIRE(consumer->by != BY_AMQP091 || held_bytes <= model.prefetch_max_bytes, "Live",
             "a consumer of %s leaves no memory for publishers", c->queue->name);
-    REQUIRE(is_polled || is_repeated || line_is(model.line, "credit") ||
-                consumer->queue != c->queue || held <= consumer->prefetch,
+    /* A resumed session keeps its messages, including those that had not been sent. */
+    REQUIRE(is_polled || is_repeated || c->since_ms < consumer->started_ms ||
+                line_is(model.line, "credit") || consumer->queue != c->queue ||
+                held <= consumer->prefetch,
             "Honest", "a consumer of %s has more messages than its prefetch", c->queue->name);
 }
 
 static void
 see_settlement(struct copy *c, const struct observation *o)
 {
-    /* WebSocket refuses to reject a message of durability 0. */
     enum actor_type by = model.consumers[o->client].by;
-    if ((o->settlement != SETTLE_ACK && c->holder != o->client) ||
-        (o->settlement == SETTLE_REJECT && c->content.is_volatile &&
-         (by == BY_LIBRARY || by == BY_BASE)))
+    bool is_websocket = by == BY_LIBRARY || by == BY_BASE;
+    bool is_late = o->settlement != SETTLE_ACK && c->holder != o->client;
+    /* WebSocket refuses to reject a message of durability 0. */
+    if (is_websocket && o->settlement == SETTLE_REJECT && c->content.is_volatile)
+        return;
+    c->late = is_late && is_websocket ? *o : c->late;
+    if (is_late)
         return;
     c->settlements |= 1u << o->settlement;
     c->snooze_ms = o->delay_ms;
@@ -381,6 +387,21 @@ see_settlement(struct copy *c, const struct observation *o)
     c->held_at_most_ms =
         has_succeeded ? 0 : MAX_OF(c->held_at_most_ms, MAX_OF(c->held_until_ms, end_ms));
     c->held_until_ms = has_succeeded ? end_ms : MIN_OF(c->held_until_ms, end_ms);
+}
+
+/* A WebSocket settlement names only the id. If its delivery has timed out, it applies to a new
+ * assignment to the same consumer, which may not have been sent yet. */
+static void
+apply_late_settlement(struct copy *c)
+{
+    unsigned client = c->late.client;
+    if (client == 0 || client != model.line->client || c->late.at_ms < model.line_ms ||
+        c->state != IN_FLIGHT || c->settlements > 1u << SETTLE_ACK ||
+        (c->holder != 0 && c->holder != client))
+        return;
+    c->holder = client;
+    see_settlement(c, &c->late);
+    c->late.client = 0;
 }
 
 /* Returns true if the current line of the message's holder may have closed its channel. */
@@ -428,6 +449,8 @@ end_delivery(struct copy *c)
         c->attempts_min++;
     if (is_timeout && !is_settled && !c->is_polled && consumer->timeout_ms != model.now_ms) {
         consumer->timeouts++;
+        consumer->stalls += c->is_for_active && consumer->queue == q &&
+                            c->since_ms >= MAX_OF(consumer->started_ms, consumer->settled_ms);
         consumer->timeout_ms = model.now_ms;
     }
 }
@@ -768,6 +791,8 @@ messages_observe(struct object *q, const struct observation *o)
         see_confirmed_ack(c, o);
     else if (o->type != SAW_SETTLEMENT)
         REQUIRE(c != NULL, "Faithful", "%s does not have message %u", q->name, o->serial);
+    if (o->type == SAW_RETURN || o->type == SAW_DEATH || o->type == SAW_DEPARTURE)
+        apply_late_settlement(c);
     if (c != NULL && rules[o->type] != NULL)
         rules[o->type](c, o);
 }

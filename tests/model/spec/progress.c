@@ -74,7 +74,8 @@ can_take(const struct consumer *consumer, const struct copy *c)
     /* The key of a message is a group, which another AMQP 1.0 receiver may own. */
     bool may_be_owned =
         consumer->by == BY_AMQP10 && c->content.m->key != '\0' && consumer_count(c->queue) > 1;
-    bool sees_only_next = c->content.m->key != '\0' && c->queue->settings[KEY_MODE] == LIMITED;
+    bool sees_only_next = c->content.m->key != '\0' && (c->queue->settings[KEY_MODE] == LIMITED ||
+                                                        c->queue->settings[KEY_RATE] != UNLIMITED);
     EACH_COPY (other, c->queue)
         if ((other == c || (sees_only_next && other->state == WAITING &&
                             other->content.m->key == c->content.m->key)) &&
@@ -306,7 +307,7 @@ model_check_progress(void)
             continue;
         if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) && !may_lack_memory(q))
             check_consumer(consumer);
-        if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->timeouts >= 2)
+        if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->stalls >= 2)
             check_standby(consumer);
     }
     EACH_IN (s, model.schedules)

@@ -118,8 +118,10 @@ struct copy {
     uint64_t snooze_ms;              /* The delay that its consumer has asked for, or NEVER. */
     unsigned settlements;            /* One bit for each enum settlement that a client has sent. */
     bool was_taken_from[CLIENT_MAX]; /* The clients whose last delivery of it has ended. */
-    bool must_be_leased; /* Only an SQS reply can have several messages of an ordered key. */
-    bool is_polled;      /* It came in the reply to a receive, and not to a consumer. */
+    struct observation late; /* The last WebSocket settlement that came after its delivery's end. */
+    bool is_for_active;      /* It was assigned while the queue had dispatch=single-active. */
+    bool must_be_leased;     /* Only an SQS reply can have several messages of an ordered key. */
+    bool is_polled;          /* It came in the reply to a receive, and not to a consumer. */
     /* Whether a delivery uses an attempt depends on details, so the model keeps two bounds. */
     unsigned attempts_min, attempts_max, losses;
 
@@ -216,7 +218,8 @@ struct consumer {
     bool is_ready, is_presettled;
     unsigned unsettled; /* Its deliveries, including those whose message it has lost since. */
     unsigned
-        timeouts; /* The times at which it has reached the ack timeout since it last settled. */
+        timeouts;    /* The times at which it has reached the ack timeout since it last settled. */
+    unsigned stalls; /* Those of deliveries that it got since then as the single active consumer. */
     uint64_t timeout_ms, started_ms, settled_ms;
 };
 
