@@ -291,6 +291,8 @@ watch_change(const struct copy *c, const struct observation *o)
     permit_if(o->type == SAW_SETTLEMENT && c->state == WAITING && model.line->by == BY_SQS);
     end_if(o->type == SAW_ASSIGNMENT && line_is(model.line, "extend"),
            "a search delays the end of a lease");
+    /* A short fence can end before or after it has ended the sessions of the queues that move. */
+    permit_if(c->state == IN_FLIGHT && line_is(model.line, "fence"));
     /* The jitter of holdfast-retries(7) depends on the ids, which differ between the runs. */
     end_if(o->type == SAW_RETURN && o->ready_ms > o->at_ms && !line_has(model.line, "delay") &&
                q->settings[RETRY_DELAY] != q->settings[RETRY_DELAY_MAX],
@@ -366,8 +368,6 @@ watch_line(const struct line *l, const struct result *r)
     EACH_OBJECT (q)
         end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) + lag_of(q, NULL) > 0,
                "a migration meets deliveries or a lag");
-    /* A short fence can end before or after it has ended the sessions. */
-    permit_if(line_is(l, "fence") && count_in(object_named(l->words[1]), IN_FLIGHT) > 0);
     /* "The queue forgets a producer after `dedup-window-secs`", which a new leader counts from its start. */
     permit_if(line_is(l, "publish") && line_has(l, "retry"));
     /* A receive "can return fewer messages than are ready". */
