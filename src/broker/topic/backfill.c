@@ -419,17 +419,14 @@ struct step {
  * queue, where ids are unique. Skipping the message would leave a gap in its message key's
  * sequence, and replacing the existing message would reorder it.
  *
- * A replay can add a message that the queue has received before, so it also considers the messages
- * that are paged out to disk. A catch-up does that only after a rewind. Otherwise it does not wait
- * for a delayed message either, which no consumer can take, and its copy gets another id. */
+ * Only a replay or a rewind waits, because it repeats messages. Any other catch-up must not hold
+ * back new messages for a copy that may stay for long, so its own copy gets another id. */
 static bool
-must_wait_for(const struct broker *b, const struct backfill *f, const struct uuid *id)
+must_wait_for(const struct backfill *f, const struct uuid *id)
 {
     const struct message *m = queue_message(f->lq->queue, id);
-    bool is_live = m != NULL && m->state != MESSAGE_DEAD;
-    if (f->timer->kind == TIMER_TASK || f->is_rewound)
-        return is_live || backlog_may_contain(f->lq->queue, id);
-    return is_live && (m->state != MESSAGE_WAITING || m->ready_ms <= b->clock.time_ms);
+    return (f->timer->kind == TIMER_TASK || f->is_rewound) &&
+           ((m != NULL && m->state != MESSAGE_DEAD) || backlog_may_contain(f->lq->queue, id));
 }
 
 /* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
@@ -497,7 +494,7 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
         step->admitted_bytes -= max_bytes;
         step->last_id = publish->id;
         struct uuid id = subscription_copy_id(step->sub, &publish->id);
-        if (must_wait_for(step->b, f, &id)) {
+        if (must_wait_for(f, &id)) {
             f->awaited = id;
             return false;
         }
@@ -628,7 +625,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     }
     if (f->read.state == READ_IDLE && filter_wait_ms(f, step) > 0)
         return filter_wait_ms(f, step);
-    if (f->read.state == READ_IDLE && step->may_read && !must_wait_for(b, f, &f->awaited)) {
+    if (f->read.state == READ_IDLE && step->may_read && !must_wait_for(f, &f->awaited)) {
         f->awaited = (struct uuid){{0}};
         request_read(b, f, step->cursor.position, step->is_dry, false);
     }
@@ -665,7 +662,7 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
         return storage_quota_left(b, f->lq->queue->tenant) < max_u64(f->refused_bytes, 1)
                    ? "a consumer: the queue's owner has reached max-stored-bytes"
                    : "memory";
-    if (must_wait_for(b, f, &f->awaited))
+    if (must_wait_for(f, &f->awaited))
         return "a consumer: the next message is still in the subscription";
     return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'" : NULL;
 }
