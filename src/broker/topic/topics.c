@@ -343,6 +343,8 @@ broker_set_subscription(struct broker *b,
     assert(b->is_leading);
     if (subscription_receiver(sub) == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
+    if (sub->is_subscriber)
+        return FAILURE_NOT_OWNER;
     record.type = RECORD_SUBSCRIPTION_SET;
     record.queue = sub->topic->number;
     record.subscription = sub->fields;

@@ -34,7 +34,8 @@ unsigned broker_bind(struct broker *b,
                      uint64_t from_ms) MUST_USE;
 /* Replaces the options of a subscription for all messages that it delivers from now on. `options`
  * may borrow from the subscription. Invalidates the pointer `sub`. Fails with the errors of
- * broker_bind() that concern the options and the stored bytes. */
+ * broker_bind() that concern the options and the stored bytes. Fails with FAILURE_NOT_OWNER for a
+ * JMS subscriber, whose next attach would find other options and discard its messages. */
 unsigned broker_set_subscription(struct broker *b,
                                  const struct subscription *sub,
                                  const struct subscription_options *options) MUST_USE;
