@@ -68,10 +68,12 @@ struct observation {
     enum observation_type type;
     uint64_t at_ms;         /* The cluster time at which the leader or the client has acted. */
     char queue[NAME_BYTES]; /* The name, without "topics/". */
-    uint64_t id;            /* A nonzero hash of the message id. */
-    uint64_t first_id;      /* From the observer: `id` before paging or a migration changed it. */
-    unsigned copy;          /* From the observer: a number that differs for each arrival. */
-    unsigned serial;        /* Set in every observation about a message. */
+    char target
+        [NAME_BYTES];  /* The queue that a departing message enters in the same step, if any. */
+    uint64_t id;       /* A nonzero hash of the message id. */
+    uint64_t first_id; /* From the observer: `id` before paging or a migration changed it. */
+    unsigned copy;     /* From the observer: a number that differs for each arrival. */
+    unsigned serial;   /* Set in every observation about a message. */
     unsigned client;
     uint64_t ready_ms;   /* The time from which the message can be delivered. It may be past. */
     uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */

@@ -601,33 +601,32 @@ see_revival(struct copy *c, const struct observation *o)
     c->ttl_end_ms = is_stopped ? UNLIMITED : c->ttl_end_ms;
 
     start_waiting(c, o, model.now_ms, model.now_ms);
-    c->queue->tasks[DO_REDRIVE].count++;
 }
 
 /* --- Departures --- */
 
-/* Returns the queue to which a running command takes the message, or NULL. */
+/* Returns the queue to which a running redrive or move takes the message, or NULL. */
 static struct object *
-target_of(const struct copy *c)
+target_of(const struct copy *c, enum mark mark)
 {
-    if (c->state == WAITING && (c->marks & TO_REDRIVE))
-        return c->source;
-    if (c->state == WAITING && (c->marks & TO_MOVE))
-        return c->queue->tasks[DO_MOVE].other != NULL ? c->queue->tasks[DO_MOVE].other : c->source;
-    return NULL;
+    struct object *other = mark == TO_MOVE ? c->queue->tasks[DO_MOVE].other : NULL;
+    if (c->state != WAITING || !(c->marks & mark))
+        return NULL;
+    return other != NULL ? other : c->source;
 }
 
 static void
 pass_on(struct copy *c, const struct observation *o)
 {
-    struct object *q = c->queue, *target = o->death == DIED_OTHERWISE ? target_of(c) : NULL;
+    struct object *q = c->queue, *target = target_of(c, TO_REDRIVE);
+    if (target == NULL || strcmp(target->name, o->target) != 0)
+        target = target_of(c, TO_MOVE);
     if (c->state == DEAD) {
         REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c);
-    } else if (target != NULL) {
+    } else if (target != NULL && o->death == DIED_OTHERWISE) {
         owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;
-        ((c->marks & TO_REDRIVE) ? &target->tasks[DO_REDRIVE] : &q->tasks[DO_MOVE])->count++;
     } else {
         REQUIRE(q->dead_letter_queue != NULL &&
                     ((c->marks & TO_KILL) || fate_of(c) == SENT_TO_QUEUE),
@@ -733,8 +732,9 @@ see_departure(struct copy *c, const struct observation *o)
         is_excused = fate_of(c) == DELETED ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
-        is_excused = has_twin(q, c) || has_twin(target_of(c), c) ||
-                     has_twin(q->dead_letter_queue, c) || await_replacement(c);
+        is_excused = has_twin(q, c) || has_twin(target_of(c, TO_REDRIVE), c) ||
+                     has_twin(target_of(c, TO_MOVE), c) || has_twin(q->dead_letter_queue, c) ||
+                     await_replacement(c);
     else
         is_excused = c->content.is_volatile && model.leader_ms >= model.line_ms;
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",

@@ -134,7 +134,7 @@ struct copy {
 struct task {
     bool is_running;
     struct object *other; /* The target of a move, or the topic of a replay. */
-    uint64_t count;       /* The messages that it has handled. */
+    uint64_t count;       /* The messages that a replay has delivered. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
     uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
     char key;            /* The key that a move selects, or 0 for all messages. */

@@ -14,6 +14,7 @@
 #include "queue/topic/subscription.h"
 #include "tests/model/world/internal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 WRAP(message_move);
@@ -106,12 +107,12 @@ death_of(uint8_t reason)
                                        : DIED_OTHERWISE;
 }
 
-/* Adds a departure with the first reason for which `added` has counted any. */
+/* Adds a departure with the first reason for which `added` has counted any. `to` may be NULL. */
 static void
 add_departure(const struct queue *q,
               const struct listed *m,
               const struct ledger *added,
-              uint8_t dead_reason)
+              const struct message_position *to)
 {
     enum removal_reason reason = 0;
     while (added->removed[reason] == 0)
@@ -120,7 +121,9 @@ add_departure(const struct queue *q,
                      q->name);
     struct change c = change_of(SAW_DEPARTURE, q, m, NULL);
     c.observation.removal = removal_of(reason);
-    c.observation.death = death_of(dead_reason);
+    c.observation.death = death_of(to != NULL ? to->outcome_dead_reason : 0);
+    if (to != NULL && to->state != MESSAGE_NONE)
+        (void)snprintf(c.observation.target, NAME_BYTES, "%.*s", NAME_BYTES - 1, to->queue->name);
     add(c);
 }
 
@@ -156,7 +159,7 @@ __wrap_message_move(struct state *s,
     if (from != NULL && from != q) {
         for (enum removal_reason reason = 0; reason < REMOVAL_REASONS; reason++)
             added.removed[reason] = ledger_removed(from, reason) - added.removed[reason];
-        add_departure(from, &before, &added, to->outcome_dead_reason);
+        add_departure(from, &before, &added, to);
     }
     if (q == NULL)
         return;
@@ -270,7 +273,7 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
     stored_message_unload(s, discarded);
     add_arrival(q, &copy, false);
     if (m == NULL)
-        add_departure(q, &copy, &counted, 0);
+        add_departure(q, &copy, &counted, NULL);
     return m;
 }
 
@@ -324,7 +327,7 @@ __wrap_backlog_page_in(struct state *s,
                                       ? ITEMS(struct message *, &paged_in)[next]
                                       : NULL;
         if (m == NULL || m->order != stored.message.order) {
-            add_departure(q, &was, &counted, 0);
+            add_departure(q, &was, &counted, NULL);
             continue;
         }
         next++;
@@ -342,7 +345,7 @@ __wrap_backlog_drop(struct state *s, struct queue *q, struct slice ids, enum rem
         list_segment(backlog_find(q, get_u64(ids.data + at)), &dropped);
     __real_backlog_drop(s, q, ids, reason);
     EACH (struct listed, m, &dropped)
-        add_departure(q, m, &counted, 0);
+        add_departure(q, m, &counted, NULL);
     bytes_fini(&dropped);
 }
 
@@ -356,7 +359,7 @@ __wrap_backlog_delete_message(struct state *s,
 {
     if (is_leader(s)) {
         const struct listed m = paged_out(q, segment, number);
-        add_departure(q, &m, &counted, 0);
+        add_departure(q, &m, &counted, NULL);
     }
     __real_backlog_delete_message(s, q, segment, number, counts);
 }
