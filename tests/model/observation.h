@@ -71,7 +71,7 @@ struct observation {
     char target
         [NAME_BYTES];  /* The queue that a departing message enters in the same step, if any. */
     uint64_t id;       /* A nonzero hash of the message id. */
-    uint64_t first_id; /* From the observer: `id` before paging or a migration changed it. */
+    uint64_t first_id; /* From the observer: a hash that survives a change of the id. */
     unsigned copy;     /* From the observer: a number that differs for each arrival. */
     unsigned serial;   /* Set in every observation about a message. */
     unsigned client;

@@ -154,12 +154,6 @@ void list_segment(const struct backlog_segment *g, struct bytes *out);
 /* Appends a struct listed for each message of q, whether resident or paged out. */
 void list_queue(const struct queue *q, struct bytes *out);
 
-/* Makes `id` the listed.id of a message id that has replaced another during paging. */
-void listing_keep_id(const struct uuid *replacement, uint64_t id);
-
-/* Returns the listed.id of a message id. */
-uint64_t listing_first_id(const struct uuid *id);
-
 /* --- observer.c --- */
 
 /* Reports the changes whose batches have committed. */

@@ -4,6 +4,7 @@
 #include "encoding/amqp091_block.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/message_source.h"
+#include "queue/topic/envelope.h"
 #include "tests/model/world/internal.h"
 #include "tests/model/world/observer.h"
 
@@ -11,33 +12,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct kept_id {
-    struct uuid replacement;
-    uint64_t id;
-};
-
-static struct bytes kept_ids;
-
-void
-listing_keep_id(const struct uuid *replacement, uint64_t id)
-{
-    const struct kept_id kept = {*replacement, id};
-    APPEND(&kept_ids, &kept);
-}
-
 uint64_t
 world_hash_id(const void *id)
 {
     return map_hash(id, UUID_SIZE) | UINT64_C(1) << 63;
 }
 
-uint64_t
-listing_first_id(const struct uuid *id)
+/* Omits the bytes that the server changes if two copies with one id meet in a queue. */
+static uint64_t
+first_id_of(struct uuid id)
 {
-    EACH (struct kept_id, kept, &kept_ids)
-        if (uuid_compare(&kept->replacement, id) == 0)
-            return kept->id;
-    return world_hash_id(id->b);
+    memset(id.b + SUBSCRIPTION_MASK_AT, 0, sizeof(uint32_t));
+    return world_hash_id(id.b);
 }
 
 /* Finds the published body within a stored one, which may be an SNS notification or AMQP sections. */
@@ -67,7 +53,7 @@ listed_of(const struct message *m)
     return (struct listed){
         .uuid = m->id,
         .order = m->order,
-        .id = listing_first_id(&m->id),
+        .id = first_id_of(m->id),
         .serial = serial_of(message_body(m)),
         .state = m->state == MESSAGE_WAITING ? LISTED_WAITING
                  : m->state == MESSAGE_DEAD  ? LISTED_DEAD

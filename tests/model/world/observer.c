@@ -265,9 +265,6 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
     struct message *m = __real_import_message(s, q, fields);
     if (!is_leader(s) || stored_message_decode(fields->stored, fields->segment, &stored) != ST_OK)
         return m;
-    /* A migration is not a change, even if it gives one of two copies another id. */
-    if (is_muted && m != NULL && uuid_compare(&m->id, &stored.message.id) != 0)
-        listing_keep_id(&m->id, listing_first_id(&stored.message.id));
     struct message *discarded = m == NULL ? stored_message_load(s, q, &stored) : NULL;
     const struct listed copy = listed_of(m != NULL ? m : discarded);
     stored_message_unload(s, discarded);
@@ -332,8 +329,6 @@ __wrap_backlog_page_in(struct state *s,
         }
         next++;
         check_paged_in(&was, m);
-        if (uuid_compare(&m->id, &was.uuid) != 0)
-            listing_keep_id(&m->id, was.id);
     }
 }
 
