@@ -123,9 +123,8 @@ compare_omits(const struct line *l)
 
 /* The quotations are from docs/guarantees.md, and "the table" is in its section on deep queues. */
 
-/* Ends the comparison before the current slot, because a difference may show at any later time. */
-static void
-end_if(bool condition, const char *reason)
+void
+compare_end_if(bool condition, const char *reason)
 {
     if (!condition || compare_has_ended())
         return;
@@ -171,10 +170,10 @@ watch_entry(const struct object *q, const struct object *source, const struct ob
     for (struct entry *e = entries; e < entries + entry_count; e++) {
         if (e->queue != q || at_ms + RACE_MS < e->first_ms || at_ms > e->last_ms + RACE_MS)
             continue;
-        end_if(e->source != source || e->slot != slot, "two sources compete for a queue");
+        compare_end_if(e->source != source || e->slot != slot, "two sources compete for a queue");
         own = e;
     }
-    end_if(own == NULL && entry_count == ENTRIES_MAX, "the script is too long");
+    compare_end_if(own == NULL && entry_count == ENTRIES_MAX, "the script is too long");
     if (own != NULL) {
         own->last_ms = MAX_OF(own->last_ms, at_ms);
         own->mixes_priorities |= priority != own->priority;
@@ -182,9 +181,9 @@ watch_entry(const struct object *q, const struct object *source, const struct ob
         entries[entry_count++] = (struct entry){q, source, slot, priority, at_ms, at_ms, false};
     }
     /* Expiry makes space "within 20 seconds", which can be before or after other deadlines. */
-    end_if(o->type == SAW_ARRIVAL && (events.expired & q->bit) != 0 && has_limit(q) &&
-               o->at_ms > slot_ms + REQUEST_MS,
-           "a message has waited for an expiry");
+    compare_end_if(o->type == SAW_ARRIVAL && (events.expired & q->bit) != 0 && has_limit(q) &&
+                       o->at_ms > slot_ms + REQUEST_MS,
+                   "a message has waited for an expiry");
 }
 
 /* "Order between keys: Approximate." */
@@ -252,10 +251,10 @@ watch_expiry(const struct copy *c, const struct observation *o)
     events.expired |= q->bit;
     /* Retention applies "within 20 seconds", so before or after a time to live of the same queue. */
     EACH_COPY (other, q)
-        end_if(q->exchange != NULL && c->state != DEAD &&
-                   MIN_OF(MIN_OF(other->ttl_end_ms, other->content.expiration_ms),
-                          q->settings[MESSAGE_TTL]) < UNLIMITED,
-               "retention competes with forwarding");
+        compare_end_if(q->exchange != NULL && c->state != DEAD &&
+                           MIN_OF(MIN_OF(other->ttl_end_ms, other->content.expiration_ms),
+                                  q->settings[MESSAGE_TTL]) < UNLIMITED,
+                       "retention competes with forwarding");
 }
 
 /* Watches a change of the message c, which the model has not applied yet. */
@@ -274,29 +273,32 @@ watch_change(const struct copy *c, const struct observation *o)
     /* See "The head with `key-mode=ordered`" in the table. */
     if (c->state == WAITING &&
         (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED)))
-        end_if(q->settings[KEY_MODE] == ORDERED && trims(q) && is_unsorted(q),
-               "the head of an ordered queue depends on paging");
+        compare_end_if(q->settings[KEY_MODE] == ORDERED && trims(q) && is_unsorted(q),
+                       "the head of an ordered queue depends on paging");
     if (o->type == SAW_DEATH && count_in(q, DEAD) == 0)
         disordered &= ~q->bit;
     if (o->type == SAW_DEATH && dies_out_of_order(c))
         disordered |= q->bit;
     /* See "Dead-letter exchanges" in the table. */
     if (o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED && c->state == DEAD && c->is_forwarded)
-        end_if((disordered & q->bit) != 0 || o->at_ms > MAX_OF(c->since_ms, slot_ms) + REQUEST_MS,
-               "dead letters are forwarded late or in another order");
+        compare_end_if((disordered & q->bit) != 0 ||
+                           o->at_ms > MAX_OF(c->since_ms, slot_ms) + REQUEST_MS,
+                       "dead letters are forwarded late or in another order");
     /* Copies of a topic's message merge only in memory: "Both copies are then counted and listed." */
-    end_if(o->type == SAW_ARRIVAL || (o->type == SAW_DEPARTURE && o->removal == LEFT_MERGED),
-           "two copies of a message meet");
+    compare_end_if(o->type == SAW_ARRIVAL ||
+                       (o->type == SAW_DEPARTURE && o->removal == LEFT_MERGED),
+                   "two copies of a message meet");
     /* "A request with the handle of a paged-out message waits for a search", and others pass it. */
     permit_if(o->type == SAW_SETTLEMENT && c->state == WAITING && model.line->by == BY_SQS);
-    end_if(o->type == SAW_ASSIGNMENT && line_is(model.line, "extend"),
-           "a search delays the end of a lease");
+    compare_end_if(o->type == SAW_ASSIGNMENT && line_is(model.line, "extend"),
+                   "a search delays the end of a lease");
     /* A short fence can end before or after it has ended the sessions of the queues that move. */
     permit_if(c->state == IN_FLIGHT && line_is(model.line, "fence"));
     /* The jitter of holdfast-retries(7) depends on the ids, which differ between the runs. */
-    end_if(o->type == SAW_RETURN && o->ready_ms > o->at_ms && !line_has(model.line, "delay") &&
-               q->settings[RETRY_DELAY] != q->settings[RETRY_DELAY_MAX],
-           "a retry delay has jitter");
+    compare_end_if(o->type == SAW_RETURN && o->ready_ms > o->at_ms &&
+                       !line_has(model.line, "delay") &&
+                       q->settings[RETRY_DELAY] != q->settings[RETRY_DELAY_MAX],
+                   "a retry delay has jitter");
 }
 
 static void
@@ -316,7 +318,7 @@ watch(const struct observation *o)
     } else if (o->type == SAW_RETURN || o->type == SAW_REVIVAL || o->type == SAW_RESCHEDULE) {
         watch_entry(q, q, o);
     } else if (o->type == SAW_DELIVERY) {
-        end_if(consumer_count(q) > 1, "two consumers compete");
+        compare_end_if(consumer_count(q) > 1, "two consumers compete");
         events.delivered |= q->bit;
     }
 }
@@ -351,13 +353,13 @@ watch_queue(const struct object *q, const struct line *l)
     permit_if(has_limit(q) && lag_of(q, NULL) > 0);
     /* A task fails if its target "remains full for five minutes", which a new leader counts from its start. */
     EACH_IN (task, q->tasks)
-        end_if(task->is_running, "a task waits");
+        compare_end_if(task->is_running, "a task waits");
 }
 
 static void
 watch_line(const struct line *l, const struct result *r)
 {
-    end_if(world_now_ms() > slot_ms + REQUEST_MS, "a request has taken long");
+    compare_end_if(world_now_ms() > slot_ms + REQUEST_MS, "a request has taken long");
     /* "Records of finished messages" in the table of a deep queue. */
     permit_if(line_is(l, "job show") && line_has(l, "--queue") &&
               pending_job(object_named(line_text(l, "--queue")),
@@ -366,8 +368,8 @@ watch_line(const struct line *l, const struct result *r)
     /* A move ends the leases ("What moves" in docs/operations/scaling.md), and a restore can put a lag
      * into its queue ("Unread messages" in docs/operations/backup.md). */
     EACH_OBJECT (q)
-        end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) + lag_of(q, NULL) > 0,
-               "a migration meets deliveries or a lag");
+        compare_end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) + lag_of(q, NULL) > 0,
+                       "a migration meets deliveries or a lag");
     /* "The queue forgets a producer after `dedup-window-secs`", which a new leader counts from its start. */
     permit_if(line_is(l, "publish") && line_has(l, "retry"));
     /* A receive "can return fewer messages than are ready". */
@@ -381,7 +383,7 @@ watch_line(const struct line *l, const struct result *r)
 static void
 add_fact(struct fact f, const char *queue)
 {
-    end_if(transcript->count == FACTS_MAX, "the script is too long");
+    compare_end_if(transcript->count == FACTS_MAX, "the script is too long");
     if (compare_has_ended())
         return;
     f.slot = slot;
@@ -437,7 +439,8 @@ stored_cb(
     void *ctx, const char *queue, unsigned serial, int state, uint64_t ready_ms, uint64_t end_ms)
 {
     (void)ctx;
-    end_if(meets_request(ready_ms) || meets_request(end_ms), "a deadline is near a request");
+    compare_end_if(meets_request(ready_ms) || meets_request(end_ms),
+                   "a deadline is near a request");
     add_fact((struct fact){.type = STORED,
                            .serial = serial,
                            .value = (unsigned)state,
@@ -508,7 +511,7 @@ compare_slot(const struct line *l)
             continue;
         if (written == NULL && plain == NULL)
             return;
-        end_if(transcript->may_differ[slot], "the runs differ in a permitted way");
+        compare_end_if(transcript->may_differ[slot], "the runs differ in a permitted way");
         if (compare_has_ended())
             return;
         fail_run("Comparison", "after `%s`, the run as written has %s, and the plain run has %s",

@@ -26,6 +26,9 @@ bool compare_is_plain(void);
 /* Returns true if the runs may differ from now on, so that further lines are not compared. */
 bool compare_has_ended(void);
 
+/* Ends the comparison before the current slot, because a difference may show at any later time. */
+void compare_end_if(bool condition, const char *reason);
+
 /* Returns true if the plain run omits the line. */
 bool compare_omits(const struct line *l);
 

@@ -19,6 +19,7 @@
 #define PERIODIC_MS       25000 /* The time in which each queue has its periodic expiry step. */
 #define LEAPS             3
 #define DRAIN_ROUNDS      12
+#define FORWARDED_MAX     5000
 
 unsigned verbosity;
 
@@ -28,6 +29,7 @@ static struct line background; /* Stands for the time without a request. */
 static struct run *current;
 static struct observation held[HELD_MAX];
 static unsigned held_count;
+static unsigned forwarded_count; /* The copies that dead-letter exchanges have created. */
 static uint64_t start_ms;
 static bool uses_slots;
 
@@ -86,6 +88,7 @@ observe(const struct observation *o)
     if (held_count == HELD_MAX)
         fail_run("Bounded", "the messages do not come to rest");
     held[held_count++] = *o;
+    forwarded_count += o->type == SAW_ARRIVAL && o->forwarded_ms != 0;
     if (verbosity > 0)
         print_observation(o);
 }
@@ -136,6 +139,29 @@ judge_background(void)
     model.now_ms = world_now_ms();
 }
 
+static bool
+is_too_large_cb(void *ctx)
+{
+    (void)ctx;
+    return forwarded_count > FORWARDED_MAX;
+}
+
+/* Queues that forward to each other make a copy for each order in which a message can visit them.
+ * The model rejects every step of an endless cycle, so a run that grows too large ends as passed. */
+static void
+run_until(uint64_t end_ms)
+{
+    if (!world_run(end_ms, is_too_large_cb, NULL))
+        return;
+    world_flush();
+    judge_background();
+    world_check();
+    compare_end_if(compare_is_on(), "the run ends");
+    if (verbosity > 0)
+        printf("# The run ends, because its dead letters have multiplied too often.\n");
+    leave(0);
+}
+
 static uint64_t
 wait_ms(const char *duration)
 {
@@ -152,11 +178,11 @@ play_wait(uint64_t ms)
     if (ms >= 2 * GRACE_MS) {
         uint64_t leap_ms = (ms - quiet_ms) / LEAPS - SETTLE_MS;
         for (unsigned i = 0; i < LEAPS; i++) {
-            (void)world_run(world_now_ms() + SETTLE_MS, NULL, NULL);
+            run_until(world_now_ms() + SETTLE_MS);
             (void)world_tick(leap_ms);
         }
     }
-    (void)world_run(end_ms, NULL, NULL);
+    run_until(end_ms);
     if (ms >= 2 * GRACE_MS)
         world_flush();
     judge_background();
@@ -222,7 +248,7 @@ end_slot(const struct line *l)
     uint64_t slots = (world_now_ms() - start_ms + min_ms + slot_ms - 1) / slot_ms;
     uint64_t end_ms = start_ms + slots * slot_ms;
     while (world_now_ms() + GRACE_MS < end_ms) {
-        (void)world_run(world_now_ms() + PERIODIC_MS, NULL, NULL);
+        run_until(world_now_ms() + PERIODIC_MS);
         judge_background();
         uint64_t now_ms = world_now_ms();
         uint64_t until_ms =
@@ -230,7 +256,7 @@ end_slot(const struct line *l)
         if (until_ms > now_ms + SETTLE_MS)
             (void)world_tick(until_ms - SETTLE_MS - now_ms);
     }
-    (void)world_run(end_ms, NULL, NULL);
+    run_until(end_ms);
     world_flush();
     judge_background();
     compare_end_slot(l);
@@ -359,6 +385,9 @@ drain(const struct object *q, unsigned round)
     if (round > 0 && q->owner != NULL && consumer_count(q->owner) == 0)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
                    100 + (unsigned)(q->owner - model.objects), q->owner->name);
+    /* A redrive needs memory to page a message in, but a purge must always be possible. */
+    if (round > 0 && count_in(q, DEAD) > 0 && world_is_full_of_segments())
+        play_extra("ctl dlq purge --yes --queue %s", q->name);
     if (round > 0 && (q->owner != NULL || count_in(q, DEAD) > 0))
         play_extra("ctl dlq redrive --all --queue %s", q->owner != NULL ? q->owner->name : q->name);
     if (round > 3 && q->owner != NULL) /* These messages may have no source to return to. */

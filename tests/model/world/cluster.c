@@ -76,6 +76,13 @@ world_committed_state(void)
     return world->follower;
 }
 
+bool
+world_is_full_of_segments(void)
+{
+    return world->leader->backlog_segments * SEGMENT_COST_BYTES >
+           world->broker->memory.budget_bytes / 2;
+}
+
 /* --- The log and the files --- */
 
 /* Returns true if the record is periodic work, which may go on for ever. */
@@ -153,13 +160,13 @@ run_reads(void)
     bool has_read = false;
     while (broker_take_segment_read(world->broker, &r.request))
         APPEND(&world->reads, &r);
-    for (; world->reads.size > 0 && ITEMS(struct pending_read, &world->reads)->due_ms <= now_ms;
-         futile++) {
+    while (world->reads.size > 0 && ITEMS(struct pending_read, &world->reads)->due_ms <= now_ms) {
         r = *ITEMS(struct pending_read, &world->reads);
         remove_front(&world->reads, sizeof r);
         if (verbosity >= 2)
             printf("      read of %u bytes, queue %llu\n", r.request.size_bytes,
                    (unsigned long long)r.request.queue);
+        futile += !files_count_periodic_read(&r.request);
         broker_segment_was_read(world->broker, r.request.id, files_read(&r.request));
         has_read = true;
     }

@@ -4,6 +4,8 @@
 #include "queue/topic/topic.h"
 #include "tests/model/world/internal.h"
 
+#define PERIOD_MS 60000
+
 static struct segment_file *
 find(enum store_kind store, uint64_t queue, uint64_t segment)
 {
@@ -78,6 +80,16 @@ files_archive(const struct record *record)
         topic_segment_at(q->topic, at->segment) != NULL)
         append(files_get(STORE_ARCHIVE, record->queue, at->segment), at->offset,
                record->publish.encoded);
+}
+
+bool
+files_count_periodic_read(const struct segment_read *read)
+{
+    struct segment_file *f = find(read->store, read->queue, read->segment);
+    if (f == NULL || f->store != STORE_BACKLOG || world_now_ms() < f->periodic_ms + PERIOD_MS)
+        return false;
+    f->periodic_ms = world_now_ms();
+    return true;
 }
 
 struct blob *
