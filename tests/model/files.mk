@@ -51,7 +51,7 @@ tests_model_holdfast_model_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=message_move,--wrap=ledger_add,--wrap=queue_delete,--wrap=task_set,--wrap=import_message \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_page_in,--wrap=backlog_drop,--wrap=backlog_delete_message \
 	-Wl,--wrap=backup_load,--wrap=backup_segment_offset,--wrap=backup_first_archive_segment,--wrap=queue_set_settings \
-	-Wl,--wrap=subscription_set,--wrap=subscription_edit,--wrap=subscription_delete \
+	-Wl,--wrap=subscription_set,--wrap=subscription_edit,--wrap=subscription_delete,--wrap=metadata_set \
 	-Wl,--whole-archive,tests/model/libsmall.a,--no-whole-archive
 tests_model_holdfast_model_LDADD = tests/model/libsmall.a $(SERVER_LIBS)
 

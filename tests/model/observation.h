@@ -21,7 +21,7 @@ enum observation_type {
     SAW_DEPARTURE, /* It has left the queue. `removal` is the reason that the ledger has counted. */
     SAW_DELETION,  /* The queue or topic is gone. Its messages have no departures. */
     SAW_TASK_END,  /* Has `task`, is_finished, `count` and `remaining`. */
-    SAW_DEFINITION, /* A setting or binding of `queue` has changed. Only the player uses this. */
+    SAW_DEFINITION, /* A setting, the metadata or a binding of `queue` has changed. Has `unbound`. */
     /* --- From the clients. All have `client` --- */
     /* Has `queue`, `id`, `color`, is_polled, and serial 0 if the body is not a published one. For an
      * SQS lease, it also has is_leased and delay_ms, which is NEVER for the queue's own duration. */
@@ -80,7 +80,8 @@ struct observation {
     uint64_t delay_ms;
     uint64_t forwarded_ms; /* The timestamp of a message that has the header x-death, or 0. */
     uint64_t count, remaining;
-    char color[NAME_BYTES]; /* "?" if the client's protocol shows no attributes. */
+    char unbound[NAME_BYTES]; /* The destination of a binding that was deleted, or empty. */
+    char color[NAME_BYTES];   /* "?" if the client's protocol shows no attributes. */
     enum removal removal;
     enum death death;
     enum settlement settlement;

@@ -97,9 +97,8 @@ static void
 judge_held(unsigned from, unsigned to)
 {
     for (const struct observation *o = held + from; o < held + to; o++) {
-        if (o->type == SAW_DEFINITION)
-            continue;
-        compare_observe(o);
+        if (o->type != SAW_DEFINITION)
+            compare_observe(o);
         model_observe(o);
     }
 }

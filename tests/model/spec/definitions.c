@@ -375,17 +375,20 @@ keep_failures(struct object *q)
         q->settings[id] = q->settings[id] == AUTO ? OTHER_WORD : q->settings[id];
 }
 
-static void
-delete_key(struct key *k, bool unbinds)
+void
+definitions_unbind_key(const struct observation *step)
 {
-    k->exists = false;
+    if (!line_is(model.line, "key delete") || !line_has(model.line, "--unbind") ||
+        model.result->status != RESULT_DONE)
+        return;
+    const struct key *k = key_named(model.line->words[2]);
     EACH_IN (b, model.bindings)
-        if (unbinds && b->creator == k)
+        if (b->creator == k && (step == NULL || (strcmp(b->from->name, step->queue) == 0 &&
+                                                 strcmp(b->to->name, step->unbound) == 0)))
             remove_binding(b);
     EACH_OBJECT (o)
-        if (unbinds && (o->exchange != NULL || o->dead_letter_queue != NULL) &&
-            o->target_creator == k) {
-            o->unbound_ms = o->exchange != NULL ? model.line_ms : 0;
+        if ((o->exchange != NULL || o->dead_letter_queue != NULL) && o->target_creator == k &&
+            (step == NULL || (strcmp(o->name, step->queue) == 0 && step->unbound[0] == '\0'))) {
             o->exchange = o->dead_letter_queue = NULL;
             keep_failures(o);
         }
@@ -472,7 +475,7 @@ apply_command(const struct line *l)
         if (!line_is(l, "key list") && !line_is(l, "key show") && key_named(l->words[2])->exists)
             model.disrupted_until_ms = model.now_ms + GRACE_MS;
         if (line_is(l, "key delete"))
-            delete_key(key_named(l->words[2]), line_has(l, "--unbind"));
+            key_named(l->words[2])->exists = false;
         else if (line_is(l, "key create") || line_is(l, "key set"))
             set_key(key_named(l->words[2]), l);
     } else if (line_is(l, "schedule")) {

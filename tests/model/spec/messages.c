@@ -569,8 +569,7 @@ see_death(struct copy *c, const struct observation *o)
                 "Honest", "message %u has become a dead letter of %s against its settings",
                 SERIAL(c), q->name);
     } else if (o->death == DIED_EXPIRED) {
-        bool forwards = q->exchange != NULL || q->unbound_ms == model.line_ms;
-        check_expiry(c, forwards ? ttl_end_of(c) : UNLIMITED);
+        check_expiry(c, q->exchange != NULL ? ttl_end_of(c) : UNLIMITED);
     } else {
         REQUIRE(o->death == DIED_BY_OPERATOR ? (c->marks & TO_KILL) != 0
                                              : o->death == DIED_DROPPED && may_be_dropped(c),

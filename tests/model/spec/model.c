@@ -134,6 +134,10 @@ void
 model_observe(const struct observation *o)
 {
     model.now_ms = o->at_ms;
+    if (o->type == SAW_DEFINITION) {
+        definitions_unbind_key(o);
+        return;
+    }
     if (o->type == SAW_CONSUMER_END) {
         end_consumer(o);
         return;
@@ -202,6 +206,7 @@ model_end_line(uint64_t now_ms)
     if (line_is(l, "wait"))
         return;
     model.request_ms = now_ms;
+    definitions_unbind_key(NULL);
     if (line_is(l, "publish"))
         publish_end(l);
     else if (line_is(l, "consume") && model.result->status == RESULT_DONE)

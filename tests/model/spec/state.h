@@ -172,7 +172,6 @@ struct object {
     uint64_t used_ms;      /* The last time at which a client has used it. */
     uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
     uint64_t purged_ms;    /* The start of its last purge whose reply nobody awaits, or 0. */
-    uint64_t unbound_ms;   /* The start of the line that has removed its exchange, or 0. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
@@ -286,6 +285,9 @@ void require_permission(const struct object *o, unsigned permissions);
 bool has_permission(const struct object *o, unsigned permissions);
 /* Applies a successful line that changes objects, bindings, keys or schedules. */
 void definitions_apply(const struct line *l);
+/* If the current line deletes a key with --unbind, removes the route that the server has removed in
+ * this step, or all of the key's remaining routes if step is NULL. */
+void definitions_unbind_key(const struct observation *step);
 /* Returns false if a limit of 0 removes each message that no consumer takes at once. */
 bool keeps_waiting_messages(const struct object *q);
 /* Removes an object that the server has deleted, and checks that it had a reason. */

@@ -10,6 +10,7 @@
 #include "queue/import.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
+#include "queue/metadata.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
 #include "tests/model/world/internal.h"
@@ -21,6 +22,7 @@ WRAP(message_move);
 WRAP(ledger_add);
 WRAP(queue_delete);
 WRAP(queue_set_settings);
+WRAP(metadata_set);
 WRAP(subscription_set);
 WRAP(subscription_edit);
 WRAP(subscription_delete);
@@ -203,6 +205,13 @@ __wrap_queue_set_settings(struct state *s,
     __real_queue_set_settings(s, q, set, now_ms);
 }
 
+void
+__wrap_metadata_set(struct state *s, struct queue *q, struct slice map, uint64_t now_ms)
+{
+    add_definition(s, q);
+    __real_metadata_set(s, q, map, now_ms);
+}
+
 struct subscription *
 __wrap_subscription_set(struct state *s,
                         struct queue *topic,
@@ -224,7 +233,13 @@ __wrap_subscription_edit(struct state *s,
 void
 __wrap_subscription_delete(struct state *s, struct subscription *sub)
 {
-    add_definition(s, sub->topic);
+    const struct queue *to = subscription_destination(s, sub);
+    if (is_leader(s)) {
+        struct change c = change_of(SAW_DEFINITION, sub->topic, NULL, NULL);
+        if (to != NULL)
+            script_name_of(to, c.observation.unbound);
+        add(c);
+    }
     __real_subscription_delete(s, sub);
 }
 
