@@ -218,8 +218,11 @@ temporary_awaits_forwarding(const struct broker *b, const struct leader_queue *l
 /* Begins or continues the wait of an ending queue for its forwarding, or returns false if that wait
  * is over. Later dead letters do not prolong it, because steady publishes would do so forever. */
 static bool
-linger(const struct broker *b, struct lifetime *lifetime)
+linger(struct broker *b, struct lifetime *lifetime)
 {
+    /* A dead letter that was skipped may have a destination by now. */
+    if (lifetime->ended_ms == 0 && timer_is_set(queue_timer(lifetime->lq, TIMER_FORWARD_RETRY)))
+        forward_all(b, lifetime->lq);
     if (lifetime->ended_ms == 0)
         lifetime->ended_ms = b->clock.time_ms;
     return !lifetime->is_forwarded;
@@ -242,7 +245,7 @@ renew(const struct broker *b, struct lifetime *lifetime)
 
 /* The consumers that await a reattach are counted, so these lifetimes need not wait for it. */
 static uint64_t
-unused_left_ms(const struct broker *b, const struct leader_queue *lq)
+unused_left_ms(struct broker *b, const struct leader_queue *lq)
 {
     uint64_t expires_ms;
     if (consumers_count(lq) > 0)
@@ -256,7 +259,8 @@ unused_left_ms(const struct broker *b, const struct leader_queue *lq)
     uint64_t rest_ms = excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms);
     /* A delay queue keeps its messages even while their destination is full or paused. */
     if (rest_ms == 0 &&
-        (lq->forwarder != NULL || lq->awaits_binding || temporary_awaits_forwarding(b, lq)) &&
+        (lq->forwarder != NULL || timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY)) ||
+         temporary_awaits_forwarding(b, lq)) &&
         linger(b, lq->lifetime))
         return CHECK_MS / 4;
     return min_u64(rest_ms, DAY_MS);

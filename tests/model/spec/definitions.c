@@ -498,6 +498,10 @@ apply_command(const struct line *l)
 void
 definitions_apply(const struct line *l)
 {
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            if (q->settings[X_EXPIRES] < UNLIMITED && !must_forward(c))
+                c->unroutable_ms = model.now_ms;
     if (l->by == BY_OPERATOR) {
         apply_command(l);
     } else if (line_is(l, "restore")) {
@@ -550,8 +554,9 @@ has_reached_x_expires(const struct object *q)
         bool was_dead = c->state == DEAD && c->is_forwarded && c->since_ms < end_ms;
         bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
                            expiry_of(c) + ROUNDING_MS < MIN_OF(end_ms, deletion_time_of(c));
-        REQUIRE(!(was_dead || was_expired) || !must_forward(c), "Excused",
-                "%s has ended before it forwarded message %u", q->name, c->content.m->serial);
+        REQUIRE(!(was_dead || was_expired) || !must_forward(c) || c->unroutable_ms >= end_ms,
+                "Excused", "%s has ended before it forwarded message %u", q->name,
+                c->content.m->serial);
     }
     return true;
 }

@@ -129,6 +129,8 @@ struct copy {
     unsigned promises; /* The marks that a command must act on or report. */
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
     bool is_operator_work;
+    uint64_t
+        unroutable_ms; /* With x-expires, the last request before which it had no destination. */
 };
 
 struct task {
