@@ -163,6 +163,7 @@ change_settings(struct object *o, const struct line *l)
         o->settings[MAX_DELIVERIES] = has_limit ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
         o->settings[EXHAUST_ON] = has_limit ? ON_DELIVERY : OTHER_WORD;
     }
+    o->ttl_set_ms = line_has(l, "message-ttl-ms") ? model.now_ms : o->ttl_set_ms;
     o->has_changed_dedup_scope |= line_is(l, "queue set") && line_has(l, "dedup-scope");
     o->operator_ms = 0;
 }

@@ -284,7 +284,8 @@ is_first_offer(const struct copy *c)
 {
     return ttl_end_of(c) == c->due_ms && c->attempts_min == 0 &&
            model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms) + ROUNDING_MS &&
-           (model.now_ms < c->ready_ms + GRACE_MS || c->ready_ms > model.request_ms);
+           (model.now_ms < MAX_OF(c->ready_ms, c->queue->ttl_set_ms) + GRACE_MS ||
+            c->ready_ms > model.request_ms);
 }
 
 static void

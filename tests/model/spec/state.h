@@ -174,6 +174,7 @@ struct object {
     uint64_t used_ms;      /* The last time at which a client has used it. */
     uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
     uint64_t purged_ms;    /* The start of its last purge whose reply nobody awaits, or 0. */
+    uint64_t ttl_set_ms;   /* The last time at which a command has set message-ttl-ms, or 0. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
