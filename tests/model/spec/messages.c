@@ -793,6 +793,9 @@ messages_observe(struct object *q, const struct observation *o)
         REQUIRE(c != NULL, "Faithful", "%s does not have message %u", q->name, o->serial);
     if (o->type == SAW_RETURN || o->type == SAW_DEATH || o->type == SAW_DEPARTURE)
         apply_late_settlement(c);
+    /* A reject has then had no effect, so the delivery must have ended for another reason. */
+    if (o->type == SAW_RETURN || (o->death == DIED_EXHAUSTED && c != NULL))
+        c->settlements &= ~(1u << SETTLE_REJECT);
     if (c != NULL && rules[o->type] != NULL)
         rules[o->type](c, o);
 }
