@@ -391,6 +391,7 @@ definitions_unbind_key(const struct observation *step)
         if ((o->exchange != NULL || o->dead_letter_queue != NULL) && o->target_creator == k &&
             (step == NULL || (strcmp(o->name, step->queue) == 0 && step->unbound[0] == '\0'))) {
             o->exchange = o->dead_letter_queue = NULL;
+            o->operator_ms = 0;
             keep_failures(o);
         }
 }
