@@ -44,7 +44,7 @@ tests_model_holdfast_model_SOURCES = \
 # The world's wrappers replace the clocks, the random numbers and the replica, and report changes to the observer.
 tests_model_holdfast_model_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=now_monotonic_ms,--wrap=now_monotonic_us,--wrap=node_now_ms,--wrap=node_wall_ms \
-	-Wl,--wrap=RAND_bytes,--wrap=broker_set_access,--wrap=control_dispatcher \
+	-Wl,--wrap=RAND_bytes,--wrap=broker_set_access,--wrap=control_dispatcher,--wrap=successor_publish,--wrap=clock_message_id \
 	-Wl,--wrap=replica_broker,--wrap=replica_state,--wrap=replica_get_status,--wrap=replica_lead_count \
 	-Wl,--wrap=replica_accepts_commands,--wrap=replica_is_transferring,--wrap=replica_batch_status \
 	-Wl,--wrap=diagnostics_monitor,--wrap=monitor_move_advanced,--wrap=fence_postpones \

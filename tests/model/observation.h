@@ -78,7 +78,9 @@ struct observation {
     uint64_t ready_ms;   /* The time from which the message can be delivered. It may be past. */
     uint64_t expires_ms; /* The time at which it will expire. It is set together with ready_ms. */
     uint64_t delay_ms;
-    uint64_t forwarded_ms; /* The timestamp of a message that has the header x-death, or 0. */
+    /* A number for the forwarding that has produced the message, or 0. The departure of a forwarded
+     * dead letter has the number of its successor. */
+    uint64_t forwarding;
     uint64_t count, remaining;
     char unbound[NAME_BYTES]; /* The destination of a binding that was deleted, or empty. */
     char color[NAME_BYTES];   /* "?" if the client's protocol shows no attributes. */

@@ -88,7 +88,7 @@ observe(const struct observation *o)
     if (held_count == HELD_MAX)
         fail_run("Bounded", "the messages do not come to rest");
     held[held_count++] = *o;
-    forwarded_count += o->type == SAW_ARRIVAL && o->forwarded_ms != 0;
+    forwarded_count += o->type == SAW_ARRIVAL && o->forwarding != 0;
     if (verbosity > 0)
         print_observation(o);
 }

@@ -624,7 +624,7 @@ pass_on(struct copy *c, const struct observation *o)
     if (c->state == DEAD) {
         REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
-        publish_successor(c);
+        publish_successor(c, o->forwarding);
     } else if (target != NULL && o->death == DIED_OTHERWISE) {
         owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;
     } else {

@@ -151,13 +151,13 @@ must_forward(const struct copy *c)
 }
 
 void
-publish_successor(const struct copy *c)
+publish_successor(const struct copy *c, uint64_t forwarding)
 {
     struct content successor = {c->content.m, forward_route(c), UNLIMITED, UNLIMITED,
                                 .died_in = c->content.died_in};
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
     if (c->queue->exchange->name[0] == 't')
-        model.archive[model.archive_count - 1].forwarded_ms = model.now_ms;
+        model.archive[model.archive_count - 1].forwarding = forwarding;
 }
 
 /* --- Topics --- */
@@ -218,7 +218,7 @@ lag_of(const struct object *q, const struct object *topic)
 static bool
 is_source_of(const struct archived *a, const struct observation *o)
 {
-    return a->content.m->serial == o->serial && a->forwarded_ms == o->forwarded_ms;
+    return a->content.m->serial == o->serial && a->forwarding == o->forwarding;
 }
 
 /* Returns the oldest entry for the message that q must receive, or that it may, or NULL. If several
@@ -259,7 +259,7 @@ take_from_topic(struct object *q, const struct observation *o)
     for (struct archived *earlier = model.archive; earlier < a; earlier++) {
         /* The model does not know the order of a publish and a forwarding during that publish. */
         if (earlier->topic != a->topic || !(earlier->owed & q->bit) ||
-            (earlier->line_ms == a->line_ms && !earlier->forwarded_ms != !a->forwarded_ms))
+            (earlier->line_ms == a->line_ms && !earlier->forwarding != !a->forwarding))
             continue;
         commands_skip_lags();
         excuse_missed_messages();

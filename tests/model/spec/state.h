@@ -207,9 +207,9 @@ struct archived {
     uint64_t at_ms, delay_ms;
     uint32_t owed, allowed, received; /* The queues that must, may and did receive it. */
     bool is_certain;                  /* False if it may not be in the archive. */
-    uint64_t forwarded_ms; /* at_ms if it came from a dead-letter exchange, and otherwise 0. */
-    uint64_t line_ms;      /* The start of the line during which the topic has accepted it. */
-    uint32_t requested;    /* The queues for which an operator has asked for it with --from. */
+    uint64_t forwarding;              /* See observation.forwarding. */
+    uint64_t line_ms;   /* The start of the line during which the topic has accepted it. */
+    uint32_t requested; /* The queues for which an operator has asked for it with --from. */
 };
 
 struct consumer {
@@ -305,7 +305,7 @@ uint32_t forward_destinations(const struct copy *c);
 /* Returns true if a dead letter has destinations, and all are certain to accept it when they are empty. */
 bool must_forward(const struct copy *c);
 /* Publishes the successor of a dead letter to its queue's dead-letter exchange. */
-void publish_successor(const struct copy *c);
+void publish_successor(const struct copy *c, uint64_t forwarding);
 /* Records the obligation to put a message into q, and returns it. */
 struct copy *owe(struct object *q, const struct content *content, enum cause cause);
 /* Returns the obligation that a topic's message creates for q, with its clocks. */

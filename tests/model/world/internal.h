@@ -142,8 +142,8 @@ struct listed {
     uint64_t order;
     unsigned serial;
     enum listed_state state;
-    uint64_t ready_ms;     /* 0 unless it is waiting. */
-    uint64_t forwarded_ms; /* See observation.forwarded_ms. */
+    uint64_t ready_ms;   /* 0 unless it is waiting. */
+    uint64_t forwarding; /* See observation.forwarding. */
     struct message_clocks clocks;
     uint64_t account;
     uint32_t body_bytes;
@@ -158,6 +158,9 @@ void list_segment(const struct backlog_segment *g, struct bytes *out);
 
 /* Appends a struct listed for each message of q, whether resident or paged out. */
 void list_queue(const struct queue *q, struct bytes *out);
+
+/* Returns observation.forwarding for a successor with this id, which is the same for all its copies. */
+uint64_t forwarding_number_of(const struct uuid *id);
 
 /* --- observer.c --- */
 

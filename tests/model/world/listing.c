@@ -26,6 +26,12 @@ first_id_of(struct uuid id)
     return world_hash_id(id.b);
 }
 
+uint64_t
+forwarding_number_of(const struct uuid *id)
+{
+    return map_hash(id->b, SUBSCRIPTION_MASK_AT) | 1;
+}
+
 /* Finds the published body within a stored one, which may be an SNS notification or AMQP sections. */
 static unsigned
 serial_of(struct slice body)
@@ -59,7 +65,7 @@ listed_of(const struct message *m)
                  : m->state == MESSAGE_DEAD  ? LISTED_DEAD
                                              : LISTED_IN_FLIGHT,
         .ready_ms = m->state == MESSAGE_WAITING ? m->ready_ms : 0,
-        .forwarded_ms = is_forwarded ? m->fields.received_ms : 0,
+        .forwarding = is_forwarded ? forwarding_number_of(&m->id) : 0,
         .clocks = message_clocks(m),
         .account = m->fields.account,
         .body_bytes = m->fields.body_size,

@@ -5,6 +5,8 @@
  * message has no log entry. It keeps its place among the others, because the cluster then commits
  * them before it sends any output. view.c checks that no change is missed. */
 #include "broker/batch.h"
+#include "broker/clock.h"
+#include "broker/publish/successor.h"
 #include "queue/admin.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/import.h"
@@ -19,6 +21,8 @@
 #include <string.h>
 
 WRAP(message_move);
+WRAP(clock_message_id);
+WRAP(successor_publish);
 WRAP(ledger_add);
 WRAP(queue_delete);
 WRAP(queue_set_settings);
@@ -35,8 +39,9 @@ WRAP(backlog_delete_message);
 
 static struct bytes changes; /* The changes that have not been reported. */
 static bool is_muted, has_volatile;
-static struct bytes paged_in; /* The messages that the current page-in has made resident. */
-static struct ledger counted; /* The last addition to a ledger for paged-out messages. */
+static struct bytes paged_in;    /* The messages that the current page-in has made resident. */
+static struct uuid published_id; /* The id of the last message that was published. */
+static struct ledger counted;    /* The last addition to a ledger for paged-out messages. */
 
 /* --- Reporting --- */
 
@@ -173,6 +178,23 @@ __wrap_message_move(struct state *s,
         c.observation.death = death_of(m->dead_reason);
         add(c);
     }
+}
+
+struct uuid
+__wrap_clock_message_id(struct clock *c)
+{
+    return published_id = __real_clock_message_id(c);
+}
+
+/* The departure of the dead letter is the first change. */
+void
+__wrap_successor_publish(struct broker *b, struct message *m, struct successor *s)
+{
+    size_t first = LENGTH(struct change, &changes);
+    __real_successor_publish(b, m, s);
+    if (first < LENGTH(struct change, &changes))
+        ITEMS(struct change, &changes)
+    [first].observation.forwarding = forwarding_number_of(&published_id);
 }
 
 void
@@ -315,7 +337,7 @@ check_paged_in(const struct listed *was, const struct message *m)
 {
     const struct listed now = listed_of(m);
     if (memcmp(&now.clocks, &was->clocks, sizeof now.clocks) != 0 || now.account != was->account ||
-        now.forwarded_ms != was->forwarded_ms)
+        now.forwarding != was->forwarding)
         fail_run("Observed", "paging has changed the clocks or the account of message %u of %s",
                  was->serial, m->queue->name);
 }
