@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#define REDRIVEN_MAX     256
 #define OPCODE_TEXT      1
 #define OPCODE_BINARY    2
 #define ENTRY_BYTES      256 /* An upper bound for a publish in a batch, without its body. */
@@ -557,7 +558,8 @@ broadcast(struct client *c, const struct line *l)
     connection_drop(&websocket_of(c)->other.connection);
 }
 
-/* Runs `purge` and `redrive`, with as many requests as the server asks for. */
+/* Runs `purge` and `redrive`, with as many requests as the server asks for. Each request also covers
+ * new dead letters, so a redrive of messages that die again at once stops at REDRIVEN_MAX. */
 static void
 run_bulk(struct client *c, const struct line *l)
 {
@@ -571,7 +573,8 @@ run_bulk(struct client *c, const struct line *l)
             bytes_printf(&payload, ",\"after\":\"%s\"", w->resume_after);
         bytes_put_u8(&payload, '}');
         w->resume_after[0] = '\0';
-    } while (call(&w->other) && w->resume_after[0] != '\0');
+    } while (call(&w->other) && w->resume_after[0] != '\0' &&
+             (line_is(l, "purge") || c->result->count < REDRIVEN_MAX));
     /* The earlier requests have taken effect, and the count says how far. */
     if (c->result->status == RESULT_FAILED && c->result->count > 0)
         c->result->status = RESULT_DONE;
