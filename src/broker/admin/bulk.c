@@ -79,7 +79,8 @@ add_match_cb(void *ctx, struct message *m)
     struct search *search = ctx;
     struct found *found =
         &search->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
-    if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
+    if ((search->is_dry ? search->examined : search->result->count) == LIMIT_BULK_MESSAGES ||
+        search->result->count == search->max)
         return SCAN_STOP;
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(found, m);
     if (is_match && found->fields.is_redrive &&
@@ -141,9 +142,10 @@ find_matches(struct broker *b,
     /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message,
      * so find the matches again. */
     range.is_resident_only = true;
+    range.may_page_in = false;
     struct uuid last = scan_copy_bound(&result->seen, true);
     range.last = &last;
-    result->count = search.examined = 0;
+    result->count = 0;
     search.redriven = (struct addition){0};
     for (unsigned i = 0; i < PLACES; i++)
         found[i].count = found[i].fields.count = 0;

@@ -336,8 +336,6 @@ static enum scan_action
 choose_cb(void *ctx, struct message *m)
 {
     struct step *step = ctx;
-    if (step->examined == LIMIT_BULK_MESSAGES)
-        return SCAN_STOP;
     const struct queue *to = destination_of(step, m);
     if (to != NULL) {
         /* The chosen messages may have other destinations, so only the first can give an error. */
@@ -416,9 +414,9 @@ move_chosen(struct step *step, const struct scan_range *range)
             return false;
         }
     }
-    /* The scan may have stopped between two copies with the same id. */
-    if (step->logged > 0)
-        (void)scan_step_id(&step->task_runner->seen, true);
+    /* A scan that has stopped between two copies would choose an immovable one again. */
+    if (step->moved == 0 && step->chosen_count > 0)
+        step->task_runner->seen = ids[step->chosen_count - 1];
     return true;
 }
 

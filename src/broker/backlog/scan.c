@@ -26,7 +26,7 @@ struct visit {
     uint64_t wanted_bytes; /* The memory that those entries need. */
     /* If set, the scan ends before an entry that would not fit into memory. */
     bool checks_first;
-    bool lacks_memory;
+    bool lacks_memory, has_chosen;
     const struct queue *source; /* See scan_range.source. */
     uint32_t skipped;
 };
@@ -280,9 +280,8 @@ is_foreign(const struct visit *visit, enum source source, const struct tree_node
 }
 
 /* Visits the selected messages of all sources. Returns false if the callback has ended
- * the scan. The callback cannot limit the messages that are skipped, so a scan with such messages
- * also ends after LIMIT_BULK_MESSAGES. A skipped message does not advance *seen, because the next
- * message can have the same id. */
+ * the scan. A scan that skips messages or may page them in also ends after LIMIT_BULK_MESSAGES.
+ * A skipped message does not advance *seen, because the next message can have the same id. */
 static bool
 merge(struct visit *visit,
       struct tree_node *next[SOURCES],
@@ -294,7 +293,7 @@ merge(struct visit *visit,
     struct uuid previous = {{0}};
     for (uint32_t count = 0; (source = nearest_source(next, s, &id)) != SOURCES; count++) {
         struct tree_node *node = next[source];
-        if (visit->skipped > 0 && count >= LIMIT_BULK_MESSAGES &&
+        if ((visit->skipped > 0 || visit->checks_first) && count >= LIMIT_BULK_MESSAGES &&
             uuid_compare(&id, &previous) != 0) {
             *seen = previous;
             return false;
@@ -309,6 +308,9 @@ merge(struct visit *visit,
         enum scan_action action = source == SOURCE_WINDOW
                                       ? visit_entry(visit, node)
                                       : visit->visit_cb(visit->ctx, resident_at(node, s));
+        visit->has_chosen |= action == SCAN_PAGE_IN;
+        if (action == SCAN_STOP && visit->checks_first && uuid_compare(&id, seen) == 0)
+            (void)scan_step_id(seen, !s->is_backward);
         if (action == SCAN_STOP || action == SCAN_KEEP)
             return false;
         /* A message that was paged out again also has a current entry, which may come next. */
@@ -363,7 +365,7 @@ scan_range(struct broker *b,
     ret_progress->is_end = is_complete && !view.is_partial;
     ret_progress->skipped = visit.skipped;
     assert(range->may_page_in || visit.wanted.size == 0);
-    if (visit.lacks_memory && uuid_compare(&start, &ret_progress->seen) == 0)
+    if (visit.lacks_memory && !visit.has_chosen && uuid_compare(&start, &ret_progress->seen) == 0)
         return ST_NOMEM;
     if (is_complete && view.is_partial)
         ret_progress->seen = view.horizon;

@@ -68,7 +68,8 @@ struct scan_range {
     const struct uuid *after;
     const struct uuid *last; /* The last id to visit, or NULL for no limit. */
     /* Must be set if the callback can return SCAN_PAGE_IN. The scan then ends before a paged-out
-     * message for which `need` gets no memory. */
+     * message for which `need` gets no memory, or after about LIMIT_BULK_MESSAGES. If it stops
+     * between two copies with the same id, the next scan visits both. */
     bool may_page_in;
     enum memory_need need;
 };

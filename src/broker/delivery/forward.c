@@ -257,7 +257,8 @@ static enum scan_action
 visit_cb(void *ctx, struct message *m)
 {
     struct attempt *a = ctx;
-    if (a->verdict == SUCCESSOR_ADMITTED || (!uuid_is_zero(&a->id) && !work_may_continue(a->b)))
+    if (a->verdict == SUCCESSOR_ADMITTED ||
+        (!uuid_is_zero(&a->id) && uuid_compare(&a->id, &m->id) != 0 && !work_may_continue(a->b)))
         return SCAN_STOP;
     examine(a, m);
     return a->verdict == SUCCESSOR_ADMITTED ? SCAN_PAGE_IN
