@@ -195,6 +195,15 @@ check_forwarding(const struct object *q)
     }
 }
 
+static bool
+has_old_lag(const struct binding *b)
+{
+    EACH_ARCHIVED (a)
+        if (a->topic == b->from && (a->owed & b->to->bit))
+            return model.now_ms >= a->at_ms + GRACE_MS;
+    return false;
+}
+
 static void
 check_consumer(const struct consumer *consumer)
 {
@@ -213,7 +222,7 @@ check_consumer(const struct consumer *consumer)
         (model.has_small_disk || (model.has_memory_limit && !model.has_paging)) &&
         q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
-        REQUIRE(b->to != q || b->is_paused || lag_of(q, b->from) == 0 ||
+        REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||
                     (has_quotas() && q->copies != NULL) || may_have_full_dlq,
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
