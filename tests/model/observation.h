@@ -31,6 +31,7 @@ enum observation_type {
     /* The client is closing its connection, or has learned that the server has ended its connection,
      * channel or consumer. Has is_connection and is_by_server. */
     SAW_CONSUMER_END,
+    SAW_PURGE_END, /* The reply to a pending purge has come. Has `queue` and is_finished. */
     OBSERVATION_TYPES
 };
 

@@ -22,6 +22,7 @@
 struct sqs_client {
     struct client client;
     struct aws_call poll, purge;
+    struct observation purge_end;
     struct held polled; /* The queue and the lease of that poll. */
 };
 
@@ -512,6 +513,15 @@ destroy(struct client *c, const struct line *l)
 }
 
 static void
+purged_cb(struct aws_call *call)
+{
+    struct observation *o = &CONTAINER_OF(call, struct sqs_client, purge)->purge_end;
+    o->at_ms = world_now_ms();
+    o->is_finished = call->status == HTTP_OK;
+    observe(o);
+}
+
+static void
 purge(struct client *c, const struct line *l)
 {
     struct aws_call *pending = &sqs_of(c)->purge;
@@ -521,6 +531,10 @@ purge(struct client *c, const struct line *l)
         return;
     }
     connection_drop(&pending->connection);
+    struct observation *end = &sqs_of(c)->purge_end;
+    *end = (struct observation){.type = SAW_PURGE_END, .client = c->number};
+    (void)snprintf(end->queue, sizeof end->queue, "%s", l->words[1]);
+    pending->replied_cb = purged_cb;
     start(c, pending, "PurgeQueue");
     world_flush();
 }

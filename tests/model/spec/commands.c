@@ -99,7 +99,7 @@ start_replay(const struct line *l, struct object *q)
 bool
 may_be_purging(const struct object *q)
 {
-    return q->purged_ms != 0 && MIN_OF(model.now_ms, model.request_ms) < q->purged_ms + GRACE_MS;
+    return q->purges > 0 && MIN_OF(model.now_ms, model.request_ms) < q->purged_ms + GRACE_MS;
 }
 
 bool
@@ -215,7 +215,10 @@ commands_begin(const struct line *l)
 {
     struct object *q = queue_of(l);
     if (line_has(l, "pending")) {
+        q->purges++;
         q->purged_ms = model.now_ms;
+        EACH_COPY (c, q)
+            c->promises |= c->state != DEAD ? TO_PURGE : 0;
         EACH_IN (id, q->dedup_ids)
             id->until_ms = 0;
         return;
@@ -314,6 +317,15 @@ commands_end(const struct line *l)
                 "%s still has a message that was reported as deleted", q->name);
         (void)clear_marks(q, NULL, TO_KILL | TO_RESCHEDULE);
     }
+}
+
+void
+commands_see_purge_end(struct object *q, const struct observation *o)
+{
+    REQUIRE(!o->is_finished || clear_marks(q, NULL, TO_PURGE) == 0, "Honest",
+            "%s still has a message that was reported as purged", q->name);
+    commands_skip_lags();
+    q->purges -= q->purges > 0;
 }
 
 void

@@ -163,6 +163,8 @@ model_observe(const struct observation *o)
     }
     if (o->type == SAW_DELETION)
         definitions_see_deletion(q);
+    else if (o->type == SAW_PURGE_END)
+        commands_see_purge_end(q, o);
     else if (o->type == SAW_TASK_END)
         commands_see_task_end(q, o);
     else

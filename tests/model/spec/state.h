@@ -86,7 +86,14 @@ enum copy_state { OWED, WAITING, IN_FLIGHT, DEAD, GONE };
 enum cause { PUBLISHED, COPIED, DEAD_LETTERED, MOVED, RESTORED };
 
 /* What a command may do to a message. */
-enum mark { TO_DELETE = 1, TO_KILL = 2, TO_REDRIVE = 4, TO_MOVE = 8, TO_RESCHEDULE = 16 };
+enum mark {
+    TO_DELETE = 1,
+    TO_KILL = 2,
+    TO_REDRIVE = 4,
+    TO_MOVE = 8,
+    TO_RESCHEDULE = 16,
+    TO_PURGE = 32
+};
 
 /* One message in one queue, or the obligation to put it there. */
 struct copy {
@@ -173,8 +180,9 @@ struct object {
     bool may_end;          /* A request or the end of that connection deletes it. */
     uint64_t used_ms;      /* The last time at which a client has used it. */
     uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
-    uint64_t purged_ms;    /* The start of its last purge whose reply nobody awaits, or 0. */
     uint64_t ttl_set_ms;   /* The last time at which a command has set message-ttl-ms, or 0. */
+    unsigned purges;       /* Its pending purges that have had no reply. */
+    uint64_t purged_ms;    /* The start of the last of them. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
@@ -356,6 +364,7 @@ unsigned commands_mark_waiting(const struct copy *c);
 /* Ends the obligations of topics that a running purge of all messages may skip. */
 void commands_skip_lags(void);
 void commands_end(const struct line *l);
+void commands_see_purge_end(struct object *q, const struct observation *o);
 void commands_see_task_end(struct object *q, const struct observation *o);
 
 /* --- progress.c --- */
