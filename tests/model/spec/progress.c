@@ -110,7 +110,8 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
 }
 
 /* While its consumers have messages, a queue gets no reserve for reading the next one from disk. It
- * also reads past blocked keys only within a quarter of the budget. */
+ * also reads past blocked keys only within a quarter of the budget. The reserve itself ends when
+ * messages that cannot be paged out fill most of the budget. */
 static bool
 may_lack_memory(const struct object *q)
 {
@@ -120,7 +121,8 @@ may_lack_memory(const struct object *q)
             bytes += c->state == IN_FLIGHT || c->content.is_volatile
                          ? c->content.m->size + OVERHEAD_BYTES
                          : 0;
-    return model.has_paging && count_in(q, IN_FLIGHT) > 0 && bytes > model.memory_bytes / 4;
+    return model.has_paging &&
+           bytes > model.memory_bytes / 4 * (count_in(q, IN_FLIGHT) > 0 ? 1 : 3);
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. */
