@@ -536,10 +536,8 @@ is_unused(const struct object *o)
     EACH_IN (b, model.bindings)
         if (b->from == o)
             return false;
-    /* A failed request can close its channel, which its client learns only afterwards. */
-    bool may_have_closed =
-        model.result->status == RESULT_FAILED && model.consumers[model.line->client].queue == o;
-    return consumer_count(o) <= (may_have_closed ? 1 : 0);
+    const struct consumer *own = &model.consumers[model.line->client];
+    return consumer_count(o) <= (own->queue == o && may_have_closed(own) ? 1 : 0);
 }
 
 static bool

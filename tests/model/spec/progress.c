@@ -20,6 +20,13 @@ consumer_count(const struct object *q)
     return count;
 }
 
+bool
+may_have_closed(const struct consumer *consumer)
+{
+    return model.result->status == RESULT_FAILED &&
+           consumer == &model.consumers[model.line->client];
+}
+
 uint64_t
 session_end_of(const struct object *q)
 {
@@ -98,7 +105,7 @@ has_ready_consumer(const struct copy *c, uint64_t since_ms)
         return false;
     EACH_IN (consumer, model.consumers)
         if (consumer->queue == c->queue && consumer->settled_ms < since_ms && is_idle(consumer) &&
-            can_take(consumer, c))
+            can_take(consumer, c) && !may_have_closed(consumer))
             return true;
     return false;
 }
