@@ -376,6 +376,9 @@ see_settlement(struct copy *c, const struct observation *o)
     /* WebSocket refuses to reject a message of durability 0. */
     if (is_websocket && o->settlement == SETTLE_REJECT && c->content.is_volatile)
         return;
+    if (o->settlement != SETTLE_ACK && o->client == model.line->client &&
+        strstr(model.result->text, "Nothing was sent or settled") != NULL)
+        return;
     c->late = is_late && is_websocket ? *o : c->late;
     if (is_late)
         return;
