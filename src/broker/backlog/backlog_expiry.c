@@ -157,10 +157,8 @@ backlog_expiry_catch_up(struct broker *b, struct leader_queue *lq, uint64_t time
 static void
 include(struct expiry_times *earliest, struct expiry_times times)
 {
-    if (times.retained_ms < earliest->retained_ms)
-        earliest->retained_ms = times.retained_ms;
-    if (times.ttl_end_ms < earliest->ttl_end_ms)
-        earliest->ttl_end_ms = times.ttl_end_ms;
+    earliest->retained_ms = min_u64(earliest->retained_ms, times.retained_ms);
+    earliest->ttl_end_ms = min_u64(earliest->ttl_end_ms, times.ttl_end_ms);
 }
 
 /* Decodes the available messages of g, and adds the expired ones to the builder and
@@ -268,8 +266,7 @@ backlog_expiry_step(struct broker *b, struct leader_queue *lq)
         return;
     /* Give up the read slot during the pause. */
     backlog_reader_release(b, &pass->reader);
-    if (b->backlog_expiry_ms < now_ms)
-        b->backlog_expiry_ms = now_ms;
+    b->backlog_expiry_ms = max_u64(b->backlog_expiry_ms, now_ms);
     b->backlog_expiry_ms += read_bytes / EXPIRY_BYTES_PER_MS + 1;
     timer_set(b, timer, b->backlog_expiry_ms);
 }

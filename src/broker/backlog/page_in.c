@@ -21,6 +21,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/resident_walk.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/trim.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
 #include "queue/backlog/key_plan.h"
@@ -535,7 +536,6 @@ plan(struct step *s)
 struct page_in_limits {
     uint64_t wanted_bytes;
     uint64_t allowed_bytes;
-    bool is_for_expired; /* If set, the record takes only a message that has expired. */
 };
 
 /* Returns the limits for the fetch's next record. They are 0 if it must wait for memory. */
@@ -557,6 +557,7 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
     /* Trimming may use the last reserve for a message that neither a consumer nor a full disk will
      * keep in memory. */
     bool is_deletion = allowed_bytes < min_bytes && g->leader.is_trimmed &&
+                       (!s->is_starved || trim_front_end_ms(s->q, g) <= s->now_ms) &&
                        (s->q->dead.count == 0 || disk_space_allows_page_out(s->b));
     if (is_deletion)
         allowed_bytes = pager_available(s->b, g, MEMORY_DELETE);
@@ -565,20 +566,23 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
     if (broker_is_contended(s->b))
         max_bytes = min_u64(max_bytes, PAGER_CONTENDED_BYTES);
     return (struct page_in_limits){is_deletion ? 1 : min_u64(fetch->quota_bytes, max_bytes),
-                                   allowed_bytes, is_deletion && s->is_starved};
+                                   allowed_bytes};
 }
 
-/* Returns true if trimming needs the message because it has expired. g remembers when it does. */
+/* Returns true if the message is not due soon, and trimming does not need it either. While g is
+ * trimmed, it remembers when its first remaining message expires. */
 static bool
-has_expired(const struct step *s, struct backlog_segment *g, const struct stored_message *stored)
+is_too_early(const struct step *s, struct backlog_segment *g, const struct stored_message *stored)
 {
     const struct message *m = &stored->message;
+    bool is_early = g->stream.kind == BACKLOG_WAITING && m->ready_ms > s->now_ms + TAKE_MS;
     if (!g->leader.is_trimmed || !backlog_has_message(g, stored->number))
-        return false;
+        return is_early;
     struct backlog_head head = {stored->number, message_waiting_since_ms(m),
                                 message_own_ttl_end_ms(m)};
     g->leader.head = head;
-    return min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) <= s->now_ms;
+    return is_early &&
+           min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) > s->now_ms;
 }
 
 /* Pages in the data that the fetch has, within the limits, and starts its next read if it
@@ -597,9 +601,7 @@ run_fetch(struct step *s,
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
     page_in_begin(&builder, g, limits.allowed_bytes);
     while ((result = backlog_reader_next(s->b, reader, g, &stored)) <= READER_CORRUPT_BODY) {
-        bool is_early =
-            g->stream.kind == BACKLOG_WAITING && stored.message.ready_ms > s->now_ms + TAKE_MS;
-        is_done = (is_early || limits.is_for_expired) && !has_expired(s, g, &stored);
+        is_done = is_too_early(s, g, &stored);
         bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;
         if (!page_in_add(&builder, g, &stored, is_wanted) ||

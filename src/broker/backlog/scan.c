@@ -537,7 +537,6 @@ find_owned(struct broker *b,
 {
     struct message *m = find_resident(b->state, q, id, flags);
     if (m == NULL) {
-        bool is_change = (flags & FIND_PAGE_IN) != 0;
         struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
         struct scan_selection s = {.queue = range.queue->number,
                                    .has_live = (flags & FIND_LIVE) != 0 || !range.is_dead,
@@ -547,7 +546,7 @@ find_owned(struct broker *b,
         enum status status = find_paged(b, &s, NULL, flags, &m);
         if (status != ST_OK)
             return status;
-        if (is_change)
+        if ((flags & FIND_PAGE_IN) != 0)
             m = find_resident(b->state, q, id, flags);
     }
     *ret_message = m;

@@ -195,9 +195,8 @@ await_page_in(struct pass *p, struct backlog_segment *g)
     return !g->leader.is_unreadable;
 }
 
-/* Returns the earliest time at which a pass may have to expire the first message of g. */
-static uint64_t
-front_end_ms(const struct queue *q, const struct backlog_segment *g)
+uint64_t
+trim_front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
     const struct backlog_head *head = &g->leader.head;
     bool is_known = head->waiting_ms != 0 && backlog_has_message(g, head->number);
@@ -216,7 +215,7 @@ static void
 expire_front(struct pass *p, struct backlog_segment *g)
 {
     bool forwards = queue_forwards(p->q);
-    uint64_t at_ms = front_end_ms(p->q, g);
+    uint64_t at_ms = trim_front_end_ms(p->q, g);
     uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms), g->max_ttl_end_ms);
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
@@ -437,7 +436,7 @@ trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
             return true;
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
         const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
-        if (g->stream.kind != BACKLOG_DEAD && front_end_ms(q, g) <= at_ms)
+        if (g->stream.kind != BACKLOG_DEAD && trim_front_end_ms(q, g) <= at_ms)
             return true;
     }
     return lq->surplus_mib > 0;

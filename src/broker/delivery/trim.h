@@ -13,6 +13,7 @@
 
 #include "queue/state.h"
 
+struct backlog_segment;
 struct broker;
 struct leader_queue;
 
@@ -63,6 +64,8 @@ bool trim_spares(const struct message *m, uint64_t now_ms);
 
 /* Returns true if the queue's counters include messages that are about to be trimmed. */
 bool trim_is_pending(const struct leader_queue *lq);
+/* Returns the earliest time at which a pass may have to expire the first message of g. */
+uint64_t trim_front_end_ms(const struct queue *q, const struct backlog_segment *g);
 /* Returns true if the queue has a surplus, or may have a head that expired by cluster time at_ms. */
 bool trim_is_behind(const struct leader_queue *lq, uint64_t at_ms);
 
