@@ -354,6 +354,16 @@ drain_subscriber(const struct object *q)
         play_extra("ctl queue delete %s", q->name);
 }
 
+/* Unlike lag_of(), this includes the messages that the queue is permitted to miss. */
+static bool
+may_lag(const struct object *q)
+{
+    EACH_ARCHIVED (a)
+        if (a->topic != NULL && (a->allowed & q->bit))
+            return true;
+    return false;
+}
+
 /* Returns the time until which the queue's messages have to wait, or 0 if it is empty. */
 static uint64_t
 drain(const struct object *q, unsigned round)
@@ -379,7 +389,8 @@ drain(const struct object *q, unsigned round)
                    q->name);
     if (round == 2 && MIN_OF(q->settings[RATE], q->settings[KEY_RATE]) < UNLIMITED)
         play_extra("ctl queue set %s delivery-rate=unlimited key-delivery-rate=unlimited", q->name);
-    if (round == 2 && lag_of(q, NULL) > 0) /* A short queue could need a round for each message. */
+    /* A short queue could need a round for each message. */
+    if (round == 2 && q->settings[MAX_MESSAGES] < 1000 && may_lag(q))
         play_extra("ctl queue set %s max-messages=1000", q->name);
     if (round > 0 && q->owner != NULL && consumer_count(q->owner) == 0)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
