@@ -36,6 +36,7 @@ end_consumer(const struct observation *o)
                 "Live", "a consumer of %s was ended without a reason", own->name);
         own->used_ms = model.line->client == o->client ? model.line_ms : own->used_ms;
         own->saved_ms = is_saved ? model.now_ms : own->saved_ms;
+        own->takeover_ms = model.now_ms + ROUNDING_MS;
         own->presettled = 0;
         own->presettled_end_ms = consumer->is_presettled ? model.now_ms : own->presettled_end_ms;
     }

@@ -72,7 +72,8 @@ is_idle(const struct consumer *consumer)
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
-            (consumer_count(q) == 1 && model.now_ms >= session_end_of(q) + GRACE_MS));
+            (consumer_count(q) == 1 && model.now_ms >= session_end_of(q) + GRACE_MS &&
+             model.now_ms >= q->takeover_ms));
 }
 
 static bool

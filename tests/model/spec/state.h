@@ -183,6 +183,7 @@ struct object {
     uint64_t ttl_set_ms;   /* The last time at which a command has set message-ttl-ms, or 0. */
     unsigned purges;       /* Its pending purges that have had no reply. */
     uint64_t purged_ms;    /* The start of the last of them. */
+    uint64_t takeover_ms;  /* The time by which the server has ended its last consumer's session. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
