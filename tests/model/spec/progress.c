@@ -10,6 +10,8 @@
 #define STARVED_MESSAGES 16
 /* An upper bound for the memory that a message needs besides its body. */
 #define OVERHEAD_BYTES   512
+/* An upper bound for the memory that an empty queue or topic needs. */
+#define OBJECT_BYTES     16384
 
 unsigned
 consumer_count(const struct object *q)
@@ -119,18 +121,21 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
 
 /* While its consumers have messages, a queue gets no reserve for reading the next one from disk. It
  * also reads past blocked keys only within a quarter of the budget. The reserve itself ends when
- * messages that cannot be paged out fill most of the budget. */
+ * queues and messages that cannot be paged out fill most of the budget. */
 static bool
 may_lack_memory(const struct object *q)
 {
-    uint64_t bytes = 0;
-    EACH_OBJECT (other)
+    uint64_t bytes = 0, object_bytes = 0;
+    EACH_OBJECT (other) {
+        object_bytes += other->exists ? OBJECT_BYTES : 0;
         EACH_COPY (c, other)
             bytes += c->state == IN_FLIGHT || c->content.is_volatile
                          ? c->content.m->size + OVERHEAD_BYTES
                          : 0;
+    }
     return model.has_paging &&
-           bytes > model.memory_bytes / 4 * (count_in(q, IN_FLIGHT) > 0 ? 1 : 3);
+           (count_in(q, IN_FLIGHT) > 0 ? bytes > model.memory_bytes / 4
+                                       : bytes + object_bytes > model.memory_bytes / 4 * 3);
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. */
