@@ -379,7 +379,9 @@ see_settlement(struct copy *c, const struct observation *o)
     if (o->settlement != SETTLE_ACK && o->client == model.line->client &&
         strstr(model.result->text, "Nothing was sent or settled") != NULL)
         return;
-    c->late = is_late && is_websocket ? *o : c->late;
+    if (is_websocket && o->settlement != SETTLE_ACK &&
+        (is_late || model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT]))
+        c->late = *o;
     if (is_late)
         return;
     c->settlements |= 1u << o->settlement;
@@ -399,9 +401,9 @@ static void
 apply_late_settlement(struct copy *c)
 {
     unsigned client = c->late.client;
-    if (client == 0 || client != model.line->client || c->late.at_ms < model.line_ms ||
-        c->state != IN_FLIGHT || c->settlements > 1u << SETTLE_ACK ||
-        (c->holder != 0 && c->holder != client))
+    if (client == 0 || c->late.at_ms < model.line_ms ||
+        model.now_ms > c->late.at_ms + ROUNDING_MS || c->state != IN_FLIGHT ||
+        c->settlements > 1u << SETTLE_ACK || (c->holder != 0 && c->holder != client))
         return;
     c->holder = client;
     see_settlement(c, &c->late);

@@ -125,7 +125,7 @@ struct copy {
     uint64_t snooze_ms;              /* The delay that its consumer has asked for, or NEVER. */
     unsigned settlements;            /* One bit for each enum settlement that a client has sent. */
     bool was_taken_from[CLIENT_MAX]; /* The clients whose last delivery of it has ended. */
-    struct observation late; /* The last WebSocket settlement that came after its delivery's end. */
+    struct observation late; /* The last WebSocket settlement of an overdue or ended delivery. */
     bool is_for_active;      /* It was assigned while the queue had dispatch=single-active. */
     bool must_be_leased;     /* Only an SQS reply can have several messages of an ordered key. */
     bool is_polled;          /* It came in the reply to a receive, and not to a consumer. */
