@@ -539,6 +539,7 @@ find_owned(struct broker *b,
     if (m == NULL) {
         struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
         struct scan_selection s = {.queue = range.queue->number,
+                                   .source = range.source != NULL ? range.source->number : 0,
                                    .has_live = (flags & FIND_LIVE) != 0 || !range.is_dead,
                                    .has_dead = range.is_dead,
                                    .id_count = 1,
@@ -585,7 +586,7 @@ scan_find(struct broker *b,
 {
     const struct queue *dlq = dead_letters_shared_queue(b->state, q);
     enum status status = ST_NOTFOUND;
-    /* The dead letters of a dedicated queue are in the segments of another queue. */
+    /* The dead letters of a dedicated queue can be in the segments of another queue. */
     if ((flags & FIND_LIVE) != 0 && (flags & FIND_DEAD) != 0 && queue_owns_dlq(q))
         status = find_owned(b, q, id, flags & ~FIND_DEAD, ret_message);
     if (status == ST_NOTFOUND)

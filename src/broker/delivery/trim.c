@@ -214,12 +214,11 @@ trim_front_end_ms(const struct queue *q, const struct backlog_segment *g)
 static void
 expire_front(struct pass *p, struct backlog_segment *g)
 {
-    bool forwards = queue_forwards(p->q);
     uint64_t at_ms = trim_front_end_ms(p->q, g);
     uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms), g->max_ttl_end_ms);
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
-    } else if (forwards || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||
+    } else if (queue_forwards(p->q) || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||
                (at_ms <= g->front.ready_ms &&
                 awaits_consumer(p->b, p->lq, p->q->counts.memory_bytes))) {
         (void)await_page_in(p, g);
