@@ -9,6 +9,7 @@
 #include "broker/admin/import.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/trim.h"
+#include "broker/memory.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -376,6 +377,17 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
     return code;
 }
 
+/* A placeholder needs memory before its queue has released any, and a small budget has no reserve
+ * for that many. */
+static bool
+lacks_memory_for_placeholders(void)
+{
+    uint64_t bytes = 0;
+    EACH_QUEUE (q, world->leader)
+        bytes += q->fence.phase == FENCE_COMMITTED ? QUEUE_COST_BYTES : 0;
+    return memory_available(world->broker, MEMORY_DELETE, 0, NULL) < bytes;
+}
+
 /* Replaces the queues of the source cluster with placeholders. */
 static void
 finish_source(const struct migration *m, struct world *source)
@@ -384,7 +396,11 @@ finish_source(const struct migration *m, struct world *source)
     struct result result;
     world = source;
     observer_mute(true);
-    if (!fence_all(m, "committed", &result) || !fence_all(m, "moved", &result))
+    bool is_committed = fence_all(m, "committed", &result), is_moved = false;
+    /* The end of one move can free the memory for an earlier one. */
+    for (size_t i = 0; is_committed && !is_moved && i <= LENGTH(uint64_t, &m->roots); i++)
+        is_moved = fence_all(m, "moved", &result);
+    if (!is_committed || (!is_moved && !lacks_memory_for_placeholders()))
         fail_run("Live", "the source cannot finish a move: %s", result.text);
     world_flush();
     observer_mute(false);
