@@ -81,6 +81,12 @@ expiry_of(const struct copy *c)
 }
 
 uint64_t
+latest_expiry_of(const struct copy *c)
+{
+    return expiry_of(c) + ROUNDING_MS + model.slowest_ms;
+}
+
+uint64_t
 deletion_time_of(const struct copy *c)
 {
     return c->queue->exchange != NULL && !c->content.is_volatile ? retention_end_of(c)
@@ -299,8 +305,8 @@ see_assignment(struct copy *c, const struct observation *o)
     bool is_renewed = c->is_polled && line_is(model.line, "extend");
     REQUIRE(c->state == WAITING && (is_renewed || (!q->is_paused && model.now_ms >= c->ready_ms)),
             "Faithful", "message %u of %s was delivered while it had to wait", o->serial, q->name);
-    REQUIRE(model.now_ms < expiry_of(c) + ROUNDING_MS + model.slowest_ms || is_first_offer(c),
-            "Faithful", "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
+    REQUIRE(model.now_ms < latest_expiry_of(c) || is_first_offer(c), "Faithful",
+            "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
     REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
     c->is_for_active = q->settings[DISPATCH] == SINGLE_ACTIVE;

@@ -338,6 +338,8 @@ bool may_be_full(const struct object *q, uint64_t more);
 uint64_t retention_end_of(const struct copy *c);
 /* Returns the earliest time at which the message may expire. */
 uint64_t expiry_of(const struct copy *c);
+/* Returns the latest such time. The clocks start late if the publish had to wait. */
+uint64_t latest_expiry_of(const struct copy *c);
 /* Returns the earliest time at which the message may be deleted because of its age. */
 uint64_t deletion_time_of(const struct copy *c);
 /* Restarts the clocks and the attempts of a redriven, moved or replayed message. */
