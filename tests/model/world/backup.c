@@ -257,8 +257,12 @@ plan_migration(struct migration *m)
             continue;
         m->is_restore = m->is_restore || obstacle == OBSTACLE_BEHIND;
         APPEND(&m->roots, &q->number);
-        for (uint32_t i = 0; i < group.count; i++)
+        for (uint32_t i = 0; i < group.count; i++) {
+            /* A lag hides the obstacle that two topics share a queue. */
+            if (contains(&m->members, group.members[i]->number))
+                return false;
             APPEND(&m->members, &group.members[i]->number);
+        }
     }
     return LENGTH(uint64_t, &m->members) == world->leader->queue_count && !world->has_shortage &&
            !(m->is_restore && unsettled > 0);
