@@ -633,7 +633,7 @@ pass_on(struct copy *c, const struct observation *o)
     if (target == NULL || strcmp(target->name, o->target) != 0)
         target = target_of(c, TO_MOVE);
     if (c->state == DEAD) {
-        REQUIRE(c->is_forwarded && forward_destinations(c) != 0, "Owed",
+        REQUIRE(c->is_forwarded && may_forward(c), "Owed",
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c, o->forwarding);
     } else if (target != NULL && o->death == DIED_OTHERWISE) {

@@ -134,6 +134,17 @@ forward_destinations(const struct copy *c)
     return queues & ~cycle_of(died_in);
 }
 
+/* A topic keeps messages for a paused subscription, even if its queue does not exist yet. */
+bool
+may_forward(const struct copy *c)
+{
+    EACH_IN (b, model.bindings)
+        if (b->from != NULL && b->from == c->queue->exchange && b->is_paused &&
+            binding_selects(b, &c->content, forward_route(c)))
+            return true;
+    return forward_destinations(c) != 0;
+}
+
 /* The default exchange publishes to a queue, so the queue's rules for publishers apply. */
 bool
 must_forward(const struct copy *c)

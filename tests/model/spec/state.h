@@ -311,6 +311,8 @@ void definitions_see_deletion(struct object *o);
 bool binding_selects(const struct binding *b, const struct content *c, const char *route);
 /* Returns the set of queues to which a dead letter would be forwarded now. */
 uint32_t forward_destinations(const struct copy *c);
+/* Returns true if a queue or a topic would keep the successor of a dead letter. */
+bool may_forward(const struct copy *c);
 /* Returns true if a dead letter has destinations, and all are certain to accept it when they are empty. */
 bool must_forward(const struct copy *c);
 /* Publishes the successor of a dead letter to its queue's dead-letter exchange. */
