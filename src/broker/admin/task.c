@@ -476,10 +476,10 @@ walk(struct step *step)
         step->error = step->is_waiting ? 0 : scan_failure(status);
         return false;
     }
+    if (step->chosen_count > 0 || uuid_compare(&progress.seen, &task_runner->seen) != 0)
+        task_runner->progress_ms = b->clock.mono_ms;
     task_runner->seen = progress.seen;
     task_runner->examined += step->examined + progress.skipped;
-    if (step->examined > 0 || (progress.skipped > 0 && step->error == 0))
-        task_runner->progress_ms = b->clock.mono_ms;
     return steer_own_pass(step, move_chosen(step, &range) && progress.is_end);
 }
 
