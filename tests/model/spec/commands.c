@@ -131,7 +131,7 @@ unsigned
 commands_mark_waiting(const struct copy *c)
 {
     const struct task *move = &c->queue->tasks[DO_MOVE];
-    uint64_t at_ms = c->archived_ms != 0 ? c->archived_ms : model.now_ms;
+    uint64_t at_ms = c->entry != NULL ? c->entry->at_ms : model.now_ms;
     return move->is_running && at_ms <= move->started_ms &&
                    (move->key == '\0' || move->key == c->content.m->key)
                ? TO_MOVE

@@ -183,7 +183,7 @@ copy_of_archived(const struct archived *a, struct object *q)
                          .due_ms = due_ms,
                          .retention_from_ms = due_ms,
                          .ttl_end_ms = a->at_ms + a->content.ttl_ms,
-                         .archived_ms = a->at_ms};
+                         .entry = a};
 }
 
 /* A subscription may miss a message that it would have deleted by now, or that exceeds the archive. */
@@ -322,7 +322,8 @@ publish_occurrence(struct schedule *s)
 static unsigned
 rank_of(const struct copy *owed, const struct observation *o)
 {
-    return 4u * (owed->first_id == o->first_id) + 2u * !owed->is_optional +
+    return 8u * (owed->first_id == o->first_id) +
+           4u * (owed->entry != NULL && is_source_of(owed->entry, o)) + 2u * !owed->is_optional +
            (owed->due_ms == o->ready_ms);
 }
 

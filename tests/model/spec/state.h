@@ -100,6 +100,7 @@ struct copy {
     struct copy *next;
     struct object *queue;
     struct object *source; /* The queue that has this queue as its dead-letter queue, or NULL. */
+    const struct archived *entry; /* The message of a topic of which it is a copy, or NULL. */
     struct content content;
     enum copy_state state;
     enum cause cause;
@@ -113,7 +114,6 @@ struct copy {
     uint64_t due_ms;         /* The end of its delay. */
     uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
     uint64_t retention_from_ms, ttl_end_ms;
-    uint64_t archived_ms; /* The time at which its topic has accepted it, or 0. */
     bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
 
