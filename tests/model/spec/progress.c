@@ -125,7 +125,9 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
 static bool
 may_lack_memory(const struct object *q)
 {
-    uint64_t bytes = 0, object_bytes = 0;
+    uint64_t bytes = 0, object_bytes = 0, next_bytes = 0;
+    EACH_COPY (c, q)
+        next_bytes = MAX_OF(next_bytes, c->state == WAITING ? c->content.m->size : 0);
     EACH_OBJECT (other) {
         object_bytes += other->exists ? OBJECT_BYTES : 0;
         EACH_COPY (c, other)
@@ -133,9 +135,9 @@ may_lack_memory(const struct object *q)
                          ? c->content.m->size + OVERHEAD_BYTES
                          : 0;
     }
-    return model.has_paging &&
-           (count_in(q, IN_FLIGHT) > 0 ? bytes > model.memory_bytes / 4
-                                       : bytes + object_bytes > model.memory_bytes / 4 * 3);
+    return model.has_paging && (count_in(q, IN_FLIGHT) > 0 ? bytes > model.memory_bytes / 4
+                                                           : bytes + object_bytes + next_bytes >
+                                                                 model.memory_bytes / 4 * 3);
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. */
