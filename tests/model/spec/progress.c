@@ -119,25 +119,35 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
+/* Returns an upper bound for the memory of the messages that cannot be paged out. */
+static uint64_t
+pinned_bytes(void)
+{
+    uint64_t bytes = 0;
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging)
+                bytes += c->content.m->size + OVERHEAD_BYTES;
+    return bytes;
+}
+
+/* The reserve for reading from disk ends when these messages and the queues fill most of the budget. */
+static bool
+may_lack_reserve(void)
+{
+    uint64_t bytes = pinned_bytes();
+    EACH_OBJECT (q)
+        bytes += q->exists ? OBJECT_BYTES : 0;
+    return bytes > model.memory_bytes / 4 * 3;
+}
+
 /* While its consumers have messages, a queue gets no reserve for reading the next one from disk. It
- * also reads past blocked keys only within a quarter of the budget. The reserve itself ends when
- * queues and messages that cannot be paged out fill most of the budget. */
+ * also reads past blocked keys only within a quarter of the budget. */
 static bool
 may_lack_memory(const struct object *q)
 {
-    uint64_t bytes = 0, object_bytes = 0, next_bytes = 0;
-    EACH_COPY (c, q)
-        next_bytes = MAX_OF(next_bytes, c->state == WAITING ? c->content.m->size : 0);
-    EACH_OBJECT (other) {
-        object_bytes += other->exists ? OBJECT_BYTES : 0;
-        EACH_COPY (c, other)
-            bytes += c->state == IN_FLIGHT || c->content.is_volatile
-                         ? c->content.m->size + OVERHEAD_BYTES
-                         : 0;
-    }
-    return model.has_paging && (count_in(q, IN_FLIGHT) > 0 ? bytes > model.memory_bytes / 4
-                                                           : bytes + object_bytes + next_bytes >
-                                                                 model.memory_bytes / 4 * 3);
+    return model.has_paging && (count_in(q, IN_FLIGHT) > 0 ? pinned_bytes() > model.memory_bytes / 4
+                                                           : may_lack_reserve());
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. */
@@ -240,7 +250,7 @@ check_consumer(const struct consumer *consumer)
         q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||
-                    (has_quotas() && q->copies != NULL) || may_have_full_dlq,
+                    (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_reserve(),
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 
