@@ -164,11 +164,13 @@ must_forward(const struct copy *c)
 void
 publish_successor(const struct copy *c, uint64_t forwarding)
 {
-    struct content successor = {c->content.m, forward_route(c), UNLIMITED, UNLIMITED,
-                                .died_in = c->content.died_in};
+    struct content successor = {c->content.m,
+                                forward_route(c),
+                                UNLIMITED,
+                                UNLIMITED,
+                                .died_in = c->content.died_in,
+                                .forwarding = forwarding};
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
-    if (c->queue->exchange->name[0] == 't')
-        model.archive[model.archive_count - 1].forwarding = forwarding;
 }
 
 /* --- Topics --- */
@@ -229,7 +231,7 @@ lag_of(const struct object *q, const struct object *topic)
 static bool
 is_source_of(const struct archived *a, const struct observation *o)
 {
-    return a->content.m->serial == o->serial && a->forwarding == o->forwarding;
+    return a->content.m->serial == o->serial && a->content.forwarding == o->forwarding;
 }
 
 /* Returns the oldest entry for the message that q must receive, or that it may, or NULL. If several
@@ -270,7 +272,8 @@ take_from_topic(struct object *q, const struct observation *o)
     for (struct archived *earlier = model.archive; earlier < a; earlier++) {
         /* The model does not know the order of a publish and a forwarding during that publish. */
         if (earlier->topic != a->topic || !(earlier->owed & q->bit) ||
-            (earlier->line_ms == a->line_ms && !earlier->forwarding != !a->forwarding))
+            (earlier->line_ms == a->line_ms &&
+             !earlier->content.forwarding != !a->content.forwarding))
             continue;
         commands_skip_lags();
         excuse_missed_messages();
@@ -314,7 +317,7 @@ publish_occurrence(struct schedule *s)
     while (!is_manual && s->next_ms + s->every_ms <= model.now_ms - GRACE_MS)
         s->next_ms += s->every_ms;
     s->next_ms += is_manual ? 0 : s->every_ms;
-    distribute(s->target, &(struct content){s->m, NULL, UNLIMITED, UNLIMITED, 0, 0, false}, "",
+    distribute(s->target, &(struct content){s->m, NULL, UNLIMITED, .expiration_ms = UNLIMITED}, "",
                NEVER, true);
 }
 
@@ -333,6 +336,7 @@ take_owed(const struct object *q, const struct observation *o)
     struct copy **found = NULL;
     for (struct copy **at = &model.owed; *at != NULL; at = &(*at)->next)
         if ((*at)->queue == q && (*at)->content.m->serial == o->serial &&
+            !(*at)->content.forwarding == !o->forwarding &&
             (found == NULL || rank_of(*at, o) > rank_of(*found, o)))
             found = at;
     struct copy *c = found != NULL ? *found : NULL;

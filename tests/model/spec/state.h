@@ -76,8 +76,9 @@ struct content {
     const char *route;              /* The routing key of AMQP 0-9-1, or NULL if it has none yet. */
     uint64_t ttl_ms, expiration_ms; /* UNLIMITED if the message has none. */
     unsigned job;
-    uint32_t died_in; /* The queues to which a dead-letter exchange must not return it. */
-    bool is_volatile; /* It has durability 0. */
+    uint32_t died_in;    /* The queues to which a dead-letter exchange must not return it. */
+    bool is_volatile;    /* It has durability 0. */
+    uint64_t forwarding; /* See observation.forwarding. */
 };
 
 enum copy_state { OWED, WAITING, IN_FLIGHT, DEAD, GONE };
@@ -216,7 +217,6 @@ struct archived {
     uint64_t at_ms, delay_ms;
     uint32_t owed, allowed, received; /* The queues that must, may and did receive it. */
     bool is_certain;                  /* False if it may not be in the archive. */
-    uint64_t forwarding;              /* See observation.forwarding. */
     uint64_t line_ms;   /* The start of the line during which the topic has accepted it. */
     uint32_t requested; /* The queues for which an operator has asked for it with --from. */
 };
