@@ -269,6 +269,8 @@ msg_history_dead_reason(const struct message *m, uint64_t *ret_ms)
             return (uint8_t)reason;
         }
     }
+    if (m->history->dropped > 0)
+        *ret_ms = m->history->events[MSG_HISTORY_FIRST].at_ms;
     return 0;
 }
 
