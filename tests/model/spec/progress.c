@@ -133,12 +133,14 @@ pinned_bytes(void)
 
 /* The reserve for reading from disk ends when these messages and the queues fill most of the budget. */
 static bool
-may_lack_reserve(void)
+may_lack_reserve(const struct object *reader)
 {
-    uint64_t bytes = pinned_bytes();
+    uint64_t bytes = pinned_bytes(), next_bytes = 0;
+    EACH_COPY (c, reader)
+        next_bytes = MAX_OF(next_bytes, c->state == WAITING ? c->content.m->size : 0);
     EACH_OBJECT (q)
         bytes += q->exists ? OBJECT_BYTES : 0;
-    return bytes > model.memory_bytes / 4 * 3;
+    return bytes + next_bytes > model.memory_bytes / 4 * 3;
 }
 
 /* While its consumers have messages, a queue gets no reserve for reading the next one from disk. It
@@ -147,7 +149,7 @@ static bool
 may_lack_memory(const struct object *q)
 {
     return model.has_paging && (count_in(q, IN_FLIGHT) > 0 ? pinned_bytes() > model.memory_bytes / 4
-                                                           : may_lack_reserve());
+                                                           : may_lack_reserve(q));
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. */
@@ -250,7 +252,7 @@ check_consumer(const struct consumer *consumer)
         q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||
-                    (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_reserve(),
+                    (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_reserve(q),
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 
