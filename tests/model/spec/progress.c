@@ -126,7 +126,8 @@ pinned_bytes(void)
     uint64_t bytes = 0;
     EACH_OBJECT (q)
         EACH_COPY (c, q)
-            if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging)
+            if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
+                (c->state == DEAD && model.has_shortage))
                 bytes += c->content.m->size + OVERHEAD_BYTES;
     return bytes;
 }
