@@ -86,10 +86,13 @@ bool
 files_count_periodic_read(const struct segment_read *read)
 {
     struct segment_file *f = find(read->store, read->queue, read->segment);
-    if (f == NULL || f->store != STORE_BACKLOG || world_now_ms() < f->periodic_ms + PERIOD_MS)
+    if (f == NULL || f->store != STORE_BACKLOG)
         return false;
-    f->periodic_ms = world_now_ms();
-    return true;
+    if (world_now_ms() >= f->periodic_ms + PERIOD_MS) {
+        f->periodic_ms = world_now_ms();
+        f->read_count = 0;
+    }
+    return f->read_count++ < LENGTH(struct listed, &f->listed);
 }
 
 struct blob *

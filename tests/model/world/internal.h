@@ -111,7 +111,8 @@ struct segment_file {
     struct bytes bytes;  /* The committed bytes. */
     struct bytes listed; /* For a backlog, a struct listed for each message, even if uncommitted. */
     uint64_t backup_offset; /* The offset in the last backup. */
-    uint64_t periodic_ms;   /* The time of the last read that counted as periodic. */
+    uint64_t periodic_ms;   /* The start of the minute in which it has had read_count reads. */
+    unsigned read_count;
 };
 
 /* Returns a file, which is empty if it is new. The pointer is valid until the next call. */
@@ -123,8 +124,8 @@ void files_change_cb(void *ctx, const struct backlog_change *change);
 /* Updates the archives for a record of the entry that the follower has just applied. */
 void files_archive(const struct record *record);
 
-/* Returns true for one read of each backlog file in a minute. The server may look that often at the
- * dead letters that have no destination. */
+/* Returns true for one read for each message of a backlog file in a minute. The server may look that
+ * often at the dead letters that have no destination. */
 bool files_count_periodic_read(const struct segment_read *read);
 
 /* Returns the requested bytes, or NULL if the file lacks them. */
