@@ -177,7 +177,7 @@ bool observer_needs_commit(void);
 /* Forgets the changes that have not committed. */
 void observer_roll_back(void);
 
-/* Stops or resumes the recording of changes. */
+/* Stops or resumes the recording and the reporting of changes. */
 void observer_mute(bool is_muted);
 
 /* --- view.c --- */

@@ -49,6 +49,8 @@ void
 observer_report(void)
 {
     size_t done = 0;
+    if (is_muted) /* The commits may be those of another cluster. */
+        return;
     EACH (struct change, c, &changes) {
         if (c->batch > broker_committed_batch(world->broker))
             break;
