@@ -100,15 +100,17 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.has_paging = line_has(l, "resident");
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
         model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;
-    } else if (line_is(l, "credit"))
+    } else if (line_is(l, "credit")) {
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
-    else if (line_is(l, "shortage"))
+    } else if (line_is(l, "shortage")) {
         model.has_shortage = strcmp(l->words[1], "none") != 0;
-    else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
-             line_is(l, "migrate"))
+        model.has_full_disk = strcmp(l->words[1], "disk") == 0;
+    } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
+               line_is(l, "migrate")) {
         change_leader();
-    else if (line_is(l, "consume"))
+    } else if (line_is(l, "consume")) {
         start_consumer(l);
+    }
     if (line_is(l, "consume") || line_is(l, "receive")) {
         require_permission(object_named(l->words[1]),
                            object_named(l->words[1])->owner != NULL ? MAY_MANAGE : MAY_CONSUME);

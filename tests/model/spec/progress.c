@@ -119,38 +119,25 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
-/* Returns an upper bound for the memory of the messages that cannot be paged out. */
-static uint64_t
-pinned_bytes(void)
-{
-    uint64_t bytes = 0;
-    EACH_OBJECT (q)
-        EACH_COPY (c, q)
-            if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
-                (c->state == DEAD && model.has_shortage))
-                bytes += c->content.m->size + OVERHEAD_BYTES;
-    return bytes;
-}
-
-/* The reserve for reading from disk ends when these messages and the queues fill most of the budget. */
-static bool
-may_lack_reserve(const struct object *reader)
-{
-    uint64_t bytes = pinned_bytes(), next_bytes = 0;
-    EACH_COPY (c, reader)
-        next_bytes = MAX_OF(next_bytes, c->state == WAITING ? c->content.m->size : 0);
-    EACH_OBJECT (q)
-        bytes += q->exists ? OBJECT_BYTES : 0;
-    return bytes + next_bytes > model.memory_bytes / 4 * 3;
-}
-
-/* While its consumers have messages, a queue gets no reserve for reading the next one from disk. It
- * also reads past blocked keys only within a quarter of the budget. */
+/* Returns true if messages that cannot be paged out may leave no memory for the next message of q.
+ * A queue with nothing in flight may use a reserve, which lasts until 3/4 of the budget is in use.
+ * Any other queue is certain of only a quarter, within which it also reads past blocked keys. */
 static bool
 may_lack_memory(const struct object *q)
 {
-    return model.has_paging && (count_in(q, IN_FLIGHT) > 0 ? pinned_bytes() > model.memory_bytes / 4
-                                                           : may_lack_reserve(q));
+    uint64_t pinned_bytes = 0, object_bytes = 0, next_bytes = 0;
+    EACH_OBJECT (other) {
+        object_bytes += other->exists ? OBJECT_BYTES : 0;
+        EACH_COPY (c, other)
+            if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
+                (c->state == DEAD && model.has_full_disk))
+                pinned_bytes += c->content.m->size + OVERHEAD_BYTES;
+            else if (other == q && c->state == WAITING)
+                next_bytes = MAX_OF(next_bytes, c->content.m->size);
+    }
+    if (count_in(q, IN_FLIGHT) > 0)
+        return pinned_bytes > model.memory_bytes / 4;
+    return pinned_bytes + object_bytes + next_bytes > model.memory_bytes / 4 * 3;
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. */
@@ -162,14 +149,14 @@ may_await_page_out(const struct object *q)
         EACH_COPY (c, other)
             bytes +=
                 other != q && model.now_ms < other->used_ms + GRACE_MS ? c->content.m->size : 0;
-    return model.has_paging && bytes > model.memory_bytes / 2;
+    return bytes > model.memory_bytes / 2;
 }
 
 unsigned
 receivable_serial(const struct object *q)
 {
-    if (q->is_paused || is_throttled(q) || model.has_shortage || may_lack_memory(q) ||
-        may_await_page_out(q))
+    if (q->is_paused || is_throttled(q) || model.has_shortage ||
+        (model.has_paging && (may_lack_memory(q) || may_await_page_out(q))))
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&
@@ -225,6 +212,7 @@ check_forwarding(const struct object *q)
     }
 }
 
+/* Returns true if the subscription has been owed its oldest message for GRACE_MS. */
 static bool
 has_old_lag(const struct binding *b)
 {
@@ -253,7 +241,7 @@ check_consumer(const struct consumer *consumer)
         q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||
-                    (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_reserve(q),
+                    (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_memory(q),
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 
@@ -344,7 +332,8 @@ model_check_progress(void)
         const struct object *q = consumer->queue;
         if (q == NULL || !q->exists)
             continue;
-        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) && !may_lack_memory(q))
+        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) &&
+            !(model.has_paging && may_lack_memory(q)))
             check_consumer(consumer);
         if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->stalls >= 2)
             check_standby(consumer);

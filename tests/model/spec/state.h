@@ -266,7 +266,7 @@ extern struct model {
 
     bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
 
-    bool has_shortage, has_small_disk, has_paging;
+    bool has_shortage, has_full_disk, has_small_disk, has_paging;
     bool has_memory_limit;       /* Also true for a small disk. */
     uint64_t memory_bytes;       /* The memory budget. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
