@@ -86,13 +86,17 @@ bool
 files_count_periodic_read(const struct segment_read *read)
 {
     struct segment_file *f = find(read->store, read->queue, read->segment);
-    if (f == NULL || f->store != STORE_BACKLOG)
+    const struct queue *q = state_queue(world->leader, read->queue);
+    unsigned dead = 0;
+    if (f == NULL || f->store != STORE_BACKLOG || q == NULL || !queue_forwards(q))
         return false;
+    EACH (struct listed, m, &f->listed)
+        dead += m->state == LISTED_DEAD;
     if (world_now_ms() >= f->periodic_ms + PERIOD_MS) {
         f->periodic_ms = world_now_ms();
         f->read_count = 0;
     }
-    return f->read_count++ < LENGTH(struct listed, &f->listed);
+    return f->read_count++ < dead;
 }
 
 struct blob *

@@ -124,8 +124,8 @@ void files_change_cb(void *ctx, const struct backlog_change *change);
 /* Updates the archives for a record of the entry that the follower has just applied. */
 void files_archive(const struct record *record);
 
-/* Returns true for one read for each message of a backlog file in a minute. The server may look that
- * often at the dead letters that have no destination. */
+/* Counts a read, and returns true if it may belong to the periodic pass over dead letters without a
+ * destination. If a queue forwards, that pass may read a file once a minute for each dead letter. */
 bool files_count_periodic_read(const struct segment_read *read);
 
 /* Returns the requested bytes, or NULL if the file lacks them. */
