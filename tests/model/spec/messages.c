@@ -83,7 +83,7 @@ expiry_of(const struct copy *c)
 uint64_t
 latest_expiry_of(const struct copy *c)
 {
-    return expiry_of(c) + ROUNDING_MS + model.slowest_ms;
+    return expiry_of(c) + ROUNDING_MS + model.publish_ms[SERIAL(c)];
 }
 
 uint64_t
@@ -206,6 +206,7 @@ static void
 see_arrival(struct object *q, const struct observation *o)
 {
     struct copy *c = take_obligation(q, o);
+    publish_note_duration(c->content.m);
     if (c->cause == PUBLISHED && !(c->content.m->replaces && model.deleted_max > 0)) {
         bool is_counted = o->ready_ms <= model.now_ms && q->settings[ON_OVERFLOW] != DROP_HEAD;
         REQUIRE(count_all(q) < q->settings[MAX_MESSAGES] &&
@@ -233,9 +234,9 @@ see_arrival(struct object *q, const struct observation *o)
     append(c);
     if (!o->is_dead)
         start_waiting(c, o, c->due_ms,
-                      c->cause == RESTORED
-                          ? UNLIMITED
-                          : c->due_ms + MAX_OF(model.now_ms - model.line_ms, model.slowest_ms));
+                      c->cause == RESTORED ? UNLIMITED
+                                           : c->due_ms + MAX_OF(model.now_ms - model.line_ms,
+                                                                model.publish_ms[o->serial]));
 }
 
 static void

@@ -145,9 +145,6 @@ model_observe(const struct observation *o)
         end_consumer(o);
         return;
     }
-    if (line_is(model.line, "publish"))
-        model.slowest_ms =
-            MAX_OF(model.slowest_ms, MAX_OF(o->at_ms, model.line_ms) - model.line_ms);
     struct object *q = object_named(o->queue);
     struct consumer *consumer = &model.consumers[o->client];
     q->changed_ms = o->at_ms;

@@ -462,15 +462,23 @@ may_be_rejected(const struct script_message *m, const struct object *target)
     return false;
 }
 
+void
+publish_note_duration(const struct script_message *m)
+{
+    uint64_t *ms = &model.publish_ms[m->serial];
+    if (line_is(model.line, "publish") && model.now_ms > model.line_ms + *ms)
+        *ms = model.now_ms - model.line_ms;
+}
+
 /* One message can fail the others of its line, so a reason for any of them suffices. */
 void
 publish_end(const struct line *l)
 {
     unsigned first = (unsigned)line_number(l, "first", 0), failed = 0;
-    model.slowest_ms = MAX_OF(model.slowest_ms, model.now_ms - model.line_ms);
     bool has_reason = (line_has(l, "ack") && line_has(l, "transaction")) || line_has(l, "rollback");
     for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
         const struct script_message *m = script_message(first + i);
+        publish_note_duration(m);
         has_reason = has_reason || may_be_rejected(m, object_named(l->words[1])) ||
                      (m->original != NULL && !model.was_stored[m->original->serial]);
         if (m->result == PUBLISH_REJECTED || m->result == PUBLISH_UNKNOWN)

@@ -249,7 +249,6 @@ extern struct model {
     const struct result *result;
     uint64_t line_ms;    /* The time at which the current line began. */
     uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
-    uint64_t slowest_ms; /* The longest publish so far. Its messages may have started that late. */
     unsigned receivable; /* A message that the current receive could get when it began, or 0. */
     /* The messages that the current line has certainly deleted, and those that it may have. */
     uint64_t deleted_min, deleted_max;
@@ -265,6 +264,7 @@ extern struct model {
     struct copy *owed, *gone;
 
     bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
+    uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
 
     bool has_shortage, has_full_disk, has_small_disk, has_paging;
     bool has_memory_limit;       /* Also true for a small disk. */
@@ -328,6 +328,8 @@ void excuse_missed_messages(void);
 /* Returns the number of messages that topics owe q. `topic` may be NULL. */
 unsigned lag_of(const struct object *q, const struct object *topic);
 void publish_begin(const struct line *l);
+/* If the current line is a publish, records that it may have accepted the message only now. */
+void publish_note_duration(const struct script_message *m);
 void publish_end(const struct line *l);
 
 /* --- messages.c --- */
