@@ -26,6 +26,7 @@ bool
 may_have_closed(const struct consumer *consumer)
 {
     return model.result->status == RESULT_FAILED &&
+           (consumer->by == BY_AMQP091 || consumer->by == BY_AMQP10) &&
            consumer == &model.consumers[model.line->client];
 }
 
@@ -84,11 +85,13 @@ can_take(const struct consumer *consumer, const struct copy *c)
     /* The key of a message is a group, which another AMQP 1.0 receiver may own. */
     bool may_be_owned =
         consumer->by == BY_AMQP10 && c->content.m->key != '\0' && consumer_count(c->queue) > 1;
+    /* In these modes, a selector sees only the next of the ready messages with one key. */
     bool sees_only_next = c->content.m->key != '\0' && (c->queue->settings[KEY_MODE] == LIMITED ||
                                                         c->queue->settings[KEY_RATE] != UNLIMITED);
     EACH_COPY (other, c->queue)
-        if ((other == c || (sees_only_next && other->state == WAITING &&
-                            other->content.m->key == c->content.m->key)) &&
+        if ((other == c ||
+             (sees_only_next && other->state == WAITING && other->ready_ms <= model.now_ms &&
+              other->content.m->key == c->content.m->key)) &&
             consumer->color[0] != '\0' && strcmp(consumer->color, other->content.m->color) != 0)
             return false;
     return !may_be_owned && is_key_free(c);

@@ -381,8 +381,8 @@ void commands_see_task_end(struct object *q, const struct observation *o);
 bool has_ready_consumer(const struct copy *c, uint64_t since_ms);
 /* Returns true if the node has a memory limit, or if any access key has a quota. */
 bool has_quotas(void);
-/* Returns true if the current line may have closed the consumer's channel by failing. Its client learns
- * that only afterwards. */
+/* Returns true if the current line may have closed the consumer's AMQP channel or link by failing.
+ * Its client learns that only afterwards. */
 bool may_have_closed(const struct consumer *consumer);
 /* Returns the number of q's consumers. */
 unsigned consumer_count(const struct object *q);

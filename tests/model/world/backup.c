@@ -404,7 +404,8 @@ finish_source(const struct migration *m, struct world *source)
     /* The end of one move can free the memory for an earlier one. */
     for (size_t i = 0; is_committed && !is_moved && i <= LENGTH(uint64_t, &m->roots); i++)
         is_moved = fence_all(m, "moved", &result);
-    if (!is_committed || (!is_moved && !lacks_memory_for_placeholders()))
+    if (!is_committed || (!is_moved && (strstr(result.text, "memory is full") == NULL ||
+                                        !lacks_memory_for_placeholders())))
         fail_run("Live", "the source cannot finish a move: %s", result.text);
     world_flush();
     observer_mute(false);
