@@ -69,8 +69,8 @@ struct observation {
     enum observation_type type;
     uint64_t at_ms;         /* The cluster time at which the leader or the client has acted. */
     char queue[NAME_BYTES]; /* The name, without "topics/". */
-    char target
-        [NAME_BYTES];  /* The queue that a departing message enters in the same step, if any. */
+    /* The queue that a departing message enters in the same step, or empty. */
+    char target[NAME_BYTES];
     uint64_t id;       /* A nonzero hash of the message id. */
     uint64_t first_id; /* From the observer: a hash that survives a change of the id. */
     unsigned copy;     /* From the observer: a number that differs for each arrival. */

@@ -285,7 +285,8 @@ may_lack_space(const struct object *q)
            (q->creator != NULL && q->creator->has_quota);
 }
 
-/* With a wait limit of 0, the consumers get one chance, which a leap in time can postpone. */
+/* With a wait limit of 0, the consumers get one chance when the message becomes ready or the limit
+ * is set. A leap in time can postpone that chance. */
 static bool
 is_first_offer(const struct copy *c)
 {
@@ -383,6 +384,7 @@ see_settlement(struct copy *c, const struct observation *o)
     /* WebSocket refuses to reject a message of durability 0. */
     if (is_websocket && o->settlement == SETTLE_REJECT && c->content.is_volatile)
         return;
+    /* The settlements of a refused commit have no effect. */
     if (o->settlement != SETTLE_ACK && o->client == model.line->client &&
         strstr(model.result->text, "Nothing was sent or settled") != NULL)
         return;
@@ -805,7 +807,7 @@ messages_observe(struct object *q, const struct observation *o)
         REQUIRE(c != NULL, "Faithful", "%s does not have message %u", q->name, o->serial);
     if (o->type == SAW_RETURN || o->type == SAW_DEATH || o->type == SAW_DEPARTURE)
         apply_late_settlement(c);
-    /* A reject has then had no effect, so the delivery must have ended for another reason. */
+    /* If a rejected message returns or is exhausted, its delivery needs another reason to end. */
     if (o->type == SAW_RETURN || (o->death == DIED_EXHAUSTED && c != NULL))
         c->settlements &= ~(1u << SETTLE_REJECT);
     if (c != NULL && rules[o->type] != NULL)

@@ -137,8 +137,8 @@ struct copy {
     unsigned promises; /* The marks that a command must act on or report. */
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
     bool is_operator_work;
-    uint64_t
-        unroutable_ms; /* With x-expires, the last request before which it had no destination. */
+    /* With x-expires, the time of the last request before which it had no destination. */
+    uint64_t unroutable_ms;
 };
 
 struct task {
@@ -228,9 +228,9 @@ struct consumer {
     char color[NAME_BYTES]; /* Its selector. */
     bool is_ready, is_presettled;
     unsigned unsettled; /* Its deliveries, including those whose message it has lost since. */
-    unsigned
-        timeouts;    /* The times at which it has reached the ack timeout since it last settled. */
-    unsigned stalls; /* Those of deliveries that it got since then as the single active consumer. */
+    /* How often it has reached the ack timeout since it last settled, and how many of those timeouts
+     * were of deliveries that it has received since then as the single active consumer. */
+    unsigned timeouts, stalls;
     uint64_t timeout_ms, started_ms, settled_ms;
 };
 
@@ -342,7 +342,7 @@ bool may_be_full(const struct object *q, uint64_t more);
 uint64_t retention_end_of(const struct copy *c);
 /* Returns the earliest time at which the message may expire. */
 uint64_t expiry_of(const struct copy *c);
-/* Returns the latest such time. The clocks start late if the publish had to wait. */
+/* Returns the latest time at which the message may reach its expiry. */
 uint64_t latest_expiry_of(const struct copy *c);
 /* Returns the earliest time at which the message may be deleted because of its age. */
 uint64_t deletion_time_of(const struct copy *c);
@@ -363,7 +363,8 @@ void commands_begin(const struct line *l);
 bool may_be_purging(const struct object *q);
 /* Returns true if the current line is a command that deletes messages such as this one. */
 bool commands_delete(const struct copy *c);
-/* Returns the marks of a new dead letter of q. A redrive includes those up to the last millisecond of its line. */
+/* Returns the marks of a new dead letter of q. A redrive includes those up to the last millisecond
+ * of its line. */
 unsigned commands_mark_dead_letter(const struct object *q);
 /* Returns the marks of a message that begins to wait. A move includes the messages that the queue
  * or its topic has accepted up to the last millisecond of the move's line. */
@@ -371,6 +372,7 @@ unsigned commands_mark_waiting(const struct copy *c);
 /* Ends the obligations of topics that a running purge of all messages may skip. */
 void commands_skip_lags(void);
 void commands_end(const struct line *l);
+/* Checks the reply to a pending purge, which excuses no deletion afterwards. */
 void commands_see_purge_end(struct object *q, const struct observation *o);
 void commands_see_task_end(struct object *q, const struct observation *o);
 

@@ -258,7 +258,7 @@ plan_migration(struct migration *m)
         m->is_restore = m->is_restore || obstacle == OBSTACLE_BEHIND;
         APPEND(&m->roots, &q->number);
         for (uint32_t i = 0; i < group.count; i++) {
-            /* A lag hides the obstacle that two topics share a queue. */
+            /* If two topics share a queue and one has a lag, fence_plan() reports only the lag. */
             if (contains(&m->members, group.members[i]->number))
                 return false;
             APPEND(&m->members, &group.members[i]->number);
@@ -381,8 +381,8 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
     return code;
 }
 
-/* A placeholder needs memory before its queue has released any, and a small budget has no reserve
- * for that many. */
+/* Returns true if the placeholders of the committed queues do not fit. Each needs its memory before
+ * its queue has released any. */
 static bool
 lacks_memory_for_placeholders(void)
 {

@@ -194,9 +194,9 @@ __wrap_successor_publish(struct broker *b, struct message *m, struct successor *
 {
     size_t first = LENGTH(struct change, &changes);
     __real_successor_publish(b, m, s);
+    struct change *all = ITEMS(struct change, &changes);
     if (first < LENGTH(struct change, &changes))
-        ITEMS(struct change, &changes)
-    [first].observation.forwarding = forwarding_number_of(&published_id);
+        all[first].observation.forwarding = forwarding_number_of(&published_id);
 }
 
 void
