@@ -104,6 +104,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
     } else if (line_is(l, "shortage")) {
         model.has_shortage = strcmp(l->words[1], "none") != 0;
+        model.disk_full_ms = model.has_full_disk ? model.disk_full_ms : now_ms;
         model.has_full_disk = strcmp(l->words[1], "disk") == 0;
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {

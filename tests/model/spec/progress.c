@@ -133,7 +133,7 @@ may_lack_memory(const struct object *q)
         object_bytes += other->exists ? OBJECT_BYTES : 0;
         EACH_COPY (c, other)
             if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
-                (c->state == DEAD && model.has_full_disk))
+                (model.has_full_disk && (c->state == DEAD || c->since_ms >= model.disk_full_ms)))
                 pinned_bytes += c->content.m->size + OVERHEAD_BYTES;
             else if (other == q && c->state == WAITING)
                 next_bytes = MAX_OF(next_bytes, c->content.m->size);
