@@ -573,6 +573,7 @@ run_bulk(struct client *c, const struct line *l)
             bytes_printf(&payload, ",\"after\":\"%s\"", w->resume_after);
         bytes_put_u8(&payload, '}');
         w->resume_after[0] = '\0';
+        c->deadline_ms = world_now_ms() + REPLY_MS;
     } while (call(&w->other) && w->resume_after[0] != '\0' &&
              (line_is(l, "purge") || c->result->count < REDRIVEN_MAX));
     /* The earlier requests have taken effect, and the count says how far. */
