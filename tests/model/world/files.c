@@ -3,6 +3,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/topic/topic.h"
 #include "tests/model/world/internal.h"
+#include "tests/model/world/limits.h"
 
 #define PERIOD_MS 60000
 
@@ -96,7 +97,7 @@ files_count_periodic_read(const struct segment_read *read)
         f->periodic_ms = world_now_ms();
         f->read_count = 0;
     }
-    return f->read_count++ < dead;
+    return dead > 0 && f->read_count++ < dead + q->counts.paged_dead / world_limits.bulk;
 }
 
 struct blob *

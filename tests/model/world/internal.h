@@ -125,7 +125,8 @@ void files_change_cb(void *ctx, const struct backlog_change *change);
 void files_archive(const struct record *record);
 
 /* Counts a read, and returns true if it may belong to the periodic pass over dead letters without a
- * destination. If a queue forwards, that pass may read a file once a minute for each dead letter. */
+ * destination. If a queue forwards, that pass may read a file once a minute for each of its dead
+ * letters, and for each scan window, because the ids of the files can overlap. */
 bool files_count_periodic_read(const struct segment_read *read);
 
 /* Returns the requested bytes, or NULL if the file lacks them. */
