@@ -558,7 +558,7 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
      * keep in memory. */
     bool is_deletion = allowed_bytes < min_bytes && g->leader.is_trimmed &&
                        (!s->is_starved || trim_front_end_ms(s->q, g) <= s->now_ms) &&
-                       (s->q->dead.count == 0 || disk_space_allows_page_out(s->b));
+                       (!queue_forwards(s->q) || disk_space_allows_page_out(s->b));
     if (is_deletion)
         allowed_bytes = pager_available(s->b, g, MEMORY_DELETE);
     if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)

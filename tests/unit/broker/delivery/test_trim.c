@@ -254,6 +254,33 @@ START_TEST(a_surplus_on_disk_is_dropped_without_reading_it)
 }
 END_TEST
 
+/* A dead letter could neither be forwarded nor paged out, so it would stay in the reserve. */
+START_TEST(on_a_full_disk_only_a_queue_that_deletes_its_surplus_uses_the_reserve)
+{
+    bool forwards = _i;
+    start(false, SETTING_MAX_LENGTH, 10 * COUNT);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    publish_many((struct publication){0}, 2 * COUNT + 1);
+    struct received r = request_messages(&w, API_RECEIVE, 1);
+    segments_page_out(&w, demo(), 2 * COUNT, NULL);
+    w.b->memory.budget_bytes = 1u << 20;
+    w.b->presettled_bytes = w.b->memory.budget_bytes / 16 * 15;
+    if (forwards)
+        enable_forwarding();
+    else
+        settle(&w, API_EXTEND, r.handles[0]);
+    ck_assert_uint_eq(demo()->dead.count, !forwards);
+    broker_set_disk_space(w.b, false);
+    set_setting(&w, SETTING_MAX_LENGTH, COUNT);
+    run_for(2000, 1);
+    ck_assert_uint_eq(demo()->totals.paged_in, forwards ? 0 : COUNT);
+    w.b->presettled_bytes = 0;
+    broker_set_disk_space(w.b, true);
+    run_for(2000, 1);
+    ck_assert_uint_eq(demo()->counts.dead_for[DEAD_MAX_LENGTH], forwards ? COUNT : 0);
+}
+END_TEST
+
 /* Reports all deliveries to the connection as sent. */
 static void
 read_deliveries(uint64_t conn)
@@ -406,6 +433,8 @@ suite_trim(void)
     tcase_add_test(c, an_ordered_queue_does_not_visit_its_delayed_messages_to_drop_one);
     tcase_add_test(c, a_consumer_is_served_while_a_surplus_on_disk_is_trimmed);
     tcase_add_loop_test(c, a_surplus_on_disk_is_dropped_without_reading_it, 0, 2);
+    tcase_add_loop_test(c, on_a_full_disk_only_a_queue_that_deletes_its_surplus_uses_the_reserve, 0,
+                        2);
     tcase_add_loop_test(c, a_message_stays_for_a_reading_consumer_with_prefetch_left, 0, 4);
     tcase_add_loop_test(c, no_message_stays_for_a_consumer_that_has_stopped_reading, 0, 4);
     tcase_add_loop_test(c, no_message_stays_for_a_consumer_while_memory_is_short, 0, 2);
