@@ -394,8 +394,8 @@ enum failure_kind {
       "Another connection with this access key has the same container id (the JMS "    \
       "client id). Close that connection, or choose another id.")                      \
     X(FAILURE_NOT_OWNER, 691, 1, LOGIN,                                                \
-      "This queue or topic belongs to an AMQP client. Only its own connection may "    \
-      "consume from a temporary queue or topic, and not as a durable subscriber.")     \
+      "This queue, topic or subscription belongs to an AMQP client, which alone may "  \
+      "use or change it in this way. A temporary topic has no durable subscribers.")   \
     X(FAILURE_SUBSCRIBER_ACTIVE, 692, 1, CONFLICT,                                     \
       "The subscription has another consumer. Close that consumer before you change "  \
       "or delete the subscription.")

@@ -569,6 +569,10 @@ read_change(struct command *command, struct subscription_change *change, struct 
         (command->options.form != NULL &&
          !caller_require(command, ACCESS_TO_SET, subscription_queue_name(sub))))
         return false;
+    if (sub->is_subscriber) {
+        command_fail_code(command, FAILURE_NOT_OWNER);
+        return false;
+    }
     *change = (struct subscription_change){sub, sub->fields.options};
     return command_read_subscription_options(command, &change->options, storage);
 }

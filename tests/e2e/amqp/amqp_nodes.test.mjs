@@ -224,6 +224,19 @@ test("a shared subscriber cannot be changed or deleted while it has another cons
   await deleted("_amqp.durable.global.");
 });
 
+test("a command that would change a subscriber's filter changes nothing, also in a dry run", async () => {
+  await durable(await open({ key: alice, container_id: "fixed" }), "news19", "d");
+  const queue = queueNames().find((name) => name.startsWith("_amqp.durable.fixed."));
+  const before = ctl("subscription", "show", queue).settings;
+  assert.ok(before);
+  for (const more of [[], ["--dry-run"], ["lease-secs=7"]])
+    assert.throws(
+      () => ctl("subscription", "set", queue, "--prefix", "a", ...more),
+      (e) => /belongs to an AMQP client/.test(e.stdout + e.stderr),
+    );
+  assert.deepEqual(ctl("subscription", "show", queue).settings, before);
+});
+
 // --- Isolation of tenants ---
 
 test("no other protocol can consume from a reserved queue or add messages to a subscriber's queue", async () => {
