@@ -96,8 +96,8 @@ struct scan_range scan_range_of(const struct state *s, const struct queue *q, bo
 struct scan_range scan_range_of_all_dead(const struct state *s, const struct queue *q);
 
 /* Visits the first messages of the range in order, and stores how far it got. One
- * call visits at most LIMIT_BULK_MESSAGES paged-out messages with about 4 MiB. The
- * callback must limit the number of resident messages. The errors are:
+ * call visits at most LIMIT_BULK_MESSAGES paged-out messages with about 4 MiB. Without
+ * may_page_in, the callback must limit the number of resident messages. The errors are:
  * - ST_AGAIN if the call must be repeated later.
  * - ST_TIMEOUT if the scan has exceeded SCAN_MAX_BYTES.
  * - ST_IO if a segment that it needs is missing or corrupt.
