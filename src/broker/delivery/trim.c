@@ -132,11 +132,11 @@ has_reading_consumer(const struct broker *b, const struct leader_queue *lq)
 static bool
 has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
 {
-    if (lq->ready_selective > 0 && (!selective_is_starved(lq) || page_in_is_expected(b, lq)))
+    bool may_page_in = page_in_is_expected(b, lq) || page_in_may_look_further(b, lq);
+    if (lq->ready_selective > 0 && (may_page_in || !selective_is_starved(lq)))
         return true;
     return (leader_queue_accepts_any(lq) || !list_is_empty(&lq->pager.polls)) &&
-           (page_in_is_expected(b, lq) || page_in_may_look_further(b, lq) ||
-            waiting_ready(lq->queue, b->clock.time_ms) != NULL);
+           (may_page_in || waiting_ready(lq->queue, b->clock.time_ms) != NULL);
 }
 
 /* Returns true if messages of size_bytes must stay for a consumer that is about to take them. They
