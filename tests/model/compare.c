@@ -186,6 +186,22 @@ watch_entry(const struct object *q, const struct object *source, const struct ob
                    "a message has waited for an expiry");
 }
 
+/* A message that a subscription catches up with keeps its ready time. Returns true if a message from
+ * another source has become ready at about that time, so that either can come first. */
+static bool
+meets_earlier_entry(const struct object *q, const struct observation *o)
+{
+    EACH_COPY (c, q) {
+        bool is_from_topic = c->entry != NULL && c->attempts_max == 0;
+        uint64_t at_ms = is_from_topic ? c->due_ms : c->ready_ms;
+        if (c->state == WAITING && at_ms + RACE_MS >= o->ready_ms &&
+            at_ms <= o->ready_ms + RACE_MS &&
+            (!is_from_topic || !c->content.forwarding != !o->forwarding))
+            return lag_of(q, NULL) > 0;
+    }
+    return false;
+}
+
 /* "Order between keys: Approximate." */
 static bool
 meets_other_key(const struct copy *c)
@@ -315,6 +331,7 @@ watch(const struct observation *o)
         left_serial = o->serial;
     } else if (o->type == SAW_ARRIVAL) {
         watch_entry(q, o->serial == left_serial ? left : NULL, o);
+        compare_end_if(meets_earlier_entry(q, o), "a lag competes with another source");
     } else if (o->type == SAW_RETURN || o->type == SAW_REVIVAL || o->type == SAW_RESCHEDULE) {
         watch_entry(q, q, o);
     } else if (o->type == SAW_DELIVERY) {
