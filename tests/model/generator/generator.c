@@ -542,6 +542,16 @@ begin_outage(void)
     sweep(start_hoarding);
 }
 
+/* Replaces the workers with ones that receive and delete in a loop. */
+static void
+begin_polling(void)
+{
+    close_consumers();
+    publish_messages();
+    play_new_line("wait 2");
+    sweep(poll_in_loop);
+}
+
 void
 generate(uint64_t seed)
 {
@@ -570,6 +580,8 @@ generate(uint64_t seed)
         begin_outage();
     else if (below(2) == 0)
         sweep(start_consuming);
+    else
+        begin_polling();
     if (below(2) == 0)
         (void)approach_deadline();
 }

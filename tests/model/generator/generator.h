@@ -180,6 +180,7 @@ void use_subscriber(void);
 void start_consuming(void);
 void start_failing(void);
 void start_hoarding(void);
+void poll_in_loop(void);
 void receive_messages(void);
 void settle_messages(void);
 void end_client(void);

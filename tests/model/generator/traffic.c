@@ -371,6 +371,17 @@ receive_messages(void)
 }
 
 void
+poll_in_loop(void)
+{
+    const char *client = some_client(BY_SQS), *count = one_of("3 10 10");
+    const struct object *q = object_named(some_queue());
+    for (unsigned left = 4; left > 0 && count_in(q, WAITING) > 0; left--) {
+        play_new_line("%s receive %s count=%s wait=2", client, q->name, count);
+        play_new_line("%s %s batch", client, below(6) == 0 ? "fail" : "ack");
+    }
+}
+
+void
 settle_messages(void)
 {
     const struct copy *c = below(20) != 0 ? some_delivery() : NULL;
