@@ -419,25 +419,50 @@ change_subscription(struct object *q, const struct line *l)
 /* --- Schedules --- */
 
 static void
-change_schedule(const struct line *l)
+create_schedule(const struct line *l)
 {
     struct schedule *s = model.schedules;
     while (s->name[0] != '\0' && strcmp(s->name, l->words[2]) != 0)
         s++;
+    *s = (struct schedule){
+        .target = object_named(line_text(l, line_has(l, "--queue") ? "--queue" : "--topic")),
+        .m = script_message((unsigned)line_number(l, "--body", 0)),
+        .every_ms = 1000 * line_number(l, "--every", 3600), /* Scripts use only hourly cron. */
+        .skips = strstr(l->text, "--overlap skip") != NULL};
     SET_TEXT(s->name, l->words[2]);
-    if (line_is(l, "schedule create")) {
-        s->target = object_named(line_text(l, line_has(l, "--queue") ? "--queue" : "--topic"));
-        s->m = script_message((unsigned)line_number(l, "--body", 0));
-        s->every_ms = 1000 * line_number(l, "--every", 3600); /* Scripts use only hourly cron. */
-        s->next_ms = model.now_ms + s->every_ms -
-                     (line_has(l, "--cron") ? model.now_ms % s->every_ms : ROUNDING_MS);
-        s->skips = strstr(l->text, "--overlap skip") != NULL;
-        s->is_paused = false;
-        s->previous = NULL;
-    } else if (line_is(l, "schedule delete")) {
-        s->target = NULL;
-    } else if (line_is(l, "schedule pause") || line_is(l, "schedule resume")) {
-        s->is_paused = line_is(l, "schedule pause");
+    s->next_ms = model.now_ms + s->every_ms -
+                 (line_has(l, "--cron") ? model.now_ms % s->every_ms : ROUNDING_MS);
+}
+
+/* A command without a target succeeds only if one schedule with that name remains. */
+static void
+change_schedule(const struct line *l)
+{
+    const char *target = line_text(l, line_has(l, "--queue") ? "--queue" : "--topic");
+    EACH_IN (s, model.schedules) {
+        if (strcmp(s->name, l->words[2]) != 0 ||
+            (target != NULL && s->target != object_named(target)))
+            continue;
+        if (line_is(l, "schedule delete"))
+            s->target = NULL;
+        else if (line_is(l, "schedule pause") || line_is(l, "schedule resume"))
+            s->is_paused = line_is(l, "schedule pause");
+    }
+}
+
+/* The copies take the last free elements, because the generator controls the first ones. */
+static void
+copy_schedules(struct object *q, const struct object *original)
+{
+    EACH_IN (s, model.schedules) {
+        if (s->target != original)
+            continue;
+        struct schedule *copy = &model.schedules[COUNT_OF(model.schedules) - 1];
+        for (; copy->target != NULL; copy--)
+            REQUIRE(copy > model.schedules, "Script", "it has too many schedules");
+        *copy = *s;
+        copy->target = q;
+        copy->is_paused = true;
     }
 }
 
@@ -463,6 +488,7 @@ restore_copy(struct object *q, const struct object *original)
     if (original->has_lost_destination || original->exchange != NULL ||
         original->dead_letter_queue != NULL)
         keep_failures(q);
+    copy_schedules(q, original);
     q->has_had_delays = true;
     q->may_end = model.result->count == NEVER; /* The restore was cancelled. */
     REQUIRE(!q->may_end || model.has_shortage || has_quotas(), "Live",
@@ -480,6 +506,8 @@ apply_command(const struct line *l)
             key_named(l->words[2])->exists = false;
         else if (line_is(l, "key create") || line_is(l, "key set"))
             set_key(key_named(l->words[2]), l);
+    } else if (line_is(l, "schedule create")) {
+        create_schedule(l);
     } else if (line_is(l, "schedule")) {
         change_schedule(l);
     } else if (line_is(l, "queue") || line_is(l, "topic") || line_is(l, "subscription")) {

@@ -353,7 +353,8 @@ take_obligation(struct object *q, const struct observation *o)
     if (c == NULL)
         c = o->is_replayed ? take_replayed(q, o) : take_from_topic(q, o);
     EACH_IN (s, model.schedules) {
-        if (c == NULL && s->target != NULL && s->m->serial == o->serial) {
+        if (c == NULL && s->target != NULL && s->m->serial == o->serial &&
+            (s->target == q || script_is_topic(s->target->name))) {
             publish_occurrence(s);
             s->previous = c = take_owed(q, o);
         }
