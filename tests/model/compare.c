@@ -197,7 +197,7 @@ meets_earlier_entry(const struct object *q, const struct observation *o)
         if (c->state == WAITING && at_ms + RACE_MS >= o->ready_ms &&
             at_ms <= o->ready_ms + RACE_MS &&
             (!is_from_topic || !c->content.forwarding != !o->forwarding))
-            return lag_of(q, NULL) > 0;
+            return o->ready_ms + RACE_MS < o->at_ms && lag_of(q, NULL) > 0;
     }
     return false;
 }
