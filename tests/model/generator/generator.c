@@ -552,6 +552,18 @@ begin_polling(void)
     sweep(poll_in_loop);
 }
 
+/* Builds a backlog near the size of the memory budget, and gives it to slow workers. */
+static void
+fill_memory(void)
+{
+    close_consumers();
+    draw.is_focused = true;
+    for (unsigned left = 3 + below(6); left > 0; left--)
+        publish_messages();
+    draw.is_focused = false;
+    sweep(start_hoarding);
+}
+
 void
 generate(uint64_t seed)
 {
@@ -584,4 +596,6 @@ generate(uint64_t seed)
         begin_polling();
     if (below(2) == 0)
         (void)approach_deadline();
+    if (draw.has[LITTLE_MEMORY] && below(2) == 0)
+        fill_memory();
 }
