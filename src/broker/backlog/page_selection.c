@@ -48,8 +48,6 @@ struct candidates {
     /* The last of the messages that will be delivered next, or NULL. This message and
      * all messages before it stay resident. */
     const struct message *front_end;
-    /* The first due segment if the memory is too full to page it in, and otherwise NULL. */
-    const struct backlog_segment *refused;
 };
 
 void
@@ -156,9 +154,7 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
      * once. */
     if (c->stream.kind == BACKLOG_ORDERED && m->deliveries != m->delivery.deliveries_before)
         return false;
-    /* A message that waits behind a segment must not keep the memory that the segment needs. */
-    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq) ||
-           backlog_precedes(c->refused, m);
+    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq);
 }
 
 /* Returns true if the backward walk must stop at m, because no candidate remains. */
@@ -277,10 +273,11 @@ front_takes(const struct selector *s,
     return bytes + message_cost_bytes(m) <= pager_min_bytes(s->b, s->q);
 }
 
-/* Returns the last of the messages that the queue will deliver next, before g, or NULL. */
+/* Returns the last of the messages that the queue will deliver next, or NULL. */
 static const struct message *
-queue_front_end(const struct selector *s, const struct backlog_segment *g)
+queue_front_end(const struct selector *s)
 {
+    const struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     const struct message *end = NULL;
     const struct message *m;
     uint64_t bytes = 0;
@@ -480,11 +477,8 @@ select_shared(struct selector *s, const struct message *last)
         return false;
     if (c.stream.kind == BACKLOG_ORDERED)
         c.walk = (struct resident_walk){WALK_IDS, tree_last(&s->q->messages)};
-    const struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
-    c.front_end = c.is_delayed ? NULL : queue_front_end(s, g);
-    if (g != NULL && pager_available(s->b, g, MEMORY_DELIVER) <
-                         max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true)))
-        c.refused = g;
+    if (!c.is_delayed)
+        c.front_end = queue_front_end(s);
     return select_candidates(s, &c);
 }
 
