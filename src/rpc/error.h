@@ -261,8 +261,8 @@ enum failure_kind {
     X(FAILURE_CHAIN_BROKEN, 618, 1, SERVER,                                            \
       "The publish was not tried, because an earlier one may have failed.")            \
     X(FAILURE_TARGET_EXPIRES, 619, 1, CONFLICT,                                        \
-      "The target queue has a message-ttl-ms or a length limit of 0, so it would "     \
-      "delete the messages. Raise that setting with queue set first.")                 \
+      "The target queue has a message-ttl-ms or a length limit of 0, so it cannot "    \
+      "keep the messages. Raise that setting with queue set first.")                   \
     /* Links */                                                                        \
     X(FAILURE_MAX_TASKS, 620, 1, FULL,                                                 \
       "The queue has reached its client limit (max-tasks).")                           \

@@ -88,8 +88,8 @@ add_match_cb(void *ctx, struct message *m)
         search->result->taken++;
         is_match = false;
     }
-    if (is_match && found->fields.is_redrive && !search->is_dry) {
-        search->redriven.size.waiting++;
+    if (is_match && found->fields.is_redrive) {
+        search->redriven.size.waiting += !search->is_dry; /* A dry run needs no space. */
         search->redriven.size.waiting_bytes += message_length_bytes(m);
         search->code =
             admission_check_limits(search->b, found->lq, ADMIT_OPERATOR, &search->redriven);

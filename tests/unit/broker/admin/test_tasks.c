@@ -355,6 +355,7 @@ START_TEST(a_redrive_without_a_task_is_rejected_at_a_time_to_live_of_0)
     const struct bulk all = {.is_redrive = true, .states = BULK_STATE_DEAD};
     begin(&w, TASK_REDRIVE, 2);
     set_setting(&w, SETTING_MESSAGE_TTL_MS, 0);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, true, &result), ST_DENIED);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_DENIED);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 2);
     fixture_end(&w);
