@@ -210,10 +210,7 @@ excuse_missed_messages(void)
             bool may_be_trimmed = script_is_subscriber(c.queue->name) &&
                                   ((max_bytes == 0 && model.has_small_disk) ||
                                    model.now_ms >= a->at_ms + a->topic->settings[ARCHIVE_DAYS]);
-            /* A rewind fails if its queue would delete each message at once. */
-            bool has_failed = (a->requested & c.queue->bit) && !keeps_waiting_messages(c.queue);
-            if (is_too_large || may_be_trimmed || has_failed ||
-                model.now_ms >= deletion_time_of(&c))
+            if (is_too_large || may_be_trimmed || model.now_ms >= deletion_time_of(&c))
                 a->owed &= ~c.queue->bit;
         }
     }
