@@ -13,6 +13,7 @@
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
+#include "tests/model/compare.h"
 #include "tests/model/world/internal.h"
 
 #include <stdlib.h>
@@ -460,6 +461,8 @@ backup_run_migration(const struct line *l, struct result *ret_result)
     ret_result->status = RESULT_FAILED;
     if (!plan_migration(&m))
         return;
+    /* The model knows no lag that consists only of messages that a filter rejects. */
+    compare_end_if(compare_is_on() && m.is_restore, "a migration meets a lag");
     if (m.is_restore)
         ret_result->status = copy_all(&m, ret_result) ? RESULT_DONE : RESULT_FAILED;
     else if (fence_all(&m, "draining", ret_result) && fence_all(&m, "closed", ret_result) &&
