@@ -79,7 +79,7 @@ world_committed_state(void)
 bool
 world_is_full_of_segments(void)
 {
-    return world->leader->backlog_segments * SEGMENT_COST_BYTES >
+    return world->leader->accounts.sum.bytes[ACCOUNT_SEGMENTS] >
            world->broker->memory.budget_bytes / 2;
 }
 

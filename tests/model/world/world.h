@@ -30,8 +30,8 @@ bool world_run(uint64_t end_ms, bool (*is_done_cb)(void *ctx), void *ctx);
 /* Commits every entry and passes all output to the clients, without advancing the time. */
 void world_flush(void);
 
-/* Returns true if the list of backlog segments takes more than half of the memory budget, which the
- * tiny segments of a script make possible. */
+/* Returns true if the lists of backlog and archive segments take more than half of the memory budget,
+ * which the tiny segments of a script make possible. */
 bool world_is_full_of_segments(void);
 
 /* Runs a line of the cluster other than `node` and `wait`, or a line of the operator. */
