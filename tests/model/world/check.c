@@ -26,14 +26,19 @@ static uint64_t largest_bytes; /* The largest body so far. */
 static bool has_forwarded;
 
 void
-quotas_note_record(const struct record *record)
+quotas_note_entry(struct slice entry)
 {
-    if (record->type == RECORD_FEED)
-        copied_bytes += record->feed.messages.size;
-    if (record->type == RECORD_IMPORT_MESSAGE)
-        copied_bytes += record->import.stored.size;
-    if (record->type == RECORD_DLQ_DELETE && record->message.removal == REMOVED_MOVED)
-        has_forwarded = true;
+    struct entry_reader reader;
+    struct record record;
+    enum status st = entry_open(&reader, entry);
+    while (st == ST_OK && (st = entry_next(&reader, &record)) == ST_OK) {
+        if (record.type == RECORD_FEED)
+            copied_bytes += record.feed.messages.size;
+        if (record.type == RECORD_IMPORT_MESSAGE)
+            copied_bytes += record.import.stored.size;
+        if (record.type == RECORD_DLQ_DELETE && record.message.removal == REMOVED_MOVED)
+            has_forwarded = true;
+    }
 }
 
 static struct ceiling *

@@ -109,7 +109,6 @@ commit_first(void)
                    record_type_name(record.type), (unsigned long long)record.queue);
         files_archive(&record);
         coverage_count_record(&record);
-        quotas_note_record(&record);
         is_futile = is_futile && !is_periodic(record.type);
     }
     futile += is_futile;
@@ -128,6 +127,7 @@ run_log(uint64_t until_ms)
     for (; broker_take_batch(world->broker, UINT64_MAX, &batch); has_worked = true) {
         const struct entry e = {batch.entry, ++world->last_index, now_ms + latency_ms};
         APPEND(&world->log, &e);
+        quotas_note_entry(blob_slice(e.bytes));
         broker_submitted(world->broker, batch.number, e.index);
     }
     if (observer_needs_commit())

@@ -250,8 +250,8 @@ void backup_run_fence(const struct line *l, struct result *ret_result);
 
 /* --- check.c and coverage.c --- */
 
-/* Notes a committed record that may take a key beyond its quota. */
-void quotas_note_record(const struct record *record);
+/* Notes the records of a submitted entry that may take a key beyond its quota. */
+void quotas_note_entry(struct slice entry);
 
 /* Fails the run if a key stores more than its quota allows. Also notes changed quotas. */
 void quotas_check(void);
