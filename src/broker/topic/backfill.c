@@ -430,7 +430,7 @@ must_wait_for(const struct backfill *f, const struct uuid *id)
 }
 
 /* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
-  * message for the first time. The first copy then keeps the message's id. */
+ * message for the first time. The first copy then keeps the message's id. */
 static bool
 is_ahead_of_catch_up(const struct subscription *sub, struct cursor cursor)
 {
