@@ -155,7 +155,7 @@ model_observe(const struct observation *o)
     if (o->type == SAW_DELIVERY && o->serial == model.receivable &&
         o->client != model.line->client && o->at_ms < model.line_ms + RECEIVE_MS &&
         q == object_named(model.line->words[1]))
-        model.receivable = 0;
+        model.receivable = receivable_serial(q);
     /* A client keeps a delivery whose ack was part of a transaction without effect. */
     bool is_undone = line_number(model.line, "ack", 0) == o->serial &&
                      (line_has(model.line, "rollback") || model.result->status != RESULT_DONE);
