@@ -185,6 +185,7 @@ restore_messages(struct object *q, struct object *original)
                               .since_ms = c->since_ms,
                               .due_ms = c->due_ms,
                               .retention_from_ms = c->retention_from_ms,
+                              .is_direct = c->is_direct,
                               .attempts_max = c->attempts_max,
                               .losses = c->losses + 1,
                               .ttl_end_ms = c->ttl_end_ms,

@@ -652,9 +652,8 @@ pass_on(struct copy *c, const struct observation *o)
         dead->source = q;
         dead->marks = commands_mark_dead_letter(q);
         dead->retention_from_ms =
-            keeps_retention
-                ? MIN_OF(c->cause == DEAD_LETTERED ? c->retention_from_ms : c->due_ms, model.now_ms)
-                : model.now_ms;
+            keeps_retention ? MIN_OF(c->is_direct ? c->due_ms : c->retention_from_ms, model.now_ms)
+                            : model.now_ms;
     }
 }
 
