@@ -32,10 +32,8 @@
  * page in for LINGER_MS, because that data is likely to be needed soon. */
 #define LINGER_BYTES    (256u << 10)
 #define LINGER_MS       100
-/* A segment of delayed messages is read when its first remaining message is due within
- * LEAD_MS. All messages that are due within TAKE_MS are then paged in, so that the next
- * read is not needed at once. */
-#define LEAD_MS         1000
+/* A read of delayed messages pages in all that are due within this time, so that the next read is
+ * not needed at once. */
 #define TAKE_MS         3000
 #define CHECK_EVERY_MS  500
 #define BLOCKED_MS      50
@@ -237,7 +235,7 @@ plan_stream(struct step *s,
     for (unsigned i = 0; i < FETCHES_MAX; i++, g = backlog_next_in_order(g)) {
         uint64_t mark = i == 0 ? window.low_bytes : window.high_bytes;
         if (g == NULL || !backlog_is_same_stream(&g->stream, stream) ||
-            !(is_due(g, s->now_ms + LEAD_MS) || g->leader.is_trimmed))
+            !(is_due(g, s->now_ms + PAGER_LEAD_MS) || g->leader.is_trimmed))
             break;
         bytes += measure_before(s, &walk, g, excess_u64(mark, bytes));
         if (bytes >= mark)
@@ -443,7 +441,7 @@ static void
 plan_key(struct step *s, struct backlog_segment *g)
 {
     bool searches = is_searching(s) && pager_may_look_ahead(s->b, s->q);
-    uint64_t lead_ms = searches ? 0 : LEAD_MS;
+    uint64_t lead_ms = searches ? 0 : PAGER_LEAD_MS;
     work_charge(s->b, WORK_VISIT_STEPS);
     if (!is_due(g, s->now_ms + lead_ms)) {
         key_plan_defer_until(s->q, g, g->front.ready_ms - lead_ms);

@@ -154,6 +154,10 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
      * once. */
     if (c->stream.kind == BACKLOG_ORDERED && m->deliveries != m->delivery.deliveries_before)
         return false;
+    /* Look-ahead in an `ordered` queue also reads messages that wait for its delay-secs. */
+    if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) &&
+        m->ready_ms > s->now_ms + PAGER_LEAD_MS)
+        return true;
     return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq);
 }
 
@@ -574,7 +578,9 @@ selection_make(struct broker *b,
         .q = lq->queue,
         .now_ms = b->clock.time_ms,
         .wanted_bytes = max_u64(wanted_bytes, b->pager.limits.append_bytes),
-        .ready_until_ms = pager_ready_until_ms(b, lq->queue),
+        /* In a shared segment, delayed messages would hold back the starved consumer again. */
+        .ready_until_ms =
+            scope == SELECT_BLOCKED ? b->clock.time_ms : pager_ready_until_ms(b, lq->queue),
         .scope = scope,
         .selection = ret_selection,
     };

@@ -24,6 +24,8 @@
 #define PAGER_WINDOW_MAX_BYTES (4u << 20)
 /* The size of one step of page-out or page-in while broker_is_contended(). */
 #define PAGER_CONTENDED_BYTES  (256u << 10)
+/* A segment of delayed messages is read when its first remaining message is due within this time. */
+#define PAGER_LEAD_MS          1000
 /* The number of size classes into which page-out sorts the queues. */
 #define PAGER_RANKS            48
 

@@ -262,6 +262,24 @@ START_TEST(delayed_messages_of_an_ordered_queue_hold_back_only_their_keys)
 }
 END_TEST
 
+/* The delayed messages have no keys, and exceed the memory for look-ahead. */
+START_TEST(the_delay_of_an_ordered_queue_holds_back_no_ready_message)
+{
+    const uint32_t count = 1000;
+    begin_with(&(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
+               KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_DELAY_SECS, 3600);
+    publish_many((struct publication){0, .size_bytes = 2000, .delay_secs = 3600}, count);
+    publish(&w, (struct publication){HEALTHY, .delay_secs = 1});
+    ck_assert_uint_eq(await_message().serials[0], HEALTHY);
+    for (unsigned i = 0; i < 20; i++, run_for(500, 50))
+        ck_assert_uint_eq(consume(1).count, 0);
+    ck_assert_uint_le(demo()->totals.paged_in, count + 1);
+    tick(3600000);
+    consume_in_order(0, count);
+}
+END_TEST
+
 START_TEST(dropping_a_delay_segment_releases_its_keys)
 {
     begin(TINY_BUDGET, SEGMENT, KEY_MODE_ORDERED);
@@ -503,6 +521,7 @@ suite_paging_keys(void)
     tcase_add_loop_test(c, stuck_keys_do_not_starve_a_healthy_key, 0,
                         sizeof stuck_cases / sizeof *stuck_cases);
     tcase_add_loop_test(c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
+    tcase_add_test(c, the_delay_of_an_ordered_queue_holds_back_no_ready_message);
     tcase_add_test(c, dropping_a_delay_segment_releases_its_keys);
     tcase_add_loop_test(c, a_fair_queue_has_no_index_before_its_first_key, 0, 2);
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
