@@ -536,11 +536,28 @@ struct page_in_limits {
     uint64_t allowed_bytes;
 };
 
+/* Returns the memory without which nothing can be paged in from g. */
+static uint32_t
+needed_bytes(const struct backlog_segment *g)
+{
+    return (uint32_t)max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
+}
+
+/* Returns true if g is a shared segment behind one whose first message has been refused memory.
+ * Messages from g could not be delivered, and would be paged out again (page_selection.c). */
+static bool
+is_behind_refused(const struct step *s, const struct backlog_segment *g)
+{
+    const struct backlog_segment *first = backlog_first_shared(s->q, s->now_ms);
+    return first != NULL && first != g && first->leader.refused_bytes > 0 &&
+           g->stream.kind == first->stream.kind && g->stream.key_size == 0 && !g->leader.is_trimmed;
+}
+
 /* Returns the limits for the fetch's next record. They are 0 if it must wait for memory. */
 static struct page_in_limits
 limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_segment *g)
 {
-    uint64_t min_bytes = max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
+    uint64_t min_bytes = needed_bytes(g);
     bool is_awaited = s->is_starved || g->leader.is_trimmed;
     uint64_t allowed_bytes = pager_available(s->b, g, is_awaited ? MEMORY_DELIVER : MEMORY_SPARE);
     uint64_t max_bytes = s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
@@ -656,6 +673,7 @@ run_fetches(struct step *s)
         if (fetch->reader.segment == 0)
             continue;
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
+        g = g != NULL && is_behind_refused(s, g) ? NULL : g;
         struct page_in_limits limits =
             g == NULL ? (struct page_in_limits){0} : limits_of(s, fetch, g);
         if (limits.wanted_bytes > 0) {
@@ -666,7 +684,9 @@ run_fetches(struct step *s)
                 timer_advance(s->b, timer, 0);
             g = backlog_find(s->q, fetch->reader.segment);
         } else if (fetch->quota_bytes > 0) {
-            g = NULL; /* The segment is gone, or the memory is full. */
+            if (g != NULL)
+                g->leader.refused_bytes = needed_bytes(g);
+            g = NULL; /* The segment is gone, or it waits for memory. */
             timer_advance(s->b, timer, s->now_ms + BLOCKED_MS);
         }
         if (g == NULL || (fetch->quota_bytes == 0 && !may_linger(s, fetch)))

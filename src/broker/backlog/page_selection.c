@@ -48,6 +48,8 @@ struct candidates {
     /* The last of the messages that will be delivered next, or NULL. This message and
      * all messages before it stay resident. */
     const struct message *front_end;
+    /* The first due segment if the memory is too full to page it in, and otherwise NULL. */
+    const struct backlog_segment *refused;
 };
 
 void
@@ -158,7 +160,10 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
     if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) &&
         m->ready_ms > s->now_ms + PAGER_LEAD_MS)
         return true;
-    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq);
+    /* A message that waits behind a segment must not keep the memory that the segment needs. It is
+     * not read again before a message has left that segment (page_in.c). */
+    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq) ||
+           backlog_precedes(c->refused, m);
 }
 
 /* Returns true if the backward walk must stop at m, because no candidate remains. */
@@ -277,11 +282,10 @@ front_takes(const struct selector *s,
     return bytes + message_cost_bytes(m) <= pager_min_bytes(s->b, s->q);
 }
 
-/* Returns the last of the messages that the queue will deliver next, or NULL. */
+/* Returns the last of the messages that the queue will deliver next, before g, or NULL. */
 static const struct message *
-queue_front_end(const struct selector *s)
+queue_front_end(const struct selector *s, const struct backlog_segment *g)
 {
-    const struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     const struct message *end = NULL;
     const struct message *m;
     uint64_t bytes = 0;
@@ -481,8 +485,12 @@ select_shared(struct selector *s, const struct message *last)
         return false;
     if (c.stream.kind == BACKLOG_ORDERED)
         c.walk = (struct resident_walk){WALK_IDS, tree_last(&s->q->messages)};
+    const struct backlog_segment *g = backlog_first_shared(s->q, s->now_ms);
     if (!c.is_delayed)
-        c.front_end = queue_front_end(s);
+        c.front_end = queue_front_end(s, g);
+    if (!c.is_delayed && g != NULL &&
+        pager_available(s->b, g, MEMORY_DELIVER) < g->leader.refused_bytes)
+        c.refused = g;
     return select_candidates(s, &c);
 }
 

@@ -242,7 +242,7 @@ send_delayed(
 }
 
 /* The large message is in the middle of the other segment's range. The messages behind it are read
- * ahead first, and they can be neither delivered nor paged out. */
+ * ahead first, and they cannot be delivered. */
 START_TEST(read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message)
 {
     begin();
@@ -254,6 +254,34 @@ START_TEST(read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message)
     for (unsigned i = 0; i < 40; i++)
         tick(10000);
     ck_assert_uint_eq(drain("quiet"), 202);
+}
+END_TEST
+
+/* The small messages would fit into the memory, but they wait behind the large one, which does not. */
+START_TEST(paging_rests_while_the_next_message_has_no_memory)
+{
+    begin();
+    lease_all_memory();
+    send_delayed("QUIET", "quiet", 1, 100, 100);
+    send_delayed("QUIET", "quiet", 200, 100, 300);
+    send_delayed("QUIET", "quiet", 1, 12000, 200);
+    for (unsigned i = 0; i < 40; i++)
+        tick(10000);
+    const struct queue *q = news_queue(&n, "quiet");
+    for (struct backlog_segment *g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
+        g->leader.is_open = false; /* A new leader cannot append to them either. */
+    while (pager_available(w->b, backlog_after(q, 0), MEMORY_DELIVER) > 11000)
+        w->b->memory.budget_bytes -= 1024;
+    struct api_receipt_handle held = lease("quiet", HOUR_SECS);
+    uint64_t paged_in = 0;
+    for (unsigned i = 0; i < 40; i++, tick(500)) {
+        ck_assert_uint_eq(lease("quiet", HOUR_SECS).lease, 0);
+        paged_in = i < 10 ? q->totals.paged_in : paged_in;
+    }
+    ck_assert_uint_eq(q->totals.paged_in, paged_in);
+    ck_assert_uint_lt(queue_resident_bytes(q), 4096);
+    ck_assert_uint_eq(settle("quiet", API_DELETE, held, 0), 0);
+    ck_assert_uint_eq(drain("quiet"), 201);
 }
 END_TEST
 
@@ -723,6 +751,7 @@ suite_memory(void)
     tcase_add_test(tc, the_selectors_of_one_key_leave_memory_for_those_of_another);
     tcase_add_test(tc, sessions_without_messages_are_saved_only_within_their_pool);
     tcase_add_test(tc, read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
+    tcase_add_test(tc, paging_rests_while_the_next_message_has_no_memory);
     tcase_add_test(tc, a_shortage_does_not_give_each_delayed_message_a_segment);
     tcase_add_test(tc, dead_letters_do_not_stop_a_catch_up_at_its_quota);
     tcase_add_test(tc, page_in_continues_when_the_refused_message_is_deleted);
