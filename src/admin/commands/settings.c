@@ -569,8 +569,9 @@ read_change(struct command *command, struct subscription_change *change, struct 
         (command->options.form != NULL &&
          !caller_require(command, ACCESS_TO_SET, subscription_queue_name(sub))))
         return false;
-    if (sub->is_subscriber) {
-        command_fail_code(command, FAILURE_NOT_OWNER);
+    unsigned code = topics_check_owner(sub->fields.queue);
+    if (code != 0) {
+        command_fail_code(command, code);
         return false;
     }
     *change = (struct subscription_change){sub, sub->fields.options};

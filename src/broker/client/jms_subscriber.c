@@ -171,13 +171,13 @@ create(struct broker *b,
     if (old != NULL && b->is_full)
         return FAILURE_NO_DISK_SPACE;
     if (keeps_queue)
-        return broker_bind(b, source, name, options, 0);
+        return topics_bind_as_owner(b, source, name, options, 0);
     if (old != NULL)
         (void)!broker_delete_queue(b, name, &batch);
     code = link_create(b, name, login->link.options, source, slice_of(NULL, 0));
     if (code != 0)
         return code;
-    code = broker_bind(b, source, name, options, 0);
+    code = topics_bind_as_owner(b, source, name, options, 0);
     if (code != 0)
         (void)!broker_delete_queue(b, name, &batch);
     return code;

@@ -273,11 +273,17 @@ topics_admit_bindings(const struct broker *b, uint32_t count)
 }
 
 unsigned
-broker_bind(struct broker *b,
-            const struct queue *topic,
-            struct slice queue,
-            const struct subscription_options *options,
-            uint64_t from_ms)
+topics_check_owner(struct slice queue)
+{
+    return name_is_subscriber(queue) ? FAILURE_NOT_OWNER : 0;
+}
+
+unsigned
+topics_bind_as_owner(struct broker *b,
+                     const struct queue *topic,
+                     struct slice queue,
+                     const struct subscription_options *options,
+                     uint64_t from_ms)
 {
     struct record record;
     struct tenant *creator = operate_creator(b);
@@ -300,6 +306,17 @@ broker_bind(struct broker *b,
     store_new(b, &record, false);
     batch_unpin(b);
     return 0;
+}
+
+unsigned
+broker_bind(struct broker *b,
+            const struct queue *topic,
+            struct slice queue,
+            const struct subscription_options *options,
+            uint64_t from_ms)
+{
+    unsigned code = topics_check_owner(queue);
+    return code != 0 ? code : topics_bind_as_owner(b, topic, queue, options, from_ms);
 }
 
 unsigned
@@ -343,12 +360,13 @@ broker_set_subscription(struct broker *b,
     assert(b->is_leading);
     if (subscription_receiver(sub) == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
-    if (sub->is_subscriber)
-        return FAILURE_NOT_OWNER;
+    unsigned code = topics_check_owner(sub->fields.queue);
+    if (code != 0)
+        return code;
     record.type = RECORD_SUBSCRIPTION_SET;
     record.queue = sub->topic->number;
     record.subscription = sub->fields;
-    unsigned code = set_options(b, options, false, &record);
+    code = set_options(b, options, false, &record);
     if (code != 0)
         return code;
     if (options->fallback.size > 0 && !slice_equal(options->fallback, sub->fields.options.fallback))

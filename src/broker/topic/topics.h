@@ -16,9 +16,14 @@
  * FAILURE_NAME_TAKEN, FAILURE_QUEUES, FAILURE_QUOTA_QUEUES or FAILURE_NO_DISK_SPACE. */
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
+/* Returns 0, or FAILURE_NOT_OWNER if the named queue belongs to a JMS subscriber. Only its client
+ * may bind it or change its options, because an attach that finds another topic or other options
+ * discards the messages. */
+unsigned topics_check_owner(struct slice queue) MUST_USE;
 /* Subscribes the named queue to `topic`, which may be NULL. The subscription starts with the
  * messages that were accepted from from_ms on, or with the next message if from_ms is 0. It is
  * charged to the broker's current actor. The errors are:
+ * - An error of topics_check_owner().
  * - FAILURE_NO_TOPIC, or FAILURE_NAME for an invalid name of the queue or the fallback queue.
  * - FAILURE_NO_QUEUE if the queue is missing and options->outlives_queue is not set.
  * - FAILURE_BOUND if the subscription exists.
@@ -34,8 +39,7 @@ unsigned broker_bind(struct broker *b,
                      uint64_t from_ms) MUST_USE;
 /* Replaces the options of a subscription for all messages that it delivers from now on. `options`
  * may borrow from the subscription. Invalidates the pointer `sub`. Fails with the errors of
- * broker_bind() that concern the options and the stored bytes. Fails with FAILURE_NOT_OWNER for a
- * JMS subscriber, whose next attach would find other options and discard its messages. */
+ * broker_bind() that concern the owner, the options and the stored bytes. */
 unsigned broker_set_subscription(struct broker *b,
                                  const struct subscription *sub,
                                  const struct subscription_options *options) MUST_USE;
@@ -79,6 +83,13 @@ unsigned topics_admit_bindings(const struct broker *b, uint32_t count) MUST_USE;
 uint32_t topics_count_subscriptions(const struct state *s, struct slice queue);
 
 /* --- Private to src/broker --- */
+
+/* Works like broker_bind(), but also accepts the queue of a JMS subscriber. */
+unsigned topics_bind_as_owner(struct broker *b,
+                              const struct queue *topic,
+                              struct slice queue,
+                              const struct subscription_options *options,
+                              uint64_t from_ms) MUST_USE;
 
 /* Creates a subscription to `topic`, which may be NULL, from the validated fields of an
  * IMPORT_BINDING frame (queue/import.h), whose position must fit the topic.

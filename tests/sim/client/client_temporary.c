@@ -46,7 +46,7 @@ operate(struct sim *s, struct sim_node *n)
     if (sub == NULL) {
         if (topic->topic->end.sequence == 1 &&
             link_create(b, name, 0, topic, slice_of(NULL, 0)) == 0 &&
-            broker_bind(b, topic, name, &(struct subscription_options){0}, 0) == 0)
+            topics_bind_as_owner(b, topic, name, &(struct subscription_options){0}, 0) == 0)
             set_limit(b, 1);
         return;
     }

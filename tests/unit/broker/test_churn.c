@@ -82,8 +82,8 @@ subscribe_without_archive(void)
     broker_unbind(n.w.b, news_subscription(&n, "demo"));
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
     ck_assert_uint_eq(link_create(n.w.b, name, 0, news_queue(&n, "news"), slice_of(NULL, 0)), 0);
-    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"), name,
-                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
+    ck_assert_uint_eq(topics_bind_as_owner(n.w.b, news_queue(&n, "news"), name,
+                                           &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
     news_set(&n, DURABLE, SETTING_MAX_MESSAGES, 2);
 }
@@ -253,8 +253,8 @@ abandon_subscriber(const char *topic)
     news_set(&n, topic, SETTING_ARCHIVE_MAX_BYTES, 0);
     ck_assert_uint_eq(
         link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, topic), slice_of(NULL, 0)), 0);
-    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, topic), slice_from_text(name),
-                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
+    ck_assert_uint_eq(topics_bind_as_owner(n.w.b, news_queue(&n, topic), slice_from_text(name),
+                                           &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
 }
 
@@ -332,9 +332,10 @@ START_TEST(a_topic_frees_the_slots_of_deleted_subscriptions)
     for (int i = 0; i < 200; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "q%d", i);
-        ck_assert_uint_eq(broker_bind(n.w.b, q, slice_from_text(name),
-                                      &(struct subscription_options){.outlives_queue = true}, 0),
-                          0);
+        ck_assert_uint_eq(
+            topics_bind_as_owner(n.w.b, q, slice_from_text(name),
+                                 &(struct subscription_options){.outlives_queue = true}, 0),
+            0);
     }
     while (q->topic->subscription_count > 0)
         broker_unbind(n.w.b, q->topic->subscriptions[0]);

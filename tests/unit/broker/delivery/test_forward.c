@@ -857,7 +857,7 @@ subscribe_jms(const char *selector)
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
     ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
     ck_assert_uint_eq(link_create(w.b, name, 0, named("topics/x"), slice_of(NULL, 0)), 0);
-    ck_assert_uint_eq(broker_bind(w.b, named("topics/x"), name, &options, 0), 0);
+    ck_assert_uint_eq(topics_bind_as_owner(w.b, named("topics/x"), name, &options, 0), 0);
 }
 
 /* Bit 0 of _i makes the selector match, bit 1 pauses the subscriber, and bit 2 adds a destination. */

@@ -199,8 +199,8 @@ create_revoked_topic(const char *name)
     ck_assert_uint_eq(
         link_create(n.w.b, slice_from_text(revoked), 0, news_queue(&n, name), slice_of(NULL, 0)),
         0);
-    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, name), slice_from_text(revoked),
-                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
+    ck_assert_uint_eq(topics_bind_as_owner(n.w.b, news_queue(&n, name), slice_from_text(revoked),
+                                           &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
     set_paused(revoked, true);
 }
@@ -271,8 +271,8 @@ START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
                    (unsigned)access_find(n.w.b->state, key.id)->fields.number);
     ck_assert_uint_eq(
         link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, "busy"), slice_of(NULL, 0)), 0);
-    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "busy"), slice_from_text(name),
-                                  &(struct subscription_options){.form = FORM_NATIVE}, 0),
+    ck_assert_uint_eq(topics_bind_as_owner(n.w.b, news_queue(&n, "busy"), slice_from_text(name),
+                                           &(struct subscription_options){.form = FORM_NATIVE}, 0),
                       0);
     news_set(&n, name, SETTING_MAX_MESSAGES, 2);
     unsigned code = 0;
@@ -312,9 +312,10 @@ fill_disk_with_topics(bool is_spool)
                 link_create(b, subscriber, 0, news_queue(&n, name), slice_of(NULL, 0)), 0);
         if (is_spool) {
             news_set(&n, name, SETTING_ARCHIVE_MAX_BYTES, 0);
-            ck_assert_uint_eq(broker_bind(b, news_queue(&n, name), subscriber,
-                                          &(struct subscription_options){.form = FORM_NATIVE}, 0),
-                              0);
+            ck_assert_uint_eq(
+                topics_bind_as_owner(b, news_queue(&n, name), subscriber,
+                                     &(struct subscription_options){.form = FORM_NATIVE}, 0),
+                0);
             broker_set_paused(b, subscription_find(news_queue(&n, name), subscriber), true);
         }
         ck_assert_uint_eq(news_publish_to(&n, name, "", "", 1000 - rank), 0);
