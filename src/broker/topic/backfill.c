@@ -400,7 +400,7 @@ struct step {
     struct subscription *sub;
     /* The replay task, or NULL if the subscription is catching up with its topic. */
     const struct queue_task *task;
-    bool is_dry;
+    bool is_dry; /* True if the messages are only counted. */
     /* True if the subscription has enough free capacity to justify an archive read. */
     bool may_read;
     struct capacity capacity;
@@ -462,6 +462,13 @@ is_wanted(struct backfill *f, const struct step *step, const struct record_publi
     return wants;
 }
 
+/* Returns true if the step counts the remaining messages of a failed rewind. */
+static bool
+is_failed_rewind(const struct step *step)
+{
+    return step->is_dry && step->task == NULL;
+}
+
 static bool
 next_fits(const struct backfill *f, const struct step *step)
 {
@@ -513,8 +520,8 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
  * - ST_OK if all bytes were used.
  * - ST_AGAIN if `bytes` ends in the middle of a message.
  * - ST_FULL if the subscription cannot accept the next message, if that message is
- *   after the replay's time range, or if the tenant's rate limit for filters is
- *   reached.
+ *   after the replay's time range or the failed rewind, or if the tenant's rate limit for
+ *   filters is reached.
  * - ST_CORRUPT if a message is corrupt. */
 static enum status
 scan(struct backfill *f, struct step *step, struct slice bytes)
@@ -536,6 +543,8 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
                                            : position_ends_before(&step->sub->fields.position,
                                                                   publish.fields.received_ms);
         if (step->is_past || filter_wait_ms(f, step) > 0 ||
+            (is_failed_rewind(step) &&
+             sequence >= step->sub->fields.position.rewind.origin.sequence) ||
             (is_next && is_wanted(f, step, &publish) && !add_message(f, step, &publish)))
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
@@ -580,9 +589,9 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
     enum status status = r->bytes == NULL ? ST_NOTFOUND : scan(f, step, blob_slice(r->bytes));
     if (status == ST_OK)
         status = scan(f, step, slice_of(f->tail.data, f->tail.size));
-    if (step->cursor.position != position)
+    if (step->cursor.position != position && !is_failed_rewind(step))
         decide(b, f, step);
-    else if (status == ST_AGAIN && had_asked_complete)
+    if (step->cursor.position == position && status == ST_AGAIN && had_asked_complete)
         /* The read should have contained the whole message, so the size in its header
          * is corrupt. */
         status = ST_CORRUPT;
@@ -855,18 +864,21 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
         .mode = catch_up_mode(sub),
     };
     f->is_rewound = position_is_replaying(&position);
-    /* A rewind fails if its queue can no longer keep the messages. */
-    bool has_failed = f->is_rewound && step.mode != ADMIT_OPERATOR;
-    step.cursor = next_retained(t, has_failed ? position.rewind.origin : position.cursor);
+    /* A rewind fails if its queue can no longer keep the messages, which are then missed. */
+    step.is_dry = f->is_rewound && step.mode != ADMIT_OPERATOR;
+    step.cursor = next_retained(t, position.cursor);
     uint64_t missed = step.cursor.sequence - position.cursor.sequence;
     if (missed == 0 && step.cursor.position < t->end.position)
         timer_set(b, f->timer, b->clock.time_ms + advance(b, f, &step));
+    bool has_skipped =
+        missed > 0 || (step.is_dry && step.cursor.position != position.cursor.position);
+    missed += step.is_dry ? step.count : 0;
     position.is_behind = step.cursor.sequence < t->end.sequence;
-    if (step.is_past) {
+    if (step.is_past && !has_skipped) {
         rewind_end(b, sub);
         return;
     }
-    if (missed == 0 && position.is_behind)
+    if (!has_skipped && position.is_behind)
         return;
     position.rewind.has_gap |= missed > 0 && f->is_rewound;
     backfill_fini(b, f);

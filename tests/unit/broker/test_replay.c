@@ -507,6 +507,24 @@ START_TEST(a_rewind_fails_if_its_queue_stops_keeping_messages)
 }
 END_TEST
 
+START_TEST(a_failed_rewind_misses_only_the_messages_before_its_end_time)
+{
+    archive(10);
+    news_advance(&n, 5);
+    uint64_t until_ms = n.w.b->clock.time_ms;
+    news_advance(&n, 5);
+    archive(10);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 4);
+    rewind_start(n.w.b, news_subscription(&n, "demo"), WORLD_WALL_MS, until_ms);
+    news_advance(&n, 10);
+    news_set(&n, "demo", SETTING_MAX_LENGTH, 0);
+    news_advance(&n, 50);
+    const struct subscription_position *position = &news_subscription(&n, "demo")->fields.position;
+    ck_assert(position->rewind.has_gap && position->rewind.has_ended);
+    ck_assert_uint_eq(position->missed, 6);
+}
+END_TEST
+
 START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 {
     const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
@@ -579,6 +597,7 @@ suite_replay(void)
     tcase_add_test(tc, a_publish_during_a_replay_displaces_nothing);
     tcase_add_loop_test(tc, a_replay_or_rewind_fails_if_the_queue_keeps_no_message, 0, 6);
     tcase_add_loop_test(tc, a_rewind_fails_if_its_queue_stops_keeping_messages, 0, 6);
+    tcase_add_test(tc, a_failed_rewind_misses_only_the_messages_before_its_end_time);
     tcase_add_loop_test(tc, a_subscription_whose_queue_keeps_no_message_catches_up, 0, 3);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     tcase_add_test(tc, a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
