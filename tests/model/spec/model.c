@@ -92,6 +92,10 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         commands_begin(l);
     REQUIRE(!line_has(l, "--from") || strstr(r->text, "Cannot publish") == NULL, "Honest",
             "a start in the past was rejected like a publish to a full queue");
+    if (r->status == RESULT_DONE && line_is(l, "dlq redrive") && line_has(l, "--dry-run"))
+        REQUIRE(l->words[2][0] != '#' ||
+                    keeps_waiting_messages(object_named(line_text(l, "--queue"))),
+                "Honest", "a dry run has promised a redrive into a queue that keeps no message");
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {

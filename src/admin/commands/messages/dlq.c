@@ -8,6 +8,7 @@
 #include "base/text/printable.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/trim.h"
 #include "diagnostics/reasons.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
@@ -75,9 +76,12 @@ redrive_one(struct command *command, const struct queue *q)
     if (!command_has_scanned(command, st, command_run))
         return;
     bool is_there = st == ST_OK;
-    if (is_there && job_index_is_taken(q, m)) {
+    unsigned code = !is_there                  ? 0
+                    : job_index_is_taken(q, m) ? FAILURE_JOB_TAKEN
+                                               : trim_check_keeps(q->settings, q);
+    if (code != 0) {
         scan_release(b, m);
-        command_fail_code(command, FAILURE_JOB_TAKEN);
+        command_fail_code(command, code);
         return;
     }
     if (is_there && m->queue != q && !o->is_dry_run) {
@@ -89,10 +93,6 @@ redrive_one(struct command *command, const struct queue *q)
         batch = broker_barrier(b);
     else if (is_there)
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
-    if (st == ST_DENIED) {
-        command_fail_code(command, FAILURE_TARGET_EXPIRES);
-        return;
-    }
     if (st == ST_RANGE) {
         command_refuse(command, FAILURE_LENGTH_LIMIT,
                        "cannot redrive the message: the queue has no space within max-length or "
