@@ -323,6 +323,11 @@ struct client {
     struct request *login;
     /* The request that waits for a scan (broker/backlog/parked.h), or NULL. */
     struct parked *parked;
+    /* True if the client's last bulk redrive or purge has more steps. It continues after the id
+     * bulk_seen, and ends at bulk_last. */
+    bool has_more_bulk;
+    struct uuid bulk_seen;
+    struct uuid bulk_last;
     /* The batch that the client's latest output waits for. It never decreases, which
      * keeps output in order. */
     uint64_t last_required_batch;

@@ -518,11 +518,18 @@ run_bulk(struct broker *b, struct client *c, struct request *r, uint64_t *ret_re
         return st;
     }
     struct bulk bulk = bulk_of(b, r->admin);
+    /* A continuation leaves newer messages out, because they could arrive for ever. */
+    bulk.has_last =
+        bulk.has_after && c->has_more_bulk && uuid_compare(&bulk.after, &c->bulk_seen) == 0;
+    bulk.last = c->bulk_last;
     st = bulk_execute(b, lq, &bulk, r->admin->bulk.is_dry, &result);
     /* bulk_execute() returns ST_CORRUPT for an invalid log record. Change that status,
      * because the client would otherwise get the error for a corrupt message body. */
     if (st != ST_OK)
         return st == ST_CORRUPT ? ST_INVALID : st;
+    c->has_more_bulk = result.has_more;
+    c->bulk_seen = result.seen;
+    c->bulk_last = result.last;
     r->reply.number = result.count;
     r->reply.has_more = result.has_more;
     r->reply.lag = result.lag;

@@ -14,7 +14,6 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define REDRIVEN_MAX     256
 #define OPCODE_TEXT      1
 #define OPCODE_BINARY    2
 #define ENTRY_BYTES      256 /* An upper bound for a publish in a batch, without its body. */
@@ -558,8 +557,7 @@ broadcast(struct client *c, const struct line *l)
     connection_drop(&websocket_of(c)->other.connection);
 }
 
-/* Runs `purge` and `redrive`, with as many requests as the server asks for. Each request also covers
- * new dead letters, so a redrive of messages that die again at once stops at REDRIVEN_MAX. */
+/* Runs `purge` and `redrive`, with as many requests as the server asks for. */
 static void
 run_bulk(struct client *c, const struct line *l)
 {
@@ -574,8 +572,7 @@ run_bulk(struct client *c, const struct line *l)
         bytes_put_u8(&payload, '}');
         w->resume_after[0] = '\0';
         c->deadline_ms = world_now_ms() + REPLY_MS;
-    } while (call(&w->other) && w->resume_after[0] != '\0' &&
-             (line_is(l, "purge") || c->result->count < REDRIVEN_MAX));
+    } while (call(&w->other) && w->resume_after[0] != '\0');
     /* The earlier requests have taken effect, and the count says how far. */
     if (c->result->status == RESULT_FAILED && c->result->count > 0)
         c->result->status = RESULT_DONE;
