@@ -396,7 +396,7 @@ drain(const struct object *q, unsigned round)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
                    100 + (unsigned)(q->owner - model.objects), q->owner->name);
     /* A redrive needs memory to page a message in, but a purge must always be possible. */
-    if (round > 0 && count_in(q, DEAD) > 0 && world_is_full_of_segments())
+    if (round > 0 && count_in(q, DEAD) > 0 && world_segments_block_redrive(q->name))
         play_extra("ctl dlq purge --yes --queue %s", q->name);
     if (round > 0 && (q->owner != NULL || count_in(q, DEAD) > 0))
         play_extra("ctl dlq redrive --all --queue %s", q->owner != NULL ? q->owner->name : q->name);

@@ -20,25 +20,36 @@ struct ceiling {
     uint64_t bytes;
 };
 
-static struct bytes ceilings;
-static uint64_t copied_bytes;  /* The messages that were read from archives or imported. */
-static uint64_t largest_bytes; /* The largest body so far. */
-static bool has_forwarded;
+/* The work that may take a key beyond its quota. */
+struct excess {
+    uint64_t copied_bytes; /* The messages that were read from archives or imported. */
+    bool has_forwarded;
+};
 
-void
-quotas_note_entry(struct slice entry)
+static struct bytes ceilings;
+static struct excess committed;
+static uint64_t largest_bytes; /* The largest body so far. */
+
+static void
+add_entry(struct excess *x, struct slice entry)
 {
     struct entry_reader reader;
     struct record record;
     enum status st = entry_open(&reader, entry);
     while (st == ST_OK && (st = entry_next(&reader, &record)) == ST_OK) {
         if (record.type == RECORD_FEED)
-            copied_bytes += record.feed.messages.size;
+            x->copied_bytes += record.feed.messages.size;
         if (record.type == RECORD_IMPORT_MESSAGE)
-            copied_bytes += record.import.stored.size;
+            x->copied_bytes += record.import.stored.size;
         if (record.type == RECORD_DLQ_DELETE && record.message.removal == REMOVED_MOVED)
-            has_forwarded = true;
+            x->has_forwarded = true;
     }
+}
+
+void
+quotas_note_entry(struct slice entry)
+{
+    add_entry(&committed, entry);
 }
 
 static struct ceiling *
@@ -73,8 +84,11 @@ stored_bytes(uint64_t account)
 static uint64_t
 allowed_bytes(const struct ceiling *c)
 {
-    uint64_t bytes = c->bytes + copied_bytes;
-    return has_forwarded ? (bytes + largest_bytes) * (2 + world->leader->queue_count) : bytes;
+    struct excess x = committed;
+    EACH (struct entry, e, &world->log) /* The leader's state includes these entries. */
+        add_entry(&x, blob_slice(e->bytes));
+    uint64_t bytes = c->bytes + x.copied_bytes;
+    return x.has_forwarded ? (bytes + largest_bytes) * (2 + world->leader->queue_count) : bytes;
 }
 
 void
@@ -87,7 +101,7 @@ quotas_check(void)
         uint64_t bytes = quota > QUOTA_MAX ? 0 : stored_bytes(t->account);
         if (quota != c->quota)
             *c = (struct ceiling){t->account, quota, max_u64(quota, bytes)};
-        if (quota <= QUOTA_MAX && bytes > allowed_bytes(c))
+        if (quota <= QUOTA_MAX && bytes > c->bytes && bytes > allowed_bytes(c))
             fail_run("Bounded", "the key %s stores %llu bytes with a quota of %llu", t->id,
                      (unsigned long long)bytes, (unsigned long long)quota);
     }

@@ -32,11 +32,6 @@ struct frame {
     struct blob *bytes;
 };
 
-struct entry {
-    struct blob *bytes;
-    uint64_t index, due_ms;
-};
-
 struct pending_read {
     struct segment_read request;
     uint64_t due_ms;
@@ -77,10 +72,18 @@ world_committed_state(void)
 }
 
 bool
-world_is_full_of_segments(void)
+world_segments_block_redrive(const char *name)
 {
-    return world->leader->accounts.sum.bytes[ACCOUNT_SEGMENTS] >
-           world->broker->memory.budget_bytes / 2;
+    const struct queue *q = state_queue_or_topic(world->leader, slice_from_text(name));
+    if (q == NULL || world->leader->accounts.sum.bytes[ACCOUNT_SEGMENTS] <=
+                         world->broker->memory.budget_bytes / 2)
+        return false;
+    for (struct backlog_segment *g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
+        if (g->stream.kind == BACKLOG_DEAD &&
+            pager_available(world->broker, g, MEMORY_STORE) <
+                message_max_cost_bytes(g->left.memory_bytes, true))
+            return true;
+    return false;
 }
 
 /* --- The log and the files --- */
@@ -111,6 +114,7 @@ commit_first(void)
         coverage_count_record(&record);
         is_futile = is_futile && !is_periodic(record.type);
     }
+    quotas_note_entry(blob_slice(e.bytes));
     futile += is_futile;
     broker_committed(world->broker, e.index);
     blob_put(e.bytes);
@@ -127,7 +131,6 @@ run_log(uint64_t until_ms)
     for (; broker_take_batch(world->broker, UINT64_MAX, &batch); has_worked = true) {
         const struct entry e = {batch.entry, ++world->last_index, now_ms + latency_ms};
         APPEND(&world->log, &e);
-        quotas_note_entry(blob_slice(e.bytes));
         broker_submitted(world->broker, batch.number, e.index);
     }
     if (observer_needs_commit())

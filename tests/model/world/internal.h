@@ -41,6 +41,12 @@ remove_front(struct bytes *array, size_t size)
 /* The gateways' clock stands still, so that they need no heartbeats and survive leaps of time. */
 #define GATEWAY_MS  1000000
 
+/* An entry of the log, which commits at due_ms. */
+struct entry {
+    struct blob *bytes;
+    uint64_t index, due_ms;
+};
+
 /* A cluster. The two states change roles at each leader change. The clients' gateway reads
  * whichever is the follower, and reaches the leader through encoded frames. */
 struct world {
@@ -250,7 +256,7 @@ void backup_run_fence(const struct line *l, struct result *ret_result);
 
 /* --- check.c and coverage.c --- */
 
-/* Notes the records of a submitted entry that may take a key beyond its quota. */
+/* Notes the records of a committed entry that may take a key beyond its quota. */
 void quotas_note_entry(struct slice entry);
 
 /* Fails the run if a key stores more than its quota allows. Also notes changed quotas. */
