@@ -191,6 +191,19 @@ has_quotas(void)
     return model.has_memory_limit;
 }
 
+/* Returns true if a quota may stop a dead letter of q that has several of these
+ * destinations, because one of them could multiply it again (decision 222). */
+static bool
+may_stop_growth(const struct object *q, uint32_t queues)
+{
+    bool may_loop = false;
+    EACH_OBJECT (to)
+        may_loop |= (queues & to->bit) && (to->exchange != NULL || to->dead_letter_queue != NULL);
+    const struct key *payer =
+        q->target_creator != NULL && q->target_creator->exists ? q->target_creator : q->creator;
+    return may_loop && (queues & (queues - 1)) != 0 && payer != NULL && payer->has_quota;
+}
+
 /* While memory or a quota is exhausted, only destinations with few messages accept dead letters. */
 static void
 check_forwarding(const struct object *q)
@@ -210,7 +223,8 @@ check_forwarding(const struct object *q)
         uint32_t queues =
             c->state == DEAD && c->is_forwarded && must_forward(c) ? forward_destinations(c) : 0;
         uint32_t waits = blocked | ((queues & supplied) ? full : 0);
-        REQUIRE(queues == 0 || (queues & waits) || (q->exchange->name[0] == 't' && waits != 0),
+        REQUIRE(queues == 0 || (queues & waits) || (q->exchange->name[0] == 't' && waits != 0) ||
+                    may_stop_growth(q, queues),
                 "Live", "%s does not forward message %u", q->name, c->content.m->serial);
     }
 }
