@@ -294,7 +294,8 @@ static const struct setting_info table[SETTING_COUNT] = {
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE,
         "Caps the priority of new messages on the AMQP scale, on which higher is more urgent. "
-        "A message without a priority then has 0. With 0, the queue ignores priorities."},
+        "A message without a priority then has 0. With 0, the queue ignores priorities. "
+        "quorum has a high class from priority 5 and a normal class, which is not starved."},
 };
 /* clang-format on */
 
@@ -401,6 +402,8 @@ setting_value_name(enum setting_id id, uint64_t value)
 {
     if (id == SETTING_MAX_DELIVERIES && value == MAX_DELIVERIES_AUTO)
         return slice_from_text("auto");
+    if (id == SETTING_MAX_PRIORITY && value == MAX_PRIORITY_QUORUM)
+        return slice_from_text("quorum");
     const char *word = value < WORDS_MAX ? words[id][value] : NULL;
     return word == NULL ? slice_of(NULL, 0) : slice_from_text(word);
 }
@@ -416,9 +419,13 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
         value = table[id].max;
     } else if (id == SETTING_MAX_DELIVERIES && slice_equal(text, slice_from_text("auto"))) {
         value = MAX_DELIVERIES_AUTO;
+    } else if (id == SETTING_MAX_PRIORITY && slice_equal(text, slice_from_text("quorum"))) {
+        value = MAX_PRIORITY_QUORUM;
     } else if (words[id][0] == NULL) {
         if (!quantity_parse(text, quantity_unit_of(table[id].name), &value))
             return ST_INVALID;
+        if (id == SETTING_MAX_PRIORITY && value == MAX_PRIORITY_QUORUM)
+            return ST_RANGE;
         if (id == SETTING_MAX_DELIVERIES && value == 0)
             value = SETTING_NO_LIMIT; /* As in the other settings, 0 means no limit. */
     } else {
@@ -431,13 +438,22 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
     return ST_OK;
 }
 
+const char *
+setting_rule(enum setting_id id)
+{
+    if (id == SETTING_MAX_DELIVERIES)
+        return "a number of deliveries, 'auto' or '" SETTING_UNLIMITED "'";
+    if (id == SETTING_MAX_PRIORITY)
+        return "a number from 0 to 255, 'quorum' or '" SETTING_UNLIMITED "'";
+    return setting_is_rate(id) ? RATE_RULE : NULL;
+}
+
 void
 setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
 {
     size_t size = 0;
-    if (setting_is_rate(id) || id == SETTING_MAX_DELIVERIES) {
-        (void)snprintf(ret_text, SETTING_RANGE_BYTES, "not %s",
-                       setting_is_rate(id) ? RATE_RULE : MAX_DELIVERIES_RULE);
+    if (setting_rule(id) != NULL) {
+        (void)snprintf(ret_text, SETTING_RANGE_BYTES, "not %s", setting_rule(id));
         return;
     }
     if (words[id][0] == NULL) {

@@ -91,15 +91,18 @@ enum setting_id {
     SETTING_MAX_LENGTH,
     SETTING_MAX_LENGTH_BYTES,
     SETTING_ON_OVERFLOW, /* An enum on_overflow. */
-    /* The highest message_fields.rank that the queue distinguishes, or MAX_PRIORITY_NONE. */
+    /* The highest message_fields.rank that the queue distinguishes, MAX_PRIORITY_QUORUM or
+     * MAX_PRIORITY_NONE. */
     SETTING_MAX_PRIORITY,
     SETTING_COUNT
 };
 
 /* The maximum of a limit for which 0 is an ordinary value. It must be a power of two. */
 #define SETTING_NO_LIMIT    ((uint64_t)1 << 46)
+/* The max-priority that selects the order of RabbitMQ's quorum queues (queue/message/waiting.h). */
+#define MAX_PRIORITY_QUORUM 256
 /* The max-priority with which messages keep the priority that they were published with. */
-#define MAX_PRIORITY_NONE   256
+#define MAX_PRIORITY_NONE   257
 /* The max-deliveries that leaves the limit to each consumer's policy (broker/delivery/retry.h). */
 #define MAX_DELIVERIES_AUTO 0
 
@@ -256,8 +259,9 @@ struct slice setting_value_name(enum setting_id id, uint64_t value);
 /* The text that people read and write for a value that sets no limit. */
 #define SETTING_UNLIMITED "unlimited"
 
-/* The values of max-deliveries, for messages to the user. */
-#define MAX_DELIVERIES_RULE "a number of deliveries, 'auto' or '" SETTING_UNLIMITED "'"
+/* Returns the static description of a setting's values if they are neither a plain range nor a list
+ * of words, and otherwise NULL. */
+const char *setting_rule(enum setting_id id);
 
 /* Returns true if the value is the maximum of a setting whose maximum sets no limit. */
 bool setting_is_unlimited(enum setting_id id, uint64_t value);

@@ -8,6 +8,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* RabbitMQ's x-delivery-limit for a quorum queue that is declared without one. */
+#define QUORUM_DELIVERY_LIMIT 20
+
 static void
 put_change(struct api_request *r, enum metadata_change change, const char *name, struct slice value)
 {
@@ -195,10 +198,14 @@ set_if_given(struct api_request *r, enum setting_id id, const struct argument *a
 static void
 put_settings(struct api_request *r, const struct argument *a)
 {
+    bool is_quorum = is_word(&a[QUEUE_TYPE], "quorum");
+    declaration_set(r, SETTING_MAX_PRIORITY, is_quorum ? MAX_PRIORITY_QUORUM : 0);
+    if (is_quorum)
+        declaration_set(r, SETTING_MAX_DELIVERIES, QUORUM_DELIVERY_LIMIT + 1);
     set_if_given(r, SETTING_MESSAGE_TTL_MS, &a[MESSAGE_TTL]);
     set_if_given(r, SETTING_MAX_LENGTH, &a[MAX_LENGTH]);
     set_if_given(r, SETTING_MAX_LENGTH_BYTES, &a[MAX_LENGTH_BYTES]);
-    declaration_set(r, SETTING_MAX_PRIORITY, (uint64_t)a[MAX_PRIORITY].number);
+    set_if_given(r, SETTING_MAX_PRIORITY, &a[MAX_PRIORITY]);
     /* A length limit from the node's defaults drops no message unless the operator says so. */
     if (a[MAX_LENGTH].type != ARGUMENT_ABSENT || a[MAX_LENGTH_BYTES].type != ARGUMENT_ABSENT ||
         a[ON_OVERFLOW].type != ARGUMENT_ABSENT)

@@ -389,7 +389,7 @@ code_delivery(struct codec *c, struct delivery *d)
         code_rpc_seq(c, &d->rpc);
     CODE(c, d->deliveries);
     if (CODE(c, d->was_acquired))
-        CODE(c, d->has_delivery_limit);
+        CODE(c, d->shows_count);
     if (CODE(c, d->is_browsed))
         CODE_ID(c, d->position);
     if (d->has_dead_letter)

@@ -651,7 +651,7 @@ struct delivery {
     /* True if the message has returned to the queue from an earlier delivery, as the
      * consumer's policy defines it (broker/delivery/consumer_policy.h). */
     bool was_acquired;
-    bool has_delivery_limit; /* If was_acquired, true if max-deliveries is a number. */
+    bool shows_count; /* If was_acquired, true unless max-deliveries is auto. */
     /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h).
      * is_presettled is then also set, although the message stays in its queue. `position` records
      * how far the browser has read. */

@@ -340,9 +340,9 @@ put_setting(const struct command *command,
     json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         json_put_string(w, "value", text);
-    } else if (setting_is_rate(id) || id == SETTING_MAX_DELIVERIES) {
+    } else if (setting_rule(id) != NULL) {
         json_put_string(w, "value", text);
-        json_put_string(w, "range", setting_is_rate(id) ? RATE_RULE : MAX_DELIVERIES_RULE);
+        json_put_string(w, "range", setting_rule(id));
     } else if (setting_value_name(id, value).size > 0) {
         json_put_string(w, "value", text);
         json_array_begin(w, "words");

@@ -106,7 +106,8 @@ delivery_of(const struct client *c, const struct message *m)
     if (m->history != NULL && c->policy->is_link) {
         d->was_acquired = c->policy->on_close == CLOSE_RELEASES ||
                           message_own_deliveries(m) > (m->state == MESSAGE_UNACKED);
-        d->has_delivery_limit = d->was_acquired && queue_delivery_limit(m->queue) > 0;
+        d->shows_count =
+            d->was_acquired && m->queue->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO;
     }
     if (m->delivery.source_queue == 0)
         return d;
@@ -403,6 +404,7 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
     struct leader_queue *lq = consumer->lq;
     lq->prefers_polls = true;
     throttle_count_delivery(b, lq, m);
+    waiting_count_turn(m);
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||

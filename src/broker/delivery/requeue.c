@@ -166,7 +166,7 @@ requeue_failed(struct broker *b, struct message *m, enum return_cause cause, uin
         .history_kind = kind,
     };
     if (consumer_of(m->consumer)->policy->failed_keeps_position &&
-        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0) {
+        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0 && !waiting_requeues_at_back(m->queue)) {
         back.ready_ms = m->ready_ms;
         back.order = m->order;
     }

@@ -377,7 +377,10 @@ return_all_restored(struct broker *b, const struct session *x, uint8_t kind)
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (m->is_unseen)
             continue;
-        (void)requeue_at_position(b, m, cause, kind);
+        if (waiting_requeues_at_back(x->queue))
+            (void)requeue_failed(b, m, cause, kind);
+        else
+            (void)requeue_at_position(b, m, cause, kind);
         if (!is_declared)
             cause = RETURN_EXCUSED;
     }

@@ -80,7 +80,7 @@ put_delivery(struct bytes *out, const struct amqp091_link *link, const struct de
     const struct amqp091_channel *ch = link->client.channel;
     struct amqp091_message message;
     struct bytes headers = {0};
-    if (d->has_delivery_limit)
+    if (d->shows_count)
         amqp091_put_integer(&headers, "x-delivery-count", d->deliveries - 1);
     amqp091_message_init(&message, d, link->queue, slice_of(headers.data, headers.size));
     const struct amqp091_method method = {

@@ -211,11 +211,16 @@ message_fields_cap_priority(struct message_fields *f, uint64_t max_priority)
         return;
     if (f->rank == 0 && f->priority < normal)
         f->rank = amqp_priority_of(f->priority);
+    if (max_priority == MAX_PRIORITY_QUORUM) {
+        f->priority = f->rank > AMQP_DEFAULT_PRIORITY ? normal - 1 : normal;
+        return;
+    }
     uint64_t top = min_u64(max_priority, MESSAGE_PRIORITIES - 1);
     uint64_t level = min_u64(f->rank, max_priority);
-    /* The ranks 0 and max_priority each keep a level of their own. */
-    if (max_priority > top && level > 0)
-        level = 1 + (level - 1) * (top - 1) / (max_priority - 1);
+    /* The small ranks and max_priority each keep a level of their own. */
+    const uint64_t small = 11;
+    if (max_priority > top && level > small)
+        level = small + (level - small) * (top - small) / (max_priority - small);
     f->priority = top == 0 ? normal : (uint8_t)(max_u64(AMQP_PRIORITY_SUM, top + 1) - level);
 }
 

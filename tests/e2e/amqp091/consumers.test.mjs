@@ -114,6 +114,35 @@ test("a redelivery from a queue with a delivery limit has its count", async () =
   assert.deepEqual(counts, [undefined, 1, 2]);
 });
 
+const quorum = (more) => ({ arguments: { "x-queue-type": "quorum", ...more } });
+
+test("a quorum queue counts redeliveries, and keeps a message at its default limit", async () => {
+  for (const [queue, options, deliveries] of [
+    ["poison", quorum(), 21],
+    ["endless", quorum({ "x-delivery-limit": -1 }), 25],
+  ]) {
+    await filled(queue, 1, options);
+    const counts = [];
+    for (let message; counts.length < 25 && (message = await main.get(queue)); main.nack(message))
+      counts.push(message.properties.headers["x-delivery-count"]);
+    assert.deepEqual(counts, [undefined, ...range(1, deliveries)]);
+    await main.assertQueue(queue, options);
+  }
+  assert.deepEqual(await main.purgeQueue("poison"), { messageCount: 0 });
+  await assert.rejects((await openChannel(connection)).deleteQueue("poison", { ifEmpty: true }), { code: 406 });
+});
+
+test("a quorum queue redelivers a message first, or last if it has no delivery limit", async () => {
+  for (const [queue, options, expected] of [
+    ["front", quorum(), [0, 9, 1]],
+    ["back", quorum({ "x-delivery-limit": -1 }), [9, 1, 0]],
+  ]) {
+    main.nack(await main.get(await filled(queue, 2, options)));
+    await publish(main, "", queue, "9", { priority: 9 });
+    assert.deepEqual(numbers(await (await consume(main, queue, { noAck: true })).take(3)), expected);
+  }
+});
+
 test("consumers, tags and link states survive the loss of the leader", async () => {
   const single = await filled("single", 9, { arguments: { "x-single-active-consumer": true } });
   const channel = await channelWith(1);

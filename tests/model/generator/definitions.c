@@ -198,9 +198,12 @@ add_queue_arguments(void)
         add("x-max-length=%u%s", length_limit(), below(3) == 0 ? " x-overflow=reject-publish" : "");
     if (chance(LENGTH_LIMITS, 10))
         add("x-max-length-bytes=%u", draw.size * length_limit());
+    bool is_quorum = chance(PRIORITIES, 30) || chance(RETRIES, 20);
+    if (is_quorum)
+        add("x-queue-type=quorum");
     if (chance(RETRIES, 40))
-        add("x-delivery-limit=%u", below(3));
-    if (chance(PRIORITIES, 60))
+        add("x-delivery-limit=%d", (int)below(3) - is_quorum);
+    if (chance(PRIORITIES, is_quorum ? 10 : 70))
         add("x-max-priority=%s", one_of("3 10 255"));
     if (chance(TIMEOUTS, 25))
         add("x-single-active-consumer");

@@ -209,8 +209,11 @@ declare(struct object *o, const struct line *l)
     if (strstr(l->text, " x-max-length") != NULL)
         o->settings[ON_OVERFLOW] = DROP_HEAD;
     o->has_delivery_limit = line_has(l, "x-delivery-limit");
-    if (o->has_delivery_limit)
-        o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 0) + 1;
+    o->is_quorum = strstr(l->text, " x-queue-type=quorum") != NULL;
+    if (o->has_delivery_limit || o->is_quorum)
+        o->settings[MAX_DELIVERIES] = strstr(l->text, " x-delivery-limit=-1") != NULL
+                                          ? UNLIMITED
+                                          : line_number(l, "x-delivery-limit", 20) + 1;
     if (line_has(l, "x-single-active-consumer"))
         o->settings[DISPATCH] = SINGLE_ACTIVE;
     o->exchange = exchange != NULL ? object_named(exchange) : NULL;
@@ -485,6 +488,7 @@ restore_copy(struct object *q, const struct object *original)
     q->is_paused = original->is_paused;
     q->is_declared = original->is_declared;
     q->has_delivery_limit = original->has_delivery_limit;
+    q->is_quorum = original->is_quorum;
     if (original->has_lost_destination || original->exchange != NULL ||
         original->dead_letter_queue != NULL)
         keep_failures(q);

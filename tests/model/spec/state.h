@@ -136,6 +136,8 @@ struct copy {
     unsigned marks;    /* What running commands may do to it. */
     unsigned promises; /* The marks that a command must act on or report. */
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
+    bool is_killed;    /* An operator has dead-lettered it. */
+    bool was_stuck;    /* As a dead letter, it may have lacked a destination with space. */
     bool is_operator_work;
     /* With x-expires, the time of the last request before which it had no destination. */
     uint64_t unroutable_ms;
@@ -176,7 +178,7 @@ struct object {
     bool is_delayed_exchange;
 
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
-    bool is_auto_delete, has_been_used;
+    bool is_quorum, is_auto_delete, has_been_used;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool may_end;          /* A request or the end of that connection deletes it. */
     uint64_t used_ms;      /* The last time at which a client has used it. */
@@ -316,6 +318,8 @@ uint32_t forward_destinations(const struct copy *c);
 bool may_forward(const struct copy *c);
 /* Returns true if a dead letter has destinations, and all are certain to accept it when they are empty. */
 bool must_forward(const struct copy *c);
+/* Returns true if a dead letter may have no destination now, or one that can be full. */
+bool may_be_stuck(const struct copy *c);
 /* Publishes the successor of a dead letter to its queue's dead-letter exchange. */
 void publish_successor(const struct copy *c, uint64_t forwarding);
 /* Records the obligation to put a message into q, and returns it. */

@@ -33,7 +33,7 @@ describe(FILE *out, const struct rpc_msg *rpc)
         memcpy(digits, d->body->data, sizeof digits - 1);
         long serial = strtol(digits, NULL, 10);
         ids[serial] = d->id;
-        has_limit = d->has_delivery_limit;
+        has_limit = d->shows_count;
         states[link].frames_sent = ++states[link].delivered;
         (void)fprintf(out, " %u:%ld%s", link, serial, d->was_acquired ? "r" : "");
     } else if (rpc->kind == RPC_DRAINED && drained->code == 0) {

@@ -403,9 +403,43 @@ START_TEST(max_priority_caps_and_scales_the_priorities)
         unsigned steps = 0;
         for (unsigned rank = 1; rank <= max; rank++)
             steps += capped(rank, max) + 1 == capped(rank - 1, max);
+        for (unsigned rank = 1; rank <= min_u64(max, 11); rank++)
+            ck_assert_uint_lt(capped(rank, max), capped(rank - 1, max));
         ck_assert(steps == min_u64(max, 15) && capped(UINT8_MAX, max) == capped(max, max) &&
                   capped(max, max) >= 1 && capped(0, max) <= MESSAGE_PRIORITIES);
     }
+    for (unsigned rank = 50; rank <= 200; rank += 50)
+        ck_assert_uint_lt(capped(rank, UINT8_MAX), capped(rank - 50, UINT8_MAX));
+}
+END_TEST
+
+/* Bit 1 of the iteration publishes the high priority first. */
+START_TEST(the_quorum_order_gives_every_third_turn_to_the_oldest_message)
+{
+    const struct publication normal = {.serial = 100}, high = {.serial = 200, .priority = 7};
+    start(_i & 1, SETTING_MAX_PRIORITY, MAX_PRIORITY_QUORUM);
+    publish_many(_i & 2 ? high : normal, COUNT);
+    publish_many(_i & 2 ? normal : high, COUNT);
+    run_for(100, 10);
+    ck_assert_int_eq(demo()->counts.paged > COUNT, _i & 1);
+    for (unsigned i = 0; i < COUNT / 2; i++) {
+        consume_in_order(200 + 2 * i, 2);
+        run_for(20, 1);
+        consume_in_order(100 + i, _i & 2 ? 0 : 1);
+    }
+    consume_in_order(_i & 2 ? 100 : 100 + COUNT / 2, COUNT / 2);
+}
+END_TEST
+
+START_TEST(a_length_limit_drops_messages_in_the_quorum_order)
+{
+    start(false, SETTING_MAX_PRIORITY, MAX_PRIORITY_QUORUM);
+    publish_many((struct publication){.serial = 100}, 3);
+    publish_many((struct publication){.serial = 200, .priority = 1}, 3);
+    set_setting(&w, SETTING_MAX_LENGTH, 3);
+    run_for(100, 1);
+    consume_in_order(202, 1);
+    consume_in_order(101, 2);
 }
 END_TEST
 
@@ -427,6 +461,8 @@ suite_trim(void)
     tcase_add_loop_test(c, a_length_limit_counts_only_ready_messages, 0, 4);
     tcase_add_test(c, a_segment_counts_towards_a_length_limit_when_all_its_messages_are_due);
     tcase_add_test(c, max_priority_caps_and_scales_the_priorities);
+    tcase_add_loop_test(c, the_quorum_order_gives_every_third_turn_to_the_oldest_message, 0, 4);
+    tcase_add_test(c, a_length_limit_drops_messages_in_the_quorum_order);
     tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
     tcase_add_loop_test(c, an_ordered_queue_drops_its_oldest_messages_whatever_their_priority, 0,
                         2);
