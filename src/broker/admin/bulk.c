@@ -5,8 +5,8 @@
  * the record, because it must also update its count of delayed messages and its
  * consumer state for each message.
  *
- * The record cannot express two conditions: a request may select messages by the
- * failure reason that a consumer gave, and a redrive skips messages with a corrupt
+ * The record cannot express some conditions: a request may select messages by the failure reason
+ * that a consumer gave or only unforwarded ones, and a redrive skips messages with a corrupt
  * body or a job id that is taken. Each consecutive range of matching messages then gets its own
  * record, and all of these records are in one log entry.
  *
@@ -24,6 +24,7 @@
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/admission.h"
+#include "broker/publish/successor.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -47,6 +48,7 @@ struct found {
     struct record_bulk fields;
     /* The filter on the consumer's failure reason, as in struct bulk. */
     const struct slice *text;
+    bool is_unforwarded; /* As in struct bulk. */
     bool is_sync;
 };
 
@@ -57,6 +59,7 @@ static bool
 leader_selects(const struct found *found, const struct message *m)
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
+           (!found->is_unforwarded || successor_is_wanted(m)) &&
            (found->source == NULL || dead_letters_include(found->source, m)) &&
            msg_history_has_text(m, found->text);
 }
@@ -160,8 +163,9 @@ find_matches(struct broker *b,
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && bulk->only == NULL && bulk->max == 0 &&
-           bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 && bulk->text == NULL;
+    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_unforwarded && bulk->only == NULL &&
+           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 &&
+           bulk->text == NULL;
 }
 
 /* Returns the number of messages that are in the given BULK_STATE states. */
@@ -339,7 +343,8 @@ run_step(struct broker *b,
                     .removal = bulk->is_expiry ? REMOVED_EXPIRED : REMOVED_DELETED,
                     .before_ms = bulk->before_ms,
                     .key = bulk->key},
-         .text = bulk->text}};
+         .text = bulk->text,
+         .is_unforwarded = bulk->is_unforwarded}};
     uint64_t dropped[PLACES] = {0};
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
@@ -407,7 +412,7 @@ bulk_execute(struct broker *b,
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     struct scan_range range = {.queue = lq->queue, .is_dead = bulk->states == BULK_STATE_DEAD};
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
-    if (range.is_dead && !bulk->is_expiry && (is_dry || !bulk->is_redrive))
+    if (range.is_dead && !bulk->is_expiry && !bulk->is_unforwarded && (is_dry || !bulk->is_redrive))
         range = scan_range_of_all_dead(b->state, lq->queue);
     if ((queue_is_frozen(lq->queue) || queue_is_frozen(range.queue)) && !is_dry)
         return ST_CLOSED;

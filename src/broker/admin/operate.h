@@ -23,6 +23,9 @@ struct bulk {
     /* True for automatic expiry, which is not audited and selects only resident
      * messages. */
     bool is_expiry;
+    /* If set, a purge of dead letters selects only those that wait in the queue itself for its
+     * dead-letter exchange (broker/delivery/forward.h). */
+    bool is_unforwarded;
     bool has_after;
     bool has_last;
     struct uuid after;

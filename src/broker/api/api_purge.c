@@ -1,6 +1,7 @@
 /* Handles purge requests. A purge deletes the messages and deduplication ids that the queue had when
  * the request arrived, except dead letters. API_SPARES_IN_FLIGHT also keeps the in-flight messages
- * and all ids.
+ * and all ids, but then deletes the dead letters that the queue is unable to forward. It first waits
+ * for those that can leave, because they belong to their destinations.
  *
  * It runs in steps, so that a large queue does not block other clients. After a
  * failover, the new leader restarts an unfinished purge when the request is retried. */
@@ -12,12 +13,17 @@
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/client/temporary.h"
 #include "broker/delivery/expiry.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "broker/timer.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 
-#define PURGE_AGAIN_MS 60000
+#define PURGE_AGAIN_MS   60000
+/* A purge checks this often whether forwarding has ended. If forwarding lasts longer than
+ * FORWARD_WAIT_MS, the dead letters stay. */
+#define FORWARD_CHECK_MS 5
+#define FORWARD_WAIT_MS  5000
 
 struct purge {
     struct api_request *request;
@@ -25,6 +31,8 @@ struct purge {
     struct uuid last;
     struct uuid seen; /* The last message id that the purge has processed. */
     bool has_seen;
+    /* Once the purge has reached the dead letters, the end of its wait for forwarding. */
+    uint64_t dead_until_ms;
 };
 
 /* Returns the newest id among the queue's messages and deduplication entries. */
@@ -60,8 +68,18 @@ bulk(struct broker *b, struct leader_queue *lq)
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
         return;
     }
+    bool is_dead = purge->dead_until_ms != 0;
+    if (is_dead && !forward_is_stuck(lq)) {
+        if (b->clock.time_ms < purge->dead_until_ms)
+            timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + FORWARD_CHECK_MS);
+        else
+            api_reply(b, end(lq), batch_barrier(b));
+        return;
+    }
     struct bulk bulk = {
-        .states = BULK_STATE_WAITING | (is_partial ? 0 : BULK_STATE_IN_FLIGHT),
+        .states = is_dead ? BULK_STATE_DEAD
+                          : BULK_STATE_WAITING | (is_partial ? 0 : BULK_STATE_IN_FLIGHT),
+        .is_unforwarded = is_dead,
         .has_after = purge->has_seen,
         .after = purge->seen,
         .has_last = true,
@@ -82,9 +100,15 @@ bulk(struct broker *b, struct leader_queue *lq)
         return;
     }
     purge->request->ready_count += result.count + result.skipped;
-    purge->has_seen = true;
+    purge->has_seen = result.has_more;
     purge->seen = result.seen;
-    if (result.has_more)
+    bool begins_dead = !result.has_more && !is_dead && is_partial && lq->queue->counts.dead > 0 &&
+                       queue_forwards(lq->queue);
+    if (begins_dead)
+        purge->last = scan_max_id(lq->queue, true);
+    if (begins_dead || is_dead)
+        purge->dead_until_ms = b->clock.time_ms + FORWARD_WAIT_MS;
+    if (result.has_more || begins_dead)
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
     else
         api_reply(b, end(lq), result.batch);
@@ -143,6 +167,7 @@ api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request
         return;
     if (!is_repeatable)
         lq->purged_ms = now_ms;
+    lq->queue->quorum_turn = 0;
     lq->purge = mem_calloc(1, sizeof *lq->purge);
     lq->purge->request = request;
     lq->purge->last = newest_id(lq->queue);

@@ -175,6 +175,13 @@ forward_is_running(const struct leader_queue *lq)
 }
 
 bool
+forward_is_stuck(const struct leader_queue *lq)
+{
+    struct forwarder *f = lq->forwarder;
+    return f == NULL || (cursor_at(f, f->held_count) == NULL && !forward_is_running(lq));
+}
+
+bool
 forward_is_flowing(const struct queue *q)
 {
     const struct leader_queue *lq = leader_queue_peek(q);

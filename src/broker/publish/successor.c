@@ -181,6 +181,12 @@ is_early_retry(const struct broker *b, const struct message *m)
     return b->is_full && m->dead_reason == DEAD_NACK && b->clock.time_ms - m->dead_ms < wait_ms;
 }
 
+bool
+successor_is_wanted(const struct message *m)
+{
+    return !m->is_damaged && m->dead_reason != DEAD_MOVED && m->dead_reason != DEAD_DAMAGED;
+}
+
 enum successor_verdict
 successor_admit(struct broker *b,
                 const struct message *m,
@@ -191,8 +197,7 @@ successor_admit(struct broker *b,
     const struct queue *q = m->queue;
     struct forward_target target;
     work_charge(b, WORK_DECISION_STEPS);
-    if (m->is_damaged || m->dead_reason == DEAD_MOVED || m->dead_reason == DEAD_DAMAGED ||
-        !forward_target_get(metadata_slice(q->metadata), &target))
+    if (!successor_is_wanted(m) || !forward_target_get(metadata_slice(q->metadata), &target))
         return SUCCESSOR_NONE;
     struct forwarding forwarding = {&m->id,
                                     m->body,

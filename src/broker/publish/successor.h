@@ -43,4 +43,8 @@ enum successor_verdict successor_admit(struct broker *b,
  * may have been admitted in between. Takes ownership of s->publish.body. */
 void successor_publish(struct broker *b, struct message *m, struct successor *s);
 
+/* Returns false if the dead letter m is never forwarded, because it is corrupt or an operator has
+ * dead-lettered it. */
+bool successor_is_wanted(const struct message *m);
+
 #endif

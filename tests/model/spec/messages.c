@@ -595,6 +595,8 @@ see_death(struct copy *c, const struct observation *o)
     c->is_forwarded = o->death == DIED_REJECTED ||
                       (o->death != DIED_BY_OPERATOR && !(c->content.died_in & q->bit));
     c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
+    c->is_killed = o->death == DIED_BY_OPERATOR;
+    c->was_stuck = may_be_stuck(c);
     c->marks = commands_mark_dead_letter(q);
     set_state(c, DEAD);
 }

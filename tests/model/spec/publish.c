@@ -161,6 +161,18 @@ must_forward(const struct copy *c)
     return queues != 0;
 }
 
+bool
+may_be_stuck(const struct copy *c)
+{
+    if (c->queue->exchange == NULL || !c->is_forwarded || !must_forward(c) || has_quotas())
+        return true;
+    uint32_t queues = forward_destinations(c);
+    EACH_OBJECT (q)
+        if ((queues & q->bit) && may_be_full(q, SERIAL_MAX))
+            return true;
+    return false;
+}
+
 void
 publish_successor(const struct copy *c, uint64_t forwarding)
 {

@@ -135,6 +135,41 @@ count_deaths(const char *queue, int64_t *ret_count)
     return size;
 }
 
+enum { TARGET_MISSING, TARGET_FULL, TARGET_FREE };
+
+/* The purge arrives before the dead letters have been tried. */
+START_TEST(a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded)
+{
+    const unsigned count = 60, target = (unsigned)_i / 2;
+    begin(_i & 1 ? TINY_BUDGET : BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    set_key("root", "*:publish,consume,manage");
+    set_setting(&w, SETTING_MAX_MESSAGES, 10);
+    declare(routed_queue("work", "", target == TARGET_MISSING ? "missing" : "demo"));
+    send_to("", "work", 0);
+    dead_letter(waiting_first(named("work")), DEAD_MOVED);
+    set_in("work", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_in("work", SETTING_MAX_LENGTH, 1);
+    publish_many((struct publication){.queue = "work"}, count);
+    run_for(1000, 10);
+    ck_assert_int_eq(named("work")->counts.paged_dead > 0, _i & 1);
+    if (target == TARGET_FREE)
+        set_setting(&w, SETTING_MAX_MESSAGES, count);
+    forward_all(w.b, leader_queue_of(named("work")));
+    struct api_request *r =
+        declaration_new(API_PURGE, 1, slice_from_text(""), slice_from_text("work"), false);
+    r->key = access_find(w.state, slice_from_text("root"))->fields.number;
+    actor_set(&r->actor, ACTOR_KEY, VIA_AMQP, slice_from_text("root"));
+    r = await_reply(&w, r);
+    uint64_t forwarded = target == TARGET_MISSING ? 0 : target == TARGET_FULL ? 10 : count - 1;
+    ck_assert_uint_eq(r->code, 0);
+    ck_assert_uint_eq(r->ready_count, count - forwarded);
+    ck_assert_uint_eq(demo()->counts.messages, forwarded);
+    ck_assert(named("work")->counts.messages == 1 &&
+              named("work")->counts.dead_for[DEAD_MOVED] == 1);
+    rpc_free(&r->rpc);
+}
+END_TEST
+
 START_TEST(dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay)
 {
     begin(0, 0, KEY_MODE_NONE);
@@ -884,6 +919,7 @@ suite_forward(void)
     Suite *s = suite_create("forward");
     TCase *c = tcase_create("forward");
     tcase_add_checked_fixture(c, NULL, teardown);
+    tcase_add_loop_test(c, a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded, 0, 6);
     tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
     tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
     tcase_add_loop_test(c, a_full_destination_holds_back_only_its_own_messages, 0, 8);
