@@ -41,10 +41,24 @@ waiting_length(const struct queue *q)
                                  q->counts.waiting_bytes};
 }
 
-/* A segment counts only when all its messages are due, because an estimate could drop too many.
- * Lowers *next_ms to the time at which another segment counts. */
+enum bound { AT_LEAST, AT_MOST };
+
+/* Returns the time from which the messages of g count as ready. */
+static uint64_t
+counts_from_ms(const struct backlog_segment *g, enum bound bound)
+{
+    if (bound == AT_LEAST)
+        return g->last_ready_ms;
+    return g->stream.kind == BACKLOG_WAITING ? g->front.ready_ms : 0;
+}
+
+/* Returns a bound for the ready messages, because an estimate for a segment that is partly due could
+ * drop too many. Lowers *next_ms to the time at which another segment counts. */
 static struct queue_length
-ready_length(const struct broker *b, const struct leader_queue *lq, uint64_t *next_ms)
+ready_length(const struct broker *b,
+             const struct leader_queue *lq,
+             enum bound bound,
+             uint64_t *next_ms)
 {
     const struct queue *q = lq->queue;
     struct queue_length length = waiting_length(q);
@@ -52,11 +66,11 @@ ready_length(const struct broker *b, const struct leader_queue *lq, uint64_t *ne
     length.bytes -= lq->delayed_bytes;
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
         const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
-        if (g->stream.kind == BACKLOG_DEAD || g->last_ready_ms <= b->clock.time_ms)
+        if (g->stream.kind == BACKLOG_DEAD || counts_from_ms(g, bound) <= b->clock.time_ms)
             continue;
         length.messages -= g->left.messages;
         length.bytes -= g->left.waiting_bytes;
-        *next_ms = min_u64(*next_ms, g->last_ready_ms);
+        *next_ms = min_u64(*next_ms, counts_from_ms(g, bound));
     }
     return length;
 }
@@ -101,7 +115,9 @@ trim_length_with(const struct broker *b,
     all = (struct queue_length){all.messages + added.messages, all.bytes + added.bytes};
     if (counts_delayed || (!queue_drops_head(q) && !exceeds_limit(q, all)))
         return all;
-    struct queue_length ready = ready_length(b, lq, &(uint64_t){0});
+    /* With drop-head, an addition that exceeds the limit would displace messages. */
+    enum bound bound = queue_drops_head(q) && added.messages > 0 ? AT_MOST : AT_LEAST;
+    struct queue_length ready = ready_length(b, lq, bound, &(uint64_t){0});
     work_charge(b, WORK_VISIT_STEPS * q->segments.count);
     return (struct queue_length){ready.messages + added.messages, ready.bytes + added.bytes};
 }
@@ -353,7 +369,7 @@ drop_surplus(struct pass *p, bool is_complete)
 {
     /* Unfinished expiry may remove the surplus, and may have left p->fronts incomplete. */
     bool is_expiring = p->next_ms <= p->now_ms || p->lq->pager.is_trimming;
-    struct queue_length ready = ready_length(p->b, p->lq, &p->next_ms);
+    struct queue_length ready = ready_length(p->b, p->lq, AT_LEAST, &p->next_ms);
     struct backlog_segment *g = NULL;
     for (unsigned i = 0; i <= MESSAGE_PRIORITIES; i++) {
         struct backlog_segment *f = p->fronts[i];
