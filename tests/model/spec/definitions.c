@@ -208,12 +208,13 @@ declare(struct object *o, const struct line *l)
     SET_TEXT(o->dead_letter_key, line_text(l, "x-dead-letter-routing-key"));
     if (strstr(l->text, " x-max-length") != NULL)
         o->settings[ON_OVERFLOW] = DROP_HEAD;
-    o->has_delivery_limit = line_has(l, "x-delivery-limit");
+    bool is_unlimited = strstr(l->text, " x-delivery-limit=-1") != NULL;
+    o->has_delivery_limit = line_has(l, "x-delivery-limit") && !is_unlimited;
     o->is_quorum = strstr(l->text, " x-queue-type=quorum") != NULL;
-    if (o->has_delivery_limit || o->is_quorum)
-        o->settings[MAX_DELIVERIES] = strstr(l->text, " x-delivery-limit=-1") != NULL
-                                          ? UNLIMITED
-                                          : line_number(l, "x-delivery-limit", 20) + 1;
+    if (is_unlimited)
+        o->settings[MAX_DELIVERIES] = UNLIMITED;
+    else if (o->has_delivery_limit || o->is_quorum)
+        o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 20) + 1;
     if (line_has(l, "x-single-active-consumer"))
         o->settings[DISPATCH] = SINGLE_ACTIVE;
     o->exchange = exchange != NULL ? object_named(exchange) : NULL;
