@@ -101,6 +101,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     if (line_is(l, "node")) {
         model.has_small_disk = line_has(l, "disk");
         model.memory_bytes = line_number(l, "memory", UNLIMITED);
+        model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
         model.has_paging = line_has(l, "resident");
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
         model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;

@@ -8,10 +8,12 @@
 #define FORWARD_RETRY_MS 120000
 /* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
 #define STARVED_MESSAGES 16
-/* An upper bound for the memory that a message needs besides its body. */
-#define OVERHEAD_BYTES   512
+/* The memory that a message needs besides its body, with its headers and its largest history. */
+#define OVERHEAD_BYTES   1536
 /* An upper bound for the memory that an empty queue or topic needs. */
 #define OBJECT_BYTES     16384
+/* The memory that a segment of an archive needs. */
+#define SEGMENT_BYTES    384
 
 unsigned
 consumer_count(const struct object *q)
@@ -138,6 +140,9 @@ may_lack_memory(const struct object *q)
             else if (other == q && c->state == WAITING)
                 next_bytes = MAX_OF(next_bytes, c->content.m->size);
     }
+    EACH_ARCHIVED (a) /* A tiny segment may hold a single message. */
+        if (a->topic != NULL && a->content.m->size + OVERHEAD_BYTES > model.archive_segment_bytes)
+            pinned_bytes += SEGMENT_BYTES;
     if (count_in(q, IN_FLIGHT) > 0)
         return pinned_bytes > model.memory_bytes / 4;
     return pinned_bytes + object_bytes + next_bytes > model.memory_bytes / 4 * 3;
