@@ -21,10 +21,10 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/admission.h"
-#include "broker/publish/successor.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -59,7 +59,7 @@ static bool
 leader_selects(const struct found *found, const struct message *m)
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
-           (!found->is_unforwarded || successor_is_wanted(m)) &&
+           (!found->is_unforwarded || forward_is_stuck(found->lq, m)) &&
            (found->source == NULL || dead_letters_include(found->source, m)) &&
            msg_history_has_text(m, found->text);
 }

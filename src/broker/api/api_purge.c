@@ -20,8 +20,7 @@
 #include "queue/message/dedup.h"
 
 #define PURGE_AGAIN_MS   60000
-/* A purge checks this often whether forwarding has ended. If forwarding lasts longer than
- * FORWARD_WAIT_MS, the dead letters stay. */
+/* A purge checks this often whether forwarding has ended, for at most FORWARD_WAIT_MS. */
 #define FORWARD_CHECK_MS 5
 #define FORWARD_WAIT_MS  5000
 
@@ -69,11 +68,8 @@ bulk(struct broker *b, struct leader_queue *lq)
         return;
     }
     bool is_dead = purge->dead_until_ms != 0;
-    if (is_dead && !forward_is_stuck(lq)) {
-        if (b->clock.time_ms < purge->dead_until_ms)
-            timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + FORWARD_CHECK_MS);
-        else
-            api_reply(b, end(lq), batch_barrier(b));
+    if (b->clock.time_ms < purge->dead_until_ms && forward_is_running(lq)) {
+        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + FORWARD_CHECK_MS);
         return;
     }
     struct bulk bulk = {
@@ -104,10 +100,10 @@ bulk(struct broker *b, struct leader_queue *lq)
     purge->seen = result.seen;
     bool begins_dead = !result.has_more && !is_dead && is_partial && lq->queue->counts.dead > 0 &&
                        queue_forwards(lq->queue);
-    if (begins_dead)
+    if (begins_dead) {
         purge->last = scan_max_id(lq->queue, true);
-    if (begins_dead || is_dead)
         purge->dead_until_ms = b->clock.time_ms + FORWARD_WAIT_MS;
+    }
     if (result.has_more || begins_dead)
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
     else

@@ -175,10 +175,16 @@ forward_is_running(const struct leader_queue *lq)
 }
 
 bool
-forward_is_stuck(const struct leader_queue *lq)
+forward_is_stuck(const struct leader_queue *lq, const struct message *m)
 {
-    struct forwarder *f = lq->forwarder;
-    return f == NULL || (cursor_at(f, f->held_count) == NULL && !forward_is_running(lq));
+    const struct forwarder *f = lq->forwarder;
+    if (!successor_is_wanted(m) ||
+        (f != NULL && f->pass == PASS_BACKLOG && uuid_compare(&m->id, &f->main.seen) > 0))
+        return false;
+    if (f == NULL || f->listed.size == 0)
+        return true;
+    const struct message *oldest = queue_message(lq->queue, (const void *)f->listed.data);
+    return oldest != NULL && oldest->state == MESSAGE_DEAD && m->dead_ms < oldest->dead_ms;
 }
 
 bool

@@ -36,9 +36,9 @@ bool forward_is_delay_queue(const struct queue *q);
 void forward_drop(struct leader_queue *lq);
 /* Returns true if the queue has dead letters to try whose destinations have not been full for long. */
 bool forward_is_running(const struct leader_queue *lq);
-/* Returns true if each dead letter that is still to be forwarded has been found to have no
- * destination, or one that has been full for some time. */
-bool forward_is_stuck(const struct leader_queue *lq);
+/* Returns true if the queue's dead letter m is known to have been tried, and had no destination or
+ * a full one. m may be a copy of a paged-out message. */
+bool forward_is_stuck(const struct leader_queue *lq, const struct message *m);
 /* Returns true if the queue's dead letters are about to leave, so that they are no problem. */
 bool forward_is_flowing(const struct queue *q);
 

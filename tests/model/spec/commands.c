@@ -165,10 +165,8 @@ purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    /* The dead letters stay if the forwarding of any of them takes long. */
-    bool may_wait = model.has_shortage;
-    EACH_COPY (c, q)
-        may_wait |= c->state == DEAD && q->exchange != NULL && may_forward(c);
+    /* A dead letter stays if a limit prevents the attempt to forward it. */
+    bool may_wait = model.has_shortage || has_quotas();
     EACH_COPY (c, q)
         c->promises &= c->state == DEAD && may_wait ? ~(unsigned)TO_DELETE : UINT32_MAX;
     EACH_IN (b, model.bindings)

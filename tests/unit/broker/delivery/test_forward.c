@@ -14,6 +14,7 @@
 #include "encoding/amqp091_death.h"
 #include "protocol/content/content.h"
 #include "queue/forward_fields.h"
+#include "queue/message/ledger.h"
 #include "queue/message/requeue.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
@@ -135,6 +136,16 @@ count_deaths(const char *queue, int64_t *ret_count)
     return size;
 }
 
+static struct api_request *
+purge_of(const char *name)
+{
+    struct api_request *r =
+        declaration_new(API_PURGE, 1, slice_from_text(""), slice_from_text(name), false);
+    r->key = access_find(w.state, slice_from_text("root"))->fields.number;
+    actor_set(&r->actor, ACTOR_KEY, VIA_AMQP, slice_from_text("root"));
+    return r;
+}
+
 enum { TARGET_MISSING, TARGET_FULL, TARGET_FREE };
 
 /* The purge arrives before the dead letters have been tried. */
@@ -155,11 +166,7 @@ START_TEST(a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded)
     if (target == TARGET_FREE)
         set_setting(&w, SETTING_MAX_MESSAGES, count);
     forward_all(w.b, leader_queue_of(named("work")));
-    struct api_request *r =
-        declaration_new(API_PURGE, 1, slice_from_text(""), slice_from_text("work"), false);
-    r->key = access_find(w.state, slice_from_text("root"))->fields.number;
-    actor_set(&r->actor, ACTOR_KEY, VIA_AMQP, slice_from_text("root"));
-    r = await_reply(&w, r);
+    struct api_request *r = await_reply(&w, purge_of("work"));
     uint64_t forwarded = target == TARGET_MISSING ? 0 : target == TARGET_FULL ? 10 : count - 1;
     ck_assert_uint_eq(r->code, 0);
     ck_assert_uint_eq(r->ready_count, count - forwarded);
@@ -167,6 +174,36 @@ START_TEST(a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded)
     ck_assert(named("work")->counts.messages == 1 &&
               named("work")->counts.dead_for[DEAD_MOVED] == 1);
     rpc_free(&r->rpc);
+}
+END_TEST
+
+/* The full destination has a slow consumer, or it moves before the last dead letter is tried. */
+START_TEST(a_purge_deletes_stuck_dead_letters_while_forwarding_continues)
+{
+    const bool is_moving = _i & 2;
+    begin(_i & 1 ? TINY_BUDGET : BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    set_key("root", "*:publish,consume,manage");
+    set_setting(&w, SETTING_MAX_MESSAGES, 10);
+    declare(expiring("work", "", "demo", 0));
+    publish_many((struct publication){.queue = "work"}, 100);
+    run_for(1000, 10);
+    ck_assert_int_eq(named("work")->counts.paged_dead > 0, _i & 1);
+    if (is_moving) {
+        demo()->fence.phase = FENCE_CLOSED;
+        send_to("", "work", 100);
+    } else {
+        consume_in_order(0, 10);
+    }
+    run_for(300, 10);
+    broker_handle(w.b, &purge_of("work")->rpc);
+    for (unsigned i = 0; i < 60; i++) {
+        if (!is_moving)
+            (void)consume(1);
+        run_for(100, 10);
+    }
+    demo()->fence.phase = FENCE_NONE;
+    ck_assert_uint_eq(named("work")->counts.messages, is_moving);
+    ck_assert_uint_ge(ledger_removed(named("work"), REMOVED_DELETED), is_moving ? 90 : 20);
 }
 END_TEST
 
@@ -920,6 +957,7 @@ suite_forward(void)
     TCase *c = tcase_create("forward");
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded, 0, 6);
+    tcase_add_loop_test(c, a_purge_deletes_stuck_dead_letters_while_forwarding_continues, 0, 4);
     tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
     tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
     tcase_add_loop_test(c, a_full_destination_holds_back_only_its_own_messages, 0, 8);
