@@ -554,6 +554,20 @@ is_behind_refused(const struct step *s, const struct backlog_segment *g)
            g->stream.kind == first->stream.kind && g->stream.key_size == 0 && !g->leader.is_trimmed;
 }
 
+/* Returns true if the first remaining message of g may be the queue's next one. The first message of
+ * a key segment or delay segment can still have to wait for a shared segment that is being read. */
+static bool
+may_be_next(const struct step *s, const struct backlog_segment *g)
+{
+    const struct backlog_segment *shared = backlog_first_shared(s->q, s->now_ms);
+    const struct message front = {.fields.priority = g->stream.priority,
+                                  .ready_ms = g->front.ready_ms,
+                                  .order = g->front.order};
+    return (g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms) ||
+            g == backlog_first_due_delay(s->q, s->now_ms)) &&
+           !(backlog_precedes(shared, &front) && is_fetching(s->in, shared));
+}
+
 /* Returns the limits for the fetch's next record. They are 0 if it must wait for memory. */
 static struct page_in_limits
 limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_segment *g)
@@ -565,8 +579,7 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
     /* The reserve is only for the next message. A later one might have to wait for another segment,
      * and its memory could then be missing for that segment's message. */
     if (allowed_bytes < min_bytes && is_awaited && s->q->counts.in_flight == 0 &&
-        (g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms) ||
-         g == backlog_first_due_delay(s->q, s->now_ms))) {
+        may_be_next(s, g)) {
         allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
         max_bytes = 1;
     }
