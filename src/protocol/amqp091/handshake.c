@@ -130,7 +130,8 @@ on_open(struct amqp091 *a, const struct amqp091_method *m)
     }
     IDENTITY_SET(a->host, host);
     s->is_authenticated = true;
-    s->consumer_timeout_secs = 2 * a->heartbeat_ms / 1000;
+    /* RabbitMQ checks once in each interval, and thus allows up to three silent ones. */
+    s->consumer_timeout_secs = 3 * a->heartbeat_ms / 1000;
     s->unresponsive_ms = a->heartbeat_ms / 2 * 3;
     struct request *r =
         request_new(RPC_LOGIN, rpc_client_id(s->number, AMQP091_REGISTRATION), slice_of(NULL, 0));
