@@ -317,16 +317,25 @@ add_sent(struct gateway_client *client, const struct uuid *id)
     client->sent[client->sent_end++] = (struct sent_message){*id, client->reattach_state.delivered};
 }
 
+/* Searches from both ends, because a consumer may keep thousands of old deliveries while it settles
+ * new ones. */
 static void
 remove_sent(struct gateway_client *client, const struct uuid *id)
 {
     struct sent_message *first = client->sent + client->sent_from;
-    for (uint32_t i = 0; i < client->sent_end - client->sent_from; i++) {
-        if (memcmp(&first[i].id, id, sizeof *id) != 0)
-            continue;
-        memmove(first + 1, first, i * sizeof *first);
-        client->sent_from++;
-        return;
+    uint32_t count = client->sent_end - client->sent_from;
+    for (uint32_t i = 0; 2 * i < count; i++) {
+        struct sent_message *late = &first[count - 1 - i];
+        if (memcmp(&first[i].id, id, sizeof *id) == 0) {
+            memmove(first + 1, first, i * sizeof *first);
+            client->sent_from++;
+            return;
+        }
+        if (memcmp(&late->id, id, sizeof *id) == 0) {
+            memmove(late, late + 1, i * sizeof *first);
+            client->sent_end--;
+            return;
+        }
     }
 }
 
