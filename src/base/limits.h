@@ -17,7 +17,7 @@
 #define LIMIT_CAPACITY       1024
 /* The maximum number of unacknowledged messages of an AMQP link. Only a link with the
  * option LINK_MANY_UNSETTLED can exceed LIMIT_CAPACITY. */
-#define LIMIT_LINK_CAPACITY  16384
+#define LIMIT_LINK_CAPACITY  65535
 #define LIMIT_LIST_COUNT     1600
 #define LIMIT_MESSAGES       1000000
 

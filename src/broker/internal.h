@@ -256,6 +256,7 @@ struct consumer {
     /* True if the saved session cannot be resumed, so it ends as soon as possible. */
     bool expires_at_once;
     bool is_revoked; /* True if the session ends because its credential was revoked. */
+    bool is_ending;  /* True once the end of the session has requeued a part of its messages. */
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
@@ -397,6 +398,7 @@ struct broker {
     uint64_t config_version;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct rejections rejections;
+    struct oversized oversized[REJECTION_ROWS];
     /* The monotonic time at which the publish rates of the tenants were last measured. */
     uint64_t rates_measured_ms;
     struct recovery *recovery; /* The running segment recovery, or NULL. */

@@ -3,6 +3,7 @@
 #include "diagnostics/monitor.h"
 
 #include "base/mem.h"
+#include "broker/delivery/dispatch.h"
 #include "broker/work.h"
 #include "queue/message/waiting.h"
 #include "queue/task.h"
@@ -181,6 +182,8 @@ static void
 update_slowest(struct queue_sample *f, const struct session *x, uint64_t now_ms)
 {
     uint64_t since_ms = x == NULL ? 0 : sample_in_flight_since_ms(x);
+    if (f->consumer_limit == CONSUMER_UNLIMITED)
+        f->consumer_limit = (uint8_t)consumer_limit_of(x);
     if (since_ms == 0 || sample_age_ms(since_ms, now_ms) <= f->slowest_age_ms)
         return;
     f->slowest_age_ms = now_ms - since_ms;
@@ -188,13 +191,14 @@ update_slowest(struct queue_sample *f, const struct session *x, uint64_t now_ms)
 }
 
 /* Finds the queue's slowest consumer session, which has the oldest in-flight message,
- * and stores it in sq->sample. To bound the cost, it checks only the previous slowest
+ * and stores it in sq->sample with any limit that a session is at. To bound the cost, it checks only the previous slowest
  * session and up to `max` others. Successive scans take those others in round-robin
  * order. */
 static void
 find_slowest(struct monitored_queue *sq, const struct queue *q, uint32_t max, uint64_t now_ms)
 {
     sq->sample.slowest_age_ms = 0;
+    sq->sample.consumer_limit = CONSUMER_UNLIMITED;
     if (q->counts.in_flight == 0)
         return;
     update_slowest(&sq->sample, queue_session_by_number(q, sq->sample.slowest_session), now_ms);

@@ -24,6 +24,7 @@ struct problem_subject {
     /* The affected queue if the caller may read its message keys and dead-letter
      * reasons, and NULL otherwise. */
     const struct queue *readable;
+    const struct oversized *oversized; /* The result of broker_oversized() for the queue. */
     /* If the problem concerns a node's disk, this array lists the queues whose files
      * grow fastest. In unused elements, `name` is NULL. */
     struct growing_queue {

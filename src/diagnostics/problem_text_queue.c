@@ -5,8 +5,10 @@
 #include "base/minmax.h"
 #include "base/text/plural.h"
 #include "base/topic_name.h"
+#include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
 #include "broker/jobs/schedules.h"
+#include "broker/publish/rejections.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/phrase.h"
@@ -59,6 +61,42 @@ look_ahead(struct problem_text *s, const struct problem_subject *of)
     advise(s, of,
            "Acknowledge or dead-letter the in-flight messages that block their keys, "
            "or consume or delete the messages that no selector matches.");
+}
+
+static void
+too_large(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct oversized *o = of->oversized;
+    bytes_put_text(&s->text, "A message");
+    if (o != NULL)
+        bytes_printf(&s->text, " of %" PRIu32 " bytes from '%s'", o->size_bytes, o->sender.text);
+    if (o != NULL && o->routing_key_size > 0 && of->readable != NULL) {
+        bytes_put_text(&s->text, " with the routing key ");
+        phrase_put_quoted(&s->text, slice_of(o->routing_key, o->routing_key_size));
+    }
+    bytes_put_text(&s->text, " was rejected within the last hour.");
+    bytes_put_text(&s->cause, "It exceeded max-message-bytes, which can be at most 1 MiB. A "
+                              "publisher without confirms learns that only in a later call.");
+    advise(s, of, "Compress such messages, or store their content elsewhere and send a reference.");
+}
+
+static void
+consumer_limit(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "%s waiting while a consumer is at a limit of the server.",
+                 phrase_counted(of->queue->waiting, "message").text);
+    if (of->queue->consumer_limit == CONSUMER_AT_MEMORY)
+        bytes_put_text(&s->cause, "Further unacknowledged messages would take the memory that "
+                                  "publishers need.");
+    else
+        bytes_put_text(&s->cause, "The consumer has as many unacknowledged messages as its "
+                                  "protocol or max-subscriber-capacity allows.");
+    advise(s, of,
+           "Find it with 'holdfastctl consumer list --queue NAME'. Keep scheduled tasks in "
+           "a queue of their own, and ");
+    bytes_put_text(&s->next, of->queue->consumer_limit == CONSUMER_AT_MEMORY
+                                 ? "give the nodes more memory."
+                                 : "add consumers.");
 }
 
 /* Explains why a queue's messages are not being consumed, if delivery is paused,
@@ -550,6 +588,8 @@ problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct 
         [PROBLEM_MISSED] = missed,
         [PROBLEM_QUEUE_MISSING] = queue_missing,
         [PROBLEM_DEAD_LETTERS] = dead_letters,
+        [PROBLEM_TOO_LARGE] = too_large,
+        [PROBLEM_CONSUMER_LIMIT] = consumer_limit,
         [PROBLEM_LOOK_AHEAD] = look_ahead,
         [PROBLEM_NO_CONSUMER] = no_consumer,
         [PROBLEM_GROWING] = growing,

@@ -27,6 +27,8 @@
 /* A message that has waited for less than this time is never a problem. */
 #define WAIT_MS                    MINUTE_MS
 #define BACKLOG_MS                 (5 * MINUTE_MS)
+/* A consumer at a limit of the server is no problem while it settles its messages within this time. */
+#define HELD_MS                    5000
 #define GROWTH_MESSAGES            10
 /* Failed deliveries become a problem when they have lasted for this time.
  * With Prometheus's usual scrape and evaluation intervals of 15 seconds, the alert then
@@ -290,6 +292,11 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
                             f->resident_percent >= RESIDENT_FULL_PERCENT)),
         now_ms);
     set(p, PROBLEM_UNREADABLE, critical_if(f->unreadable_segments > 0, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_TOO_LARGE, warn_if(f->has_oversized), now_ms);
+    set(p, PROBLEM_CONSUMER_LIMIT,
+        warn_if(f->consumer_limit != 0 && f->slowest_age_ms >= HELD_MS && f->waiting > 0 &&
+                f->consumers_ready == 0 && !f->is_delivery_paused),
+        now_ms);
     set(p, PROBLEM_LOOK_AHEAD, warn_if(f->is_look_ahead_full), now_ms);
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
@@ -312,6 +319,7 @@ problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
         f->waiting > 0 ? now_ms - f->oldest_age_ms + BACKLOG_MS : 0,
         f->oldest_age_ms >= WAIT_MS ? f->delivered_ms + WAIT_MS : 0,
         f->in_flight > 0 ? now_ms - f->slowest_age_ms + PROBLEM_STUCK_MS : 0,
+        f->consumer_limit != 0 ? now_ms - f->slowest_age_ms + HELD_MS : 0,
         f->lag > 0 ? f->caught_up_ms + WAIT_MS : 0,
         is_moving ? f->advanced_ms + STALLED_MS : 0,
         f->rate_limited_until_ms,

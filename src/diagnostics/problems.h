@@ -43,6 +43,8 @@
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_QUEUE_MISSING, "queue-missing") \
     X(PROBLEM_SCHEDULE, "schedule-failing") \
+    X(PROBLEM_TOO_LARGE, "message-too-large") \
+    X(PROBLEM_CONSUMER_LIMIT, "consumer-limit") \
     X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \
@@ -82,7 +84,7 @@ struct problems {
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
-_Static_assert(sizeof(struct problems) <= 192, "every idle queue has this struct");
+_Static_assert(sizeof(struct problems) <= 200, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */

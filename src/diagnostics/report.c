@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "broker/publish/rejections.h"
 #include "broker/work.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/declared.h"
@@ -98,6 +99,7 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
     if (q != NULL) {
         p = &sq.problems;
         of.queue = &sq.sample;
+        of.oversized = broker_oversized(r->broker, q);
         of.slowest = queue_session_by_number(q, sq.sample.slowest_session);
         of.name = q->name;
         of.readable = r->can_read_cb(r->ctx, q) ? q : NULL;

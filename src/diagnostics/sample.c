@@ -7,6 +7,8 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/forward.h"
 #include "broker/memory.h"
+#include "broker/publish/rejections.h"
+#include "diagnostics/rates.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
 #include "queue/jobs/schedule.h"
@@ -112,10 +114,10 @@ sample_read_queue(struct queue_sample *f,
     f->dead = dead_letters_count(s, q);
     f->dead_elsewhere = !queue_owns_dlq(q) ? queue_dead_letters(s, q) - f->dead : 0;
     f->oldest_age_ms = sample_age_ms(backlog_first_ready_ms(q), now_ms);
-    f->consumers = live.columns[STATS_SUBSCRIBERS];
+    f->consumers = (uint32_t)live.columns[STATS_SUBSCRIBERS];
     f->consumers_ready = (uint32_t)live.ready_consumers;
     f->consumers_unresponsive = live.unresponsive_consumers;
-    f->polls = live.polls;
+    f->polls = (uint32_t)live.polls;
     f->rate_limited_until_ms = live.rate_limited_until_ms;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent = 100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
@@ -129,6 +131,8 @@ sample_read_queue(struct queue_sample *f,
     f->is_forwarding = forward_is_flowing(q);
     f->is_delay_queue = forward_is_delay_queue(q);
     f->has_failing_schedule = schedule_first_failing(q) != NULL;
+    const struct oversized *oversized = broker_oversized(b, q);
+    f->has_oversized = oversized != NULL && sample_age_ms(oversized->at_ms, now_ms) < HOUR_MS;
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     read_tasks(f, q, now_ms);

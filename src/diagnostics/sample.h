@@ -18,10 +18,10 @@ struct queue_sample {
      * letters. */
     uint64_t dead_elsewhere;
     uint64_t oldest_age_ms; /* How long the longest-waiting message has been ready. */
-    uint64_t consumers;
+    uint32_t consumers;
     uint32_t consumers_ready;
     uint32_t consumers_unresponsive;
-    uint64_t polls;
+    uint32_t polls;
     uint64_t rate_limited_until_ms; /* See struct queue_live. */
     uint64_t messages_percent;      /* The percentage of max-messages in use. */
     uint64_t memory_percent;        /* The percentage of max-messages-memory in use. */
@@ -44,6 +44,10 @@ struct queue_sample {
     bool is_subscription;     /* True for a dedicated queue (queue/topic/subscription.h). */
     bool is_subscription_dlq; /* True for a subscription's dead-letter queue. */
     bool is_delivery_paused;  /* True after `queue pause`. */
+    bool has_oversized; /* True if it has rejected a message for its size within the last hour. */
+    /* An enum consumer_limit: the limit that one of the last checked sessions was at. The health
+     * monitor sets it. */
+    uint8_t consumer_limit;
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
     /* The following fields describe the recent failed deliveries

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define FIRST_FLAG 0x8000u /* The flag of the first property. The others follow downwards. */
+#define HAS_COPIES 0x80u   /* In the first byte of a block. */
 
 static const struct {
     uint8_t width; /* Of a number, or 0. */
@@ -97,11 +98,16 @@ amqp091_block_read(struct slice stored)
 {
     static const uint8_t no_flags[2];
     struct reader r = reader_of(stored);
-    uint8_t mark = read_u8(&r);
+    uint8_t first = read_u8(&r);
+    uint8_t mark = first & (uint8_t)~HAS_COPIES;
     struct amqp091_block block = {.is_forwarded = mark != 0,
                                   .trail_count = (uint8_t)(mark - (mark != 0))};
     block.exchange = amqp091_read_sized(&r, 1);
     block.routing_key = amqp091_read_sized(&r, 1);
+    if (first & HAS_COPIES) {
+        block.cc = amqp091_read_sized(&r, 4);
+        block.bcc = amqp091_read_sized(&r, 4);
+    }
     block.properties = slice_of(r.at, reader_left(&r));
     if (r.bad || block.properties.size < sizeof no_flags)
         return (struct amqp091_block){.properties = slice_of(no_flags, sizeof no_flags)};
@@ -125,7 +131,8 @@ amqp091_block_headers(struct slice stored)
 size_t
 amqp091_block_size(const struct amqp091_block *block)
 {
-    return 3 + block->exchange.size + block->routing_key.size + block->properties.size;
+    return 3 + block->exchange.size + block->routing_key.size + block->properties.size +
+           (amqp091_block_has_copies(block) ? 8 + block->cc.size + block->bcc.size : 0);
 }
 
 static uint8_t *
@@ -134,22 +141,44 @@ copy(uint8_t *at, struct slice part)
     return part.size == 0 ? at : mempcpy(at, part.data, part.size);
 }
 
+static uint8_t *
+copy_keys(uint8_t *at, struct slice keys)
+{
+    amqp091_set_number(at, 4, keys.size);
+    return copy(at + 4, keys);
+}
+
 void
 amqp091_block_write(uint8_t *out, const struct amqp091_block *block)
 {
     assert(block->exchange.size <= AMQP091_SHORT_BYTES &&
            block->routing_key.size <= AMQP091_SHORT_BYTES);
-    *out++ = (uint8_t)(block->is_forwarded + block->trail_count);
+    bool has_copies = amqp091_block_has_copies(block);
+    *out++ = (uint8_t)((has_copies ? HAS_COPIES : 0) + block->is_forwarded + block->trail_count);
     *out++ = (uint8_t)block->exchange.size;
     out = copy(out, block->exchange);
     *out++ = (uint8_t)block->routing_key.size;
-    (void)copy(copy(out, block->routing_key), block->properties);
+    out = copy(out, block->routing_key);
+    if (has_copies)
+        out = copy_keys(copy_keys(out, block->cc), block->bcc);
+    (void)copy(out, block->properties);
 }
 
 void
 amqp091_block_put(struct bytes *out, const struct amqp091_block *block)
 {
     amqp091_block_write(bytes_extend(out, amqp091_block_size(block)), block);
+}
+
+bool
+amqp091_block_next_key(struct amqp091_block *block)
+{
+    struct slice *keys = block->cc.size > 0 ? &block->cc : &block->bcc;
+    if (keys->size == 0 || keys->data[0] >= keys->size)
+        return false;
+    block->routing_key = slice_of(keys->data + 1, keys->data[0]);
+    *keys = slice_after(*keys, 1 + block->routing_key.size);
+    return true;
 }
 
 const char *

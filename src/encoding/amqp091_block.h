@@ -3,9 +3,11 @@
  * The block is stored after the message's body and key, as attributes of the kind
  * ATTRIBUTES_AMQP091. It has these fields, in order:
  *
- *   u8        1 + trail_count if the broker has forwarded the message as a dead letter, otherwise 0
+ *   u8        1 + trail_count if the broker has forwarded the message as a dead letter, otherwise 0.
+ *             128 is added if the message has further routing keys.
  *   u8        size of the exchange's name as the client knows it, followed by the name
  *   u8        size of the routing key, followed by the key
+ *   u32, u32  only with further routing keys: the sizes of `cc` and `bcc`, each followed by its keys
  *   the rest  the property flags and the properties, as in a content header frame
  *
  * Slices are borrowed from the input. Any thread. */
@@ -46,6 +48,9 @@ struct amqp091_block {
     struct slice exchange;    /* At most AMQP091_SHORT_BYTES. */
     struct slice routing_key; /* At most AMQP091_SHORT_BYTES. */
     struct slice properties;  /* Encoded. */
+    /* The further routing keys from the headers CC and BCC, as sequences of short strings. The
+     * properties never have the header BCC, so no consumer can see those keys. */
+    struct slice cc, bcc;
     /* True if the broker wrote the header x-death. A publisher cannot set this flag. */
     bool is_forwarded;
     /* How many tables at the start of x-death are the trail (protocol/content/forwarding.h). */
@@ -78,6 +83,17 @@ size_t amqp091_block_size(const struct amqp091_block *block);
 void amqp091_block_write(uint8_t *out, const struct amqp091_block *block);
 /* Appends an encoded block. If block->properties is empty, amqp091_properties_put() must follow. */
 void amqp091_block_put(struct bytes *out, const struct amqp091_block *block);
+
+/* Returns true if the message has more than one routing key. */
+static inline bool
+amqp091_block_has_copies(const struct amqp091_block *block)
+{
+    return block->cc.size + block->bcc.size > 0;
+}
+
+/* Replaces block->routing_key with the next key of `cc` or `bcc`, and removes it there. Returns
+ * false if none is left. */
+bool amqp091_block_next_key(struct amqp091_block *block);
 
 /* A cursor over what filters and other protocols treat as the attributes of a message: its headers,
  * and then each property that has an attribute name, unless it is empty or a header has that name. */

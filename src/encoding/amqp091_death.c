@@ -46,7 +46,10 @@ put_first(struct bytes *out,
     amqp091_put_timestamp(out, "time", death->unix_secs);
     amqp091_put_string(out, "exchange", message->exchange);
     size_t keys = amqp091_begin_array(out, "routing-keys");
-    amqp091_put_string(out, NULL, message->routing_key);
+    struct amqp091_block visible = {.routing_key = message->routing_key, .cc = message->cc};
+    do
+        amqp091_put_string(out, NULL, visible.routing_key);
+    while (amqp091_block_next_key(&visible));
     amqp091_end_nested(out, keys);
     if (expiration.size > 0)
         amqp091_put_string(out, "original-expiration", expiration);

@@ -241,6 +241,27 @@ bindings_routing_key(struct filter_view *view)
                : source->subject;
 }
 
+struct routing_keys
+bindings_keys(struct filter_view *view)
+{
+    if (view->source.attributes_kind != ATTRIBUTES_AMQP091)
+        return (struct routing_keys){.key = bindings_routing_key(view)};
+    const struct amqp091_block block = amqp091_block_read(view->source.attributes);
+    return (struct routing_keys){block.routing_key, {block.cc, block.bcc}};
+}
+
+bool
+bindings_next_key(struct filter_view *view, struct routing_keys *keys)
+{
+    if (keys->rest[0].size + keys->rest[1].size == 0)
+        return false;
+    struct amqp091_block block = {.cc = keys->rest[0], .bcc = keys->rest[1]};
+    if (!view_spend(view, 1) || !amqp091_block_next_key(&block))
+        return false;
+    *keys = (struct routing_keys){block.routing_key, {block.cc, block.bcc}};
+    return true;
+}
+
 static uint64_t
 bit_of(struct slice text)
 {
@@ -266,11 +287,15 @@ bindings_mask(struct slice text)
 uint64_t
 bindings_message_mask(struct filter_view *view, bool has_patterns)
 {
-    struct slice key = bindings_routing_key(view), word;
-    uint64_t mask = bit_of(key);
-    (void)view_spend(view, key.size / SCAN_STEP_BYTES);
-    for (size_t at = 0; has_patterns && next_word(key, &at, &word);)
-        mask |= bit_of(word);
+    struct routing_keys keys = bindings_keys(view);
+    struct slice word;
+    uint64_t mask = 0;
+    do {
+        mask |= bit_of(keys.key);
+        (void)view_spend(view, keys.key.size / SCAN_STEP_BYTES);
+        for (size_t at = 0; has_patterns && next_word(keys.key, &at, &word);)
+            mask |= bit_of(word);
+    } while (bindings_next_key(view, &keys));
     return mask;
 }
 
@@ -379,12 +404,12 @@ text_of(const uint8_t *texts, const struct form_node *n)
     return slice_of(texts + n->text.offset, n->text.size);
 }
 
-bool
-bindings_test(struct filter_view *view, const uint8_t *texts, const struct form_node *n)
+static bool
+matches_key(struct filter_view *view,
+            const uint8_t *texts,
+            const struct form_node *n,
+            struct slice key)
 {
-    if (n->op == OP_HEADERS)
-        return matches_headers(view, text_of(texts, n), n->variant);
-    struct slice key = bindings_routing_key(view);
     if (n->op == OP_PATTERN)
         return matches_pattern(view, text_of(texts, n), key);
     for (uint32_t low = 1, high = n->count; low < high && view_spend(view, 2);) {
@@ -397,5 +422,20 @@ bindings_test(struct filter_view *view, const uint8_t *texts, const struct form_
         else
             high = middle;
     }
+    return false;
+}
+
+bool
+bindings_test(struct filter_view *view, const uint8_t *texts, const struct form_node *n)
+{
+    if (n->op == OP_HEADERS)
+        return matches_headers(view, text_of(texts, n), n->variant);
+    if (n->op == OP_KEYS && n->count == 1)
+        return false; /* The node has no keys. */
+    struct routing_keys keys = bindings_keys(view);
+    do {
+        if (matches_key(view, texts, n, keys.key))
+            return true;
+    } while (bindings_next_key(view, &keys));
     return false;
 }

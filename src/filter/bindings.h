@@ -7,8 +7,8 @@
  *   u8   size of the key, followed by the key
  *   u32  size of the arguments, followed by the sorted entries of a field table
  *
- * The routing key of a message is that of its AMQP 0-9-1 block. For any other message it is the
- * subject label, or else the subject field of SNS or AMQP 1.0. Any thread. */
+ * The routing keys of a message are those of its AMQP 0-9-1 block, of which one must match. Any other
+ * message has one key, which is the subject label, or else the subject field of SNS or AMQP 1.0. Any thread. */
 #ifndef HF_FILTER_BINDINGS_H
 #define HF_FILTER_BINDINGS_H
 
@@ -54,11 +54,23 @@ size_t bindings_predicate_bytes(struct slice text);
 /* Returns a summary of the keys in a text, which may be invalid. A message can match only if the
  * result has a bit in common with its bindings_message_mask(). */
 uint64_t bindings_mask(struct slice text);
-/* Returns a summary of the message's routing key. has_patterns must be true for MATCH_PATTERN. */
+/* Returns a summary of the message's routing keys. has_patterns must be true for MATCH_PATTERN. */
 uint64_t bindings_message_mask(struct filter_view *view, bool has_patterns);
 
-/* Returns the routing key, which is borrowed from the view's message. */
+/* Returns the first routing key, which is borrowed from the view's message. */
 struct slice bindings_routing_key(struct filter_view *view);
+
+/* A cursor over the routing keys of a message. It borrows from the message. */
+struct routing_keys {
+    struct slice key;     /* The current key. */
+    struct slice rest[2]; /* Private. */
+};
+
+/* Returns a cursor at the first routing key of the view's message. */
+struct routing_keys bindings_keys(struct filter_view *view);
+/* Advances the cursor. Returns false at the end, or if the view has reached its work limit. */
+bool bindings_next_key(struct filter_view *view, struct routing_keys *keys);
+
 /* Returns the header "x-delay" of the view's message. Returns 0 unless it is a number from 1 to
  * UINT32_MAX, or the text of one. */
 uint32_t bindings_delay_ms(struct filter_view *view);

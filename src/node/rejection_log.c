@@ -5,6 +5,7 @@
  * LOG_EVERY_MS, so clients can cause at most REJECTION_ROWS + 1 lines of each kind in that time. */
 #include "node/parts.h"
 
+#include "base/minmax.h"
 #include "broker/publish/rejections.h"
 #include "broker/tenant/quota.h"
 
@@ -56,6 +57,17 @@ log_quotas(struct node *n, uint64_t now_ms)
     n->quotas_at_ms = now_ms + (rows > 0 ? LOG_EVERY_MS : QUOTA_SCAN_MS);
 }
 
+static void
+log_oversized(const struct queue *q, const struct oversized *o)
+{
+    char key[sizeof o->routing_key + 1];
+    IDENTITY_SET(key, slice_of(o->routing_key, o->routing_key_size));
+    log_event(LOG_WARN, "publish.too_large",
+              "queue=%s key=%s routing_key=%s bytes=%" PRIu32 " limit=%" PRIu64, q->name,
+              log_quote(o->sender.text), log_quote(key), o->size_bytes,
+              q->settings[SETTING_MAX_MESSAGE_BYTES]);
+}
+
 void
 node_log_rejections(struct node *n, uint64_t now_ms)
 {
@@ -65,6 +77,9 @@ node_log_rejections(struct node *n, uint64_t now_ms)
     if (now_ms < n->rejections_at_ms || !broker_take_rejections(replica_broker(n->replica), &r))
         return;
     n->rejections_at_ms = now_ms + LOG_EVERY_MS;
+    /* The details are stale if only a protocol that records none has caused a row. */
+    uint64_t logged_ms =
+        excess_u64(broker_cluster_time_ms(replica_broker(n->replica)), 2 * LOG_EVERY_MS);
     for (const struct rejection_row *row = r.rows; row < r.rows + r.row_count; row++) {
         const struct queue *q = state_queue(replica_state(n->replica), row->queue);
         if (q == NULL) {
@@ -75,6 +90,9 @@ node_log_rejections(struct node *n, uint64_t now_ms)
                   "queue=%s reason=%s messages=%" PRIu64 " code=%u error=%s", q->name,
                   rejection_reason_name(rejection_reason_of(row->code)), row->messages, row->code,
                   log_quote(failure_text(row->code)));
+        const struct oversized *o = broker_oversized(replica_broker(n->replica), q);
+        if (row->code == FAILURE_BODY_SIZE && o != NULL && o->at_ms > logged_ms)
+            log_oversized(q, o);
     }
     if (r.unlisted > 0)
         log_event(LOG_WARN, "publish.rejected", "suppressed=%" PRIu64, r.unlisted);

@@ -45,13 +45,19 @@ forward_target_is_by_key(const struct forward_target *t)
     return t->exchange.size == 0 && !t->has_key;
 }
 
+/* Returns the virtual host, which is empty for the default one. */
+static inline struct slice
+forward_target_host(const struct forward_target *t)
+{
+    return t->prefix.size == 0 ? slice_from_text("") : slice_of(t->prefix.data, t->prefix.size - 1);
+}
+
 /* Writes the stored name of the target's topic to `out`, or that of the queue which t->key names if
  * the exchange is the default one. Returns the name, which is followed by a NUL byte. */
 static inline struct slice
 forward_target_name(const struct forward_target *t, char out[STORED_NAME_BYTES + 1])
 {
-    struct slice host =
-        t->prefix.size == 0 ? slice_from_text("") : slice_of(t->prefix.data, t->prefix.size - 1);
+    struct slice host = forward_target_host(t);
     bool is_topic = t->exchange.size > 0;
     return virtual_host_store_name(host, is_topic ? t->exchange : t->key, is_topic, out);
 }

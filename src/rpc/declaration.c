@@ -2,6 +2,7 @@
 #include "rpc/declaration.h"
 
 #include "base/json/json.h"
+#include "base/minmax.h"
 #include "base/text/text.h"
 #include "queue/forward_fields.h"
 
@@ -93,6 +94,7 @@ enum argument_id {
     SINGLE_ACTIVE,
     DEAD_EXCHANGE,
     DEAD_KEY,
+    CONSUMER_TIMEOUT,
 };
 
 /* clang-format off */
@@ -126,6 +128,8 @@ static const struct argument_info {
         "must be a UTF-8 string of at most 255 bytes", .attribute = METADATA_FORWARD_EXCHANGE},
     [DEAD_KEY] = {"x-dead-letter-routing-key", ARGUMENT_TEXT,
         "must be a UTF-8 string of at most 255 bytes", .attribute = METADATA_FORWARD_KEY},
+    [CONSUMER_TIMEOUT] = {"x-consumer-timeout", ARGUMENT_INTEGER,
+        "must be an integer of at least 0", .max = INT64_MAX},
 };
 /* clang-format on */
 
@@ -182,6 +186,11 @@ put_argument(struct api_request *r, enum argument_id id, const struct argument *
         value = slice_from_text(a->number != 0 ? "true" : "false");
     }
     bool is_absent = a->type == ARGUMENT_ABSENT || (id == QUEUE_TYPE && is_word(a, "classic"));
+    if (id == CONSUMER_TIMEOUT) { /* RabbitMQ does not compare it. */
+        if (!is_absent)
+            put_change(r, METADATA_DEFAULT, ARGUMENTS[id].name, value);
+        return;
+    }
     declaration_put(r,
                     ARGUMENTS[id].attribute != NULL ? ARGUMENTS[id].attribute : ARGUMENTS[id].name,
                     is_absent ? NULL : &value);
@@ -223,6 +232,9 @@ put_settings(struct api_request *r, const struct argument *a)
         declaration_set(r, SETTING_ON_REJECT, POLICY_AUTO);
         declaration_set(r, SETTING_ON_EXHAUSTED, POLICY_AUTO);
     }
+    if (a[CONSUMER_TIMEOUT].type != ARGUMENT_ABSENT)
+        declaration_set(r, SETTING_ACK_TIMEOUT_SECS,
+                        max_u64(((uint64_t)a[CONSUMER_TIMEOUT].number + 999) / 1000, 1));
     if (a[SINGLE_ACTIVE].number != 0)
         declaration_set(r, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
 }

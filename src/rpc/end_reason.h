@@ -18,6 +18,7 @@ enum end_reason {
     END_OPERATOR,   /* An operator has ended the consumer and requeued its messages. */
     END_REVOKED,    /* The client's credential no longer permits its activity. */
     END_TAKEN_OVER, /* Another connection has taken the client's id, producer or subscriber. */
+    END_TIMED_OUT,  /* A delivery has reached its ack timeout, and all messages were requeued. */
     END_REASON_COUNT
 };
 

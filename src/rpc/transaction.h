@@ -24,6 +24,11 @@
 
 #include "rpc/rpc.h"
 
+/* With has_send_results, a target whose name is this prefix and a virtual host stands for the queues
+ * of that host that the routing keys of a message name (encoding/amqp091_block.h). It must be
+ * optional. No stored name has the prefix. */
+#define TRANSACTION_HOST_PREFIX "/"
+
 /* A queue or topic to which a transaction sends. The fields have the same meaning as in struct
  * link_fields. */
 struct transaction_target {

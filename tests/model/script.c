@@ -142,6 +142,8 @@ script_add_messages(const struct line *l)
         };
         copy_option(l, "route", m->route);
         copy_option(l, "color", m->color);
+        copy_option(l, "cc", m->cc);
+        copy_option(l, "bcc", m->bcc);
     }
     return true;
 }

@@ -89,13 +89,14 @@ struct script_message {
     unsigned size;
     char key; /* A message key of one letter, or 0. */
     char route[NAME_BYTES], color[NAME_BYTES];
-    uint64_t delay_ms;      /* NEVER if the line has no delay. */
-    uint64_t ttl_ms;        /* NEVER if the line has none. */
-    uint64_t expiration_ms; /* NEVER if the line has none. */
-    unsigned priority;      /* Also see has_priority. */
-    unsigned durability;    /* 2 if the line has none. */
-    unsigned job, dedup;    /* The ids are these numbers in decimal. */
-    bool is_sequence;       /* Its body is an AMQP 1.0 sequence. */
+    char cc[NAME_BYTES], bcc[NAME_BYTES]; /* Further routing keys, or empty. */
+    uint64_t delay_ms;                    /* NEVER if the line has no delay. */
+    uint64_t ttl_ms;                      /* NEVER if the line has none. */
+    uint64_t expiration_ms;               /* NEVER if the line has none. */
+    unsigned priority;                    /* Also see has_priority. */
+    unsigned durability;                  /* 2 if the line has none. */
+    unsigned job, dedup;                  /* The ids are these numbers in decimal. */
+    bool is_sequence;                     /* Its body is an AMQP 1.0 sequence. */
     bool has_priority, has_durability, replaces;
     /* The client sets these. A producer's retry has the sequence number of an earlier message. */
     enum publish_result result;

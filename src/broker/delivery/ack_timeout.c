@@ -102,9 +102,7 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
      * were in flight together, even if m is now its only message. */
     bool follows_timeout = consumer->timed_out_ms > m->delivered_ms;
     consumer->timed_out_ms = now_ms;
-    /* A passive link asks for each message, and would be told that the queue is empty. */
-    if (!is_working && !consumer_is_passive(consumer) &&
-        (consumer->stalls == 0 || !follows_timeout))
+    if (!is_working && (consumer->stalls == 0 || !follows_timeout))
         stall(b, consumer);
     consumer_message_leaves(consumer, m);
     if (m->is_unseen)
@@ -135,9 +133,9 @@ time_out(struct broker *b, struct consumer *consumer, struct message *m)
 }
 
 static void
-give_way(struct broker *b, struct client *c)
+end_client(struct broker *b, struct client *c, enum end_reason reason)
 {
-    outbox_close(b, c, END_LOST, batch_barrier(b));
+    outbox_close(b, c, reason, batch_barrier(b));
     c->is_timed_out = true; /* The session must not wait for a resume. */
     client_gone(b, c, c->delivered);
 }
@@ -157,7 +155,7 @@ expire_silent(struct broker *b, struct consumer *consumer)
         return deadline_ms;
     if (consumer_is_ready(consumer) || !roles_has_successor(b, consumer))
         return b->clock.time_ms + timeout_ms(lq);
-    give_way(b, consumer->client);
+    end_client(b, consumer->client, END_LOST);
     return UINT64_MAX;
 }
 
@@ -173,9 +171,15 @@ expire_consumer(struct broker *b, struct consumer *consumer)
         if (deadline_ms > b->clock.time_ms || !work_may_continue(b))
             return deadline_ms;
         time_out(b, consumer, m);
+        if (consumer->policy->ends_at_timeout && consumer->client != NULL) {
+            consumer->link_end = LINK_END_CLIENT_LOST;
+            consumer->is_ending = true;
+            end_client(b, consumer->client, END_TIMED_OUT);
+            return UINT64_MAX;
+        }
         consumer_update(b, consumer);
         if (consumer->stalls > 0 && consumer->client != NULL && roles_has_successor(b, consumer)) {
-            give_way(b, consumer->client);
+            end_client(b, consumer->client, END_LOST);
             return UINT64_MAX;
         }
     }

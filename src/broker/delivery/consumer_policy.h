@@ -44,6 +44,8 @@ struct consumer_policy {
     /* The consumer's prefetch must leave memory for publishes. Its client would otherwise block in a
      * publish, and never send the acks that free the memory. */
     bool leaves_memory;
+    /* An ack timeout ends the consumer, because its client cannot learn that one delivery has ended. */
+    bool ends_at_timeout;
     /* The consumer's retries have a default back-off. They and its ack timeouts count towards
      * max-deliveries=auto. */
     bool counts_retries;

@@ -178,6 +178,20 @@ consumer_is_ready(const struct consumer *consumer)
            may_emit(consumer->client);
 }
 
+enum consumer_limit
+consumer_limit_of(const struct session *x)
+{
+    const struct consumer *consumer = x == NULL ? NULL : consumer_of(x);
+    if (consumer == NULL || consumer->client == NULL || !consumer->policy->is_link ||
+        consumer->is_inactive || consumer_is_passive(consumer) ||
+        consumer->client->delivered >= consumer->credit.limit ||
+        (consumer->credit.window != 0 && x->unacked_count >= consumer->credit.window))
+        return CONSUMER_UNLIMITED;
+    return x->unacked_count >= x->capacity               ? CONSUMER_AT_COUNT
+           : consumer->restriction == RESTRICTION_MEMORY ? CONSUMER_AT_MEMORY
+                                                         : CONSUMER_UNLIMITED;
+}
+
 void
 client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsigned code)
 {

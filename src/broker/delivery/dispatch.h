@@ -73,6 +73,11 @@ void dispatch_pause(struct broker *b, struct leader_queue *lq);
 void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
+/* The limits of the server that can keep messages from a link whose client would accept more. */
+enum consumer_limit { CONSUMER_UNLIMITED, CONSUMER_AT_COUNT, CONSUMER_AT_MEMORY };
+
+/* Returns the limit that the session is at. x may be NULL. */
+enum consumer_limit consumer_limit_of(const struct session *x);
 /* If m is the next message to be sent to the consumer (consumer->next_emit), makes the
  * following unacked message the next one. Call it before m leaves the consumer's
  * unacked list. */

@@ -20,6 +20,9 @@
 
 #include <assert.h>
 
+/* A lost session with more messages than this requeues them in several turns. */
+#define END_MESSAGES 16384
+
 _Static_assert(IDENTITY_NAME_BYTES <= CONSUMER_NAME_BYTES, "a session must fit its name");
 
 static struct consumer *
@@ -266,8 +269,10 @@ holds_volatile(const struct session *x)
     return false;
 }
 
-/* The end of a session causes at most one RETURN record for each unacked message. */
-BATCH_ASSERT_BOUNDED(LIMIT_LINK_CAPACITY, 0);
+/* The end of a session causes at most one RETURN record for each unacked message. If an operator
+ * ends the largest session, that takes the place of three loops. Its work ends the turn, so no
+ * further loop follows in its group. */
+BATCH_ASSERT_BOUNDED(LIMIT_LINK_CAPACITY / 3, 0);
 
 /* Requeues the messages that were never sent, without counting their deliveries. */
 static void
@@ -339,12 +344,15 @@ mark_all_unseen(const struct session *x)
         CONTAINER_OF(node, struct message, in_unacked)->is_unseen = true;
 }
 
-/* Requeues the messages that an AMQP client may have received before its node was lost. */
+/* Requeues the messages that an AMQP client may have received before its node was lost. This
+ * function and the next two stop when the session has only `kept` messages. */
 static void
-return_all_of_lost_node(struct broker *b, const struct session *x)
+return_all_of_lost_node(struct broker *b, const struct session *x, uint32_t kept)
 {
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (x->unacked_count <= kept)
+            break;
         if (!m->is_unseen)
             (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_NODE_LOST);
     }
@@ -355,10 +363,12 @@ return_all_of_lost_node(struct broker *b, const struct session *x)
  * the session, so their deliveries count neither as failures nor as consumer crashes.
  * `kind` is the event to add to each message's history (enum msg_history_kind). */
 static void
-return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
+return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind, uint32_t kept)
 {
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (x->unacked_count <= kept)
+            break;
         if (!m->is_unseen)
             (void)requeue_interrupted(b, m, kind);
     }
@@ -368,13 +378,17 @@ return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
  * uses an attempt, because the others may only have been prefetched. In a declared queue, all do, as
  * its clients expect. */
 static void
-return_all_restored(struct broker *b, const struct session *x, uint8_t kind)
+return_all_restored(struct broker *b, const struct session *x, uint8_t kind, uint32_t kept)
 {
     enum return_cause cause =
         queue_delivery_limit(x->queue) > 0 ? RETURN_RELEASED : RETURN_INTERRUPTED;
     bool is_declared = metadata_has(metadata_slice(x->queue->metadata), METADATA_HOST);
+    if (!is_declared && consumer_of(x)->is_ending)
+        cause = RETURN_EXCUSED;
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (x->unacked_count <= kept)
+            break;
         if (m->is_unseen)
             continue;
         if (waiting_requeues_at_back(x->queue))
@@ -402,25 +416,29 @@ history_kind_of(const struct session *x, enum session_ending ending)
 }
 
 /* Applies the rules for the messages that an ending consumer may have received. Any message
- * that stays in the session is requeued when the session ends. */
+ * that stays in the session is requeued when the session ends. A rule may leave `kept` messages for
+ * a later call. */
 static void
-return_all_sent(struct broker *b, const struct consumer *consumer, enum session_ending ending)
+return_all_sent(struct broker *b,
+                const struct consumer *consumer,
+                enum session_ending ending,
+                uint32_t kept)
 {
     const struct session *x = consumer->session;
     enum close_effect on_close = consumer->policy->on_close;
     bool has_detached = consumer->link_end == LINK_END_DETACHED;
     if (consumer->is_revoked)
-        return_all_interrupted(b, x, MSG_HISTORY_REVOKED);
+        return_all_interrupted(b, x, MSG_HISTORY_REVOKED, kept);
     else if (queue_is_frozen(x->queue))
-        return_all_interrupted(b, x, MSG_HISTORY_CLOSED);
+        return_all_interrupted(b, x, MSG_HISTORY_CLOSED, kept);
     else if (on_close == CLOSE_RELEASES && (x->is_link ? has_detached : ending == ENDING_LOGOUT))
         mark_all_unseen(x);
     else if (has_detached && on_close == CLOSE_FAILS_OLDEST)
         return_all_detached(b, consumer);
     else if (x->is_link && ending == ENDING_LOST && consumer->link_end == LINK_END_NODE_LOST)
-        return_all_of_lost_node(b, x);
+        return_all_of_lost_node(b, x, kept);
     else if (on_close == CLOSE_RESTORES)
-        return_all_restored(b, x, history_kind_of(x, ending));
+        return_all_restored(b, x, history_kind_of(x, ending), kept);
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
         return_all_lost(b, x, history_kind_of(x, ending));
 }
@@ -440,7 +458,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     assert(!tree_is_linked(&consumer->in_ready) && !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
     work_charge(b, WORK_DECISION_STEPS * (1 + x->unacked_count));
-    return_all_sent(b, consumer, ending);
+    return_all_sent(b, consumer, ending, 0);
     uint64_t timestamp_ms = batch_begin_now(b, false);
     struct requeue how = requeue_begin(b, lq->queue, (struct queue_length){0, 0}, timestamp_ms);
     return_all_unseen(b, x);
@@ -458,6 +476,30 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
         session_end(b->state, x, &how);
     batch_add_session(
         b, lq, ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE : RECORD_SESSION_END, &fields);
+}
+
+/* Returns true if the session is too large to end in one turn. The other policies have a lower
+ * capacity, and their rules need all messages at once. */
+static bool
+ends_in_parts(const struct consumer *consumer)
+{
+    return consumer->session->unacked_count > END_MESSAGES &&
+           (consumer->policy->on_close == CLOSE_RESTORES ||
+            (consumer->session->is_link && consumer->link_end == LINK_END_NODE_LOST));
+}
+
+/* Requeues the oldest messages of a lost session. Returns false if it has found none to requeue. */
+static bool
+return_part(struct broker *b, struct consumer *consumer)
+{
+    const struct session *x = consumer->session;
+    uint32_t count = x->unacked_count;
+    if (holds_volatile(x)) /* See consumer_end(). */
+        b->volatile_batch = batch_barrier(b);
+    return_all_sent(b, consumer, ENDING_LOST, count - END_MESSAGES);
+    consumer->is_ending = true;
+    work_charge(b, WORK_DECISION_STEPS * (count - x->unacked_count));
+    return x->unacked_count < count;
 }
 
 void
@@ -509,7 +551,8 @@ session_end_link(struct broker *b, struct client *c)
 {
     struct consumer *consumer = c->consumer;
     consumer_leave(b, consumer);
-    if (work_may_continue(b) || consumer->session->unacked_count == 0)
+    bool has_turn = work_may_continue(b) || consumer->session->unacked_count == 0;
+    if (has_turn && !(ends_in_parts(consumer) && return_part(b, consumer)))
         consumer_end(b, consumer, ENDING_LOST);
     else
         consumer_save(b, consumer, true);
@@ -555,6 +598,8 @@ sessions_expire(struct broker *b, struct leader_queue *lq)
         struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_saved);
         if (session_deadline_ms(consumer->session) > b->clock.time_ms)
             break;
+        if (ends_in_parts(consumer) && return_part(b, consumer))
+            continue;
         tree_remove(&lq->saved, first);
         consumer_end(b, consumer, ENDING_LOST);
     }

@@ -2,6 +2,7 @@
 #include "broker/publish/rejections.h"
 
 #include "broker/internal.h"
+#include "broker/topic/route.h"
 
 void
 rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages)
@@ -19,6 +20,30 @@ rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messag
     if (i == r->row_count)
         r->rows[r->row_count++] = (struct rejection_row){q->number, code, 0};
     r->rows[i].messages += messages;
+}
+
+void
+rejections_add_oversized(struct broker *b,
+                         const struct queue *q,
+                         const struct tenant *sender,
+                         const struct publish_fields *publish)
+{
+    struct oversized *row = b->oversized;
+    for (unsigned i = 1; i < REJECTION_ROWS && row->queue != q->number; i++)
+        if (b->oversized[i].queue == q->number || b->oversized[i].at_ms < row->at_ms)
+            row = &b->oversized[i];
+    *row = (struct oversized){q->number, b->clock.time_ms, publish->counted_bytes,
+                              .sender = quota_tenant_name(b->state, sender)};
+    row->routing_key_size = (uint8_t)route_copy_key(publish, row->routing_key);
+}
+
+const struct oversized *
+broker_oversized(const struct broker *b, const struct queue *q)
+{
+    for (unsigned i = 0; q->totals.rejected[REJECTED_TOO_LARGE] > 0 && i < REJECTION_ROWS; i++)
+        if (b->oversized[i].queue == q->number)
+            return &b->oversized[i];
+    return NULL;
 }
 
 bool

@@ -5,11 +5,13 @@
 #ifndef HF_BROKER_REJECTIONS_H
 #define HF_BROKER_REJECTIONS_H
 
+#include "broker/tenant/quota.h"
 #include "queue/model.h"
 
 #define REJECTION_ROWS 16
 
 struct broker;
+struct publish_fields;
 
 /* The rejected publishes since the last call of broker_take_rejections(). */
 struct rejections {
@@ -22,8 +24,27 @@ struct rejections {
     uint64_t unlisted; /* The rejected messages for which no row was free. */
 };
 
+/* The latest message that a queue or topic has rejected because of its size. */
+struct oversized {
+    uint64_t queue; /* The queue number, or 0 if the struct is unused. */
+    uint64_t at_ms;
+    uint32_t size_bytes;
+    struct tenant_name sender;
+    uint8_t routing_key_size; /* 0 if the message had no routing key. */
+    uint8_t routing_key[UINT8_MAX];
+};
+
 /* Records that `messages` messages for q were rejected with an error code. */
 void rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages);
+
+/* Records the details of a rejection with FAILURE_BODY_SIZE. The broker keeps those of the
+ * REJECTION_ROWS queues that have had one last. */
+void rejections_add_oversized(struct broker *b,
+                              const struct queue *q,
+                              const struct tenant *sender,
+                              const struct publish_fields *publish);
+/* Returns those details for a queue, or NULL. They are valid until the next publish. */
+const struct oversized *broker_oversized(const struct broker *b, const struct queue *q);
 
 /* Moves the collected rejections to ret_rejections. Returns false, and leaves ret_rejections
  * unchanged, if there are none. */

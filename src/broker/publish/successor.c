@@ -6,6 +6,7 @@
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
+#include "broker/topic/route.h"
 #include "broker/topic/spool.h"
 #include "protocol/content/forwarding.h"
 #include "queue/forward_fields.h"
@@ -96,6 +97,8 @@ route(const struct successor *s, struct survey *v, enum admission_mode mode)
                                   .excludes_cb = excludes_cb,
                                   .ctx = v};
     v->route = v->destinations = v->unbounded = 0;
+    if (s->is_by_names)
+        return route_check_names(v->b, s->host, false, &s->publish, &how);
     struct admission_result r = admission_check(v->b, s->to, &s->publish, &how);
     if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
         return r;
@@ -157,15 +160,19 @@ static bool
 find_target(struct broker *b,
             const struct queue *q,
             const struct forward_target *target,
+            bool is_by_names,
             struct successor *s)
 {
     char name[STORED_NAME_BYTES + 1];
-    const struct queue *to = state_queue_by_name(b->state, forward_target_name(target, name));
+    const struct queue *to =
+        is_by_names ? q : state_queue_by_name(b->state, forward_target_name(target, name));
     if (to == NULL || to->fence.phase == FENCE_MOVED)
         return false;
     struct slice creator = metadata_attribute(metadata_slice(q->metadata), METADATA_ROUTE_CREATOR);
     struct tenant *tenant = creator.size == 0 ? NULL : tenant_find(b->state, creator);
     *s = (struct successor){.to = leader_queue_of(to),
+                            .is_by_names = is_by_names,
+                            .host = forward_target_host(target),
                             .tenant = tenant != NULL ? tenant : q->tenant};
     return true;
 }
@@ -205,11 +212,13 @@ successor_admit(struct broker *b,
                                     name_of(q),
                                     m->dead_reason,
                                     m->dead_ms,
-                                    .was_moved = m->delivery.renewed_secs != 0};
+                                    .was_moved = m->delivery.renewed_secs != 0,
+                                    .has_new_key = target.has_key};
     bool is_repeated = forwarding_is_repeated(&forwarding);
+    bool is_by_names = target.exchange.size == 0 && forwarding_has_copies(&forwarding);
     if (!target.has_key)
         target.key = forwarding_routing_key(&forwarding);
-    if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, ret))
+    if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, is_by_names, ret))
         return SUCCESSOR_UNROUTABLE;
     if (queue_is_frozen(ret->to->queue) ||
         (is_repeated &&
@@ -238,13 +247,20 @@ successor_publish(struct broker *b, struct message *m, struct successor *s)
     struct leader_queue *from = leader_queue_of(m->queue);
     const struct record_message fields = {.id = m->id, .removal = REMOVED_MOVED};
     const struct tenant original = {.account = m->fields.account};
+    const struct tenant *payer = s->keeps_account ? &original : s->tenant;
     uint64_t batch;
     batch_pin(b);
     message_remove(b->state, m, REMOVED_MOVED);
     batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
-    (void)publish_message(b, s->to, s->keeps_account ? &original : s->tenant, &s->publish, &batch);
+    if (s->is_by_names) {
+        b->pager.in_window.later_bytes += (uint64_t)route_latest(b)->copies * s->publish.body->size;
+        route_publish_names(b, payer, &s->publish);
+        blob_put(s->publish.body);
+    } else {
+        (void)publish_message(b, s->to, payer, &s->publish, &batch);
+        s->to->used_ms = b->clock.time_ms;
+        if (s->to->queue->topic == NULL)
+            dispatch_soon(b, s->to);
+    }
     batch_unpin(b);
-    s->to->used_ms = b->clock.time_ms;
-    if (s->to->queue->topic == NULL)
-        dispatch_soon(b, s->to);
 }

@@ -24,7 +24,10 @@ enum successor_verdict {
 };
 
 struct successor {
-    struct leader_queue *to; /* A queue or topic. */
+    struct leader_queue
+        *to;          /* A queue or topic. With is_by_names, it is the dead letter's queue. */
+    bool is_by_names; /* If set, several routing keys name queues of `host`. */
+    struct slice host;
     struct tenant *tenant;
     bool keeps_account; /* If set, the original's account is charged instead of `tenant`. */
     uint64_t route;     /* A hash of the destinations, for SUCCESSOR_FULL. */

@@ -10,6 +10,7 @@
 #include "broker/publish/transaction.h"
 
 #include "base/mem.h"
+#include "base/text/virtual_host.h"
 #include "broker/client/client.h"
 #include "broker/client/connection.h"
 #include "broker/client/link.h"
@@ -46,7 +47,8 @@ struct commit {
     struct tenant *tenant;
     /* The queue or topic of each target, or NULL if it does not exist. */
     struct leader_queue **queues;
-    struct route *routes; /* The route of each send. NULL unless one goes to an exchange. */
+    struct route *routes; /* The route of each send. NULL unless one goes to an exchange or host. */
+    struct queue *failed; /* The queue that has rejected a send to a host, or NULL. */
     uint64_t size_bytes;  /* Upper bounds on the records and the copies of topic messages. */
     uint64_t copies;
     uint64_t route_steps;
@@ -59,13 +61,38 @@ queue_of(const struct commit *x, uint32_t send)
     return x->queues[x->t->sends[send].target];
 }
 
+static struct slice
+name_of(const struct commit *x, uint32_t target)
+{
+    return slice_of(x->t->targets[target].name, x->t->targets[target].name_size);
+}
+
+/* Returns true if the target stands for the queues that the routing keys of a message name. */
+static bool
+is_host(const struct commit *x, uint32_t target)
+{
+    return x->queues[target] == NULL && x->t->has_send_results &&
+           slice_begins_with(name_of(x, target), TRANSACTION_HOST_PREFIX) &&
+           name_of(x, target).size <= strlen(TRANSACTION_HOST_PREFIX) + VIRTUAL_HOST_BYTES;
+}
+
+static void
+count_rejection(const struct commit *x, uint32_t send, unsigned code)
+{
+    struct queue *q = queue_of(x, send) != NULL ? queue_of(x, send)->queue : x->failed;
+    if (q == NULL)
+        return;
+    rejections_add(x->b, q, code, 1);
+    if (code == FAILURE_BODY_SIZE)
+        rejections_add_oversized(x->b, q, x->tenant, &x->t->sends[send].publish);
+}
+
 /* Records in the reply which send has caused the error `code`, and returns the code. */
 static unsigned
 fail_send(const struct commit *x, uint32_t send, unsigned code)
 {
     x->r->reply.number = send + 1;
-    if (queue_of(x, send) != NULL)
-        rejections_add(x->b, queue_of(x, send)->queue, code, 1);
+    count_rejection(x, send, code);
     return code;
 }
 
@@ -186,9 +213,7 @@ link_of(const struct commit *x, uint32_t i)
 static struct leader_queue *
 find_target(const struct commit *x, uint32_t i)
 {
-    const struct transaction_target *target = &x->t->targets[i];
-    const struct queue *q =
-        state_queue_by_name(x->b->state, slice_of(target->name, target->name_size));
+    const struct queue *q = state_queue_by_name(x->b->state, name_of(x, i));
     return q == NULL ? NULL : leader_queue_of(q);
 }
 
@@ -202,6 +227,8 @@ is_optional(const struct commit *x, uint32_t target)
 static unsigned
 check_target(struct commit *x, uint32_t i)
 {
+    if (is_host(x, i) && x->tenant != NULL)
+        return 0; /* check_names() checks each queue. */
     struct link_fields link = link_of(x, i);
     struct leader_queue *lq = find_target(x, i);
     /* x->tenant is NULL if the sender is a consumer that logged in with a queue
@@ -404,6 +431,14 @@ admit_send(struct broker *b, struct leader_queue *lq, const struct publish_field
     }
 }
 
+static void
+admit_names(struct broker *b, const struct publish_fields *publish)
+{
+    for (uint32_t i = 0; i < route_latest(b)->count; i++)
+        if (route_queue(b, i) != NULL)
+            admit_send(b, leader_queue_of(route_queue(b, i)), publish);
+}
+
 /* Reverses all calls of admit_send(). */
 static void
 clear_admitted(const struct commit *x)
@@ -428,10 +463,32 @@ clear_admitted(const struct commit *x)
     }
 }
 
+/* Finds the route of a send to a host, and checks the permission for each of its queues. */
+static struct admission_result
+check_names(struct commit *x, const struct transaction_send *send, const struct admission *how)
+{
+    struct slice host = slice_after(name_of(x, send->target), strlen(TRANSACTION_HOST_PREFIX));
+    struct admission_result admission = route_check_names(x->b, host, true, &send->publish, how);
+    struct link_fields link = link_of(x, send->target);
+    x->failed = route_latest(x->b)->failed;
+    for (uint32_t i = 0; i < route_latest(x->b)->count; i++) {
+        const struct queue *q = route_destination(x->b, i)->queue;
+        link.name_size = (uint16_t)strlen(q->name);
+        memcpy(link.name, q->name, link.name_size);
+        work_charge(x->b, WORK_DECISION_STEPS);
+        unsigned code = link_check_target(x->b, &link, ROLE_PUBLISHER, q);
+        if (code != 0) {
+            x->failed = NULL;
+            return (struct admission_result){SEND_FAILED, code};
+        }
+    }
+    return admission;
+}
+
 /* Checks that the target of send i can accept it, and sets the send's result. Returns 0, or the
  * error code of SEND_FAILED. */
 static unsigned
-check_send(const struct commit *x, uint32_t i)
+check_send(struct commit *x, uint32_t i)
 {
     struct transaction_send *send = &x->t->sends[i];
     const struct leader_queue *lq = queue_of(x, i);
@@ -439,6 +496,8 @@ check_send(const struct commit *x, uint32_t i)
     struct admission_result admission = {.result = SEND_UNROUTABLE};
     if (lq != NULL)
         admission = admission_check(x->b, lq, &send->publish, &how);
+    else if (is_host(x, send->target))
+        admission = check_names(x, send, &how);
     send->result = (uint8_t)admission.result;
     send->code = (uint16_t)admission.code;
     return admission.result == SEND_FAILED ? admission.code : 0;
@@ -454,7 +513,10 @@ keep_route(struct commit *x, uint32_t i)
     x->routes[i] = route_keep(x->b);
     x->copies += x->routes[i].count;
     x->route_steps += x->routes[i].steps;
-    x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
+    if (queue_of(x, i) != NULL)
+        x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
+    else
+        x->size_bytes += transaction_send_bytes(&x->t->sends[i].publish) * x->routes[i].copies;
     return is_within_limits(x) ? 0 : FAILURE_TRANSACTION_SIZE;
 }
 
@@ -463,14 +525,15 @@ static void
 store_send(const struct commit *x, uint32_t i)
 {
     struct transaction_send *send = &x->t->sends[i];
-    const struct transaction_target *target = &x->t->targets[send->target];
     struct leader_queue *lq = queue_of(x, i);
     uint64_t required_batch;
     /* The retry of a rejected or returned message must not be confirmed as a duplicate. */
     if (send->result != SEND_STORED && x->t->has_send_results)
         send->publish.dedup_size = 0;
-    if (lq == NULL)
-        route_count_missing(x->b, slice_of(target->name, target->name_size));
+    if (is_host(x, send->target))
+        route_publish_names(x->b, x->tenant, &send->publish);
+    else if (lq == NULL)
+        route_count_missing(x->b, name_of(x, send->target));
     else if (send->result == SEND_STORED || topic_is_exchange(lq->queue))
         send->id = publish_message(x->b, lq, x->tenant, &send->publish, &required_batch);
     else
@@ -489,12 +552,16 @@ check_capacity(struct commit *x)
         if (!uuid_is_zero(&x->t->sends[i].id))
             continue; /* A duplicate needs no capacity. */
         bool is_exchange = lq != NULL && topic_is_exchange(lq->queue);
+        bool is_by_names = is_host(x, x->t->sends[i].target);
         code = check_send(x, i);
-        publish_explain(x->b, lq, publish, code, &x->r->reply.late);
-        if (code == 0 && is_exchange)
+        if (lq != NULL)
+            publish_explain(x->b, lq, publish, code, &x->r->reply.late);
+        if (code == 0 && (is_exchange || is_by_names))
             code = keep_route(x, i);
         if (code != 0)
             (void)fail_send(x, i, code);
+        else if (is_by_names)
+            admit_names(x->b, publish);
         else if (is_exchange || x->t->sends[i].result == SEND_STORED)
             admit_send(x->b, lq, publish);
     }
@@ -527,6 +594,9 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
         if ((i > 0 && !work_may_continue(x->b)) ||
             !publish_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
             return FAILURE_TRANSACTION_SIZE;
+    } else if (is_host(x, send->target) && i > 0 &&
+               (!work_may_continue(x->b) || used_bytes > ROUTE_NAMES_SPARE_BYTES)) {
+        return FAILURE_TRANSACTION_SIZE;
     }
     if (resolve_duplicate(x, i))
         return 0;
@@ -562,8 +632,7 @@ publish_each(struct commit *x)
         if (i > 0 && code == FAILURE_TRANSACTION_SIZE)
             continue; /* No rejection: the protocol repeats the rest in another request. */
         x->b->refusals[code - FAILURE_FIRST]++;
-        if (queue_of(x, i) != NULL)
-            rejections_add(x->b, queue_of(x, i)->queue, code, 1);
+        count_rejection(x, i, code);
     }
 }
 

@@ -2,8 +2,11 @@
 #include "broker/topic/route.h"
 
 #include "base/mem.h"
+#include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
+#include "broker/publish/publish.h"
 #include "broker/tenant/filter_pace.h"
+#include "broker/tenant/storage_quota.h"
 #include "broker/topic/exchanges.h"
 #include "filter/bindings.h"
 #include "queue/message/message_source.h"
@@ -13,6 +16,7 @@
 /* Costs in the steps of filter/view.h. */
 #define BINDING_STEPS  16
 #define MASKS_PER_STEP 4
+#define NAME_STEPS     256 /* Looking up a queue, whose stored name can need a hash. */
 /* The work of a walk that is not charged to the publisher's rate limit (broker/tenant/filter_pace.h),
  * in addition to WORK_VISIT_STEPS for each destination. */
 #define FREE_STEPS     8192
@@ -30,7 +34,7 @@ struct router {
 
 struct walk {
     struct router *r;
-    const struct queue *start;
+    const struct queue *start; /* NULL if the routing keys name the queues. */
     const struct admission *how;
     const struct publish_fields *publish;
     struct filter_view view;
@@ -72,6 +76,19 @@ route_apply_delay(const struct broker *b, struct publish_fields *publish)
     message_fields_raise_delay(&publish->fields, bindings_delay_ms(&view));
     work_charge(b, view.steps);
     filter_view_fini(&view);
+}
+
+size_t
+route_copy_key(const struct publish_fields *publish, uint8_t out[UINT8_MAX])
+{
+    struct filter_view view;
+    view_init(&view, publish);
+    struct slice key = bindings_routing_key(&view);
+    size_t size = min_u64(key.size, UINT8_MAX);
+    if (size > 0)
+        memcpy(out, key.data, size);
+    filter_view_fini(&view);
+    return size;
 }
 
 /* --- The walk --- */
@@ -116,7 +133,8 @@ add_queue(struct walk *w, struct route_destination to)
     if (!reach(w, q))
         return;
     const struct admission_result admission =
-        admission_check_queue(r->b, leader_queue_of(q), w->publish, w->how);
+        (w->start != NULL ? admission_check_queue : admission_check)(r->b, leader_queue_of(q),
+                                                                     w->publish, w->how);
     if (admission.result == SEND_UNROUTABLE)
         return;
     unsigned code = admission.result == SEND_OVERFLOWED ? admission.code : 0;
@@ -124,6 +142,8 @@ add_queue(struct walk *w, struct route_destination to)
         w->code = FAILURE_MOVING;
     else if (admission.result == SEND_FAILED)
         w->code = admission.code;
+    if (w->code != 0)
+        r->latest.failed = to.queue;
     /* A publisher may ignore FAILURE_LENGTH_LIMIT, so that code must not hide another. */
     if (code != 0 && (r->latest.full_code == 0 || code != FAILURE_LENGTH_LIMIT))
         r->latest.full_code = code;
@@ -181,6 +201,36 @@ visit(struct walk *w, struct route_destination at)
     (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
 }
 
+/* Empties the latest route. Returns false, with w->code, if the publisher has to wait. */
+static bool
+begin_walk(struct walk *w)
+{
+    struct router *r = w->r;
+    r->walks++;
+    r->latest = (struct route){.first = r->kept};
+    r->destinations.size = r->kept * sizeof(struct route_destination);
+    bytes_clear(&r->topics);
+    view_init(&w->view, w->publish);
+    if (filter_pace_wait_ms(w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms) > 0)
+        w->code = FAILURE_FILTER_RATE;
+    return w->code == 0;
+}
+
+/* Charges the work of the walk, and returns 0 or its error code. */
+static unsigned
+end_walk(struct walk *w)
+{
+    struct router *r = w->r;
+    r->latest.steps = w->view.steps;
+    uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
+    uint64_t free_steps = w->code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
+    work_charge(r->b, w->view.steps + visit_steps);
+    filter_pace_charge(&w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms,
+                       excess_u64(w->view.steps, free_steps));
+    filter_view_fini(&w->view);
+    return w->code;
+}
+
 unsigned
 route_check(const struct broker *b,
             const struct leader_queue *lq,
@@ -188,28 +238,14 @@ route_check(const struct broker *b,
             const struct admission *how)
 {
     struct router *r = b->router;
-    struct tenant *tenant = how->tenant;
     struct walk w = {.r = r, .start = lq->queue, .how = how, .publish = publish};
     if (lq->queue->topic->routing.is_internal && !how->allows_internal)
         return FAILURE_TOPIC_INTERNAL;
-    if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, b->clock.mono_ms) > 0)
-        return FAILURE_FILTER_RATE;
-    r->walks++;
-    r->latest = (struct route){.first = r->kept};
-    r->destinations.size = r->kept * sizeof(struct route_destination);
-    bytes_clear(&r->topics);
-    view_init(&w.view, publish);
-    add_topic(&w, lq->queue, 0);
+    if (begin_walk(&w))
+        add_topic(&w, lq->queue, 0);
     for (size_t i = 0; w.code == 0 && i < r->topics.size / sizeof(struct route_destination); i++)
         visit(&w, ((const struct route_destination *)(void *)r->topics.data)[i]);
-    r->latest.steps = w.view.steps;
-    uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
-    uint64_t free_steps = w.code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
-    work_charge(b, w.view.steps + visit_steps);
-    filter_pace_charge(&tenant->publish_filter_pace_ns, b->clock.mono_ms,
-                       excess_u64(w.view.steps, free_steps));
-    filter_view_fini(&w.view);
-    return w.code;
+    return end_walk(&w);
 }
 
 struct admission_result
@@ -243,8 +279,9 @@ route_queue(const struct broker *b, uint32_t i)
     return d->code == 0 ? d->queue : NULL;
 }
 
-bool
-route_count(struct broker *b, struct queue *topic)
+/* Counts the message where a queue has rejected it, or in *unroutable. Returns true if it has copies. */
+static bool
+count(struct broker *b, uint64_t *unroutable)
 {
     const struct route *route = &b->router->latest;
     bool has_copies = route->copies > 0;
@@ -253,8 +290,14 @@ route_count(struct broker *b, struct queue *topic)
         if (d->code != 0)
             rejections_add(b, d->queue, d->code, 1);
     }
-    topic->totals.unroutable += !has_copies && route->full_code == 0;
+    *unroutable += !has_copies && route->full_code == 0;
     return has_copies;
+}
+
+bool
+route_count(struct broker *b, struct queue *topic)
+{
+    return count(b, &topic->totals.unroutable);
 }
 
 uint64_t
@@ -300,6 +343,81 @@ route_release(struct broker *b)
     if (b->router->kept > LIMIT_ROUTE_QUEUES)
         bytes_fini(&b->router->destinations);
     b->router->kept = 0;
+}
+
+/* --- Routes without a topic --- */
+
+/* Returns 0 if the log entry, the memory and the disk can take all copies of the latest route. */
+static unsigned
+check_copies(const struct broker *b,
+             const struct publish_fields *publish,
+             const struct admission *how)
+{
+    uint32_t copies = b->router->latest.copies;
+    if (copies <= 1)
+        return 0;
+    const struct queue *any = route_destination(b, 0)->queue;
+    struct memory_charge all = publish_charge(publish);
+    all.resident_bytes *= copies;
+    all.stored_bytes *= copies;
+    if (!publish_fits_entry(any, copies,
+                            ROUTE_NAMES_SPARE_BYTES + (uint64_t)copies * publish->body->size))
+        return FAILURE_REQUEST_SIZE;
+    unsigned code = admission_check_memory(b, how, all);
+    if (code != 0 || how->mode == ADMIT_PROGRESS)
+        return code;
+    return storage_quota_check_disk(b, how->tenant, any,
+                                    b->memory.pending.stored_bytes + all.stored_bytes);
+}
+
+struct admission_result
+route_check_names(const struct broker *b,
+                  struct slice host,
+                  bool allows_replies,
+                  const struct publish_fields *publish,
+                  const struct admission *how)
+{
+    char buffer[STORED_NAME_BYTES + 1];
+    struct publish_fields copy = *publish;
+    struct walk w = {.r = b->router, .how = how, .publish = &copy};
+    bool has_key = begin_walk(&w);
+    struct routing_keys keys = bindings_keys(&w.view);
+    for (; has_key && spend(&w, NAME_STEPS + keys.key.size);
+         has_key = bindings_next_key(&w.view, &keys)) {
+        struct queue *q = state_queue_by_name(
+            b->state, allows_replies ? virtual_host_store_target(host, keys.key, buffer)
+                                     : virtual_host_store_name(host, keys.key, false, buffer));
+        if (q == NULL)
+            continue;
+        copy.fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
+        add_queue(&w, (struct route_destination){.queue = q});
+    }
+    (void)spend(&w, 0); /* The cursor also ends at the work limit. */
+    unsigned code = end_walk(&w);
+    if (code == 0)
+        code = check_copies(b, publish, how);
+    return code != 0 ? (struct admission_result){SEND_FAILED, code} : route_result(b);
+}
+
+void
+route_publish_names(struct broker *b, const struct tenant *tenant, struct publish_fields *publish)
+{
+    struct blob *body = publish->body;
+    uint64_t batch;
+    if (!count(b, &b->router->unroutable.without_queue))
+        return;
+    for (uint32_t i = 0; i < b->router->latest.count; i++) {
+        if (route_queue(b, i) == NULL)
+            continue;
+        struct leader_queue *lq = leader_queue_of(route_queue(b, i));
+        publish->fields.delay_secs = (uint32_t)lq->queue->settings[SETTING_DELAY_SECS];
+        publish->body = blob_get(body);
+        (void)publish_message(b, lq, tenant, publish, &batch);
+        lq->used_ms = b->clock.time_ms;
+        dispatch_soon(b, lq);
+        work_charge(b, WORK_DECISION_STEPS);
+    }
+    publish->body = body;
 }
 
 /* --- Missing targets --- */

@@ -6,6 +6,9 @@
  * publish then logs the route as a ROUTE record before its one PUBLISH record, so followers never
  * evaluate a binding.
  *
+ * A message that names several queues by its routing keys has a route too, but no topic. Each of
+ * those queues logs its own PUBLISH record, in the same log entry.
+ *
  * Invariants:
  *
  *   R1 A walk visits each topic once, and gives each queue at most one copy.
@@ -16,6 +19,9 @@
 #define HF_BROKER_ROUTE_H
 
 #include "broker/publish/admission.h"
+
+/* The copies of route_check_names() leave this much of a log entry to earlier records. */
+#define ROUTE_NAMES_SPARE_BYTES (512u << 10)
 
 struct broker;
 struct leader_queue;
@@ -40,9 +46,10 @@ struct route_destination {
 struct route {
     uint32_t first; /* The index of the first destination in the router's array. */
     uint32_t count;
-    uint32_t copies;    /* The number of queues that get a copy. */
-    unsigned full_code; /* The error code if a queue is left out, or 0. */
-    uint64_t steps;     /* The work of the walk. */
+    uint32_t copies;      /* The number of queues that get a copy. */
+    unsigned full_code;   /* The error code if a queue is left out, or 0. */
+    uint64_t steps;       /* The work of the walk. */
+    struct queue *failed; /* The queue that has rejected the whole publish, or NULL. */
 };
 
 /* Allocates the broker's state for this module. */
@@ -52,11 +59,26 @@ void router_free(struct router *r);
 
 /* Applies the delay that a message requests from a delayed topic (bindings_delay_ms()). */
 void route_apply_delay(const struct broker *b, struct publish_fields *publish);
+/* Copies the start of the first routing key of a message to `out`, and returns its size. */
+size_t route_copy_key(const struct publish_fields *publish, uint8_t out[UINT8_MAX]);
 /* Finds the route of a message, and checks the limits of its queues. Returns 0 or an error code. */
 unsigned route_check(const struct broker *b,
                      const struct leader_queue *lq,
                      const struct publish_fields *publish,
                      const struct admission *how);
+/* Works like admission_check() for a message whose routing keys (filter/bindings.h) name
+ * queues of a virtual host. With allows_replies, they can also be the addresses of direct replies.
+ * The caller checks the permissions. Fails with FAILURE_REQUEST_SIZE unless all copies fit in one
+ * log entry. */
+struct admission_result route_check_names(const struct broker *b,
+                                          struct slice host,
+                                          bool allows_replies,
+                                          const struct publish_fields *publish,
+                                          const struct admission *how);
+/* Stores or counts a message that has passed route_check_names(), and marks its queues as dirty.
+ * The caller keeps its reference to publish->body, and must have pinned or tied the batch. */
+void
+route_publish_names(struct broker *b, const struct tenant *tenant, struct publish_fields *publish);
 /* Returns the result of an admission whose route_check() has succeeded. */
 struct admission_result route_result(const struct broker *b);
 /* Returns the latest route. */

@@ -324,6 +324,7 @@ end_link(struct amqp *a, struct amqp_link *link, enum end_reason reason)
     struct amqp_error error = AMQP_NO_ERROR;
     switch (reason) {
     case END_LOST:
+    case END_TIMED_OUT:
     case END_REASON_COUNT:
         amqp_drop(a, AMQP_LOST_TEXT);
         return;

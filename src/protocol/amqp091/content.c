@@ -4,9 +4,12 @@
  * longer body is buffered as it arrives, so announcing a size allocates nothing. */
 #include "protocol/amqp091/connection.h"
 
+#include "base/minmax.h"
 #include "protocol/amqp091/message.h"
 
 #include <inttypes.h>
+
+enum { BUFFER_CC, BUFFER_BCC, BUFFER_HEADERS, BUFFER_PROPERTIES, BUFFER_COUNT };
 
 void
 amqp091_content_clear(struct amqp091_channel *ch)
@@ -41,23 +44,99 @@ amqp091_on_publish(struct amqp091_channel *ch, const struct amqp091_method *m)
         ch->connection->partial = ch;
 }
 
+/* Sets the further routing keys of a block from the headers CC and BCC, and removes the latter from
+ * its properties. The new parts are stored in `buffers`. Returns false if it has failed the channel. */
+static bool
+read_copies(struct amqp091_channel *ch,
+            struct amqp091_properties p,
+            struct amqp091_block *block,
+            struct bytes buffers[BUFFER_COUNT])
+{
+    struct slice *headers = &p.values[AMQP091_PROPERTY_HEADERS];
+    struct amqp091_field header, key;
+    bool has_bcc = false;
+    for (struct slice rest = *headers; amqp091_table_next(&rest, &header);) {
+        bool is_bcc = slice_equal_text(header.name, "BCC");
+        if (!is_bcc && !slice_equal_text(header.name, "CC"))
+            continue;
+        if (header.type != AMQP091_ARRAY) {
+            amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                         "invalid message: the header '%.*s' must be an array of routing keys",
+                         AMQP091_TEXT(header.name));
+            return false;
+        }
+        has_bcc |= is_bcc;
+        while (amqp091_array_next(&header.data, &key))
+            if (key.type == AMQP091_STRING && key.data.size <= AMQP091_SHORT_BYTES)
+                amqp091_put_short(&buffers[is_bcc ? BUFFER_BCC : BUFFER_CC], key.data);
+    }
+    block->cc = slice_of(buffers[BUFFER_CC].data, buffers[BUFFER_CC].size);
+    block->bcc = slice_of(buffers[BUFFER_BCC].data, buffers[BUFFER_BCC].size);
+    if (!has_bcc)
+        return true;
+    struct bytes *kept = &buffers[BUFFER_HEADERS], *encoded = &buffers[BUFFER_PROPERTIES];
+    for (struct slice rest = *headers; amqp091_table_next(&rest, &header);)
+        if (!slice_equal_text(header.name, "BCC"))
+            bytes_put_slice(kept, header.encoded);
+    *headers = kept->size > 0 ? slice_of(kept->data, kept->size) : slice_from_text("");
+    amqp091_properties_put(encoded, &p, slice_of(NULL, 0));
+    block->properties = slice_of(encoded->data, encoded->size);
+    return true;
+}
+
+static void
+publish(struct amqp091_channel *ch,
+        const struct amqp091_block *block,
+        const struct amqp091_properties *p,
+        struct slice body)
+{
+    struct publish_fields fields = {0};
+    enum status status = amqp091_message_publish(block, p, body, &fields);
+    if (status == ST_OK)
+        amqp091_publish(ch, block, &fields);
+    else if (status == ST_INVALID)
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                     "invalid expiration '%.*s': use a number of milliseconds",
+                     AMQP091_TEXT(p->values[AMQP091_PROPERTY_EXPIRATION]));
+    else
+        ch->connection->stream->ending = ENDING_NO_MEMORY;
+}
+
 static void
 complete(struct amqp091_channel *ch, struct slice body)
 {
     struct amqp091_block block = amqp091_block_read(slice_of(ch->content.data, ch->block_bytes));
     struct amqp091_properties properties;
-    struct publish_fields fields = {0};
     (void)amqp091_properties_read(block.properties, &properties);
-    enum status status = amqp091_message_publish(&block, &properties, body, &fields);
-    if (status == ST_OK)
-        amqp091_publish(ch, &block, &fields);
-    else if (status == ST_INVALID)
-        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
-                     "invalid expiration '%.*s': use a number of milliseconds",
-                     AMQP091_TEXT(properties.values[AMQP091_PROPERTY_EXPIRATION]));
-    else
-        ch->connection->stream->ending = ENDING_NO_MEMORY;
+    if (properties.values[AMQP091_PROPERTY_HEADERS].size == 0) {
+        publish(ch, &block, &properties, body);
+    } else {
+        struct bytes buffers[BUFFER_COUNT] = {0};
+        if (read_copies(ch, properties, &block, buffers))
+            publish(ch, &block, &properties, body);
+        for (unsigned i = 0; i < BUFFER_COUNT; i++)
+            bytes_fini(&buffers[i]);
+    }
     amqp091_content_clear(ch);
+}
+
+/* Fails the channel. The leader gets a message with that size but no body, which it rejects and
+ * reports like any message beyond max-message-bytes. */
+static void
+refuse_size(struct amqp091_channel *ch, uint64_t body_bytes)
+{
+    struct publish_fields fields = {0};
+    amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                 "message size %" PRIu64 " is larger than max size %u", body_bytes,
+                 (unsigned)LIMIT_MESSAGE_BYTES);
+    bytes_put_u16(&ch->content, 0); /* The flags of no properties. */
+    ch->connection->parts_bytes += sizeof(uint16_t);
+    struct amqp091_block block = amqp091_block_read(slice_of(ch->content.data, ch->content.size));
+    if (amqp091_message_publish(&block, &(struct amqp091_properties){0}, slice_from_text(""),
+                                &fields) != ST_OK)
+        return;
+    fields.counted_bytes = (uint32_t)min_u64(body_bytes, UINT32_MAX);
+    amqp091_publish(ch, &block, &fields);
 }
 
 /* Fails the channel and returns false if the message is not acceptable. */
@@ -70,9 +149,7 @@ check_header(struct amqp091_channel *ch, const struct amqp091_header *h)
         amqp091_fail(ch, AMQP091_UNEXPECTED_FRAME,
                      "expected a content header for class 60, got one for class %u", h->class_id);
     else if (h->body_size > LIMIT_MESSAGE_BYTES)
-        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
-                     "message size %" PRIu64 " is larger than max size %u", h->body_size,
-                     (unsigned)LIMIT_MESSAGE_BYTES);
+        refuse_size(ch, h->body_size);
     else if (user_id.data != NULL && !slice_equal(user_id, user))
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
                      "user_id property set to '%.*s' but authenticated user was '%.*s'",

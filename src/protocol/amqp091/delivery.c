@@ -220,6 +220,17 @@ end_link(struct amqp091_link *link, enum end_reason reason)
     }
 }
 
+static void
+time_out(const struct amqp091_link *link)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    ch->method_id = AMQP091_NO_METHOD;
+    amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                 "delivery acknowledgement on channel %u timed out: a message of queue '%.*s' in "
+                 "vhost '%s' has exceeded ack-timeout-secs",
+                 ch->number, AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
+}
+
 /* Maps the reason for which the cluster has ended a link. Even a closing channel must not confirm its
  * close if the cluster has lost the link, because its last acks may have been lost too. */
 static void
@@ -234,6 +245,9 @@ on_close(struct amqp091_link *link, enum end_reason reason)
         return;
     case END_MOVING:
         amqp091_close_for_node(ch->connection, failure_text(FAILURE_MOVING));
+        return;
+    case END_TIMED_OUT:
+        time_out(link);
         return;
     case END_DELETED:
     case END_OPERATOR:
@@ -274,6 +288,9 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
         schedule(link);
     } else if (rpc->kind == RPC_DRAINED && link->phase == AMQP091_LINK_GETTING) {
         on_drained(link, complete);
+    } else if (rpc->kind == RPC_REVOCATION &&
+               ((const struct revocation *)complete)->cause == REVOKED_TIMED_OUT) {
+        time_out(link);
     } else if (rpc->kind == RPC_REVOCATION) {
         link->has_lost_delivery |= ((const struct revocation *)complete)->cause != REVOKED_DELETED;
         amqp091_link_set_revoked(link, link->revoked + 1);

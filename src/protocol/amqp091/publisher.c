@@ -17,6 +17,8 @@
 #include "base/minmax.h"
 #include "rpc/exchange.h"
 
+#include <stdio.h>
+
 #define REQUEST_BYTES  (256u << 10) /* A request of this size takes no further publish. */
 #define PUBLISH_BYTES  (sizeof(struct publish) + STREAM_REQUEST_BYTES)
 #define BACKOFF_MIN_MS 20
@@ -27,6 +29,7 @@
 struct amqp091_destination {
     uint32_t refs;
     bool is_exchange;
+    bool is_host; /* If set, the target stands for several queues, and `name` is the first. */
     struct transaction_target target;
     uint8_t name_size;
     char name[]; /* The original name. */
@@ -67,10 +70,17 @@ memory_of(const struct publish *p)
     return PUBLISH_BYTES + body_bytes_of(p);
 }
 
+/* Returns true if the message has already failed its channel, and is sent only to be reported. */
+static bool
+is_oversized(const struct publish *p)
+{
+    return p->fields.counted_bytes > LIMIT_MESSAGE_BYTES;
+}
+
 static bool
 is_unconfirmed(const struct publish *p)
 {
-    return p->tag == 0 && p->destination != NULL;
+    return p->tag == 0 && p->destination != NULL && !is_oversized(p);
 }
 
 static void
@@ -137,6 +147,25 @@ refuse(struct amqp091_channel *ch, unsigned code, const struct amqp091_destinati
                    slice_of(d->name, d->name_size));
 }
 
+/* Returns true if the client may publish to each queue that a further routing key names. Otherwise
+ * fails the channel. The queues need not exist, so the result reveals nothing about them. */
+static bool
+may_copy(struct amqp091_channel *ch, struct amqp091_block keys)
+{
+    const struct amqp091 *a = ch->connection;
+    char buffer[STORED_NAME_BYTES + 1];
+    struct access_verdict verdict;
+    while (amqp091_block_next_key(&keys)) {
+        struct slice stored =
+            virtual_host_store_target(slice_from_text(a->host), keys.routing_key, buffer);
+        if (!amqp_user_may(&a->user, stored, ACCESS_PUBLISH, &verdict)) {
+            amqp091_refuse(ch, FAILURE_DENIED, "queue", keys.routing_key);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Returns the borrowed destination of a message. Fails the channel and returns NULL on an error. */
 static struct amqp091_destination *
 find_destination(struct amqp091_channel *ch, const struct amqp091_block *block)
@@ -146,7 +175,10 @@ find_destination(struct amqp091_channel *ch, const struct amqp091_block *block)
     bool is_exchange = block->exchange.size > 0;
     struct slice name = is_exchange ? block->exchange : block->routing_key;
     char buffer[STORED_NAME_BYTES + 1];
-    if (d != NULL && d->is_exchange == is_exchange &&
+    bool is_host = !is_exchange && amqp091_block_has_copies(block);
+    if (is_host && !may_copy(ch, *block))
+        return NULL;
+    if (d != NULL && d->is_exchange == is_exchange && d->is_host == is_host &&
         slice_equal(name, slice_of(d->name, d->name_size)))
         return d;
     amqp091_publisher_forget_access(&a->publisher);
@@ -159,16 +191,23 @@ find_destination(struct amqp091_channel *ch, const struct amqp091_block *block)
                                       : virtual_host_store_target(host, name, buffer);
     d->refs = 1;
     d->is_exchange = is_exchange;
+    d->is_host = is_host;
     d->name_size = (uint8_t)name.size;
     memcpy(d->name, name.data, name.size);
     d->target.name_size = (uint16_t)stored.size;
     memcpy(d->target.name, stored.data, stored.size);
     d->target.is_optional = !is_exchange || routing_standard_type(name) != ROUTING_NONE;
-    if (amqp_user_may(&a->user, stored, ACCESS_PUBLISH, &d->target.verdict))
-        return a->publisher.destination = d;
-    refuse(ch, FAILURE_DENIED, d);
-    destination_put(d);
-    return NULL;
+    if (!amqp_user_may(&a->user, stored, ACCESS_PUBLISH, &d->target.verdict)) {
+        refuse(ch, FAILURE_DENIED, d);
+        destination_put(d);
+        return NULL;
+    }
+    if (is_host) {
+        d->target = (struct transaction_target){.is_optional = true};
+        d->target.name_size = (uint16_t)snprintf(d->target.name, sizeof d->target.name,
+                                                 TRANSACTION_HOST_PREFIX "%s", a->host);
+    }
+    return a->publisher.destination = d;
 }
 
 static struct publish *
@@ -212,7 +251,7 @@ amqp091_publish(struct amqp091_channel *ch,
     p->fields = *fields;
     p->is_mandatory = ch->is_mandatory;
     p->tag = ch->is_confirming ? ++ch->published : 0;
-    if (ch->is_transacted) {
+    if (ch->is_transacted && !is_oversized(p)) {
         list_push_back(&ch->uncommitted, &p->in_list);
         ch->connection->parts_bytes += memory_of(p);
     } else {
@@ -477,6 +516,10 @@ on_result(struct publish *p, enum send_result result, unsigned code, struct run 
 {
     struct amqp091 *a = p->channel->connection;
     bool is_returned = result == SEND_UNROUTABLE && p->is_mandatory;
+    if (is_oversized(p) && result != SEND_SKIPPED && code != FAILURE_CHAIN_BROKEN) {
+        conclude(p);
+        return;
+    }
     if (run->channel != p->channel || code != 0 || is_returned)
         send_confirms(run);
     if (result >= SEND_FAILED && retry(a, p, result == SEND_SKIPPED ? FAILURE_CHAIN_BROKEN : code))

@@ -37,6 +37,13 @@ forwarding_routing_key(const struct forwarding *f)
 }
 
 bool
+forwarding_has_copies(const struct forwarding *f)
+{
+    const struct amqp091_block block = block_of(f);
+    return !f->has_new_key && amqp091_block_has_copies(&block);
+}
+
+bool
 forwarding_is_repeated(const struct forwarding *f)
 {
     return block_of(f).is_forwarded;
@@ -74,7 +81,7 @@ convert(const struct forwarding *f,
     p.values[AMQP091_PROPERTY_EXPIRATION] = (struct slice){0};
     amqp091_block_put(&block, address);
     amqp091_properties_put(&block, &p, (struct slice){0});
-    is_whole &= block.size <= BLOCK_MAX_BYTES;
+    is_whole &= block.size - address->cc.size - address->bcc.size <= BLOCK_MAX_BYTES;
     *fields = message_fields_default();
     fields->type = content.type == BODY_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
     fields->durability = f->fields->durability;
@@ -110,8 +117,12 @@ forwarding_build(struct forwarding *f,
     /* An ordinary topic cannot leave out a queue, so a cycle through one ends here. */
     if (amqp091_put_death(&headers, &old, &death, &f->trail) &&
         !is_on_trail(&f->trail, 1, f->queue)) {
-        const struct amqp091_block address = {exchange, key, .is_forwarded = true,
-                                              .trail_count = (uint8_t)f->trail.count};
+        struct amqp091_block address = {exchange, key, .is_forwarded = true,
+                                        .trail_count = (uint8_t)f->trail.count};
+        if (!f->has_new_key) {
+            address.cc = old.cc;
+            address.bcc = old.bcc;
+        }
         status = convert(f, &address, slice_of(headers.data, headers.size), ret);
     }
     f->history_bytes = headers.size;

@@ -18,7 +18,8 @@ struct forwarding {
     struct slice queue; /* The original name of the queue. */
     enum dead_reason reason;
     uint64_t dead_ms;
-    bool was_moved; /* True after a move, redrive or replay, and in a dead-letter-queue. */
+    bool was_moved;   /* True after a move, redrive or replay, and in a dead-letter-queue. */
+    bool has_new_key; /* If set, the new message loses the further routing keys. */
     /* The results of forwarding_build(). */
     struct amqp091_trail trail;
     size_t history_bytes; /* The size of the headers that forwarding has added. */
@@ -26,6 +27,8 @@ struct forwarding {
 
 /* Returns the message's routing key. For a message without one, that is the name of its queue. */
 struct slice forwarding_routing_key(const struct forwarding *f);
+/* Returns true if the new message will have more than one routing key. */
+bool forwarding_has_copies(const struct forwarding *f);
 /* Returns true if the dead letter is itself the result of forwarding. */
 bool forwarding_is_repeated(const struct forwarding *f);
 /* Fills the zeroed *ret with the new message. `exchange` and `key` have at most 255 bytes. The

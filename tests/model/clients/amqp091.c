@@ -136,6 +136,9 @@ on_content(struct amqp091_client *a, const struct amqp091_frame *f)
         a->body_size = header.body_size;
         a->body.size = a->color.size = 0;
         if (amqp091_table_find(header.properties.values[AMQP091_PROPERTY_HEADERS],
+                               slice_from_text("BCC"), &color))
+            fail_run("Protocol", "an AMQP 0-9-1 client has received the header BCC");
+        if (amqp091_table_find(header.properties.values[AMQP091_PROPERTY_HEADERS],
                                slice_from_text("color"), &color))
             bytes_put_slice(&a->color, color.data);
     } else {
@@ -278,6 +281,16 @@ prepare(struct client *c, const struct line *l)
 }
 
 static void
+put_key(struct bytes *headers, const char *name, const char *key)
+{
+    if (key[0] == '\0')
+        return;
+    size_t begin = amqp091_begin_array(headers, name);
+    amqp091_put_string(headers, NULL, slice_from_text(key));
+    amqp091_end_nested(headers, begin);
+}
+
+static void
 send_message(struct amqp091_client *a, const struct line *l, const struct script_message *m)
 {
     static struct bytes headers, encoded;
@@ -287,6 +300,8 @@ send_message(struct amqp091_client *a, const struct line *l, const struct script
     headers.size = encoded.size = 0;
     if (m->color[0] != '\0')
         amqp091_put_string(&headers, "color", slice_from_text(m->color));
+    put_key(&headers, "CC", m->cc);
+    put_key(&headers, "BCC", m->bcc);
     if (m->delay_ms != NEVER)
         amqp091_put_integer(&headers, "x-delay", (int64_t)m->delay_ms);
     if (m->has_priority)
@@ -533,7 +548,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish",
      " first count size route color x-delay expiration priority durability transaction ack"
-     " rollback unconfirmed ",
+     " rollback unconfirmed cc bcc ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack transaction ", consume},
     {"credit", " prefetch ", change_prefetch},
@@ -542,7 +557,8 @@ static const struct operation operations[] = {
     {"create",
      " type auto-delete exclusive internal alternate-exchange x-delayed-type x-queue-type x-expires"
      " x-message-ttl x-max-length x-max-length-bytes x-overflow x-max-priority x-delivery-limit"
-     " x-single-active-consumer x-dead-letter-exchange x-dead-letter-routing-key ",
+     " x-single-active-consumer x-dead-letter-exchange x-dead-letter-routing-key"
+     " x-consumer-timeout ",
      declare},
     {"inspect", "", declare},
     {"bind", " from route color ", change_binding},

@@ -207,6 +207,8 @@ add_queue_arguments(void)
         add("x-max-priority=%s", one_of("3 10 255"));
     if (chance(TIMEOUTS, 25))
         add("x-single-active-consumer");
+    if (chance(TIMEOUTS, 20))
+        add("x-consumer-timeout=%u", 500 + 1000 * duration(3600));
     if (chance(LIFETIMES, 40)) {
         unsigned secs = duration(30 * DAY_SECS);
         add("x-expires=%u", 1000 * (secs + below(60)));

@@ -188,6 +188,9 @@ publish_messages(void)
         add("key=%s", draw.has_one_key ? "a" : one_of("a a b ab aab abc aaaaab"));
     if (script_is_topic(target) && (by != BY_AMQP091 || target[0] == 'x') && !chance(FILTERS, 15))
         add("route=%s", some_route());
+    if (by == BY_AMQP091 && target[0] != 't' && chance(FORWARDING, 30))
+        add("%s=%s", one_of("cc bcc"),
+            below(3) < (target[0] == 'x' ? 2u : 1u) ? some_route() : some_plain_queue());
     if (chance(COLORS, 80))
         add("color=%s", one_of("red blue"));
     if (by != BY_SQS && chance(PRIORITIES, 50))

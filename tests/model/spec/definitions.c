@@ -215,6 +215,9 @@ declare(struct object *o, const struct line *l)
         o->settings[MAX_DELIVERIES] = UNLIMITED;
     else if (o->has_delivery_limit || o->is_quorum)
         o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 20) + 1;
+    if (line_has(l, "x-consumer-timeout"))
+        o->settings[ACK_TIMEOUT] =
+            MAX_OF((line_number(l, "x-consumer-timeout", 0) + 999) / 1000, 1) * 1000;
     if (line_has(l, "x-single-active-consumer"))
         o->settings[DISPATCH] = SINGLE_ACTIVE;
     o->exchange = exchange != NULL ? object_named(exchange) : NULL;
@@ -569,8 +572,10 @@ is_unused(const struct object *o)
     EACH_IN (b, model.bindings)
         if (b->from == o)
             return false;
-    const struct consumer *own = &model.consumers[model.line->client];
-    return consumer_count(o) <= (own->queue == o && may_have_closed(own) ? 1 : 0);
+    EACH_IN (consumer, model.consumers)
+        if (consumer->queue == o && !may_have_closed(consumer))
+            return false;
+    return true;
 }
 
 static bool

@@ -345,6 +345,9 @@ see_delivery(struct copy *c, const struct observation *o)
             "Faithful", "message %u of %s does not match the selector", SERIAL(c), c->queue->name);
     REQUIRE(o->is_leased || !c->must_be_leased, "Faithful",
             "message %u of %s is in flight beside an earlier one", SERIAL(c), c->queue->name);
+    REQUIRE(consumer->overdue_ms == 0 || !c->was_taken_from[o->client], "Faithful",
+            "message %u of %s has returned to the channel on which it timed out", SERIAL(c),
+            c->queue->name);
     c->unseen -= c->unseen > 0;
     if (c->state == GONE && c->queue->presettled > 0)
         c->queue->presettled--;
@@ -435,6 +438,18 @@ is_plain_retry(const struct copy *c)
            model.now_ms < c->held_until_ms;
 }
 
+/* Returns true if an ack timeout is closing the AMQP 0-9-1 channel that has the message. */
+static bool
+closes_channel(const struct copy *c, bool is_settled)
+{
+    struct consumer *consumer = &model.consumers[c->holder];
+    if (consumer->by == BY_AMQP091 && !is_settled &&
+        MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED &&
+        model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT])
+        consumer->overdue_ms = model.now_ms;
+    return consumer->overdue_ms != 0;
+}
+
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
 static void
 end_delivery(struct copy *c)
@@ -444,7 +459,8 @@ end_delivery(struct copy *c)
     bool is_settled = c->settlements & (1u << SETTLE_REJECT | 1u << SETTLE_FAIL |
                                         1u << SETTLE_RELEASE | 1u << SETTLE_SNOOZE);
     /* An active consumer that gives way after a timeout loses its other messages too. */
-    bool is_timeout = model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
+    bool is_timeout = closes_channel(c, is_settled) ||
+                      model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
                       (q->settings[DISPATCH] == SINGLE_ACTIVE &&
                        model.now_ms < consumer->timeout_ms + ROUNDING_MS);
 

@@ -30,7 +30,7 @@ end_consumer(const struct observation *o)
                     (consumer->by == BY_LIBRARY || consumer->by == BY_BASE);
     if (own != NULL) {
         REQUIRE(!o->is_by_server || !own->exists || model.line->client == o->client ||
-                    model.now_ms < model.disrupted_until_ms ||
+                    model.now_ms < model.disrupted_until_ms || has_timed_out(consumer) ||
                     (own->settings[DISPATCH] == SINGLE_ACTIVE &&
                      own->settings[ACK_TIMEOUT] != UNLIMITED),
                 "Live", "a consumer of %s was ended without a reason", own->name);
@@ -50,6 +50,7 @@ end_consumer(const struct observation *o)
             }
     }
     consumer->queue = NULL;
+    consumer->overdue_ms = 0;
 }
 
 /* Returns the number of the current line's messages that must fit together. */
@@ -77,6 +78,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.result = r;
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
+    if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
+        model.consumers[l->client].by = l->by;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
     if (l->by == BY_OPERATOR || line_is(l, "set") || line_is(l, "restore") ||
         line_is(l, "shortage"))

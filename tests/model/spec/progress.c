@@ -24,9 +24,23 @@ consumer_count(const struct object *q)
     return count;
 }
 
+/* The channel can close before the broker has had the time to requeue its messages. */
+bool
+has_timed_out(const struct consumer *consumer)
+{
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            if (consumer->by == BY_AMQP091 && &model.consumers[c->holder] == consumer &&
+                model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT])
+                return true;
+    return consumer->overdue_ms != 0;
+}
+
 bool
 may_have_closed(const struct consumer *consumer)
 {
+    if (has_timed_out(consumer))
+        return true;
     return model.result->status == RESULT_FAILED &&
            (consumer->by == BY_AMQP091 || consumer->by == BY_AMQP10) &&
            consumer == &model.consumers[model.line->client];
@@ -352,6 +366,8 @@ model_check_progress(void)
             check_queue(q);
     EACH_IN (consumer, model.consumers) {
         const struct object *q = consumer->queue;
+        REQUIRE(consumer->overdue_ms == 0 || model.now_ms < consumer->overdue_ms + GRACE_MS,
+                "Honest", "an ack timeout has left an AMQP 0-9-1 channel open");
         if (q == NULL || !q->exists)
             continue;
         if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) &&

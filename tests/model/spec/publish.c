@@ -10,8 +10,8 @@
 /* --- Routing --- */
 
 /* Scripts use only the wildcard patterns "#" and "*". */
-bool
-binding_selects(const struct binding *b, const struct content *c, const char *route)
+static bool
+selects_key(const struct binding *b, const struct content *c, const char *route)
 {
     bool has_color = b->color[0] == '\0' || strcmp(b->color, c->m->color) == 0;
     if (b->from->name[0] == 't')
@@ -25,9 +25,22 @@ binding_selects(const struct binding *b, const struct content *c, const char *ro
     return strcmp(b->from->type, "fanout") == 0 || strcmp(b->route, route) == 0;
 }
 
-/* Returns the set of queues that a message reaches from a queue, a topic or an exchange. */
+/* Visits the further routing keys of a message, from the headers CC and BCC. */
+#define EACH_COPY_KEY(key, c)                                                                      \
+    for (const char *key = (c)->m->cc; key != NULL; key = key == (c)->m->cc ? (c)->m->bcc : NULL)  \
+        if (key[0] != '\0' && !(c)->has_new_route)
+
+bool
+binding_selects(const struct binding *b, const struct content *c, const char *route)
+{
+    EACH_COPY_KEY(key, c)
+    if (b->from->name[0] != 't' && selects_key(b, c, key))
+        return true;
+    return selects_key(b, c, route);
+}
+
 static uint32_t
-destinations(const struct object *o, const struct content *c, const char *route, uint32_t *visited)
+walk(const struct object *o, const struct content *c, const char *route, uint32_t *visited)
 {
     uint32_t queues = 0;
     bool is_selected = false;
@@ -41,11 +54,21 @@ destinations(const struct object *o, const struct content *c, const char *route,
     EACH_IN (b, model.bindings) {
         if (b->from == o && binding_selects(b, c, route)) {
             is_selected = true;
-            queues |= destinations(b->to, c, route, visited);
+            queues |= walk(b->to, c, route, visited);
         }
     }
-    return is_selected || o->exchange == NULL ? queues
-                                              : destinations(o->exchange, c, route, visited);
+    return is_selected || o->exchange == NULL ? queues : walk(o->exchange, c, route, visited);
+}
+
+/* Returns the set of queues that a message reaches from a queue, a topic or an exchange. */
+static uint32_t
+destinations(const struct object *o, const struct content *c, const char *route, uint32_t *visited)
+{
+    uint32_t queues = walk(o, c, route, visited);
+    EACH_COPY_KEY(key, c)
+    if (!script_is_topic(o->name))
+        queues |= walk(object_named(key), c, route, visited);
+    return queues;
 }
 
 /* Returns the queues that an exchange leaves out, because the message would go round in a cycle. */
@@ -120,6 +143,18 @@ forward_route(const struct copy *c)
     return c->content.route != NULL ? c->content.route : c->queue->name;
 }
 
+static struct content
+successor_of(const struct copy *c)
+{
+    return (struct content){c->content.m,
+                            forward_route(c),
+                            UNLIMITED,
+                            UNLIMITED,
+                            .died_in = c->content.died_in,
+                            .has_new_route =
+                                c->content.has_new_route || c->queue->dead_letter_key[0] != '\0'};
+}
+
 uint32_t
 forward_destinations(const struct copy *c)
 {
@@ -127,7 +162,8 @@ forward_destinations(const struct copy *c)
     const struct object *exchange = c->queue->exchange;
     if (exchange == NULL || (c->state != DEAD && (c->content.died_in & c->queue->bit)))
         return 0;
-    uint32_t queues = destinations(exchange, &c->content, forward_route(c), &visited);
+    const struct content successor = successor_of(c);
+    uint32_t queues = destinations(exchange, &successor, successor.route, &visited);
     /* A topic that is not an exchange counts as one destination, and its archive keeps the message. */
     if (exchange->name[0] == 't' && exchange->exists)
         return queues | (exchange->settings[ARCHIVE_MAX_BYTES] > 0 ? exchange->bit : 0);
@@ -138,9 +174,10 @@ forward_destinations(const struct copy *c)
 bool
 may_forward(const struct copy *c)
 {
+    const struct content successor = successor_of(c);
     EACH_IN (b, model.bindings)
         if (b->from != NULL && b->from == c->queue->exchange && b->is_paused &&
-            binding_selects(b, &c->content, forward_route(c)))
+            binding_selects(b, &successor, successor.route))
             return true;
     return forward_destinations(c) != 0;
 }
@@ -176,12 +213,8 @@ may_be_stuck(const struct copy *c)
 void
 publish_successor(const struct copy *c, uint64_t forwarding)
 {
-    struct content successor = {c->content.m,
-                                forward_route(c),
-                                UNLIMITED,
-                                UNLIMITED,
-                                .died_in = c->content.died_in,
-                                .forwarding = forwarding};
+    struct content successor = successor_of(c);
+    successor.forwarding = forwarding;
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
 }
 
@@ -423,6 +456,9 @@ publish_one(const struct script_message *m, struct object *target)
                       (m->original == NULL || m->original->result == PUBLISH_REJECTED);
     if (m->result == PUBLISH_CONFIRMED)
         require_permission(target, MAY_PUBLISH);
+    EACH_COPY_KEY(key, &c)
+    if (m->result == PUBLISH_CONFIRMED && !script_is_topic(target->name))
+        require_permission(object_named(key), MAY_PUBLISH);
     /* Outside a transaction, a full queue rejects only its own copy of an AMQP 0-9-1 message. */
     if (m->result == PUBLISH_UNSENT || (!c.is_volatile && is_duplicate(m, target, id)) ||
         (m->result == PUBLISH_REJECTED &&
@@ -464,6 +500,13 @@ may_be_rejected(const struct script_message *m, const struct object *target)
         delay_ms >= c.ttl_ms ||
         (!script_is_topic(target->name) && delay_ms >= target->settings[RETENTION]))
         return true;
+    EACH_COPY_KEY(name, &c)
+    {
+        const struct object *q = script_is_topic(target->name) ? NULL : object_named(name);
+        if (q != NULL &&
+            (!has_permission(q, MAY_PUBLISH) || q->settings[DELAY] >= q->settings[RETENTION]))
+            return true;
+    }
     if (target->name[0] == 't' && target->settings[ARCHIVE_MAX_BYTES] > 0)
         return false; /* A subscription never blocks the publishers of a topic with an archive. */
     EACH_OBJECT (q)

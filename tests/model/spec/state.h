@@ -79,6 +79,7 @@ struct content {
     uint32_t died_in;    /* The queues to which a dead-letter exchange must not return it. */
     bool is_volatile;    /* It has durability 0. */
     uint64_t forwarding; /* See observation.forwarding. */
+    bool has_new_route;  /* A dead-letter routing key has replaced the keys m->cc and m->bcc. */
 };
 
 enum copy_state { OWED, WAITING, IN_FLIGHT, DEAD, GONE };
@@ -234,6 +235,8 @@ struct consumer {
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, started_ms, settled_ms;
+    uint64_t
+        overdue_ms; /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0. */
 };
 
 struct schedule {
@@ -389,7 +392,9 @@ void commands_see_task_end(struct object *q, const struct observation *o);
 bool has_ready_consumer(const struct copy *c, uint64_t since_ms);
 /* Returns true if the node has a memory limit, or if any access key has a quota. */
 bool has_quotas(void);
-/* Returns true if the current line may have closed the consumer's AMQP channel or link by failing.
+/* Returns true if an ack timeout may have closed the consumer's AMQP 0-9-1 channel. */
+bool has_timed_out(const struct consumer *consumer);
+/* Returns true if that, or a failure of the current line, may have closed its AMQP channel or link.
  * Its client learns that only afterwards. */
 bool may_have_closed(const struct consumer *consumer);
 /* Returns the number of q's consumers. */

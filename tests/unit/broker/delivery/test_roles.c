@@ -20,6 +20,7 @@
 static struct uuid ids[MESSAGES];
 static struct reattach_state states[8];
 static bool has_limit; /* From the last delivery. */
+static uint16_t policy_option;
 
 static void
 describe(FILE *out, const struct rpc_msg *rpc)
@@ -76,7 +77,7 @@ attach(uint32_t link, uint16_t options, uint32_t window)
 {
     struct request *r = world_request(RPC_LOGIN, rpc_client_id(9, link));
     r->login->role = ROLE_SUBSCRIBER;
-    r->login->link = (struct link_fields){4, "demo", .options = options | LINK_KEEPS_ORDER};
+    r->login->link = (struct link_fields){4, "demo", .options = options | policy_option};
     states[link] = (struct reattach_state){.role = ROLE_SUBSCRIBER,
                                            .is_link = true,
                                            .consumer_kind = consumer_kind_of(r->login),
@@ -124,6 +125,7 @@ get(uint32_t link)
 static void
 setup(void)
 {
+    policy_option = LINK_KEEPS_ORDER;
     begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
     publish_many((struct publication){0}, MESSAGES);
     ck_assert_uint_gt(demo()->counts.paged, MESSAGES / 2);
@@ -296,9 +298,22 @@ START_TEST(only_the_oldest_consumer_is_active_under_every_leader)
 }
 END_TEST
 
+START_TEST(an_ack_timeout_ends_the_link)
+{
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
+    attach(1, 0, 2);
+    ck_assert_str_eq(output(), "1:0 1:1");
+    run_for(2000, 100);
+    ck_assert_uint_eq(demo()->session_order.count, 0);
+    attach(2, 0, 3);
+    ck_assert_str_eq(output(), "2:0r 2:1r 2:2");
+}
+END_TEST
+
 /* If _i is 1, the second consumer arrives after the first timeout. */
 START_TEST(a_hung_active_consumer_gives_way_to_an_inactive_one)
 {
+    policy_option = LINK_STANDARD_OUTCOMES; /* The first timeout does not end such a link. */
     set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
     attach(1, 0, 2);
@@ -310,7 +325,8 @@ START_TEST(a_hung_active_consumer_gives_way_to_an_inactive_one)
     attach(2, 0, 2);
     ck_assert_str_eq(output(), "");
     run_for(2000, 100);
-    ck_assert_str_eq(output(), "2:0r 2:1r");
+    /* A message that has been lost twice is delivered alone. */
+    ck_assert_str_eq(output(), _i == 1 ? "2:0r" : "2:0r 2:1r");
     ck_assert_uint_eq(demo()->session_order.count, 1);
 }
 END_TEST
@@ -318,6 +334,7 @@ END_TEST
 /* If _i is 1, the consumer hangs so soon after an ack that its timeout is not a stall. */
 START_TEST(a_hung_active_consumer_without_credit_gives_way)
 {
+    policy_option = LINK_STANDARD_OUTCOMES; /* The first timeout does not end such a link. */
     set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
     attach(1, 0, 0);
@@ -365,6 +382,7 @@ suite_roles(void)
     tcase_add_test(tc, an_exclusive_consumer_conflicts_only_with_consumers);
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
+    tcase_add_test(tc, an_ack_timeout_ends_the_link);
     tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_an_inactive_one, 0, 2);
     tcase_add_loop_test(tc, a_hung_active_consumer_without_credit_gives_way, 0, 2);
     tcase_add_loop_test(tc, a_transaction_never_skips_the_ack_of_a_missing_consumer, 0, 2);

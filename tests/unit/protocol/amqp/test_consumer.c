@@ -49,12 +49,14 @@ START_TEST(an_end_that_nobody_has_asked_for_closes_the_connection)
         [END_OPERATOR] = "DETACH(0 yes amqp:link:detach-forced)",
         [END_REVOKED] = "DETACH(0 yes amqp:unauthorized-access)",
         [END_TAKEN_OVER] = "DETACH(0 yes amqp:link:stolen)",
+        [END_TIMED_OUT] = "",
     };
     struct list_node *first = list_first(&leader_queue_of(world_queue(&rig.world))->clients);
     outbox_close(rig.world.b, CONTAINER_OF(first, struct client, in_leader_queue),
                  (enum end_reason)_i, BATCH_NONE);
     EXPECT(expected[_i]);
-    ck_assert_int_eq(rig.sockets.stream.ending != ENDING_NONE, _i == END_LOST || _i == END_MOVING);
+    ck_assert_int_eq(rig.sockets.stream.ending != ENDING_NONE,
+                     _i == END_LOST || _i == END_MOVING || _i == END_TIMED_OUT);
 }
 END_TEST
 

@@ -38,7 +38,7 @@ publish(const struct amqp091_properties *p)
     struct publish_fields fields = {0};
     teardown();
     amqp091_properties_put(&out, p, S(""));
-    struct amqp091_block block = {S("shop"), S("a b,c"), written(), false, 0};
+    struct amqp091_block block = {S("shop"), S("a b,c"), .properties = written()};
     enum status status = amqp091_message_publish(&block, p, S(""), &fields);
     delivery = (struct delivery){.body = fields.body, .fields = fields.fields, .deliveries = 1};
     return status;

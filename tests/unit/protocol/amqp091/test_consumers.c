@@ -84,6 +84,7 @@ START_TEST(only_a_deletion_or_an_operator_cancels_a_consumer)
         [END_OPERATOR] = "1:basic.cancel",
         [END_REVOKED] = "1:channel.close(403)",
         [END_TAKEN_OVER] = "",
+        [END_TIMED_OUT] = "1:channel.close(406)",
     };
     consume_both();
     outbox_close(r->world.b, first_client(), (enum end_reason)_i, BATCH_NONE);
@@ -217,40 +218,35 @@ START_TEST(a_commit_succeeds_after_the_queue_is_deleted)
 }
 END_TEST
 
-START_TEST(acks_of_both_deliveries_around_a_timeout_leave_the_channel_open)
+START_TEST(an_ack_timeout_closes_the_channel_and_requeues_its_messages)
 {
     set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
-    SEND(r, 1, BASIC_GET, DEMO);
-    EXPECT("1:basic.get-ok(1) 'a'");
+    if (_i == 0) {
+        consume_both();
+    } else {
+        SEND(r, 1, BASIC_GET, DEMO);
+        EXPECT("1:basic.get-ok(1) 'a'");
+    }
     world_tick(&r->world, 2000);
-    SEND(r, 1, BASIC_GET, DEMO);
-    EXPECT("1:basic.get-ok(2) 'a'");
-    SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
-    EXPECT("");
-    SEND(r, 1, BASIC_ACK, .delivery_tag = 2);
-    EXPECT("");
+    EXPECT("1:channel.close(406)");
+    SEND(r, 2, BASIC_CONSUME, DEMO, TAG, .no_wait = true);
+    EXPECT("2:basic.deliver(1) 'a' 2:basic.deliver(2) 'b'");
 }
 END_TEST
 
-START_TEST(a_commit_fails_after_an_ack_timeout)
+START_TEST(a_commit_has_no_effect_after_an_ack_timeout)
 {
     set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
     SEND(r, 1, TX_SELECT);
     SEND(r, 1, BASIC_GET, DEMO);
     EXPECT("1:tx.select-ok 1:basic.get-ok(1) 'a'");
-    world_tick(&r->world, 2000);
-    if (_i) {
-        SEND(r, 2, BASIC_CONSUME, DEMO, .no_ack = true);
-        rig_run(r);
-    }
-    if (_i == 2) {
-        delete_demo();
-        rig_run(r);
-    }
     rig091_publish(r, 1, "", "demo", "c");
     SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
+    EXPECT("");
+    world_tick(&r->world, 2000);
     SEND(r, 1, TX_COMMIT);
-    ck_assert_ptr_nonnull(strstr(rig091_output(r), "1:channel.close(406)"));
+    EXPECT("1:channel.close(406)");
+    ck_assert_uint_eq(world_queue(&r->world)->totals.received, 2);
 }
 END_TEST
 
@@ -419,19 +415,29 @@ START_TEST(an_unlimited_prefetch_leaves_memory_for_publishes)
 }
 END_TEST
 
+static void
+delete_in_flight(void)
+{
+    struct client *c = first_client();
+    LIST_FOREACH_SAFE (node, &c->consumer->session->unacked)
+        (void)admin_revoke(r->world.b, c->lq, CONTAINER_OF(node, struct message, in_unacked),
+                           REMOVED_DELETED);
+}
+
 START_TEST(waiting_deliveries_count_once_the_broker_has_released_them)
 {
     static char body[60001];
     memset(body, 'x', sizeof body - 1);
     for (int i = 0; i < 10; i++)
         rig091_publish(r, 2, "", "demo", body);
-    set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
     SEND(r, 1, BASIC_CONSUME, DEMO, .no_ack = _i == 0);
     r->is_stalled = true;
     rig_run(r);
     ck_assert_uint_eq(r->sockets.stream.stored_bytes, 0);
     if (_i == 0)
         delete_demo();
+    else
+        delete_in_flight();
     rig_wait(r, 3000);
     rig_run(r);
     ck_assert_uint_ge(r->sockets.stream.stored_bytes, 7 * sizeof body);
@@ -468,8 +474,8 @@ suite_consumers(void)
     tcase_add_test(tc, a_rollback_leaves_deliveries_unacked_and_a_commit_settles_them);
     tcase_add_test(tc, delete_ok_precedes_the_cancel_of_the_channels_own_consumer);
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
-    tcase_add_loop_test(tc, a_commit_fails_after_an_ack_timeout, 0, 3);
-    tcase_add_test(tc, acks_of_both_deliveries_around_a_timeout_leave_the_channel_open);
+    tcase_add_test(tc, a_commit_has_no_effect_after_an_ack_timeout);
+    tcase_add_loop_test(tc, an_ack_timeout_closes_the_channel_and_requeues_its_messages, 0, 2);
     tcase_add_loop_test(tc, an_ack_takes_effect_only_if_the_publishes_before_it_succeed, 0, 3);
     tcase_add_test(tc, an_ack_makes_space_for_the_publish_after_it);
     tcase_add_test(tc, a_publish_does_not_overtake_a_deferred_requeue);

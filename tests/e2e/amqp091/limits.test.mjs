@@ -1,0 +1,75 @@
+// Tests what happens to AMQP 0-9-1 clients on a follower at the limits of size, count and time.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { Cluster, until } from "../lib/harness.mjs";
+import { readLog } from "../lib/monitoring.mjs";
+import { closeAll, connect, consume, failure, get, openChannel, publish } from "./support.mjs";
+
+const CAPACITY = 65535;
+let cluster, leader, node, connection, main;
+
+before(async () => {
+  cluster = await Cluster.up();
+  leader = cluster.info.nodes.find(({ id }) => id === cluster.leader());
+  node = cluster.info.nodes.find(({ id }) => id !== leader.id);
+  connection = await connect(node.amqp);
+  main = await openChannel(connection);
+});
+
+after(async () => {
+  await closeAll();
+  cluster?.down();
+});
+
+const problem = (queue, kind) =>
+  until(
+    () => cluster.ctl(leader.id, "problems").problems.find((p) => p.kind === kind && p.queue === queue),
+    20000,
+    500,
+  );
+
+test("an oversized message is logged and reported with its queue, key and size", async () => {
+  const key = cluster.info.access_key;
+  const channel = await openChannel(await connect(node.amqp_login, { key }), { confirms: false });
+  await main.assertQueue("tasks");
+  channel.sendToQueue("tasks", Buffer.alloc(2000000));
+  assert.equal((await failure(channel)).code, 406);
+  const line = await until(() => readLog(leader).find(({ event }) => event === "publish.too_large"));
+  assert.deepEqual([line.queue, line.key, line.bytes], ["tasks", key.id, "2000000"]);
+  assert.match((await problem("tasks", "message-too-large")).text, new RegExp(`2000000 bytes from '${key.id}'`));
+  assert.equal((await main.checkQueue("tasks")).messageCount, 0);
+});
+
+test("x-consumer-timeout closes the channel, and a declaration need not repeat it", async () => {
+  await main.assertQueue("slow", { arguments: { "x-consumer-timeout": 500 } });
+  await main.assertQueue("slow");
+  await publish(main, "", "slow", "task");
+  const channel = await openChannel(connection);
+  const { messages } = await consume(channel, "slow");
+  assert.match((await failure(channel)).message, /406.*timed out/);
+  assert.equal(messages.length, 1);
+  assert.equal((await get(main, "slow")).fields.redelivered, true);
+});
+
+test("a consumer is reported at its capacity, and keeps that many messages in a failover", async () => {
+  await main.assertQueue("scheduled");
+  for (let i = 0; i < CAPACITY; i++) main.sendToQueue("scheduled", Buffer.from("later"));
+  await publish(main, "", "scheduled", "last");
+  const channel = await openChannel(connection, { confirms: false });
+  const consumer = await consume(channel, "scheduled");
+  const held = await consumer.take(CAPACITY);
+  await problem("scheduled", "consumer-limit");
+  process.kill(leader.pid, "SIGKILL");
+  channel.ack(held.at(-1));
+  assert.equal(String((await consumer.take())[0].content), "last");
+  await channel.close();
+
+  const shared = await openChannel(connection, { confirms: false });
+  await shared.prefetch(CAPACITY, true);
+  const again = await consume(shared, "scheduled");
+  shared.nack((await again.take(CAPACITY)).at(-1), true);
+  await again.take(CAPACITY);
+  shared.ackAll();
+  await shared.close();
+  assert.equal((await main.checkQueue("scheduled")).messageCount, 0);
+});
