@@ -124,6 +124,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         require_permission(object_named(l->words[1]),
                            object_named(l->words[1])->owner != NULL ? MAY_MANAGE : MAY_CONSUME);
         object_named(l->words[1])->used_ms = now_ms;
+        object_named(l->words[1])->has_had_sqs_receive |= l->by == BY_SQS;
     }
     if (l->by == BY_OPERATOR || line_is(l, "restore") || line_is(l, "migrate") ||
         (l->by != BY_CLUSTER && l->count > 1 && l->words[1][0] > '9'))

@@ -162,15 +162,17 @@ may_lack_memory(const struct object *q)
     return pinned_bytes + object_bytes + next_bytes > model.memory_bytes / 4 * 3;
 }
 
-/* What a receive has read ahead in another queue can fill a small budget for some seconds. */
+/* What a receive has read ahead in another queue can fill a small budget for some seconds. A full SQS
+ * reply stays resident while any reader is attached, which matters if q cannot use the reserve. */
 static bool
 may_await_page_out(const struct object *q)
 {
     uint64_t bytes = 0;
     EACH_OBJECT (other)
-        EACH_COPY (c, other)
-            bytes +=
-                other != q && model.now_ms < other->used_ms + GRACE_MS ? c->content.m->size : 0;
+        if (other != q && (model.now_ms < other->used_ms + GRACE_MS ||
+                           (other->has_had_sqs_receive && count_in(q, IN_FLIGHT) > 0)))
+            EACH_COPY (c, other)
+                bytes += c->content.m->size;
     return bytes > model.memory_bytes / 2;
 }
 
