@@ -119,6 +119,15 @@ is_throttled(const struct object *q)
     return q->settings[RATE] != UNLIMITED || q->settings[KEY_RATE] != UNLIMITED;
 }
 
+/* Returns true if the current line makes the consumer ready, which the server may not know yet. */
+static bool
+is_getting_ready(const struct consumer *consumer)
+{
+    const struct line *l = model.line;
+    return (line_is(l, "credit") && consumer == &model.consumers[l->client]) ||
+           (line_is(l, "queue resume") && strcmp(l->words[2], consumer->queue->name) == 0);
+}
+
 bool
 has_ready_consumer(const struct copy *c, uint64_t since_ms)
 {
@@ -127,7 +136,7 @@ has_ready_consumer(const struct copy *c, uint64_t since_ms)
         return false;
     EACH_IN (consumer, model.consumers)
         if (consumer->queue == c->queue && consumer->settled_ms < since_ms && is_idle(consumer) &&
-            can_take(consumer, c) && !may_have_closed(consumer))
+            can_take(consumer, c) && !may_have_closed(consumer) && !is_getting_ready(consumer))
             return true;
     return false;
 }
