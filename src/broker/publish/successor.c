@@ -233,8 +233,9 @@ successor_admit(struct broker *b,
                                                           : SUCCESSOR_UNROUTABLE;
     if (verdict == SUCCESSOR_ADMITTED && is_held_cb(ctx, ret->route))
         verdict = SUCCESSOR_FULL;
+    uint64_t bodies = is_by_names ? route_latest(b)->copies : 1;
     if (verdict == SUCCESSOR_ADMITTED && is_repeated &&
-        publish_rate_admit(b, ret->tenant, 1, ret->publish.body->size, true) != 0)
+        publish_rate_admit(b, ret->tenant, 1, bodies * ret->publish.body->size, true) != 0)
         verdict = SUCCESSOR_WAITS;
     if (verdict != SUCCESSOR_ADMITTED)
         blob_put(ret->publish.body);

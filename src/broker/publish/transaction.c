@@ -10,6 +10,7 @@
 #include "broker/publish/transaction.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/text/virtual_host.h"
 #include "broker/client/client.h"
 #include "broker/client/connection.h"
@@ -520,6 +521,15 @@ keep_route(struct commit *x, uint32_t i)
     return is_within_limits(x) ? 0 : FAILURE_TRANSACTION_SIZE;
 }
 
+/* Stores a send to a host. Each copy logs the body, so the further ones overdraw the byte rate. */
+static void
+store_by_names(const struct commit *x, struct publish_fields *publish)
+{
+    uint64_t further = excess_u64(route_latest(x->b)->copies, 1);
+    (void)publish_rate_admit(x->b, x->tenant, 0, further * publish->body->size, true);
+    route_publish_names(x->b, x->tenant, publish);
+}
+
 /* Stores a send that has passed check_send(), or counts the reason why no queue gets it. */
 static void
 store_send(const struct commit *x, uint32_t i)
@@ -531,7 +541,7 @@ store_send(const struct commit *x, uint32_t i)
     if (send->result != SEND_STORED && x->t->has_send_results)
         send->publish.dedup_size = 0;
     if (is_host(x, send->target))
-        route_publish_names(x->b, x->tenant, &send->publish);
+        store_by_names(x, &send->publish);
     else if (lq == NULL)
         route_count_missing(x->b, name_of(x, send->target));
     else if (send->result == SEND_STORED || topic_is_exchange(lq->queue))

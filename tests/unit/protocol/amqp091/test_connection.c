@@ -5,6 +5,7 @@
 #include "broker/gateways.h"
 #include "broker/internal.h"
 #include "protocol/amqp091/internal.h"
+#include "queue/message/waiting.h"
 #include "rpc/reattach.h"
 #include "tests/unit/protocol/amqp091/rig.h"
 #include "tests/unit/protocol/amqp091/suites.h"
@@ -358,6 +359,54 @@ START_TEST(revocation_applies_to_an_open_connection)
 }
 END_TEST
 
+/* Publishes on channel 1 to the default exchange, with one further routing key. */
+static void
+publish_with_copy(const char *key, const char *copy, const char *body)
+{
+    struct bytes headers = {0}, properties = {0};
+    size_t begin = amqp091_begin_array(&headers, "BCC");
+    amqp091_put_string(&headers, NULL, slice_from_text(copy));
+    amqp091_end_nested(&headers, begin);
+    amqp091_properties_put(&properties, &(struct amqp091_properties){0},
+                           slice_of(headers.data, headers.size));
+    SEND(r, 1, BASIC_PUBLISH, .routing_key = slice_from_text(key));
+    amqp091_put_content(&r->sockets.rest, 1, 4096, slice_of(properties.data, properties.size),
+                        slice_from_text(body));
+    bytes_fini(&headers);
+    bytes_fini(&properties);
+}
+
+/* Declares the queue "work", whose messages expire to the queues that their keys name. */
+static void
+declare_expiring(void)
+{
+    struct bytes arguments = {0};
+    amqp091_put_string(&arguments, "x-dead-letter-exchange", LITERAL(""));
+    amqp091_put_integer(&arguments, "x-message-ttl", 1000);
+    SEND(r, 1, QUEUE_DECLARE, .queue = LITERAL("work"),
+         .arguments = slice_of(arguments.data, arguments.size));
+    bytes_fini(&arguments);
+    EXPECT("1:queue.declare-ok");
+}
+
+/* If _i is 1, the message is in a transaction. */
+START_TEST(each_logged_copy_counts_against_the_byte_rate)
+{
+    const struct tenant_rate *rate = &tenant_find(r->world.b->state, LITERAL("id"))->byte_rate;
+    declare_expiring();
+    if (_i == 1) {
+        SEND(r, 1, CHANNEL_CLOSE);
+        SEND(r, 1, CHANNEL_OPEN);
+        SEND(r, 1, TX_SELECT);
+    }
+    publish_with_copy("demo", "work", "a");
+    if (_i == 1)
+        SEND(r, 1, TX_COMMIT);
+    rig_run(r);
+    ck_assert_uint_eq(rate->recent, 2 * waiting_first(world_queue(&r->world))->body->size);
+}
+END_TEST
+
 START_TEST(stopping_node_tells_the_client_to_reconnect)
 {
     r->sockets.stream.protocol->end(&r->sockets.stream, CLOSE_REASON_STOPPING);
@@ -414,6 +463,7 @@ main(void)
     tcase_add_loop_test(tc, blocked_publisher_loses_nothing_before_its_close, 0, 2);
     tcase_add_loop_test(tc, pipelined_publish_does_not_overtake_a_rejected_one, 0, 2);
     tcase_add_test(tc, publish_waits_unread_while_the_tenant_retains_too_much);
+    tcase_add_loop_test(tc, each_logged_copy_counts_against_the_byte_rate, 0, 2);
     tcase_add_test(tc, stopping_node_tells_the_client_to_reconnect);
     tcase_add_test(tc, transaction_takes_effect_at_its_commit);
     tcase_add_test(tc, methods_take_effect_in_order_without_waiting_for_replies);
