@@ -134,6 +134,14 @@ may_overdraw(struct successor *s, const struct survey *v, unsigned code)
            (v->forwarding->history_bytes <= SMALL_DEATH_BYTES || v->max_dead < STARVED_MESSAGES);
 }
 
+/* Returns true if the route has failed because a routing key names a queue in another cluster. */
+static bool
+names_moved_queue(const struct broker *b, const struct successor *s)
+{
+    const struct queue *failed = s->is_by_names ? route_latest(b)->failed : NULL;
+    return failed != NULL && failed->fence.phase == FENCE_MOVED;
+}
+
 static enum successor_verdict
 admit(struct broker *b, struct successor *s, struct survey *v)
 {
@@ -150,7 +158,7 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         return SUCCESSOR_PAUSED;
     if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||
         r.code == FAILURE_FILTER_WORK || r.code == FAILURE_REQUEST_SIZE ||
-        r.code == FAILURE_BODY_SIZE || failure_is_late_delay(r.code))
+        r.code == FAILURE_BODY_SIZE || failure_is_late_delay(r.code) || names_moved_queue(b, s))
         return SUCCESSOR_UNROUTABLE;
     return r.result == SEND_OVERFLOWED ? SUCCESSOR_FULL : SUCCESSOR_WAITS;
 }

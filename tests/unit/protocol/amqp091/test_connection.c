@@ -407,6 +407,24 @@ START_TEST(each_logged_copy_counts_against_the_byte_rate)
 }
 END_TEST
 
+START_TEST(dead_letter_for_a_moved_queue_does_not_block_the_others)
+{
+    declare_expiring();
+    SEND(r, 1, QUEUE_DECLARE, .queue = LITERAL("moved"));
+    publish_with_copy("work", "moved", "a");
+    SEND(r, 1, QUEUE_PURGE, .queue = LITERAL("moved"));
+    publish_with_copy("work", "demo", "b");
+    rig_run(r);
+    struct queue *moved = state_queue_by_name(r->world.b->state, LITERAL("moved"));
+    moved->fence.phase = FENCE_MOVED;
+    for (int i = 0; i < 3; i++)
+        rig_wait(r, 1000);
+    moved->fence.phase = FENCE_NONE;
+    ck_assert_str_eq(stored(), "bb");
+    ck_assert_uint_eq(state_queue_by_name(r->world.b->state, LITERAL("work"))->counts.dead, 1);
+}
+END_TEST
+
 START_TEST(stopping_node_tells_the_client_to_reconnect)
 {
     r->sockets.stream.protocol->end(&r->sockets.stream, CLOSE_REASON_STOPPING);
@@ -464,6 +482,7 @@ main(void)
     tcase_add_loop_test(tc, pipelined_publish_does_not_overtake_a_rejected_one, 0, 2);
     tcase_add_test(tc, publish_waits_unread_while_the_tenant_retains_too_much);
     tcase_add_loop_test(tc, each_logged_copy_counts_against_the_byte_rate, 0, 2);
+    tcase_add_test(tc, dead_letter_for_a_moved_queue_does_not_block_the_others);
     tcase_add_test(tc, stopping_node_tells_the_client_to_reconnect);
     tcase_add_test(tc, transaction_takes_effect_at_its_commit);
     tcase_add_test(tc, methods_take_effect_in_order_without_waiting_for_replies);
