@@ -310,6 +310,19 @@ START_TEST(an_ack_timeout_ends_the_link)
 }
 END_TEST
 
+START_TEST(an_ack_timeout_activates_the_next_link)
+{
+    set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
+    attach(1, 0, 2);
+    attach(2, 0, 2);
+    ck_assert_str_eq(output(), "1:0 1:1");
+    run_for(2000, 100);
+    ck_assert_str_eq(output(), "2:0r 2:1r");
+    ck_assert_uint_eq(demo()->session_order.count, 1);
+}
+END_TEST
+
 /* If _i is 1, the second consumer arrives after the first timeout. */
 START_TEST(a_hung_active_consumer_gives_way_to_an_inactive_one)
 {
@@ -383,6 +396,7 @@ suite_roles(void)
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
     tcase_add_test(tc, an_ack_timeout_ends_the_link);
+    tcase_add_test(tc, an_ack_timeout_activates_the_next_link);
     tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_an_inactive_one, 0, 2);
     tcase_add_loop_test(tc, a_hung_active_consumer_without_credit_gives_way, 0, 2);
     tcase_add_loop_test(tc, a_transaction_never_skips_the_ack_of_a_missing_consumer, 0, 2);

@@ -425,6 +425,12 @@ START_TEST(dead_letter_for_a_moved_queue_does_not_block_the_others)
 }
 END_TEST
 
+START_TEST(silent_client_gets_three_heartbeat_intervals)
+{
+    ck_assert_uint_eq(r->sockets.stream.consumer_timeout_secs, 3 * 60);
+}
+END_TEST
+
 START_TEST(stopping_node_tells_the_client_to_reconnect)
 {
     r->sockets.stream.protocol->end(&r->sockets.stream, CLOSE_REASON_STOPPING);
@@ -483,6 +489,7 @@ main(void)
     tcase_add_test(tc, publish_waits_unread_while_the_tenant_retains_too_much);
     tcase_add_loop_test(tc, each_logged_copy_counts_against_the_byte_rate, 0, 2);
     tcase_add_test(tc, dead_letter_for_a_moved_queue_does_not_block_the_others);
+    tcase_add_test(tc, silent_client_gets_three_heartbeat_intervals);
     tcase_add_test(tc, stopping_node_tells_the_client_to_reconnect);
     tcase_add_test(tc, transaction_takes_effect_at_its_commit);
     tcase_add_test(tc, methods_take_effect_in_order_without_waiting_for_replies);
