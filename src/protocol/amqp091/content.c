@@ -8,6 +8,7 @@
 #include "protocol/amqp091/message.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 enum { BUFFER_CC, BUFFER_BCC, BUFFER_HEADERS, BUFFER_PROPERTIES, BUFFER_COUNT };
 
@@ -42,6 +43,20 @@ amqp091_on_publish(struct amqp091_channel *ch, const struct amqp091_method *m)
     ch->expected_frame = AMQP091_FRAME_HEADER;
     if (ch->connection->partial == NULL)
         ch->connection->partial = ch;
+}
+
+/* Returns true if an encoded table contains the text "CC". That is much faster than decoding it. */
+static bool
+may_have_copies(struct slice headers)
+{
+    for (const uint8_t *at; headers.size > 1;) {
+        if ((at = memchr(headers.data, 'C', headers.size - 1)) == NULL)
+            return false;
+        if (at[1] == 'C')
+            return true;
+        headers = slice_after(headers, (size_t)(at + 2 - headers.data));
+    }
+    return false;
 }
 
 /* Sets the further routing keys of a block from the headers CC and BCC, and removes the latter from
@@ -108,7 +123,7 @@ complete(struct amqp091_channel *ch, struct slice body)
     struct amqp091_block block = amqp091_block_read(slice_of(ch->content.data, ch->block_bytes));
     struct amqp091_properties properties;
     (void)amqp091_properties_read(block.properties, &properties);
-    if (properties.values[AMQP091_PROPERTY_HEADERS].size == 0) {
+    if (!may_have_copies(properties.values[AMQP091_PROPERTY_HEADERS])) {
         publish(ch, &block, &properties, body);
     } else {
         struct bytes buffers[BUFFER_COUNT] = {0};
