@@ -569,8 +569,13 @@ select_waiting(struct selector *s)
     for (unsigned i = 0; i < SAMPLES; i++)
         samples[i] = sample_at(s, i);
     (void)keys_index_earlier(s->q);
-    return (keys_are_active(s->q) && select_large_key(s, samples)) || select_arriving_key(s) ||
-           select_largest_shared(s, samples);
+    if ((keys_are_active(s->q) && select_large_key(s, samples)) || select_arriving_key(s))
+        return true;
+    /* In a shared segment, messages within delay-secs would hold back the starved consumer again.
+     * Delay segments are the last resort for them, because their key tables need memory. */
+    if (s->scope == SELECT_BLOCKED)
+        s->ready_until_ms = s->now_ms;
+    return select_largest_shared(s, samples);
 }
 
 bool
@@ -586,9 +591,7 @@ selection_make(struct broker *b,
         .q = lq->queue,
         .now_ms = b->clock.time_ms,
         .wanted_bytes = max_u64(wanted_bytes, b->pager.limits.append_bytes),
-        /* In a shared segment, delayed messages would hold back the starved consumer again. */
-        .ready_until_ms =
-            scope == SELECT_BLOCKED ? b->clock.time_ms : pager_ready_until_ms(b, lq->queue),
+        .ready_until_ms = pager_ready_until_ms(b, lq->queue),
         .scope = scope,
         .selection = ret_selection,
     };

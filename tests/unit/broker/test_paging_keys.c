@@ -280,6 +280,31 @@ START_TEST(the_delay_of_an_ordered_queue_holds_back_no_ready_message)
 }
 END_TEST
 
+/* Each message in a delay segment would need memory for a key table. */
+START_TEST(large_keys_that_wait_for_the_queue_delay_move_to_key_segments)
+{
+    const uint32_t count = 3000, keys = (const uint32_t[]){5, 20}[_i];
+    begin_with(&(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
+               KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_DELAY_SECS, 3600);
+    for (uint32_t i = 0; i < count; i++)
+        publish_to_key(i % keys, (struct publication){i, .delay_secs = 3600});
+    publish(&w, (struct publication){HEALTHY, .delay_secs = 1});
+    struct received r = await_message();
+    ck_assert_uint_eq(r.serials[0], HEALTHY);
+    settle(&w, API_DELETE, r.handles[0]);
+    for (unsigned i = 0; i < 20; i++, run_for(500, 50))
+        ck_assert_uint_eq(consume(1).count, 0);
+    uint64_t listed = 0;
+    const struct queue *q = demo();
+    for (struct backlog_segment *g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
+        listed += g->key_table != NULL ? g->left.messages : 0;
+    ck_assert_uint_lt(listed, count / 10);
+    tick(3600000);
+    drain_keys_in_order(keys, count / keys);
+}
+END_TEST
+
 START_TEST(dropping_a_delay_segment_releases_its_keys)
 {
     begin(TINY_BUDGET, SEGMENT, KEY_MODE_ORDERED);
@@ -522,6 +547,7 @@ suite_paging_keys(void)
                         sizeof stuck_cases / sizeof *stuck_cases);
     tcase_add_loop_test(c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
     tcase_add_test(c, the_delay_of_an_ordered_queue_holds_back_no_ready_message);
+    tcase_add_loop_test(c, large_keys_that_wait_for_the_queue_delay_move_to_key_segments, 0, 2);
     tcase_add_test(c, dropping_a_delay_segment_releases_its_keys);
     tcase_add_loop_test(c, a_fair_queue_has_no_index_before_its_first_key, 0, 2);
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
