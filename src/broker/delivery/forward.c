@@ -35,7 +35,7 @@ struct forward_cursor {
     uint64_t route;      /* See successor.route. */
     struct uuid seen;    /* The pass continues after this id. */
     bool has_read_error; /* If set, the rest of the pass omits paged-out messages. */
-    uint64_t pause_ms;   /* The last pause, or 0 if a message has left since then. */
+    uint64_t pause_ms;   /* The last pause, or 0 after progress. */
     uint64_t due_ms;     /* The end of that pause. */
 };
 
@@ -172,6 +172,13 @@ forward_is_running(const struct leader_queue *lq)
             return true;
     }
     return false;
+}
+
+bool
+forward_has_untried(const struct leader_queue *lq)
+{
+    const struct forwarder *f = lq->forwarder;
+    return f != NULL && (f->pass == PASS_BACKLOG || f->listed.size > 0);
 }
 
 bool
@@ -353,6 +360,8 @@ forward_next(struct broker *b, struct leader_queue *lq, struct forward_cursor *c
         publish(&a);
     else if (must_wait(&a))
         back_off(&a);
+    else if (c == &f->main && f->pass == PASS_BACKLOG)
+        c->pause_ms = 0; /* The waits for the reads of a pass must not add up to a long pause. */
     if (a.is_end && c != &f->main)
         *c = f->held[--f->held_count];
 }

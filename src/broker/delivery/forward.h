@@ -36,6 +36,8 @@ bool forward_is_delay_queue(const struct queue *q);
 void forward_drop(struct leader_queue *lq);
 /* Returns true if the queue has dead letters to try whose destinations have not been full for long. */
 bool forward_is_running(const struct leader_queue *lq);
+/* Returns true if the queue may have dead letters that have not been tried yet. */
+bool forward_has_untried(const struct leader_queue *lq);
 /* Returns true if the queue's dead letter m is known to have been tried, and had no destination or
  * a full one. m may be a copy of a paged-out message. */
 bool forward_is_stuck(const struct leader_queue *lq, const struct message *m);
