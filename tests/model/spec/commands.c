@@ -165,8 +165,10 @@ purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    /* A dead letter stays if a limit prevents the attempt to forward it. */
-    bool may_wait = model.has_shortage || has_quotas();
+    /* The dead letters may stay if a limit prevents the attempt to forward one of them. */
+    bool may_wait = model.has_shortage;
+    EACH_COPY (c, q)
+        may_wait |= has_quotas() && c->state == DEAD && q->exchange != NULL && may_forward(c);
     EACH_COPY (c, q)
         c->promises &= c->state == DEAD && may_wait ? ~(unsigned)TO_DELETE : UINT32_MAX;
     EACH_IN (b, model.bindings)

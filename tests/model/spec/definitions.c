@@ -81,6 +81,8 @@ require_permission(const struct object *o, unsigned permissions)
 static void
 set_key(struct key *k, const struct line *l)
 {
+    k->max_stored_bytes =
+        line_number(l, "max-stored-bytes", k->exists ? k->max_stored_bytes : UNLIMITED);
     k->exists = true;
     k->has_quota = k->has_quota || strstr(l->text, " max-") != NULL;
     if (line_has(l, "--allow")) {

@@ -8,8 +8,9 @@
 #define FORWARD_RETRY_MS 120000
 /* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
 #define STARVED_MESSAGES 16
-/* The memory that a message needs besides its body, with its headers and its largest history. */
-#define OVERHEAD_BYTES   1536
+/* The memory that a message needs besides its body, and for its history if it is durable. */
+#define OVERHEAD_BYTES   512
+#define HISTORY_BYTES    1024
 /* An upper bound for the memory that an empty queue or topic needs. */
 #define OBJECT_BYTES     16384
 /* The memory that a segment of an archive needs. */
@@ -159,7 +160,8 @@ may_lack_memory(const struct object *q)
         EACH_COPY (c, other)
             if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
                 (model.has_full_disk && (c->state == DEAD || c->since_ms >= model.disk_full_ms)))
-                pinned_bytes += c->content.m->size + OVERHEAD_BYTES;
+                pinned_bytes += c->content.m->size + OVERHEAD_BYTES +
+                                (c->content.is_volatile ? 0 : HISTORY_BYTES);
             else if (other == q && c->state == WAITING)
                 next_bytes = MAX_OF(next_bytes, c->content.m->size);
     }
@@ -221,6 +223,19 @@ has_quotas(void)
     return model.has_memory_limit;
 }
 
+/* Returns true if the stored messages may have taken the key to twice its quota or disk share. */
+static bool
+may_be_overdrawn(const struct key *k)
+{
+    uint64_t bytes = 0;
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            bytes += c->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES;
+    EACH_ARCHIVED (a)
+        bytes += a->topic != NULL ? a->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES : 0;
+    return k->has_quota && (model.has_small_disk || bytes / 2 > k->max_stored_bytes);
+}
+
 /* Returns true if a quota may stop a dead letter of q that has several of these
  * destinations, because one of them could multiply it again (decision 222). */
 static bool
@@ -231,7 +246,7 @@ may_stop_growth(const struct object *q, uint32_t queues)
         may_loop |= (queues & to->bit) && (to->exchange != NULL || to->dead_letter_queue != NULL);
     const struct key *payer =
         q->target_creator != NULL && q->target_creator->exists ? q->target_creator : q->creator;
-    return may_loop && (queues & (queues - 1)) != 0 && payer != NULL && payer->has_quota;
+    return may_loop && (queues & (queues - 1)) != 0 && payer != NULL && may_be_overdrawn(payer);
 }
 
 /* While memory or a quota is exhausted, only destinations with few messages accept dead letters. */

@@ -68,6 +68,7 @@ struct key {
     char name[NAME_BYTES];
     unsigned on_all, on[OBJECT_MAX]; /* Masks of permissions. */
     bool exists, has_quota;
+    uint64_t max_stored_bytes;
 };
 
 /* What a message takes along from one queue to the next. */
