@@ -194,13 +194,19 @@ argv_name(const struct command *command)
 
 /* Reads ID:SECRET from a forwarded command. The key of a person's group may have no secret. */
 static bool
-read_login(struct slice pair, struct access_login *ret_login)
+read_login(struct slice escaped, struct access_login *ret_login)
 {
-    if (pair.size < 2 || pair.size > sizeof ret_login->id || pair.data[pair.size - 1] != ':')
-        return access_login_read(pair, ret_login);
-    memset(ret_login, 0, sizeof *ret_login);
-    memcpy(ret_login->id, pair.data, pair.size - 1);
-    return true;
+    struct bytes pair = {.is_secret = true};
+    bool is_valid = json_unescape(escaped, &pair) == ST_OK && pair.size >= 2;
+    if (is_valid && pair.size <= sizeof ret_login->id &&
+        memchr(pair.data, ':', pair.size) == pair.data + pair.size - 1) {
+        memset(ret_login, 0, sizeof *ret_login);
+        memcpy(ret_login->id, pair.data, pair.size - 1);
+    } else {
+        is_valid = is_valid && access_login_read(slice_of(pair.data, pair.size), ret_login);
+    }
+    bytes_fini(&pair);
+    return is_valid;
 }
 
 /* Reads the access key or user name from a forwarded command. */
@@ -252,9 +258,13 @@ command_write(const struct command *command, struct bytes *out)
     for (size_t i = 0; i < command->argc; i++)
         json_put_string(&w, NULL, command->argv[i]);
     json_array_end(&w);
-    if (command->login != NULL) /* Ids and secrets need no JSON escaping. */
-        bytes_printf(out, ",\"key\":\"%s:%s\"", command->login->given.id,
-                     command->login->given.secret);
+    if (command->login != NULL) {
+        char pair[sizeof command->login->given];
+        (void)snprintf(pair, sizeof pair, "%s:%s", command->login->given.id,
+                       command->login->given.secret);
+        json_put_string(&w, "key", pair);
+        explicit_bzero(pair, sizeof pair);
+    }
     if (command->actor.kind == ACTOR_USER)
         json_put_text(&w, "user", slice_of(command->actor.name, command->actor.name_size));
     if (command->actor.person[0] != '\0')

@@ -19,6 +19,7 @@
 #include "base/exit_code.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/http/header.h"
 #include "rpc/admin_request.h"
@@ -135,24 +136,30 @@ is_cross_site(const struct http_request *r)
            !(slice_skip_prefix(&origin, "https://") && slice_equal(origin, http_header(r, "host")));
 }
 
-/* Removes the user from Basic credentials of the form USER:ID:SECRET. A proxy sends that form if
- * its access key is configured as a password. Returns false for any other form. */
+/* Returns true if Basic credentials have the form USER:ID:SECRET, which a proxy sends if its access
+ * key is configured as a password. Removes the user if ID is that key. A secret can contain colons
+ * too, so credentials that begin with the id of a key have no other user. */
 static bool
-skip_user(struct slice *text)
+skip_user(const struct http_exchange *x, struct slice *text)
 {
-    for (size_t at = text->size, colons = 0; at > 0; at--) {
-        if (text->data[at - 1] == ':' && ++colons == 2) {
-            *text = slice_of(text->data + at, text->size - at);
+    const struct sign_in_config *config = x->options;
+    struct slice rest = *text;
+    const struct slice first = split_next(&rest, ':');
+    for (struct slice pair = rest; config != NULL && config->proxy_key.size > 0 && pair.size > 0;) {
+        const struct slice from_id = pair;
+        if (slice_equal(split_next(&pair, ':'), config->proxy_key) && pair.size > 0) {
+            *text = from_id;
             return true;
         }
     }
-    return false;
+    return rest.size > 0 && memchr(rest.data, ':', rest.size) != NULL &&
+           access_key_find(x->keys, first) == NULL;
 }
 
 static bool
-read_login(const struct http_request *r, struct access_login *ret_login, bool *ret_has_user)
+read_login(const struct http_exchange *x, struct access_login *ret_login, bool *ret_has_user)
 {
-    struct slice value = http_header(r, "authorization");
+    struct slice value = http_header(x->request, "authorization");
     const uint8_t *space = value.size == 0 ? NULL : memchr(value.data, ' ', value.size);
     if (space == NULL)
         return false;
@@ -163,7 +170,7 @@ read_login(const struct http_request *r, struct access_login *ret_login, bool *r
     struct bytes pair = {.is_secret = true};
     bool is_valid = header_token_equal(scheme, "basic") && base64_decode(token, &pair) == ST_OK;
     struct slice text = slice_of(pair.data, pair.size);
-    *ret_has_user = skip_user(&text);
+    *ret_has_user = skip_user(x, &text);
     is_valid = is_valid && access_login_read(text, ret_login);
     bytes_fini(&pair);
     return is_valid;
@@ -175,7 +182,7 @@ static bool
 read_credentials(struct http_exchange *x, struct admin_request *q)
 {
     bool has_user = false;
-    if (read_login(x->request, &q->login, &has_user)) {
+    if (read_login(x, &q->login, &has_user)) {
         sign_in_read(x->options, x, q);
         /* Otherwise, everyone behind a misconfigured proxy would act as the proxy's key. */
         if (!has_user || q->sign_in.is_used)

@@ -46,6 +46,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/text/printable.c src/base/text/printable.h \
 	src/base/text/quantity.c src/base/text/quantity.h \
 	src/base/text/rate.c src/base/text/rate.h \
+	src/base/text/split.h \
 	src/base/text/text.c src/base/text/text.h \
 	src/base/text/virtual_host.c src/base/text/virtual_host.h \
 	src/base/text/zone.c src/base/text/zone.h

@@ -8,6 +8,8 @@
  * and sends its requests to AWS. */
 #define REGION "local"
 
+#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
 static void
 add(struct environment *e, const char *name, const char *value)
 {
@@ -17,15 +19,23 @@ add(struct environment *e, const char *name, const char *value)
     e->variables[e->count++].value = value;
 }
 
-/* The characters of an access key need no escaping in a URL. */
 static void
 add_amqp_url(struct environment *e, const char *url, const char *key)
 {
     const char *separator = url != NULL ? strstr(url, "://") : NULL;
     if (separator == NULL)
         return;
+    struct bytes login = {.is_secret = true};
+    const char *colon = strchr(key, ':');
+    for (const char *c = key; *c != '\0'; c++)
+        if (c == colon || strchr(ALPHANUMERIC "-_.~", *c) != NULL)
+            bytes_put_u8(&login, (uint8_t)*c);
+        else
+            bytes_printf(&login, "%%%02X", (uint8_t)*c);
+    bytes_put_u8(&login, 0);
     (void)snprintf(e->amqp_url, sizeof e->amqp_url, "%.*s://%s@%s", (int)(separator - url), url,
-                   key, separator + strlen("://"));
+                   (const char *)login.data, separator + strlen("://"));
+    bytes_fini(&login);
     add(e, "AMQP_URL", e->amqp_url);
 }
 
@@ -62,9 +72,7 @@ environment_init(struct environment *e, const struct environment_source *s)
 static void
 put_word(struct bytes *out, const char *text)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyz"
-                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/@";
-    if (text[strspn(text, plain)] == '\0') {
+    if (text[strspn(text, ALPHANUMERIC "-_.,:/@")] == '\0') {
         bytes_put_text(out, text);
         return;
     }

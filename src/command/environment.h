@@ -6,7 +6,7 @@
 #include "base/json/json.h"
 
 #define ENVIRONMENT_VARIABLES_MAX 15
-#define ENVIRONMENT_URL_BYTES     512 /* Holds a scheme, an access key, a host name and a port. */
+#define ENVIRONMENT_URL_BYTES     640 /* Holds a scheme, an escaped key, a host name and a port. */
 
 /* Describes a cluster. A NULL or empty string omits the variables that depend on it. */
 struct environment_source {

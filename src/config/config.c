@@ -292,8 +292,7 @@ config_parse_access_key(const char *text, struct slice *ret_id, struct slice *re
         return false;
     *ret_id = slice_of(text, (size_t)(colon - text));
     *ret_secret = slice_from_text(colon + 1);
-    return key_token_is_valid(*ret_id, LIMIT_ACCESS_ID_BYTES) &&
-           key_token_is_valid(*ret_secret, LIMIT_ACCESS_SECRET_BYTES);
+    return key_token_is_valid(*ret_id, LIMIT_ACCESS_ID_BYTES) && key_secret_is_valid(*ret_secret);
 }
 
 /* Returns true if secret looks like the text of an example or an unexpanded template. */
@@ -320,8 +319,7 @@ find_secret_error(const struct reading *r, const struct key *key, const char *va
     if (key->type != KEY_ACCESS_KEY)
         return NULL;
     if (!config_parse_access_key(value, &id, &secret))
-        return "expected ID:SECRET, each with 1 to 64 characters from A-Z, a-z, 0-9, "
-               "'-' and '_'";
+        return KEY_PAIR_RULE;
     if (!r->allows_weak_secrets && secret.size < ADMIN_SECRET_MIN_BYTES)
         return "the secret has fewer than 16 characters: generate one with 'openssl "
                "rand -hex 16'";

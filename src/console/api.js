@@ -72,9 +72,12 @@ export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 
 // --- Requests ---
 
+/** Returns a string with a character for each byte of the text's UTF-8, which is the form that a header needs. */
+const asBytes = (text) => String.fromCharCode(...new TextEncoder().encode(text));
+
 async function request(path, options, key = storedKey()) {
   // The Accept header makes oauth2-proxy report an expired session with 401. Other proxies redirect.
-  const login = key ? { Authorization: `Bearer ${key}` } : { "Holdfast-Key": selectedKey() };
+  const login = key ? { Authorization: `Bearer ${asBytes(key)}` } : { "Holdfast-Key": selectedKey() };
   const headers = { Accept: "application/json, text/event-stream", ...login, ...options.headers };
   const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store", redirect: "manual" });
   if (response.ok) return response;

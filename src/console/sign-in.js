@@ -46,7 +46,7 @@ const refusalView = () =>
 
 /** Signs in. Returns an error message, or null on success. */
 async function tryKey(id, secret) {
-  if (!/^[\w-]+$/.test(id + secret)) return WRONG_KEY;
+  if (!/^[\w-]+$/.test(id) || !/^\P{Cc}+$/u.test(secret)) return WRONG_KEY;
   try {
     await checkKey(id, secret);
   } catch (error) {
@@ -66,7 +66,7 @@ export function signInScreen(onSignedIn) {
   async function submit(event) {
     event.preventDefault();
     const { key, secret } = event.target.elements;
-    failure = await tryKey(key.value.trim(), secret.value.trim());
+    failure = await tryKey(key.value.trim(), secret.value.replace(/^ +| +$/g, ""));
     if (!failure) return onSignedIn();
     draw();
   }

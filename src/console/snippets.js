@@ -102,7 +102,7 @@ function amqp(target, url) {
     "tls = SSLDomain(SSLDomain.MODE_CLIENT)",
     'tls.set_trusted_ca_db(os.environ["HOLDFAST_CA"])',
     "tls.set_peer_authentication(SSLDomain.VERIFY_PEER_NAME)",
-    'user, password = os.environ["HOLDFAST_ACCESS_KEY"].split(":")',
+    'user, password = os.environ["HOLDFAST_ACCESS_KEY"].split(":", 1)',
     `url = "${url}"`,
     "connection = BlockingConnection(url, ssl_domain=tls, user=user, password=password)",
     publishes && `connection.create_sender("${address}").send(Message('{"hello": "world"}', durable=True))`,

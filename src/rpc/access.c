@@ -5,6 +5,8 @@
 
 #include "base/mem.h"
 #include "base/reserved_name.h"
+#include "base/text/key_token.h"
+#include "base/text/split.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -235,18 +237,6 @@ access_key_viewer(const struct access_key *key)
     return viewer;
 }
 
-/* Returns the text before the next separator, and advances *text past that
- * separator. */
-static struct slice
-next_chunk(struct slice *text, uint8_t separator)
-{
-    const uint8_t *end = text->size == 0 ? NULL : memchr(text->data, separator, text->size);
-    size_t size = end == NULL ? text->size : (size_t)(end - text->data);
-    struct slice chunk = slice_of(text->data, size);
-    *text = end == NULL ? slice_of(slice_end(*text), 0) : slice_of(end + 1, text->size - size - 1);
-    return chunk;
-}
-
 /* Parses a rule's pattern and stores its name at rule->pattern_offset in `patterns`. Returns a
  * static error text, or NULL on success. */
 static const char *
@@ -289,12 +279,12 @@ permission_of(struct slice name)
 static const char *
 parse_rule(struct slice text, struct access_rule *rule, char *patterns)
 {
-    const char *error = parse_pattern(next_chunk(&text, ':'), rule, patterns);
+    const char *error = parse_pattern(split_next(&text, ':'), rule, patterns);
     if (error != NULL)
         return error;
     bool is_cut = text.size == 0 || text.data[text.size - 1] == ',';
     do {
-        uint8_t permission = permission_of(next_chunk(&text, ','));
+        uint8_t permission = permission_of(split_next(&text, ','));
         if (permission == 0 || is_cut)
             return "a rule must end with a colon and comma-separated permissions: "
                    "publish, consume, inspect, manage, admin, monitor, backup";
@@ -314,7 +304,7 @@ parse_rules(struct slice text, struct access_key *key)
     uint16_t used = 0; /* The patterns are parts of `text`, so they fit in key->patterns. */
     key->rule_count = 0;
     while (text.size > 0) {
-        struct slice rule = next_chunk(&text, ' ');
+        struct slice rule = split_next(&text, ' ');
         if (rule.size == 0)
             continue;
         if (key->rule_count == ACCESS_RULES)
@@ -400,8 +390,8 @@ is_word(struct slice text, size_t max)
 bool
 access_login_read(struct slice pair, struct access_login *ret_login)
 {
-    struct slice id = next_chunk(&pair, ':');
-    if (!is_word(id, ACCESS_ID_BYTES) || !is_word(pair, ACCESS_SECRET_BYTES))
+    struct slice id = split_next(&pair, ':');
+    if (!is_word(id, ACCESS_ID_BYTES) || !key_secret_is_valid(pair))
         return false;
     memset(ret_login, 0, sizeof *ret_login);
     memcpy(ret_login->id, id.data, id.size);

@@ -38,7 +38,7 @@ static const char HELP[] =
     "  --base-port PORT  first port of the range (default 9443; 0: any free ports)\n"
     "  --port NAME=PORT  port of one listener: websocket, sqs, sqs-tls, amqp,\n"
     "                    amqp-tls, amqp-guest, admin, metrics or cluster\n"
-    "  --listen IP       listen on this address (default 127.0.0.1; all: 0.0.0.0)\n"
+    "  --listen IP       use this address (default: 127.0.0.1 and ::1; all: 0.0.0.0)\n"
     "  --host NAME       accept requests for this host name or *.DOMAIN\n"
     "  --allow-origin ORIGIN\n"
     "                    accept requests from web pages of this origin (all: *)\n"

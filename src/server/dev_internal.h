@@ -63,6 +63,7 @@ struct dev {
     /* The sockets that reserve `ports` for the node. Each is bound but does not listen.
      * An element without a socket is -1. */
     int reservations[DEV_PORT_COUNT];
+    int ipv6_reservations[DEV_PORT_COUNT]; /* The same for the listeners that also use ::1. */
     char dir[PATH_MAX];      /* The absolute path, or empty until the directory exists. */
     int dir_fd;              /* Holds the lock on the directory, or is -1. */
     char key[DEV_KEY_BYTES]; /* The access key that is printed. */

@@ -4,6 +4,7 @@
 
 #include "base/file.h"
 #include "base/mem.h"
+#include "base/text/key_token.h"
 #include "base/tls/cert.h"
 #include "net/socket.h"
 #include "raft/offline/init.h"
@@ -20,10 +21,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define LOOPBACK   "127.0.0.1"
+#define LOOPBACK      "127.0.0.1"
+#define LOOPBACK_IPV6 "::1"
 /* An empty file that shows that --dev created the other files in its directory. */
-#define MARKER     "holdfast-dev"
-#define VALUES_MAX 32
+#define MARKER        "holdfast-dev"
+#define VALUES_MAX    32
 
 /* The listeners and their offsets from the base port. deploy/local-cluster uses the same
  * offsets, so one client configuration works with both. */
@@ -55,7 +57,7 @@ dev_host(const struct dev *d)
         if (d->hosts.items[i][0] != '*')
             return d->hosts.items[i];
     if (strcmp(address, "::") == 0)
-        return "::1";
+        return LOOPBACK_IPV6;
     return strcmp(address, "0.0.0.0") == 0 ? LOOPBACK : address;
 }
 
@@ -88,10 +90,42 @@ omit(struct dev *d, size_t id)
     return is_optional(d, id);
 }
 
+/* Returns a socket that is bound to the address, or -1 with errno set. SO_REUSEADDR lets the node bind
+ * the same port. */
+static int
+bind_socket(const struct socket_address *at)
+{
+    int on = 1, fd = socket(at->storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return -1;
+    if (at->storage.ss_family == AF_INET6)
+        (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+        bind(fd, (const struct sockaddr *)&at->storage, at->size) == 0)
+        return fd;
+    int error = errno;
+    (void)close(fd);
+    errno = error;
+    return -1;
+}
+
+/* Some clients resolve localhost only to ::1. The listener does without that address if the machine
+ * lacks it or its port is in use. The listeners for metrics and peers have a single address. */
+static void
+reserve_ipv6(struct dev *d, size_t id)
+{
+    struct socket_address at;
+    size_t count = 0;
+    char port[8];
+    (void)snprintf(port, sizeof port, "%u", d->ports[id]);
+    if (d->listen_option == NULL && id != DEV_METRICS && id != DEV_CLUSTER &&
+        socket_resolve(LOOPBACK_IPV6, port, true, &at, 1, &count) == ST_OK)
+        d->ipv6_reservations[id] = bind_socket(&at);
+}
+
 /* Reserves the port d->ports[id] by binding a socket to it. If that port is 0, the
  * kernel chooses a free one. The socket stays open, so that the kernel does not assign
- * the port to another process before the node listens on it. SO_REUSEADDR lets the node
- * bind the same port. */
+ * the port to another process before the node listens on it. */
 static bool
 reserve_port(struct dev *d, size_t id)
 {
@@ -100,7 +134,6 @@ reserve_port(struct dev *d, size_t id)
     struct socket_address at;
     size_t count = 0;
     char port[8];
-    int on = 1;
     for (size_t other = 0; other < id; other++)
         if (d->ports[id] != 0 && d->ports[id] == d->ports[other])
             return omit(d, id) ||
@@ -109,12 +142,10 @@ reserve_port(struct dev *d, size_t id)
     (void)snprintf(port, sizeof port, "%u", d->ports[id]);
     if (socket_resolve(host, port, true, &at, 1, &count) != ST_OK)
         return dev_fail("--listen %s: this machine cannot use the address", host);
-    int fd = d->reservations[id] = socket(at.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd >= 0 && at.storage.ss_family == AF_INET6)
-        (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
-    if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-        bind(fd, (const struct sockaddr *)&at.storage, at.size) == 0) {
-        d->ports[id] = socket_port(fd);
+    d->reservations[id] = bind_socket(&at);
+    if (d->reservations[id] >= 0) {
+        d->ports[id] = socket_port(d->reservations[id]);
+        reserve_ipv6(d, id);
         return true;
     }
     if (omit(d, id))
@@ -250,7 +281,7 @@ write_certificates(const struct dev *d)
     struct cert_request server = {
         .kind = CERT_SERVER,
         .common = "holdfast-dev",
-        .names = {"localhost", "*.q.localhost", LOOPBACK, "::1", dev_host(d)},
+        .names = {"localhost", "*.q.localhost", LOOPBACK, LOOPBACK_IPV6, dev_host(d)},
         .name_count = strcmp(dev_host(d), LOOPBACK) == 0 ? 4 : 5};
     char reason[CERT_REASON_MAX];
     char path[DEV_PATH_BYTES];
@@ -275,9 +306,7 @@ read_key(const char *origin, const char *text, char ret_key[DEV_KEY_BYTES])
 {
     struct slice id, secret;
     if (!config_parse_access_key(text, &id, &secret))
-        return dev_fail("%s: expected ID:SECRET, each with 1 to 64 characters from "
-                        "A-Z, a-z, 0-9, '-' and '_'",
-                        origin);
+        return dev_fail("%s: " KEY_PAIR_RULE, origin);
     (void)snprintf(ret_key, DEV_KEY_BYTES, "%s", text);
     return true;
 }
@@ -366,6 +395,9 @@ build_config(struct dev *d)
     add(&v, "control-socket", text);
     for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
         dev_format_address(address_of(d, id), d->ports[id], text, sizeof text);
+        if (d->ipv6_reservations[id] >= 0)
+            (void)snprintf(text, sizeof text, LOOPBACK ":%u,[" LOOPBACK_IPV6 "]:%u", d->ports[id],
+                           d->ports[id]);
         if (d->ports[id] != 0)
             add(&v, DEV_PORTS[id].key, text);
     }
@@ -400,7 +432,7 @@ dev_setup(struct dev *d)
     struct disk_error error;
     d->dir_fd = -1;
     for (size_t id = 0; id < DEV_PORT_COUNT; id++)
-        d->reservations[id] = -1;
+        d->reservations[id] = d->ipv6_reservations[id] = -1;
     if (!take_key_options(d) || !reserve_ports(d) || !open_dir(d))
         return false;
     bool is_new = disk_check_unused(path_of(d, "data", path), &error) == ST_OK;
@@ -425,9 +457,12 @@ remove_cb(const char *path, const struct stat *status, int type, struct FTW *wal
 void
 dev_remove_setup(struct dev *d)
 {
-    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
         if (d->reservations[id] >= 0)
             (void)close(d->reservations[id]);
+        if (d->ipv6_reservations[id] >= 0)
+            (void)close(d->ipv6_reservations[id]);
+    }
     if (d->dir_option == NULL && d->dir[0] != '\0' &&
         nftw(d->dir, remove_cb, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) != 0)
         (void)dev_fail("cannot remove %s: %s", d->dir, strerror(errno));

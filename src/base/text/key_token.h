@@ -2,7 +2,15 @@
 #ifndef HF_BASE_TEXT_KEY_TOKEN_H
 #define HF_BASE_TEXT_KEY_TOKEN_H
 
+#include "base/limits.h"
+#include "base/text/printable.h"
 #include "base/text/text.h"
+
+/* The rules as parts of error messages. */
+#define KEY_SECRET_RULE "1 to 64 bytes of printable UTF-8, without a space at either end"
+#define KEY_PAIR_RULE                                                                              \
+    "expected ID:SECRET, where ID has 1 to 64 characters from A-Z, a-z, 0-9, '-' and '_', and "    \
+    "SECRET has " KEY_SECRET_RULE
 
 /* Returns true if the text has 1 to max_bytes characters from A-Z, a-z, 0-9, '-' and '_'. */
 static inline bool
@@ -14,6 +22,19 @@ key_token_is_valid(struct slice text, size_t max_bytes)
             return false;
     }
     return text.size > 0 && text.size <= max_bytes;
+}
+
+/* Returns true if the text follows KEY_SECRET_RULE. HTTP headers and configuration files would drop a
+ * space at either end. */
+static inline bool
+key_secret_is_valid(struct slice text)
+{
+    if (text.size == 0 || text.size > LIMIT_ACCESS_SECRET_BYTES)
+        return false;
+    for (size_t at = 0, size; at < text.size; at += size)
+        if (!printable_next(slice_of(text.data + at, text.size - at), &size))
+            return false;
+    return text.data[0] != ' ' && text.data[text.size - 1] != ' ';
 }
 
 #endif

@@ -3,6 +3,7 @@
 #include "ctl/commands/setup_bundle.h"
 
 #include "base/json/json.h"
+#include "base/text/key_token.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "base/tls/cert.h"
@@ -168,13 +169,13 @@ is_secret(const char *text)
     return text[size] == '\0' && size >= SECRET_BYTES_MIN && size <= SECRET_BYTES_MAX;
 }
 
-/* Returns true for ID:SECRET with a secret from `setup create` or `key rotate`. */
+/* Returns true for ID:SECRET with a secret as long as those of `setup create` and `key rotate`. */
 static bool
 is_admin_key(const char *text)
 {
     const char *colon = text + strspn(text, ALPHANUMERIC "-_");
-    size_t size = colon > text && *colon == ':' ? strspn(colon + 1, ALPHANUMERIC "-_") : 0;
-    return size >= SECRET_BYTES_MIN && size <= SECRET_BYTES_MAX && colon[size + 1] == '\0';
+    return colon > text && *colon == ':' && strlen(colon + 1) >= SECRET_BYTES_MIN &&
+           key_secret_is_valid(slice_from_text(colon + 1));
 }
 
 static const char *

@@ -24,11 +24,14 @@ parse_json(struct slice text, struct admin_key *key)
 static bool
 parse_words(const char *text, struct admin_key *key)
 {
-    const char *printed = strstr(text, "  id ");
     char more = 0;
-    if (printed != NULL)
-        return sscanf(printed, " id %128s secret %128s", key->id, key->secret) == 2;
-    return sscanf(text, " %128[A-Za-z0-9_-]:%128s %c", key->id, key->secret, &more) == 2;
+    if (sscanf(text, " %128[A-Za-z0-9_-]: %128[^\t\r\n] %c", key->id, key->secret, &more) == 2) {
+        for (size_t size = strlen(key->secret); key->secret[size - 1] == ' ';)
+            key->secret[--size] = '\0';
+        return true;
+    }
+    const char *printed = strstr(text, "  id ");
+    return printed != NULL && sscanf(printed, " id %128s secret %128s", key->id, key->secret) == 2;
 }
 
 bool

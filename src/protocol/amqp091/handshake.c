@@ -20,6 +20,9 @@ amqp091_start(struct amqp091 *a)
     for (size_t i = 0; i < sizeof capabilities / sizeof capabilities[0]; i++)
         amqp091_put_bool(&properties, capabilities[i], true);
     amqp091_end_nested(&properties, begin);
+    if (a->options->cluster_name != NULL)
+        amqp091_put_string(&properties, "cluster_name", slice_from_text(a->options->cluster_name));
+    amqp091_put_string(&properties, "platform", slice_from_text("C"));
     amqp091_put_string(&properties, "product", slice_from_text("Holdfast"));
     /* Clients parse the version as numbers, so it has no build suffix. */
     amqp091_put_string(&properties, "version",

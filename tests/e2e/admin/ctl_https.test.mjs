@@ -95,6 +95,13 @@ test("output and exit codes match those of the control socket", async () => {
     assert.deepEqual(await ctl(`${line} ${remote}`), await ctl(`${line} --socket ${follower.socket}`), line);
 });
 
+test("a follower passes on a command whose secret has special characters", async () => {
+  const SECRET = 'a"b\\c ü:';
+  writeFileSync(path("odd.json"), JSON.stringify({ keys: { odd: { allow: "*:monitor", "secret-env": "SECRET" } } }));
+  await good(`definitions apply odd.json ${remote}`, { SECRET });
+  await good(`queue list --url ${follower.admin} --ca ca.pem`, { HOLDFAST_ACCESS_KEY: `odd:${SECRET}` });
+});
+
 test("polling commands work: top, a task and a membership change", async () => {
   assert.equal((await good(`top --count 2 ${remote}`)).match(/demo/g).length, 2);
   await good(`dlq move ${(await json(`pub dead ${remote}`)).id} ${remote}`);

@@ -231,7 +231,7 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     ["keys.forced", { allow: "x:publish", force: "yes" }, "force: unknown member"],
     ["keys.k2", { allow: "x:fly" }, "allow: "],
     ["keys.k3", { allow: "x:publish", expires: "90d" }, "invalid expiry"],
-    ["keys.k4", { allow: "x:publish", "secret-file": write("very PRIVATE") }, "invalid secret"],
+    ["keys.k4", { allow: "x:publish", "secret-file": write("very\tPRIVATE") }, "invalid secret"],
     ["keys.k5", { allow: "x:publish", quotas: { "max-links": -1 } }, "max-links: .*not valid"],
     ["queues.a b", {}, "not a valid queue name"],
     ["queues.cms", {}, "dedicated: the value is true and cannot be changed"],

@@ -402,7 +402,7 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
         {"initial-admin-key = ops:replace-me-hunter2-hunter2", "is a placeholder"},
         {"initial-admin-key = ops:hunter2", "fewer than 16 characters"},
         {"initial-admin-key = hunter2hunter2hunter2", "expected ID:SECRET"},
-        {"initial-admin-key = ops:hunter2/hunter2/hunter2", "expected ID:SECRET"},
+        {"initial-admin-key = ops:hunter2\thunter2\thunter2", "expected ID:SECRET"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char error[256] = "";

@@ -97,9 +97,8 @@ read_key(struct item *item, struct record_access *key)
     if (!key_token_is_valid(key->id, LIMIT_ACCESS_ID_BYTES))
         return item_fail(item, EXIT_USAGE, "invalid name of an access key: " TOKEN_RULE,
                          LIMIT_ACCESS_ID_BYTES);
-    if (secret.size > 0 && !key_token_is_valid(secret, LIMIT_ACCESS_SECRET_BYTES))
-        return item_fail(item, EXIT_USAGE, "invalid secret: " TOKEN_RULE,
-                         LIMIT_ACCESS_SECRET_BYTES);
+    if (secret.size > 0 && !key_secret_is_valid(secret))
+        return item_fail(item, EXIT_USAGE, "invalid secret: use " KEY_SECRET_RULE);
     /* diff may lack the variable, but must predict an apply that gives the key a secret. */
     if (item->is_dry_run && key->secrets[0].size == 0 &&
         json_tree_has(item->definition, "secret-env"))

@@ -82,7 +82,7 @@ def read_options(urls: str | Sequence[str] | None, given: ClientOptions) -> Opti
     """Combines the arguments with the environment variables. Raises HoldfastError if the result is invalid."""
     unknown = given.keys() - ClientOptions.__optional_keys__
     check(not unknown, f"unknown client option: {', '.join(sorted(unknown))}")
-    access_key = (given.get("access_key") or os.environ.get("HOLDFAST_ACCESS_KEY", "")).strip()
+    access_key = (given.get("access_key") or os.environ.get("HOLDFAST_ACCESS_KEY", "")).strip(" \t\r\n")
     addresses = _parse_urls(urls or os.environ.get("HOLDFAST_URL", ""))
     check(access_key, "no access key: pass access_key or set HOLDFAST_ACCESS_KEY")
     check(all(access_key.partition(":")), "the access key must have the form ID:SECRET")
