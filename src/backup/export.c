@@ -631,11 +631,15 @@ deactivate(const struct queue *q, struct import_queue *out, struct bytes *map)
             setting_default(TIER_STANDARD, ACTIVE_SETTINGS[i]);
     out->dead_letter_queue = slice_from_text("");
     bytes_put_slice(map, out->metadata);
-    for (size_t i = 0; i < sizeof ACTIVE_ATTRIBUTES / sizeof ACTIVE_ATTRIBUTES[0]; i++)
-        metadata_edit(map,
-                      &(struct metadata_entry){.kind = METADATA_ATTRIBUTE,
-                                               .name = slice_from_text(ACTIVE_ATTRIBUTES[i])},
-                      true);
+    for (size_t i = 0; i < sizeof ACTIVE_ATTRIBUTES / sizeof ACTIVE_ATTRIBUTES[0]; i++) {
+        char declared[METADATA_NAME_BYTES];
+        (void)snprintf(declared, sizeof declared, METADATA_DECLARED_PREFIX "%s",
+                       ACTIVE_ATTRIBUTES[i]);
+        struct metadata_entry entry = {METADATA_ATTRIBUTE, .name = slice_from_text(declared)};
+        metadata_edit(map, &entry, true);
+        entry.name = slice_from_text(ACTIVE_ATTRIBUTES[i]);
+        metadata_edit(map, &entry, true);
+    }
     out->metadata = slice_of(map->data, map->size);
 }
 

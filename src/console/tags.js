@@ -6,7 +6,8 @@ export function tagList({ declaration, tags, attributes_without_effect: stored }
   const item = ([name, value]) => h("li.setting.tag", h("span", name), h("b", value));
   const entries = Object.entries(tags);
   const text = ([name, value]) => [name, typeof value === "string" && value ? value : JSON.stringify(value)];
-  const declared = ({ arguments: more, ...fields }) => Object.entries({ ...fields, ...more }).map(text);
+  const declared = ({ arguments: more, overrides, ...fields }) =>
+    Object.entries({ ...fields, ...more, ...overrides }).map(text);
   return [
     declaration && section("Declaration", null, h("ul", declared(declaration).map(item))),
     entries.length > 0 && section("Tags", null, h("ul", entries.map(item))),

@@ -2,12 +2,15 @@
 #include "diagnostics/declared.h"
 
 #include "base/text/printable.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
+#include "broker/delivery/session.h"
 #include "protocol/content/content.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 
 #define ARGUMENTS_SHOWN_BYTES 1024
+#define CONSUMERS_SCANNED     10000
 
 static const char *const FLAGS[] = {METADATA_DURABLE, METADATA_EXCLUSIVE, METADATA_AUTO_DELETE,
                                     METADATA_INTERNAL, NULL};
@@ -63,12 +66,30 @@ put_arguments(struct json_writer *w, const char *key, struct slice map)
     json_object_end(w);
 }
 
+/* Divides the metadata into a map with the declared values and one with the overrides. */
+static void
+split_overrides(struct slice map, struct bytes *ret_declared, struct bytes *ret_overrides)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    while (metadata_next(&r, &entry) && entry.kind == METADATA_ATTRIBUTE) {
+        struct metadata_entry declared = entry;
+        bool exists = declaration_find(map, entry.kind, entry.name, &declared.value);
+        if (exists)
+            metadata_put(ret_declared, &declared);
+        if (!exists || !slice_equal(declared.value, entry.value))
+            metadata_put(ret_overrides, &entry);
+    }
+}
+
 void
 declared_put(struct json_writer *w, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);
+    struct bytes declared = {0}, overrides = {0};
     if (!declared_exists(q))
         return;
+    split_overrides(map, &declared, &overrides);
     json_object_begin(w, "declaration");
     put_attribute(w, map, METADATA_HOST);
     declared_put_text(w, "name", declared_name(q));
@@ -76,8 +97,12 @@ declared_put(struct json_writer *w, const struct queue *q)
     for (const char *const *flag = FLAGS; *flag != NULL; flag++)
         if (metadata_has(map, *flag))
             json_put_bool(w, *flag, true);
-    put_arguments(w, "arguments", map);
+    put_arguments(w, "arguments", slice_of(declared.data, declared.size));
+    if (overrides.size > 0)
+        put_arguments(w, "overrides", slice_of(overrides.data, overrides.size));
     json_object_end(w);
+    bytes_fini(&declared);
+    bytes_fini(&overrides);
 }
 
 /* --- Views --- */
@@ -126,12 +151,25 @@ declared_describe_alias(struct bytes *out, const struct queue *q)
     bytes_put_u8(out, ')');
 }
 
+static void
+describe_arguments(struct bytes *out, const char *title, const struct bytes *map)
+{
+    struct bytes arguments = {0};
+    struct json_writer w;
+    json_write_begin(&w, &arguments);
+    put_arguments(&w, NULL, slice_of(map->data, map->size));
+    if (arguments.size > strlen("{}")) {
+        bytes_printf(out, "\n%s ", title);
+        printable_put_inline(out, slice_of(arguments.data, arguments.size));
+    }
+    bytes_fini(&arguments);
+}
+
 void
 declared_describe(struct bytes *out, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);
-    struct bytes arguments = {0};
-    struct json_writer w;
+    struct bytes declared = {0}, overrides = {0};
     if (!declared_exists(q))
         return;
     put_quoted(out, "\ndeclared as ", declared_name(q));
@@ -141,13 +179,42 @@ declared_describe(struct bytes *out, const struct queue *q)
     for (const char *const *flag = FLAGS; *flag != NULL; flag++)
         if (metadata_has(map, *flag))
             bytes_printf(out, ", %s", *flag);
-    json_write_begin(&w, &arguments);
-    put_arguments(&w, NULL, map);
-    if (arguments.size > strlen("{}")) {
-        bytes_put_text(out, "\narguments ");
-        printable_put_inline(out, slice_of(arguments.data, arguments.size));
+    split_overrides(map, &declared, &overrides);
+    describe_arguments(out, "arguments", &declared);
+    describe_arguments(out, "overrides", &overrides);
+    bytes_fini(&declared);
+    bytes_fini(&overrides);
+}
+
+/* --- Ignored arguments --- */
+
+static void
+report_names(
+    struct json_writer *w, const char *key, struct bytes *out, const char *owner, struct slice list)
+{
+    if (list.size == 0)
+        return;
+    bytes_printf(out, "\nignored arguments of %s: ", owner);
+    printable_put_inline(out, list);
+    json_array_begin(w, key);
+    while (list.size > 0)
+        json_put_text(w, NULL, split_next(&list, ' '));
+    json_array_end(w);
+}
+
+void
+declared_report_ignored(struct json_writer *w, struct bytes *out, const struct queue *q)
+{
+    char list[IGNORED_BYTES + 1] = "";
+    const struct tree_node *n = tree_first(&q->session_order);
+    for (unsigned i = 0; n != NULL && i < CONSUMERS_SCANNED; i++, n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        for (struct slice rest = slice_from_text(session_identity(x)->ignored); rest.size > 0;)
+            identity_add_name(list, sizeof list, split_next(&rest, ' '));
     }
-    bytes_fini(&arguments);
+    report_names(w, "ignored_arguments", out, "the declaration",
+                 metadata_attribute(metadata_slice(q->metadata), IGNORED_ATTRIBUTE));
+    report_names(w, "ignored_consumer_arguments", out, "consumers", slice_from_text(list));
 }
 
 /* --- Bindings --- */

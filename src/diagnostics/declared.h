@@ -26,6 +26,9 @@ void declared_put_alias(struct json_writer *w, const char *key, const struct que
 void declared_describe_alias(struct bytes *out, const struct queue *q);
 /* Appends lines that describe the declaration of q, if it has one. */
 void declared_describe(struct bytes *out, const struct queue *q);
+/* Lists the arguments without effect of the declaration of q and of its current consumers, as members
+ * and as lines of text. Leader only. */
+void declared_report_ignored(struct json_writer *w, struct bytes *out, const struct queue *q);
 
 /* Appends the arguments of a binding as a JSON object, which does not preserve all types. */
 void declared_format_arguments(struct bytes *out, struct slice table);

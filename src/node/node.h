@@ -19,6 +19,7 @@
 #include "raft/disk/disk.h"
 #include "replica/replica.h"
 
+#include <stdio.h>
 #include <uv.h>
 
 struct archive_scan;
@@ -69,7 +70,8 @@ struct startup_definitions {
     bool is_pending; /* The node is not ready while this is true. */
     bool must_wait;  /* True until --dev has created its keys. */
     bool has_failed;
-    pid_t child; /* The running holdfastctl, or 0. */
+    pid_t child;  /* The running holdfastctl, or 0. */
+    FILE *output; /* Its standard output, or NULL before it has started. */
 };
 
 struct node {

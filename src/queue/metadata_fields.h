@@ -67,6 +67,11 @@
 #define METADATA_CONNECTION    "connection"     /* The id of the owning connection. */
 #define METADATA_LINK_LIFETIME "lifetimePolicy" /* An enum node_lifetime. */
 
+/* If a definitions file overrides an argument, its attribute has the value that takes effect. The
+ * attribute with this prefix and the same name then has the value that clients must repeat. It is
+ * empty if their declaration lacks the argument, and is otherwise "=" and the declared value. */
+#define METADATA_DECLARED_PREFIX "declared:"
+
 enum metadata_kind {
     METADATA_ATTRIBUTE,
     METADATA_TAG,

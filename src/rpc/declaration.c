@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 #include "base/text/text.h"
 #include "queue/forward_fields.h"
+#include "queue/topic/routing_fields.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -68,16 +69,69 @@ declaration_set(struct api_request *r, enum setting_id id, uint64_t value)
         r->setting_count++;
 }
 
-bool
-declaration_is_exclusive(const struct api_request *r)
+/* Returns true if the request gives the attribute a value. */
+static bool
+find_change(const struct api_request *r, struct slice name, struct slice *ret_value)
 {
     struct reader changes = reader_of(slice_of(r->changes.data, r->changes.size));
     struct metadata_entry entry;
     enum metadata_change change;
-    while (metadata_next_change(&changes, &change, &entry))
-        if (slice_equal(entry.name, slice_from_text(METADATA_EXCLUSIVE)))
-            return change == METADATA_SET;
+    while (metadata_next_change(&changes, &change, &entry)) {
+        *ret_value = entry.value;
+        if (slice_equal(entry.name, name))
+            return change != METADATA_REMOVE;
+    }
     return false;
+}
+
+bool
+declaration_is_exclusive(const struct api_request *r)
+{
+    struct slice value;
+    return find_change(r, slice_from_text(METADATA_EXCLUSIVE), &value);
+}
+
+/* --- Overrides --- */
+
+void
+declaration_put_declared(struct api_request *r, const struct api_request *declared)
+{
+    struct reader changes = reader_of(slice_of(declared->changes.data, declared->changes.size));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&changes, &change, &entry)) {
+        char name[sizeof METADATA_DECLARED_PREFIX + METADATA_NAME_BYTES];
+        struct bytes text = {0};
+        struct slice value;
+        if (find_change(r, entry.name, &value)
+                ? change != METADATA_REMOVE && slice_equal(value, entry.value)
+                : change == METADATA_REMOVE)
+            continue;
+        (void)snprintf(name, sizeof name, METADATA_DECLARED_PREFIX "%.*s", (int)entry.name.size,
+                       (const char *)entry.name.data);
+        bytes_put_text(&text, change != METADATA_REMOVE ? "=" : "");
+        bytes_put_slice(&text, entry.value);
+        put_change(r, METADATA_DEFAULT, name, slice_of(text.data, text.size));
+        bytes_fini(&text);
+    }
+}
+
+bool
+declaration_find(struct slice map,
+                 enum metadata_kind kind,
+                 struct slice name,
+                 struct slice *ret_value)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    while (kind == METADATA_ATTRIBUTE && metadata_next(&r, &entry)) {
+        if (entry.kind == kind && slice_skip_prefix(&entry.name, METADATA_DECLARED_PREFIX) &&
+            slice_equal(entry.name, name)) {
+            *ret_value = entry.value;
+            return slice_skip_prefix(ret_value, "=");
+        }
+    }
+    return metadata_find(map, kind, name, ret_value);
 }
 
 /* --- The arguments of a queue --- */
@@ -142,6 +196,7 @@ declaration_add_argument(struct queue_declaration *d, struct slice name, struct 
             return true;
         }
     }
+    identity_add_name(d->ignored, sizeof d->ignored, name);
     return false;
 }
 
@@ -153,6 +208,35 @@ declaration_argument_name(struct slice attribute)
             slice_equal(attribute, slice_from_text(ARGUMENTS[i].attribute)))
             return slice_from_text(ARGUMENTS[i].name);
     return attribute;
+}
+
+bool
+declaration_affects_messages(struct slice attribute, enum setting_id *ret_setting)
+{
+    static const enum setting_id settings[QUEUE_ARGUMENTS] = {
+        [EXPIRES] = SETTING_DELETE_UNUSED_SECS,
+        [MESSAGE_TTL] = SETTING_MESSAGE_TTL_MS,
+        [MAX_LENGTH] = SETTING_MAX_LENGTH,
+        [MAX_LENGTH_BYTES] = SETTING_MAX_LENGTH_BYTES,
+        [MAX_PRIORITY] = SETTING_MAX_PRIORITY,
+        [ON_OVERFLOW] = SETTING_ON_OVERFLOW,
+        [DELIVERY_LIMIT] = SETTING_MAX_DELIVERIES,
+        [SINGLE_ACTIVE] = SETTING_DISPATCH,
+        [CONSUMER_TIMEOUT] = SETTING_ACK_TIMEOUT_SECS,
+        /* dead-letter-queue is no equivalent, because it gets no expired or dropped messages. */
+        [DEAD_EXCHANGE] = SETTING_COUNT,
+        [DEAD_KEY] = SETTING_COUNT,
+    };
+    const struct slice name = declaration_argument_name(attribute);
+    *ret_setting = SETTING_COUNT;
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++) {
+        if (i != QUEUE_TYPE && slice_equal_text(name, ARGUMENTS[i].name)) {
+            *ret_setting = settings[i];
+            return true;
+        }
+    }
+    return slice_equal_text(name, METADATA_ALTERNATE) ||
+           slice_equal_text(name, METADATA_DELAYED_TYPE);
 }
 
 static bool
@@ -256,6 +340,8 @@ declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
             put_change(r, METADATA_DEFAULT, QUEUE_TYPE_ARGUMENT, slice_from_text(QUEUE_TYPE_ANY));
         else
             put_argument(r, id, &a[id]);
+    if (d->ignored[0] != '\0')
+        put_change(r, METADATA_DEFAULT, IGNORED_ATTRIBUTE, slice_from_text(d->ignored));
     /* Two hosts can name the same queue, but mean different exchanges. */
     const struct slice prefix = slice_of(r->queue, d->host.size + 1);
     if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT)

@@ -3,7 +3,9 @@
  *
  * A declaration consists of attributes and initial settings. The attributes are stored in the
  * metadata, and a later declaration must repeat them. The settings are not compared, so an
- * operator can change them without breaking the clients. */
+ * operator can change them without breaking the clients.
+ *
+ * A definitions file can override an argument (METADATA_DECLARED_PREFIX). */
 #ifndef HF_RPC_DECLARATION_H
 #define HF_RPC_DECLARATION_H
 
@@ -13,6 +15,10 @@
 /* Clients cannot create a name with this prefix. */
 #define STANDARD_NAME_PREFIX  "amq."
 #define GENERATED_NAME_PREFIX STANDARD_NAME_PREFIX "gen-"
+
+/* The attribute with the unknown arguments of a queue's first declaration. See identity_add_name(). */
+#define IGNORED_ATTRIBUTE "ignoredArguments"
+#define IGNORED_BYTES     255
 
 /* Returns a new API_DECLARE, API_UNDECLARE or API_PURGE request, or NULL if memory is exhausted.
  * `name` is an original name in the virtual host. If it is empty in the declaration of a queue, the
@@ -30,6 +36,14 @@ void declaration_put_flag(struct api_request *r, const char *attribute, bool is_
 void declaration_set(struct api_request *r, enum setting_id id, uint64_t value);
 /* Returns true if the request declares an exclusive queue. */
 bool declaration_is_exclusive(const struct api_request *r);
+
+/* Makes r, which has the arguments that take effect, match the clients that send `declared`. */
+void declaration_put_declared(struct api_request *r, const struct api_request *declared);
+/* Works like metadata_find(), but gives the declared value of an overridden attribute. */
+bool declaration_find(struct slice map,
+                      enum metadata_kind kind,
+                      struct slice name,
+                      struct slice *ret_value);
 
 /* The value of a queue argument, from a field table or from JSON. */
 struct argument {
@@ -56,14 +70,19 @@ struct queue_declaration {
     bool is_auto_delete;
     bool has_any_type;
     struct argument arguments[QUEUE_ARGUMENTS];
+    char ignored[IGNORED_BYTES + 1];
 };
 
-/* Stores an argument in d. Returns false, and ignores the argument, if its name is unknown. */
+/* Stores an argument in d. If its name is unknown, only lists it as ignored and returns false. */
 bool
 declaration_add_argument(struct queue_declaration *d, struct slice name, struct argument value);
 
 /* Returns the name under which clients know a stored attribute. It is static or is `attribute`. */
 struct slice declaration_argument_name(struct slice attribute);
+
+/* Returns true if the attribute is an argument that changes what happens to messages. Stores the
+ * corresponding setting, or SETTING_COUNT if there is none. */
+bool declaration_affects_messages(struct slice attribute, enum setting_id *ret_setting);
 
 /* Reads one of the QUEUE_ARGUMENTS back from a queue's metadata, and returns its static name. */
 const char *declaration_read_argument(struct slice map, unsigned index, struct argument *ret_value);

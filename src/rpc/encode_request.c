@@ -71,8 +71,10 @@ code_identity(struct codec *c, struct client_identity *identity)
     code_string(c, identity->name, sizeof identity->name);
     code_string(c, identity->library, sizeof identity->library);
     code_string(c, identity->access_key, sizeof identity->access_key);
-    if (CODE(c, identity->channel) != 0)
+    if (CODE(c, identity->channel) != 0) {
         code_string(c, identity->tag, sizeof identity->tag);
+        code_string(c, identity->ignored, sizeof identity->ignored);
+    }
 }
 
 static void

@@ -2,9 +2,11 @@
 #include "rpc/identity.h"
 
 #include "base/text/printable.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "rpc/shown_address.h"
 
+#include <stdio.h>
 #include <string.h>
 
 void
@@ -21,6 +23,28 @@ identity_set_text(char *field, size_t capacity, struct slice text)
         memcpy(field + used, shown.data, shown.size);
         used += shown.size;
     }
+}
+
+static bool
+has_name(const char *list, const char *name)
+{
+    for (struct slice rest = slice_from_text(list); rest.size > 0;)
+        if (slice_equal_text(split_next(&rest, ' '), name))
+            return true;
+    return false;
+}
+
+void
+identity_add_name(char *list, size_t capacity, struct slice name)
+{
+    char shown[UINT8_MAX + 1];
+    size_t used = strlen(list);
+    IDENTITY_SET(shown, name);
+    for (char *space = shown; (space = strchr(space, ' ')) != NULL;)
+        *space = '?';
+    const char *entry = used + 1 + strlen(shown) + sizeof " ..." <= capacity ? shown : "...";
+    if (shown[0] != '\0' && !has_name(list, shown) && !has_name(list, entry))
+        (void)snprintf(list + used, capacity - used, "%s%s", used > 0 ? " " : "", entry);
 }
 
 /* Returns the bytes of text before its first space. */

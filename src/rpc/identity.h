@@ -13,6 +13,7 @@
 #define IDENTITY_NAME_BYTES    128
 #define IDENTITY_LIBRARY_BYTES 64
 #define IDENTITY_TAG_BYTES     63
+#define IDENTITY_IGNORED_BYTES 47
 
 /* Each string is printable UTF-8, and is empty if it is unknown. Unused bytes are zero, so
  * identities can be compared and hashed as memory. */
@@ -26,6 +27,8 @@ struct client_identity {
     /* The consumer tag and the channel number in AMQP 0-9-1. The channel is otherwise 0. */
     char tag[IDENTITY_TAG_BYTES + 1];
     uint16_t channel;
+    /* The names of such a consumer's arguments that have no effect. See identity_add_name(). */
+    char ignored[IDENTITY_IGNORED_BYTES + 1];
 };
 
 /* What a protocol with channels and virtual hosts reports about a connection. The strings are as in
@@ -45,6 +48,11 @@ void identity_set_text(char *field, size_t capacity, struct slice text);
 
 /* Calls identity_set_text() for a string field of struct client_identity. */
 #define IDENTITY_SET(field, text) identity_set_text(field, sizeof(field), text)
+
+/* Adds a client's name for something to a list of unique names that spaces separate. `list` is a
+ * string with capacity bytes. Replaces spaces and unsafe characters with '?'. If the name does not
+ * fit, the list gets the entry "..." instead. */
+void identity_add_name(char *list, size_t capacity, struct slice name);
 
 /* Sets the library and the name from an HTTP User-Agent header. The library is the first
  * word. The name is NAME in a word "app/NAME", with which AWS SDKs report the application

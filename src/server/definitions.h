@@ -1,7 +1,7 @@
 /* Applies the file of the configuration key `definitions` once at startup (decision 203).
  *
  * When the node first serves clients, it runs `holdfastctl definitions apply` on its own control
- * socket. It reports that it is ready only after that command has ended. A failure stops the node
+ * socket, and logs what the command skips. It reports that it is ready only after that. A failure stops the node
  * only if the cluster has no queue or topic, so a wrong file cannot take down a cluster that is in
  * use. Core thread only. */
 #ifndef HF_SERVER_DEFINITIONS_H

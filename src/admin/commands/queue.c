@@ -207,6 +207,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
     bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), name_plain_text(q->name),
                  q->tier == TIER_DEV ? "dev" : "standard");
     declared_describe(&command->text, q);
+    declared_report_ignored(&w, &command->text, q);
     describe_purpose(command, slice_from_text(q->name));
     if (q->is_paused)
         bytes_printf(&command->text, "\ndelivery is paused: 'queue resume %s' resumes it", q->name);

@@ -186,7 +186,7 @@ broker_metadata_differs(const struct queue *q,
     bool has_tags = false;
     while (metadata_next_change(&r, &change, ret_entry)) {
         struct slice value;
-        bool exists = metadata_find(map, ret_entry->kind, ret_entry->name, &value);
+        bool exists = declaration_find(map, ret_entry->kind, ret_entry->name, &value);
         bool is_equal = exists && slice_equal(value, ret_entry->value);
         if (exists && ret_entry->kind == METADATA_ATTRIBUTE &&
             slice_equal_text(ret_entry->name, QUEUE_TYPE_ARGUMENT) &&

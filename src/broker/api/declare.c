@@ -1,6 +1,7 @@
 /* Implements declarations and conditional deletions. */
 #include "broker/api/declare.h"
 
+#include "base/json/json.h"
 #include "base/text/virtual_host.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
@@ -18,6 +19,7 @@
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 /* How long a declaration waits to learn whether the owner of an exclusive queue has survived. */
@@ -123,25 +125,90 @@ create(struct broker *b, struct api_request *r)
     return code;
 }
 
+static bool
+has_setting(const struct queue *q,
+            const struct api_request *r,
+            enum setting_id id,
+            struct slice text)
+{
+    uint64_t wanted[SETTING_COUNT];
+    int64_t expires_ms;
+    if (id == SETTING_DELETE_UNUSED_SECS)
+        return json_plain_integer(text, &expires_ms) == ST_OK &&
+               (uint64_t)expires_ms == 1000 * q->settings[id];
+    memcpy(wanted, q->settings, sizeof wanted);
+    apply_settings(r, false, wanted);
+    return wanted[id] == q->settings[id];
+}
+
+static void
+describe_setting(struct bytes *out, enum setting_id id, uint64_t value)
+{
+    bytes_printf(out, "%s=", setting_info(id)->name);
+    if (setting_is_unlimited(id, value))
+        bytes_put_text(out, SETTING_UNLIMITED);
+    else if (setting_value_name(id, value).size > 0)
+        bytes_put_slice(out, setting_value_name(id, value));
+    else
+        bytes_printf(out, "%" PRIu64, value);
+}
+
+bool
+declare_find_unmet(const struct queue *q,
+                   const struct api_request *r,
+                   bool uses_settings,
+                   struct slice *ret_attribute,
+                   struct bytes *current)
+{
+    struct reader changes = reader_of(api_changes(r));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&changes, &change, &entry)) {
+        struct slice value;
+        enum setting_id id;
+        bool exists = metadata_find(metadata_slice(q->metadata), entry.kind, entry.name, &value);
+        if (change == METADATA_REMOVE || !declaration_affects_messages(entry.name, &id) ||
+            (exists && slice_equal(value, entry.value)))
+            continue;
+        bool is_setting = uses_settings && id != SETTING_COUNT;
+        if (is_setting && has_setting(q, r, id, entry.value))
+            continue;
+        if (is_setting)
+            describe_setting(current, id, q->settings[id]);
+        else
+            bytes_put_slice(current, exists ? value : slice_from_text("none"));
+        *ret_attribute = entry.name;
+        return true;
+    }
+    return false;
+}
+
 /* After FAILURE_QUEUE_DIFFERS, r->metadata has the current value of the differing attribute. */
 static unsigned
 compare(struct broker *b, const struct queue *q, struct api_request *r)
 {
     struct slice map = metadata_slice(q->metadata);
-    struct metadata_entry entry;
-    struct bytes current = {0};
+    struct metadata_entry entry = {.kind = METADATA_ATTRIBUTE};
+    struct bytes current = {0}, setting = {0};
     if (temporary_is_locked(b, q, &r->rpc))
         return FAILURE_EXCLUSIVE_QUEUE;
     if (r->flags & API_IS_PASSIVE)
         return 0;
     if (declaration_is_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
         return FAILURE_EXCLUSIVE_QUEUE;
-    if (!metadata_has(map, METADATA_HOST) || !broker_metadata_differs(q, api_changes(r), &entry))
+    if (!metadata_has(map, METADATA_HOST)) {
+        if (!declare_find_unmet(q, r, true, &entry.name, &setting))
+            return 0;
+        entry.value = slice_of(setting.data, setting.size);
+    } else if (!broker_metadata_differs(q, api_changes(r), &entry)) {
         return 0;
-    (void)metadata_find(map, entry.kind, entry.name, &entry.value);
+    } else if (!declaration_find(map, entry.kind, entry.name, &entry.value)) {
+        entry.value = slice_from_text("");
+    }
     metadata_put(&current, &entry);
     r->metadata = blob_copy(slice_of(current.data, current.size));
     bytes_fini(&current);
+    bytes_fini(&setting);
     return FAILURE_QUEUE_DIFFERS;
 }
 

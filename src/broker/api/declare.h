@@ -2,8 +2,8 @@
  * decision 213).
  *
  * A declaration creates a missing object with one record. If the object exists, the declaration
- * only compares its attributes and writes no record. An object that was created in another way
- * matches every declaration that is not exclusive. Core thread of the leader only. */
+ * only compares its attributes and writes no record.  An object that was created in another way
+ * has no attributes, so its settings must fulfil the arguments. Core thread of the leader only. */
 #ifndef HF_BROKER_DECLARE_H
 #define HF_BROKER_DECLARE_H
 
@@ -23,6 +23,15 @@ unsigned declare_execute(struct broker *b, struct api_request *r) MUST_USE;
  * topic that it names, or NULL. Returns 0 for any other request. */
 uint8_t
 declare_permissions(const struct broker *b, const struct queue *q, const struct api_request *r);
+
+/* Returns true if r has an argument that changes what happens to messages, and q lacks its value. If
+ * uses_settings is set, the corresponding setting may have the value instead. Stores the argument's
+ * attribute, which borrows from r, and appends what q has to `current`. */
+bool declare_find_unmet(const struct queue *q,
+                        const struct api_request *r,
+                        bool uses_settings,
+                        struct slice *ret_attribute,
+                        struct bytes *current);
 
 /* Changes the node's default settings to the initial ones of the declaration in this metadata. */
 void declare_apply_defaults(struct slice map, bool is_topic, uint64_t *settings);

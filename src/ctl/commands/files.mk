@@ -16,12 +16,16 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/definitions/definitions.c \
 	src/ctl/commands/definitions/definitions_file.c \
 	src/ctl/commands/definitions/definitions_file.h \
+	src/ctl/commands/definitions/definitions_policy.c \
+	src/ctl/commands/definitions/definitions_policy.h \
 	src/ctl/commands/definitions/definitions_rabbitmq.c \
 	src/ctl/commands/definitions/definitions_rabbitmq.h \
 	src/ctl/commands/definitions/definitions_remote.c \
 	src/ctl/commands/definitions/definitions_remote.h \
 	src/ctl/commands/definitions/definitions_stamp.c \
 	src/ctl/commands/definitions/definitions_stamp.h \
+	src/ctl/commands/definitions/policy_pattern.c \
+	src/ctl/commands/definitions/policy_pattern.h \
 	src/ctl/commands/drill/drill.c \
 	src/ctl/commands/drill/drill_cluster.c src/ctl/commands/drill/drill_cluster.h \
 	src/ctl/commands/drill/drill_probes.c src/ctl/commands/drill/drill_probes.h \

@@ -2,6 +2,7 @@
 #include "protocol/amqp091/consumer.h"
 
 #include "base/mem.h"
+#include "encoding/amqp091_table.h"
 #include "rpc/link_options.h"
 
 #include <inttypes.h>
@@ -95,6 +96,9 @@ link_new(struct amqp091_channel *ch,
     login->link.verdict = verdict;
     login->identity.channel = ch->number;
     IDENTITY_SET(login->identity.tag, tag);
+    struct amqp091_field field;
+    for (struct slice rest = m->arguments; amqp091_table_next(&rest, &field);)
+        identity_add_name(login->identity.ignored, sizeof login->identity.ignored, field.name);
     /* A presettled message counts against its queue's limits until it is reported as sent. */
     link->client.login->reports_all = link->is_presettled = m->no_ack;
     link->is_for_gets = m->id == AMQP091_BASIC_GET;

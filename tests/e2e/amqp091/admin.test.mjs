@@ -198,7 +198,8 @@ test("a file from RabbitMQ adds what is supported, and lists the rest", async ()
   rabbit.queues.push({ name: "a\nb", vhost: "a.b" });
   rabbit.exchanges.push({ name: "hash", vhost: "/", type: "x-consistent-hash" });
   refused(rabbit, /--prune would delete the access keys/, "--prune");
-  const { changes, skipped } = JSON.parse(apply(rabbit, "--json"));
+  refused(rabbit, /skip exchange 'hash'.*\(affects messages\).*6 skips would change .*--skip-unsupported/s);
+  const { changes, skipped } = JSON.parse(apply(rabbit, "--json", "--skip-unsupported"));
   assert.equal(changes.length, 5);
   assert.deepEqual(skipped.map(({ kind, name }) => `${kind} ${name.split(" in vhost")[0]}`).sort(), [
     "arguments of queue 'a b'",
@@ -207,20 +208,110 @@ test("a file from RabbitMQ adds what is supported, and lists the rest", async ()
     "binding 'lost' -> 'q' with key ''",
     "exchange 'hash'",
     "global parameter 'cluster_tags'",
+    "later use of policy 'ttl'",
     "permission 'guest'",
-    "policy 'ttl'",
     "queue 'a\nb'",
     "queue 's'",
     "user 'guest'",
   ]);
   const shop = await channel("shop");
   await shop.assertQueue("a b", { messageTtl: 5000, deadLetterExchange: "", deadLetterRoutingKey: "q" });
+  ctl("queue", "set", "shop.q", "message-ttl-ms=unlimited");
   await publish(shop, "amq.topic", "a.b", "a");
   assert.equal((await shop.purgeQueue("q")).messageCount, 1);
   ctl("queue", "set", "shop.q", "max-length=7");
-  assert.match(apply(rabbit), /^(skip .*\n){11}no changes\n$/);
+  assert.match(apply(rabbit, "--skip-unsupported"), /^(skip .*\n){11}no changes\n$/);
   rabbit.queues.push({ name: "shop.q", vhost: "/" });
   refused(rabbit, /duplicate name 'shop.q': a vhost is a name prefix/);
+});
+
+test("imported policies take effect, match plain declarations, and survive an export", async () => {
+  const entry = (name, more) => ({ vhost: "shop", name, durable: true, ...more });
+  const policy = (pattern, definition) => entry(pattern, { pattern, definition });
+  const own = { "x-max-length": 5, "x-queue-type": "quorum" };
+  const rabbit = {
+    queues: [entry("work", { arguments: own }), entry("failed")],
+    exchanges: [
+      entry("in", { type: "direct" }),
+      entry("rest", { type: "fanout" }),
+      entry("amq.rabbitmq.log", { type: "topic" }),
+    ],
+    bindings: [{ vhost: "shop", source: "rest", destination: "failed" }],
+    policies: [
+      policy("^w", { "dead-letter-exchange": "rest", "max-length": 1, "delivery-limit": 0, "consumer-timeout": 60000 }),
+      policy("^in$", { "alternate-exchange": "rest", "ha-mode": "all" }),
+    ],
+    users: [{ name: "guest" }],
+  };
+  async function check() {
+    const ch = await channel("shop");
+    await ch.assertQueue("work", { arguments: own });
+    await ch.assertExchange("in", "direct");
+    await publish(ch, "in", "", "unroutable");
+    for (const body of ["dropped", "exhausted"]) await publish(ch, "", "work", body);
+    ch.reject(await ch.get("work"), true);
+    const failed = await (await consume(ch, "failed", { noAck: true })).take(3);
+    assert.deepEqual(failed.map(({ content }) => String(content)).sort(), ["dropped", "exhausted", "unroutable"]);
+    await assert.rejects(ch.assertQueue("work", { maxLength: 1 }), /received '1' but current is '5'/);
+    await closeAll();
+  }
+  assert.match(apply(rabbit), /later queues and exchanges get no policy/);
+  await check();
+  assert.match(apply(rabbit), /no changes\n$/);
+  assert.match(ok("queue", "show", "shop.work"), /^overrides .*"x-max-length":1,/m);
+  const first = exported();
+  assert.equal(first.queues["shop.work"].settings, undefined);
+  assert.equal(apply(first), "no changes\n");
+  apply(initial, "--prune");
+  apply(first);
+  assert.deepEqual(exported(), first);
+  await check();
+
+  rabbit.policies[0].definition["max-length"] = 2;
+  refused(rabbit, /queue 'work'.*exists with another x-max-length \(max-length=1\)/);
+  ctl("queue", "set", "shop.work", "max-length=2");
+  apply(rabbit);
+  first.queues["shop.work"].declaration.overrides["x-dead-letter-exchange"] = "in";
+  refused(first, /x-dead-letter-exchange differs/);
+
+  const backup = join(cluster.dir, "work.backup");
+  ok("backup", backup, "--queue", "shop.work");
+  ok("queue", "restore", "shop.work", backup, "--as", "shop.copy");
+  await (await channel("shop")).assertQueue("copy");
+});
+
+test("a declaration matches an operator's queue only if the queue has its values", async () => {
+  ctl("queue", "create", "q", "message-ttl-ms=5000", "max-deliveries=3", "delete-unused-secs=7200");
+  ctl("topic", "create", "t");
+  const before = exported();
+  const declare = async (args) => (await channel()).assertQueue("q", { arguments: args });
+  await declare({ "x-queue-type": "quorum", "x-custom": 1 });
+  await declare({ "x-message-ttl": 5000, "x-delivery-limit": 2, "x-expires": 7200000 });
+  for (const [name, value, current] of [
+    ["x-message-ttl", 1, "message-ttl-ms=5000"],
+    ["x-max-length", 1, "max-length=unlimited"],
+    ["x-overflow", "drop-head", "on-overflow=reject-publish"],
+    ["x-expires", 1000, "delete-unused-secs=7200"],
+    ["x-consumer-timeout", 1000, "ack-timeout-secs="],
+    ["x-single-active-consumer", true, "dispatch="],
+    ["x-dead-letter-exchange", "", "none"],
+  ])
+    await assert.rejects(declare({ [name]: value }), new RegExp(`406.*'${name}'.*current is '${current}`));
+  await (await channel()).assertExchange("t", "topic");
+  await assert.rejects((await channel()).assertExchange("t", "topic", { alternateExchange: "x" }), { code: 406 });
+  assert.deepEqual(exported(), before);
+});
+
+test("queue show lists the arguments without effect", async () => {
+  const ch = await channel();
+  await ch.assertQueue("q", { arguments: { "x-queue-mode": "lazy", "a b\n": 1, ["x".repeat(255)]: 1 }, maxLength: 1 });
+  await ch.assertQueue("q", { maxLength: 1 });
+  for (const priority of [1, 2]) await consume(ch, "q", { priority });
+  const shown = () => new Api(cluster, 1).ok("queue/show", { name: "q" });
+  assert.deepEqual((await shown()).ignored_arguments, ["x-queue-mode", "a?b?", "..."]);
+  assert.match(ok("queue", "show", "q"), /^ignored arguments of consumers: x-priority$/m);
+  await ch.close();
+  await until(async () => (await shown()).ignored_consumer_arguments === undefined);
 });
 
 test("an imported queue matches its clients, whatever the default queue type was", async () => {

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { connect, createServer } from "node:net";
-import { tmpdir } from "node:os";
+import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
@@ -28,6 +28,7 @@ const tmp = join(base, "tmp");
 mkdirSync(tmp);
 const env = { ...process.env, TMPDIR: tmp };
 const DEV = ["--dev", "--base-port", "0"];
+const hasIpv6 = Object.values(networkInterfaces()).some((list) => list.some(({ address }) => address === "::1"));
 const children = [];
 after(() => {
   for (const child of children) child.kill("SIGKILL");
@@ -84,10 +85,43 @@ test("the node serves clients on loopback as soon as it prints, and Ctrl-C remov
   assert.equal(ctl(node.env, "sub", "--queue", "jobs", "--count", "1"), "hello\n");
   for (const url of Object.values(node.urls)) {
     assert.deepEqual([await accepts("127.0.0.1", url), await accepts("127.0.0.2", url)], [true, false], url);
+    if (url !== node.urls.metrics) assert.equal(await accepts("::1", url), hasIpv6, url);
   }
   assert.ok(existsSync(node.dir));
   assert.equal(await node.stop("SIGINT"), 0);
   assert.deepEqual(readdirSync(tmp), []);
+});
+
+test("a secret may contain any printable character", async () => {
+  const secret = `p@ss:w/ö€rd  id "'\\%41#?$:`;
+  const node = await startDev("--key", `app:${secret}`);
+  assert.equal(decodeURIComponent(new URL(node.env.AMQP_URL).password), secret);
+  const { connection } = await amqp091.connect(node.urls.amqp, { key: node.key });
+  assert.deepEqual([connection.serverProperties.cluster_name, connection.serverProperties.platform], ["dev", "C"]);
+  ctl(node.env, "queue", "declare", "jobs");
+  ctl(node.env, "pub", "--queue", "jobs", "hello");
+  const shell = run("sh", ["-c", `${ctl(node.env, "env")}\nprintf %s "$HOLDFAST_ACCESS_KEY"`]);
+  assert.equal(shell.stdout, `app:${secret}`);
+
+  const file = join(base, "keys.json");
+  writeFileSync(file, JSON.stringify({ keys: { other: { allow: "*:admin", "secret-env": "SECRET" } } }));
+  for (const bare of ["a:b c", secret]) {
+    ctl({ ...node.env, SECRET: bare }, "definitions", "apply", file);
+    ctl({ ...node.env, HOLDFAST_ACCESS_KEY: `other:${bare}` }, "key", "list");
+  }
+  assert.match(run(tool, ["definitions", "apply", file], { ...node.env, SECRET: " a" }).stderr, /invalid secret/);
+  await amqp091.closeAll();
+  await node.stop();
+});
+
+test("--definitions logs a warning for each entry that it skips", () => {
+  const file = join(base, "rabbitmq.json");
+  const exchanges = [{ name: "lottery", type: "x-random" }];
+  writeFileSync(file, JSON.stringify({ exchanges, queues: [{ name: "jobs" }], users: [{ name: "ann" }] }));
+  const { status, stderr } = run(server, [...DEV, "--definitions", file, "--", tool, "queue", "show", "jobs"]);
+  assert.equal(status, 0, stderr);
+  for (const entry of ["exchange 'lottery'", "user 'ann'"])
+    assert.match(stderr, new RegExp(`level=warn .*event=definitions.skipped .*${entry}`));
 });
 
 test("--listen and --host apply to the listeners and the certificate", async () => {

@@ -217,6 +217,18 @@ add_queue_arguments(void)
     }
 }
 
+/* Adds arguments that match a queue which was created in another way. */
+static void
+add_current_arguments(const struct object *q)
+{
+    if (q->settings[MESSAGE_TTL] < UNLIMITED)
+        add("x-message-ttl=%llu", (unsigned long long)q->settings[MESSAGE_TTL]);
+    if (q->settings[MAX_LENGTH] < UNLIMITED)
+        add("x-max-length=%u", (unsigned)q->settings[MAX_LENGTH]);
+    if (q->settings[MAX_DELIVERIES] < UNLIMITED)
+        add("x-delivery-limit=%u", (unsigned)q->settings[MAX_DELIVERIES] - 1);
+}
+
 static void
 add_filter(void)
 {
@@ -252,7 +264,10 @@ create_queue(const char *name)
         add_queue_settings(name, draw.percent);
     } else if (chance(USES_AMQP091, draw.has[FORWARDING] ? 75 : 25)) {
         add("amqp091%s create %s", some_key(), name);
-        add_queue_arguments();
+        if (object_named(name)->exists && !object_named(name)->is_declared && below(2) == 0)
+            add_current_arguments(object_named(name));
+        else
+            add_queue_arguments();
     } else if (chance(USES_SQS, 30)) {
         add("sqs create %s", name);
         add_sqs_attributes(name, 40);

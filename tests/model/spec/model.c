@@ -99,6 +99,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         REQUIRE(l->words[2][0] != '#' ||
                     keeps_waiting_messages(object_named(line_text(l, "--queue"))),
                 "Honest", "a dry run has promised a redrive into a queue that keeps no message");
+    if (l->by == BY_AMQP091 && line_is(l, "create"))
+        definitions_check_match(l, r);
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {

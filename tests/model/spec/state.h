@@ -305,6 +305,8 @@ void require_permission(const struct object *o, unsigned permissions);
 bool has_permission(const struct object *o, unsigned permissions);
 /* Applies a successful line that changes objects, bindings, keys or schedules. */
 void definitions_apply(const struct line *l);
+/* Checks the result of an AMQP 0-9-1 declaration of a queue that was created in another way. */
+void definitions_check_match(const struct line *l, const struct result *r);
 /* If the current line deletes a key with --unbind, removes the route that the server has removed in
  * this step, or all of the key's remaining routes if step is NULL. */
 void definitions_unbind_key(const struct observation *step);

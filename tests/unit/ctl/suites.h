@@ -8,6 +8,7 @@ Suite *reply_suite(void);
 Suite *exit_suite(void);
 Suite *login_suite(void);
 Suite *options_suite(void);
+Suite *policies_suite(void);
 Suite *progress_suite(void);
 Suite *table_suite(void);
 Suite *tally_suite(void);

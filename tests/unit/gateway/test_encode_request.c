@@ -422,6 +422,7 @@ START_TEST(a_reattach_round_trips)
     memcpy(&a->state, &sample, sizeof sample);
     memset(a->identity.name, 'n', IDENTITY_NAME_BYTES);
     memset(a->identity.tag, 't', IDENTITY_TAG_BYTES);
+    memset(a->identity.ignored, 'i', IDENTITY_IGNORED_BYTES);
     a->identity.channel = 2047;
     a->sent[a->sent_count++] = (struct sent_message){ID(6), 49};
     a->sent[a->sent_count++] = (struct sent_message){ID(7), 50};

@@ -1,8 +1,10 @@
 /* Converts JSON to the request that a client's declaration would produce. */
 #include "admin/commands/definitions/define_declaration.h"
 
+#include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/admin/metadata.h"
+#include "broker/api/declare.h"
 #include "broker/tenant/grants.h"
 #include "diagnostics/declared.h"
 #include "queue/forward_fields.h"
@@ -76,10 +78,19 @@ ignore_argument(struct item *item, const char *name)
     int size = (int)utf8_prefix(slice_from_text(name), 64).size;
     if (!item->is_foreign)
         return item_fail(item, EXIT_USAGE, "unknown argument '%.*s'", size, name);
+    /* RabbitMQ ignores custom arguments too, and its others concern storage or placement. */
+    item->affects_messages |= strcmp(name, "x-message-deduplication") == 0;
     if (item->ignored.size < OPTIONS_ERROR_BYTES)
         bytes_printf(&item->ignored, "%s %.*s", item->ignored.size > 0 ? "," : "Holdfast ignores",
                      size, name);
     return true;
+}
+
+static bool
+fail_override(struct item *item, const char *name)
+{
+    return item_fail(item, EXIT_USAGE, "the argument '%.*s' cannot be overridden",
+                     (int)utf8_prefix(slice_from_text(name), 64).size, name);
 }
 
 static bool
@@ -89,17 +100,25 @@ check_argument(struct item *item, struct argument_error error)
     return error.name == NULL || item_fail(item, EXIT_USAGE, "%s %s", error.name, error.rule);
 }
 
+/* The result of reading a declaration, with or without its overrides. */
+struct reading {
+    struct slice host;
+    struct slice name;
+    const struct json_node *overrides; /* NULL to read what the clients declare. */
+    struct api_request *request;
+};
+
 static bool
-read_queue(struct item *item, struct slice host, struct slice name, struct api_request *r)
+read_queue(struct item *item, const struct reading *in)
 {
     /* An export does not show whether the clients state the type or rely on a default. */
-    struct queue_declaration d = {.host = host, .has_any_type = item->is_foreign};
-    uint8_t buffers[QUEUE_ARGUMENTS + 2][ORIGINAL_NAME_BYTES];
+    struct queue_declaration d = {.host = in->host, .has_any_type = item->is_foreign};
+    uint8_t buffers[2 * QUEUE_ARGUMENTS + 2][ORIGINAL_NAME_BYTES];
     size_t used = 0;
     const struct json_node *type = item_at(item, "declaration", "type");
     const struct json_node *arguments = item_at(item, "declaration", "arguments");
-    if (slice_begins_with(name, GENERATED_NAME_PREFIX))
-        r->flags = 0;
+    if (slice_begins_with(in->name, GENERATED_NAME_PREFIX))
+        in->request->flags = 0;
     /* RabbitMQ 3 exports the name of an Erlang module, which adds nothing to x-queue-type. */
     if (type->type == JSON_STRING && !slice_begins_with(slice_from_text(type->text), "rabbit_"))
         (void)declaration_add_argument(&d, slice_from_text(QUEUE_TYPE_ARGUMENT),
@@ -111,19 +130,28 @@ read_queue(struct item *item, struct slice host, struct slice name, struct api_r
         else if (declaration_add_argument(&d, slice_from_text(m->key),
                                           argument_of(m, buffers[used])))
             used++;
-        else if (!ignore_argument(item, m->key))
+        else if (in->overrides == NULL && !ignore_argument(item, m->key))
             return false;
+    }
+    for (uint32_t i = 0; in->overrides != NULL && i < in->overrides->count; i++) {
+        const struct json_node *m = &in->overrides->children[i];
+        bool is_type = strcmp(m->key, QUEUE_TYPE_ARGUMENT) == 0;
+        d.has_any_type &= !is_type;
+        /* An override cannot remove an attribute, and the type classic has none. */
+        if ((is_type && strcmp(m->text, "classic") == 0) ||
+            !declaration_add_argument(&d, slice_from_text(m->key), argument_of(m, buffers[used++])))
+            return fail_override(item, m->key);
     }
     return read_flag(item, METADATA_DURABLE, &d.is_durable) &&
            read_flag(item, METADATA_AUTO_DELETE, &d.is_auto_delete) &&
-           check_argument(item, declaration_put_queue(r, &d));
+           check_argument(item, declaration_put_queue(in->request, &d));
 }
 
 static bool
-read_exchange(struct item *item, struct slice host, struct slice name, struct api_request *r)
+read_exchange(struct item *item, const struct reading *in)
 {
     struct exchange_declaration d = {
-        .host = host, .type = slice_from_text(item_at(item, "declaration", "type")->text)};
+        .host = in->host, .type = slice_from_text(item_at(item, "declaration", "type")->text)};
     uint8_t buffers[2][ORIGINAL_NAME_BYTES];
     const struct json_node *arguments = item_at(item, "declaration", "arguments");
     for (uint32_t i = 0; i < arguments->count; i++) {
@@ -132,44 +160,79 @@ read_exchange(struct item *item, struct slice host, struct slice name, struct ap
             d.alternate = argument_of(m, buffers[0]);
         else if (strcmp(m->key, METADATA_DELAYED_TYPE) == 0)
             d.delayed_type = argument_of(m, buffers[1]);
-        else if (!ignore_argument(item, m->key))
+        else if (in->overrides == NULL && !ignore_argument(item, m->key))
             return false;
+    }
+    for (uint32_t i = 0; in->overrides != NULL && i < in->overrides->count; i++) {
+        if (strcmp(in->overrides->children[i].key, METADATA_ALTERNATE) != 0)
+            return fail_override(item, in->overrides->children[i].key);
+        d.alternate = argument_of(&in->overrides->children[i], buffers[0]);
     }
     if (!read_flag(item, METADATA_DURABLE, &d.is_durable) ||
         !read_flag(item, METADATA_AUTO_DELETE, &d.is_auto_delete) ||
         !read_flag(item, METADATA_INTERNAL, &d.is_internal))
         return false;
-    if (routing_standard_type(name) != ROUTING_NONE &&
-        declaration_standard_difference(name, &d) == NULL)
-        r->flags = 0;
-    return check_argument(item, declaration_put_exchange(r, &d));
+    if (routing_standard_type(in->name) != ROUTING_NONE &&
+        declaration_standard_difference(in->name, &d) == NULL)
+        in->request->flags = 0;
+    return check_argument(item, declaration_put_exchange(in->request, &d));
+}
+
+static struct slice
+changes_of(const struct api_request *r)
+{
+    return slice_of(r->changes.data, r->changes.size);
 }
 
 static bool
-compare(struct item *item, const struct queue *old, struct slice host, struct slice changes)
+fail_change(struct item *item, struct slice attribute)
 {
-    struct metadata_entry entry;
-    if (!declared_exists(old) && item->is_foreign && old->topic == NULL) {
-        bytes_clear(&item->ignored);
-        bytes_put_text(&item->ignored,
-                       "the queue was created in another way, and keeps its settings");
-        return true;
-    }
-    if (!declared_exists(old))
-        return item_fail(item, EXIT_REFUSED, "'%s' exists without a declaration: delete it first",
-                         item->name);
-    if (!broker_metadata_differs(old, changes, &entry))
-        return true;
-    /* An object that was restored into another host keeps its target. These entries come last. */
-    if (slice_equal(host, metadata_host(metadata_slice(old->metadata))) &&
-        (slice_equal_text(entry.name, METADATA_FORWARD_PREFIX) ||
-         slice_equal_text(entry.name, METADATA_ALTERNATE_TOPIC)))
-        return true;
-    struct slice name = declaration_argument_name(entry.name);
+    struct slice name = declaration_argument_name(attribute);
     return item_fail(item, EXIT_REFUSED,
                      "%.*s differs and cannot be changed: specify the current value, or delete "
                      "'%s' first",
                      (int)name.size, (const char *)name.data, item->name);
+}
+
+/* Checks that an existing object matches the clients of the declaration. */
+static bool
+compare_declared(struct item *item, const struct queue *old, const struct reading *in)
+{
+    struct metadata_entry entry;
+    if (!declared_exists(old))
+        return (item->is_foreign && old->topic == NULL) ||
+               item_fail(item, EXIT_REFUSED, "'%s' exists without a declaration: delete it first",
+                         item->name);
+    if (!broker_metadata_differs(old, changes_of(in->request), &entry))
+        return true;
+    /* An object that was restored into another host keeps its target. These entries come last. */
+    if (slice_equal(in->host, metadata_host(metadata_slice(old->metadata))) &&
+        (slice_equal_text(entry.name, METADATA_FORWARD_PREFIX) ||
+         slice_equal_text(entry.name, METADATA_ALTERNATE_TOPIC)))
+        return true;
+    return fail_change(item, entry.name);
+}
+
+/* Checks that an existing object has the values that must take effect. A foreign item never changes
+ * it, so its settings count too, and a difference is a skip. */
+static bool
+compare_effect(struct item *item, const struct queue *old, const struct api_request *r)
+{
+    struct bytes current = {0};
+    struct slice attribute;
+    if (!declare_find_unmet(old, r, item->is_foreign, &attribute, &current))
+        return true;
+    if (item->is_foreign) {
+        struct slice name = declaration_argument_name(attribute);
+        item->affects_messages = true;
+        bytes_clear(&item->ignored);
+        bytes_printf(&item->ignored, "it exists with another %.*s (", (int)name.size,
+                     (const char *)name.data);
+        printable_put_inline(&item->ignored, slice_of(current.data, current.size));
+        bytes_put_text(&item->ignored, "): change its setting, or delete it first");
+    }
+    bytes_fini(&current);
+    return item->is_foreign || fail_change(item, attribute);
 }
 
 static bool
@@ -203,6 +266,18 @@ check_name(struct item *item, const char *stored, const struct api_request *r)
                      (int)wanted.size, (const char *)wanted.data);
 }
 
+/* Sets in->request, which the caller frees unless it is NULL. */
+static bool
+read_request(struct item *item, const char *stored, struct reading *in)
+{
+    bool is_topic = name_is_topic(slice_from_text(stored));
+    in->request = declaration_new(API_DECLARE, 0, in->host, in->name, is_topic);
+    if (in->request == NULL)
+        return item_check_code(item, FAILURE_NO_MEMORY);
+    return (is_topic ? read_exchange(item, in) : read_queue(item, in)) &&
+           check_name(item, stored, in->request);
+}
+
 bool
 item_read_declaration(struct item *item,
                       const char *stored,
@@ -214,6 +289,7 @@ item_read_declaration(struct item *item,
                                    "name",
                                    "type",
                                    "arguments",
+                                   "overrides",
                                    METADATA_DURABLE,
                                    METADATA_AUTO_DELETE,
                                    is_topic ? METADATA_INTERNAL : NULL,
@@ -233,15 +309,21 @@ item_read_declaration(struct item *item,
         return item_fail(item, EXIT_USAGE, "\"name\" must have 1 to 255 bytes of UTF-8");
     if (arguments != JSON_OBJECT && arguments != JSON_NULL)
         return item_fail(item, EXIT_USAGE, "\"arguments\" must be an object");
-    struct api_request *r = declaration_new(API_DECLARE, 0, host, name, is_topic);
-    if (r == NULL)
-        return item_check_code(item, FAILURE_NO_MEMORY);
-    bool is_done =
-        (is_topic ? read_exchange(item, host, name, r) : read_queue(item, host, name, r)) &&
-        check_name(item, stored, r);
-    struct slice changes = slice_of(r->changes.data, r->changes.size);
-    is_done = is_done && (old != NULL ? compare(item, old, host, changes)
-                                      : prepare(item, stored, changes, ret_map));
-    rpc_free(&r->rpc);
+    struct reading declared = {host, name, NULL, NULL};
+    struct reading actual = {host, name, json_tree_get(declaration, "overrides"), NULL};
+    if (actual.overrides->type != JSON_OBJECT && actual.overrides->type != JSON_NULL)
+        return item_fail(item, EXIT_USAGE, "\"overrides\" must be an object");
+    bool is_done = read_request(item, stored, &declared) && read_request(item, stored, &actual);
+    if (is_done && old != NULL) {
+        is_done =
+            compare_declared(item, old, &declared) && compare_effect(item, old, actual.request);
+    } else if (is_done) {
+        declaration_put_declared(actual.request, declared.request);
+        is_done = prepare(item, stored, changes_of(actual.request), ret_map);
+    }
+    if (declared.request != NULL)
+        rpc_free(&declared.request->rpc);
+    if (actual.request != NULL)
+        rpc_free(&actual.request->rpc);
     return is_done;
 }

@@ -47,6 +47,7 @@ struct item {
     const char *warning;   /* A static text if the change may delete messages, or NULL. */
     struct bytes id;       /* The name of a binding's row. */
     struct bytes ignored;  /* Says which arguments of a foreign item have no effect. */
+    bool affects_messages; /* True if one of them would change what happens to messages. */
     bool is_new;
     bool is_changed;
     bool is_operator;  /* See "operator" in sections.c. */

@@ -84,6 +84,8 @@ item_done_cb(void *ctx, struct command *command)
         json_put_text(w, "id", slice_of(item->id.data, item->id.size));
     if (item->ignored.size > 0)
         json_put_text(w, "ignored", slice_of(item->ignored.data, item->ignored.size));
+    if (item->affects_messages)
+        json_put_bool(w, "affects_messages", true);
     bytes_fini(&item->note);
     bytes_fini(&item->id);
     bytes_fini(&item->ignored);

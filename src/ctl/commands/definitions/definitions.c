@@ -126,28 +126,81 @@ report_change(struct run *r, const struct definition *d, const struct json_node 
     }
 }
 
+struct skip {
+    bool affects_messages;
+    struct slice parts[3]; /* The kind, the name and the reason. */
+};
+
+/* Reads the skip at *at, and advances that offset. Returns false at the end. */
+static bool
+next_skip(const struct run *r, size_t *at, struct skip *ret_skip)
+{
+    if (*at == r->file.skipped.size)
+        return false;
+    ret_skip->affects_messages = r->file.skipped.data[(*at)++] == SKIP_AFFECTS_MESSAGES;
+    for (size_t i = 0; i < sizeof ret_skip->parts / sizeof ret_skip->parts[0]; i++) {
+        ret_skip->parts[i] = slice_from_text((const char *)r->file.skipped.data + *at);
+        *at += ret_skip->parts[i].size + 1;
+    }
+    return true;
+}
+
+/* server/definitions.c recognizes such a line by its first word. */
+static void
+describe_skip(struct bytes *out, const struct skip *skip)
+{
+    static const char *const before[] = {"skip ", " ", ": "};
+    for (size_t i = 0; i < sizeof before / sizeof before[0]; i++) {
+        bytes_put_text(out, before[i]);
+        printable_put_inline(out, skip->parts[i]);
+    }
+    bytes_put_text(out, skip->affects_messages ? " (affects messages)" : "");
+}
+
 static void
 report_skipped(struct run *r)
 {
-    static const char *const parts[][3] = {
-        {"kind", "skip ", ""}, {"name", " ", ""}, {"reason", ": ", "\n"}};
-    for (size_t at = 0; at < r->file.skipped.size;) {
-        if (r->o->is_json)
-            json_object_begin(&r->w, NULL);
-        for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-            struct slice text = slice_from_text((const char *)r->file.skipped.data + at);
-            at += text.size + 1;
-            if (r->o->is_json) {
-                json_put_text(&r->w, parts[i][0], text);
-            } else {
-                bytes_put_text(&r->report, parts[i][1]);
-                printable_put_inline(&r->report, text);
-                bytes_put_text(&r->report, parts[i][2]);
-            }
+    struct skip skip;
+    for (size_t at = 0; next_skip(r, &at, &skip);) {
+        if (!r->o->is_json) {
+            describe_skip(&r->report, &skip);
+            bytes_put_u8(&r->report, '\n');
+            continue;
         }
-        if (r->o->is_json)
-            json_object_end(&r->w);
+        json_object_begin(&r->w, NULL);
+        json_put_text(&r->w, "kind", skip.parts[0]);
+        json_put_text(&r->w, "name", skip.parts[1]);
+        json_put_text(&r->w, "reason", skip.parts[2]);
+        json_put_bool(&r->w, "affects_messages", skip.affects_messages);
+        json_object_end(&r->w);
     }
+}
+
+/* Refuses an apply whose skips affect messages, unless the operator has accepted them. */
+static void
+check_skips(struct run *r)
+{
+    struct skip skip;
+    size_t count = r->file.serious_skips;
+    if (r->code != CTL_DONE || count == 0 || r->o->skips_unsupported)
+        return;
+    if (r->is_diff) {
+        ctl_note(r->o, "apply needs --skip-unsupported for the skips that affect messages");
+        return;
+    }
+    for (size_t at = 0; r->error_count < ERRORS_MAX && next_skip(r, &at, &skip);) {
+        struct bytes line = {0};
+        if (!skip.affects_messages)
+            continue;
+        describe_skip(&line, &skip);
+        ctl_note(r->o, "%.*s", (int)line.size, (const char *)line.data);
+        r->error_count++;
+        bytes_fini(&line);
+    }
+    r->code = ctl_fail(r->o, CTL_REFUSED,
+                       "%s: %zu skip%s would change what happens to messages: review the output of "
+                       "'definitions diff', and correct the file or add --skip-unsupported",
+                       r->path, count, plural(count));
 }
 
 static void
@@ -183,6 +236,10 @@ take_secret(struct run *r, struct definition *d, struct slice text)
 {
     struct admin_key key;
     bool has_id = admin_key_parse(text, &key);
+    /* A bare secret may contain a colon, unless it then looks like another key of the file. */
+    if (has_id && slice_begins_with(text, key.id) &&
+        definitions_find_item(&r->file, "keys", key.id) == NULL)
+        has_id = false;
     if (has_id)
         text = slice_from_text(key.secret);
     while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r'))
@@ -293,11 +350,19 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
             reason = "its source or destination is skipped";
     }
     d->is_excluded = reason != NULL;
+    /* RabbitMQ's exchanges for logs and traces matter only through their bindings. */
+    bool is_own =
+        is_exchange &&
+        slice_begins_with(slice_from_text(json_tree_get(entry, "name")->text), "amq.rabbitmq.");
     if (d->is_excluded)
-        definitions_skip(&r->file, is_exchange ? "exchange" : d->section->noun, entry, reason);
+        definitions_skip(&r->file, is_own ? SKIP_IS_HARMLESS : SKIP_AFFECTS_MESSAGES,
+                         is_exchange ? "exchange" : d->section->noun, entry, reason);
     else if (json_tree_has(result, "ignored"))
-        definitions_skip(&r->file, is_exchange ? "arguments of exchange" : "arguments of queue",
-                         entry, json_tree_get(result, "ignored")->text);
+        definitions_skip(&r->file,
+                         is_true(result, "affects_messages") ? SKIP_AFFECTS_MESSAGES
+                                                             : SKIP_IS_HARMLESS,
+                         is_exchange ? "arguments of exchange" : "arguments of queue", entry,
+                         json_tree_get(result, "ignored")->text);
     return d->is_excluded;
 }
 
@@ -529,6 +594,7 @@ diff_or_apply(const struct options *o, const char *path, bool is_diff)
     }
     read_file(&r);
     check(&r);
+    check_skips(&r);
     if (!is_diff && r.code == CTL_DONE && r.may_delete && ctl_can_ask(o) &&
         !ctl_confirm(o, "Apply changes that may delete messages?"))
         r.code = CTL_USAGE;

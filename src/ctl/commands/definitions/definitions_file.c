@@ -56,7 +56,9 @@ static void
 refer_argument(struct references *r, const struct definition *d, const char *name, bool is_topic)
 {
     const struct json_node *entry = json_tree_get(d->node, "declaration");
-    refer_original(r, entry, json_tree_get(json_tree_get(entry, "arguments"), name), is_topic);
+    const char *group =
+        json_tree_has(json_tree_get(entry, "overrides"), name) ? "overrides" : "arguments";
+    refer_original(r, entry, json_tree_get(json_tree_get(entry, group), name), is_topic);
 }
 
 static const char *

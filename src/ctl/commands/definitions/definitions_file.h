@@ -68,8 +68,10 @@ struct definitions {
     struct definition *items; /* In the order of FILE_SECTIONS, and then of their names. */
     size_t count;
     bool is_foreign; /* True if RabbitMQ has exported the file. */
-    /* Three C strings for each part of such a file that is not applied: kind, name and reason. */
+    /* For each part of such a file that is not applied, a byte with its enum skip_effect, and three C
+     * strings: kind, name and reason. */
     struct bytes skipped;
+    size_t serious_skips; /* The number of those with SKIP_AFFECTS_MESSAGES. */
 };
 
 /* Parses a file into the zeroed *file. Returns false and fills in ret_error if its syntax or

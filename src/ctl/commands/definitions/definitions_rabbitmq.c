@@ -2,6 +2,7 @@
 #include "ctl/commands/definitions/definitions_rabbitmq.h"
 
 #include "base/text/virtual_host.h"
+#include "ctl/commands/definitions/definitions_policy.h"
 
 #include <stdio.h>
 
@@ -17,15 +18,14 @@ static const struct foreign_list {
     {"users", "user", NULL, "create an access key with 'key create'"},
     {"permissions", "permission", NULL, "give the access key a rule with --allow"},
     {"topic_permissions", "topic permission", NULL, "permissions do not depend on routing keys"},
-    {"policies", "policy", NULL, "use arguments in the declarations, or 'queue set'"},
-    {"parameters", "parameter", NULL,
-     "shovels, federation and operator policies are not supported"},
+    {"parameters", "parameter", NULL, "shovels, federation and limits of vhosts are not supported"},
     {"global_parameters", "global parameter", NULL, "Holdfast has no equivalent"},
     {NULL, NULL, NULL, "Holdfast has no equivalent"},
 };
 
 void
 definitions_skip(struct definitions *file,
+                 enum skip_effect effect,
                  const char *kind,
                  const struct json_node *entry,
                  const char *reason)
@@ -36,6 +36,8 @@ definitions_skip(struct definitions *file,
                                            {"destination", " -> "},
                                            {"routing_key", " with key "},
                                            {"vhost", " in vhost "}};
+    file->serious_skips += effect == SKIP_AFFECTS_MESSAGES;
+    bytes_put_u8(&file->skipped, (uint8_t)effect);
     bytes_put(&file->skipped, kind, strlen(kind) + 1);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         if (json_tree_has(entry, parts[i][0]))
@@ -44,15 +46,59 @@ definitions_skip(struct definitions *file,
     bytes_printf(&file->skipped, "%c%s%c", 0, reason, 0);
 }
 
+const char *
+definitions_host_of(const struct definitions *file, const struct json_node *entry)
+{
+    if (json_tree_has(entry, "vhost"))
+        return json_tree_get(entry, "vhost")->text;
+    return json_tree_has(&file->root, "original_vhost_name")
+               ? json_tree_get(&file->root, "original_vhost_name")->text
+               : "/";
+}
+
+/* Returns the default queue type that an entry of "vhosts", or the export of a single host, states. */
+static const char *
+default_type_in(const struct json_node *host)
+{
+    const struct json_node *metadata = json_tree_get(host, "metadata");
+    const char *key = "default_queue_type";
+    const char *type = json_tree_get(json_tree_has(metadata, key) ? metadata : host, key)->text;
+    return strcmp(type, "quorum") == 0 || strcmp(type, "stream") == 0 ? type : "classic";
+}
+
+static const char *
+queue_type_of(const struct definitions *file, const struct json_node *entry)
+{
+    const struct json_node *type = json_tree_get(json_tree_get(entry, "arguments"), "x-queue-type");
+    const struct json_node *hosts = json_tree_get(&file->root, "vhosts");
+    if (type->type != JSON_STRING)
+        type = json_tree_get(entry, "type");
+    /* RabbitMQ 3 exports the name of an Erlang module, which adds nothing to x-queue-type. */
+    if (type->type == JSON_STRING)
+        return slice_begins_with(slice_from_text(type->text), "rabbit_") ? "classic" : type->text;
+    if (json_tree_get(entry, "durable")->type == JSON_FALSE ||
+        json_tree_get(entry, "auto_delete")->type == JSON_TRUE)
+        return "classic";
+    for (uint32_t i = 0; i < hosts->count; i++)
+        if (strcmp(json_tree_get(&hosts->children[i], "name")->text,
+                   definitions_host_of(file, entry)) == 0)
+            return default_type_in(&hosts->children[i]);
+    return default_type_in(&file->root);
+}
+
 /* A virtual host needs no creation, but it has no properties either. */
 static void
 check_host(struct definitions *file, const struct json_node *entry)
 {
     struct slice host;
     if (!virtual_host_parse(slice_from_text(json_tree_get(entry, "name")->text), &host))
-        definitions_skip(file, "vhost", entry, VIRTUAL_HOST_RULE);
+        definitions_skip(file, SKIP_IS_HARMLESS, "vhost", entry, VIRTUAL_HOST_RULE);
     if (json_tree_get(entry, "limits")->count > 0)
-        definitions_skip(file, "limits of vhost", entry, "use the quotas of an access key");
+        definitions_skip(file, SKIP_IS_HARMLESS, "limits of vhost", entry,
+                         "use the quotas of an access key");
+    if (strcmp(default_type_in(entry), "classic") != 0)
+        definitions_skip(file, SKIP_IS_HARMLESS, "default queue type of vhost", entry,
+                         "it applies only to this file, and later queues need x-queue-type");
 }
 
 /* Returns a shallow copy of the entry, whose children are in the empty buffer. The export of a
@@ -74,12 +120,29 @@ with_host(const struct json_node *root, struct json_node entry, char *key, struc
 }
 
 static void
-put_section(struct definitions *file,
+put_declaration(struct policies *policies,
+                struct json_writer *w,
+                const struct json_node *entry,
+                bool is_queue)
+{
+    json_object_begin(w, "declaration");
+    for (uint32_t i = 0; entry->type == JSON_OBJECT && i < entry->count; i++)
+        if (strcmp(entry->children[i].key, "overrides") != 0)
+            json_put_tree(w, entry->children[i].key, &entry->children[i]);
+    policies_put_overrides(policies, entry, is_queue ? queue_type_of(policies->file, entry) : NULL,
+                           w);
+    json_object_end(w);
+}
+
+static void
+put_section(struct policies *policies,
             struct json_writer *w,
             const struct foreign_list *l,
             const struct json_node *list)
 {
+    struct definitions *file = policies->file;
     char key[] = "vhost";
+    bool is_queue = strcmp(l->section, "queues") == 0;
     bool is_list = strcmp(l->section, "bindings") == 0;
     (is_list ? json_array_begin : json_object_begin)(w, l->section);
     for (uint32_t i = 0; i < list->count; i++) {
@@ -88,13 +151,14 @@ put_section(struct definitions *file,
         const struct json_node *entry = &copy;
         char stored[STORED_NAME_BYTES + 1];
         if (!definitions_store_name(entry, json_tree_get(entry, is_list ? "source" : "name"),
-                                    strcmp(l->section, "queues") != 0, stored)) {
-            definitions_skip(file, l->kind, entry, "its name or its vhost is not valid");
+                                    !is_queue, stored)) {
+            definitions_skip(file, SKIP_AFFECTS_MESSAGES, l->kind, entry,
+                             "its name or its vhost is not valid");
         } else if (is_list) {
             json_put_tree(w, NULL, entry);
         } else {
             json_object_begin(w, name_plain_text(stored));
-            json_put_tree(w, "declaration", entry);
+            put_declaration(policies, w, entry, is_queue);
             json_object_end(w);
         }
         bytes_fini(&members);
@@ -103,19 +167,27 @@ put_section(struct definitions *file,
 }
 
 static void
-convert_list(struct definitions *file, struct json_writer *w, const struct json_node *list)
+convert_list(struct policies *policies, struct json_writer *w, const struct json_node *list)
 {
     const struct foreign_list *l = LISTS;
+    bool has_parameters = strcmp(list->key, "parameters") == 0;
+    if (strcmp(list->key, "metadata") == 0 || strcmp(list->key, "policies") == 0)
+        return;
     while (l->name != NULL && strcmp(l->name, list->key) != 0)
         l++;
     if (l->section != NULL)
-        put_section(file, w, l, list);
-    for (uint32_t i = 0; l->section == NULL && i < list->count; i++)
+        put_section(policies, w, l, list);
+    for (uint32_t i = 0; l->section == NULL && i < list->count; i++) {
+        const struct json_node *entry = &list->children[i];
+        bool moves_messages =
+            has_parameters && strcmp(json_tree_get(entry, "component")->text, "vhost-limits") != 0;
         if (strcmp(list->key, "vhosts") == 0)
-            check_host(file, &list->children[i]);
-        else if (strcmp(list->key, "metadata") != 0)
-            definitions_skip(file, l->kind != NULL ? l->kind : list->key, &list->children[i],
-                             l->reason);
+            check_host(policies->file, entry);
+        else if (!has_parameters || !policies_is_parameter(entry))
+            definitions_skip(policies->file,
+                             moves_messages ? SKIP_AFFECTS_MESSAGES : SKIP_IS_HARMLESS,
+                             l->kind != NULL ? l->kind : list->key, entry, l->reason);
+    }
 }
 
 /* A handwritten file may lack the version. A list of queues alone is taken for a mistake in
@@ -137,14 +209,17 @@ definitions_convert_rabbitmq(struct definitions *file, struct json_tree_error *r
 {
     struct bytes text = {0};
     struct json_writer w;
+    struct policies policies;
     file->is_foreign = is_export(&file->root);
     if (!file->is_foreign)
         return true;
+    policies_init(&policies, file);
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
     for (uint32_t i = 0; i < file->root.count; i++)
-        convert_list(file, &w, &file->root.children[i]);
+        convert_list(&policies, &w, &file->root.children[i]);
     json_object_end(&w);
+    policies_fini(&policies);
     json_tree_fini(&file->root);
     enum status st = json_tree_parse(slice_of(text.data, text.size), DEFINITIONS_VALUES_MAX,
                                      &file->root, ret_error);

@@ -10,8 +10,17 @@
 bool definitions_convert_rabbitmq(struct definitions *file,
                                   struct json_tree_error *ret_error) MUST_USE;
 
+enum skip_effect {
+    SKIP_IS_HARMLESS,
+    SKIP_AFFECTS_MESSAGES,
+};
+
+/* Returns the borrowed name of an entry's virtual host. file->root must still be the export. */
+const char *definitions_host_of(const struct definitions *file, const struct json_node *entry);
+
 /* Adds an entry of the export to file->skipped. Copies only its names, and never a password. */
 void definitions_skip(struct definitions *file,
+                      enum skip_effect effect,
                       const char *kind,
                       const struct json_node *entry,
                       const char *reason);
