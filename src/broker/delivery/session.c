@@ -391,10 +391,7 @@ return_all_restored(struct broker *b, const struct session *x, uint8_t kind, uin
             break;
         if (m->is_unseen)
             continue;
-        if (waiting_requeues_at_back(x->queue))
-            (void)requeue_failed(b, m, cause, kind);
-        else
-            (void)requeue_at_position(b, m, cause, kind);
+        (void)requeue_at_position(b, m, cause, kind);
         if (!is_declared)
             cause = RETURN_EXCUSED;
     }

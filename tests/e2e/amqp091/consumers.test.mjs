@@ -143,6 +143,14 @@ test("a quorum queue redelivers a message first, or last if it has no delivery l
   }
 });
 
+test("a quorum queue without a delivery limit keeps its order when a channel ends", async () => {
+  const queue = await filled("ordered", 3, quorum({ "x-delivery-limit": -1 }));
+  const channel = await channelWith(0);
+  await channel.get(queue);
+  await channel.close();
+  assert.deepEqual(numbers(await (await consume(main, queue, { noAck: true })).take(3)), [0, 1, 2]);
+});
+
 test("consumers, tags and link states survive the loss of the leader", async () => {
   const single = await filled("single", 9, { arguments: { "x-single-active-consumer": true } });
   const channel = await channelWith(1);
