@@ -1,57 +1,20 @@
 // Runs the blocks marked `sh` in docs/guides/moving-from-rabbitmq.md against a real RabbitMQ.
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { closeAll, connect, consume, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
-import { program, root, until } from "../../e2e/lib/harness.mjs";
+import { root, until } from "../../e2e/lib/harness.mjs";
+import { RABBITMQ_URL, startRabbitMQ } from "../rabbitmq.mjs";
 import { Fixture } from "../support.mjs";
 
 const PAGE = readFileSync(`${root}/docs/guides/moving-from-rabbitmq.md`, "utf8");
 const BLOCKS = [...PAGE.matchAll(/```sh\n(.*?)```/gs)].map(([, code]) => code);
-const PORT = 27200;
 const WAIT_MS = 300000;
 const BACKLOG = 3000; // More than the shovel's prefetch count.
 const ARGUMENTS = { "x-queue-type": "quorum", "x-max-length": 100000 };
 const PROPERTIES = { persistent: true, contentType: "text/plain", headers: { order: { lines: [1, "two"] } } };
 
 const fixture = new Fixture("rabbitmq-shovel");
-
-/** Starts RabbitMQ, and returns a function that runs a script with the tools of both brokers. */
-async function startRabbitMQ(t) {
-  const home = `${fixture.cluster.dir}/rabbitmq`;
-  const { access_key: key, ca } = fixture.cluster.info;
-  const tools = `${fixture.directory}/tools`;
-  const env = {
-    PATH: `${tools}/lib/rabbitmq/sbin:${tools}/bin:${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
-    HOME: home,
-    LANG: "C.UTF-8",
-    XDG_CONFIG_HOME: home,
-    HOLDFAST_ADMIN_URL: fixture.node.admin,
-    HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
-    HOLDFAST_CA: ca,
-    ERL_FLAGS: "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none", // Busy waiting takes minutes on a loaded machine.
-    ERL_EPMD_ADDRESS: "127.0.0.1",
-    ERL_EPMD_PORT: PORT + 1,
-    RABBITMQ_DIST_PORT: PORT + 2,
-    RABBITMQ_NODENAME: "shovel@localhost",
-    RABBITMQ_CONF_ENV_FILE: "/dev/null",
-    RABBITMQ_CONFIG_FILE: `${home}/rabbitmq.conf`,
-    RABBITMQ_ENABLED_PLUGINS_FILE: `${home}/plugins`,
-    RABBITMQ_LOG_BASE: home,
-    RABBITMQ_MNESIA_BASE: home,
-    RUNNING_UNDER_SYSTEMD: "true", // The start script then replaces itself with the server, which a kill must reach.
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
-  };
-  mkdirSync(home);
-  writeFileSync(`${home}/.erlang.cookie`, randomUUID(), { mode: 0o400 });
-  writeFileSync(env.RABBITMQ_CONFIG_FILE, `listeners.tcp.1 = 127.0.0.1:${PORT}\n`);
-  fixture.start(t, ["epmd"], env);
-  fixture.start(t, ["rabbitmq-server"], env);
-  await until(() => connect(`amqp://127.0.0.1:${PORT}`), WAIT_MS, 500);
-  return (script) => fixture.run(["bash", "-ec", script], env).join("\n");
-}
 
 const open = async (url, options) => openChannel(await connect(url, { vhost: "shop", ...options }));
 
@@ -65,9 +28,9 @@ test("the guide moves the definitions, and each message once and in order, throu
   assert.equal(BLOCKS.length, 7);
   const { cluster, node } = fixture;
   t.after(closeAll);
-  const shell = await startRabbitMQ(t);
+  const shell = await startRabbitMQ(t, fixture);
   shell("rabbitmqctl add_vhost shop; rabbitmqctl set_permissions --vhost shop guest '.*' '.*' '.*'");
-  let source = await open(`amqp://127.0.0.1:${PORT}`);
+  let source = await open(RABBITMQ_URL);
   await source.assertExchange("Shop:Events", "topic");
   await source.assertQueue("orders", { arguments: ARGUMENTS });
   await source.bindQueue("orders", "Shop:Events", "order.*");
@@ -88,7 +51,7 @@ test("the guide moves the definitions, and each message once and in order, throu
 
   // The shovel may repeat messages if it loses its own node, which can have become the leader by now.
   const leader = await cluster.waitLeader();
-  source = await open(`amqp://127.0.0.1:${PORT}`);
+  source = await open(RABBITMQ_URL);
   await Promise.all([
     send(source, range(BACKLOG, BACKLOG)),
     leader !== node.id && cluster.command("kill", String(leader)),
@@ -100,7 +63,7 @@ test("the guide moves the definitions, and each message once and in order, throu
   // RabbitMQ keeps a message through more failures than its default delivery limit allows.
   await send(source, ["failing"]);
   for (let failures = 0; failures < 25; failures++) {
-    const channel = await open(`amqp://127.0.0.1:${PORT}`);
+    const channel = await open(RABBITMQ_URL);
     await get(channel, "orders", { noAck: false });
     await channel.close();
   }

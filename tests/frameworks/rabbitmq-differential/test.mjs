@@ -1,0 +1,17 @@
+// Compares the cluster with a real RabbitMQ. differential.py describes the method.
+import { test } from "node:test";
+import { closeAll } from "../../e2e/amqp091/support.mjs";
+import { RABBITMQ_URL, startRabbitMQ } from "../rabbitmq.mjs";
+import { Fixture } from "../support.mjs";
+
+const fixture = new Fixture("rabbitmq-differential");
+
+test("random methods have the same results as on RabbitMQ, except for accepted differences", async (t) => {
+  await startRabbitMQ(t, fixture);
+  await closeAll(); // The comparison blocks this process, so that it sends no heartbeats.
+  const compare = (...options) =>
+    t.diagnostic(fixture.run(["venv/bin/python", "differential.py", RABBITMQ_URL, fixture.node.amqp, ...options]).join("\n"));
+  compare("--seeds", "1-250", "--with", "quorum");
+  compare("--seeds", "251-500", "--with", "quorum");
+  compare("--seeds", "501-700", "--without", "quorum");
+});
