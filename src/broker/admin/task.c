@@ -74,7 +74,8 @@ struct step {
     struct bytes chosen;
     uint32_t chosen_count;
     struct addition chosen_size;
-    bool has_paged_in; /* True if one of the chosen messages was paged out. */
+    const struct queue *first_to; /* The destination that has space for the first chosen message. */
+    bool has_paged_in;            /* True if one of the chosen messages was paged out. */
     struct bytes moves;
     uint32_t moved;
     uint32_t logged; /* How many of the moved messages are listed in `moves`. */
@@ -340,8 +341,10 @@ choose_cb(void *ctx, struct message *m)
     if (to != NULL) {
         /* The chosen messages may have other destinations, so only the first can give an error. */
         unsigned code = check_capacity(step, m, to, &step->chosen_size);
-        if (step->chosen_count == 0)
+        if (step->chosen_count == 0) {
             step->error = code;
+            step->first_to = to;
+        }
         if (step->error != 0 || step->chosen_count == step->max ||
             (code != 0 && !scan_is_resident(m)))
             return SCAN_STOP;
@@ -384,7 +387,10 @@ move_between(struct step *step,
         }
         if (step->moved == step->max)
             return false;
-        step->error = check_capacity(step, m, to, &(struct addition){0});
+        /* The page-in can change the result, so the first message would be read again and again. */
+        bool is_admitted = step->moved == 0 && to == step->first_to &&
+                           uuid_compare(&m->id, (const void *)step->chosen.data) == 0;
+        step->error = is_admitted ? 0 : check_capacity(step, m, to, &(struct addition){0});
         if (step->error != 0)
             return false;
         step->moved++;

@@ -64,6 +64,7 @@ add_page_in(struct broker *b,
     struct backlog_segment *g = backlog_find(q, builder->page.segment);
     struct arrival arrival = {.b = b, .is_read_ahead = is_read_ahead};
     if (page_in_has_effect(builder, g)) {
+        bool is_dead = g->stream.kind == BACKLOG_DEAD;
         struct record record;
         record.type = RECORD_PAGE_IN;
         record.queue = q->number;
@@ -78,7 +79,9 @@ add_page_in(struct broker *b,
         batch_add(b, lq, &record);
         q->totals.paged_in += builder->count;
         b->pager.in_window.later_bytes += builder->memory_bytes;
-        selective_wake(lq);
+        /* A redrive is admitted while selective consumers are idle, and checks that again. */
+        if (!is_dead)
+            selective_wake(lq);
         dispatch_soon(b, lq);
     }
     bytes_fini(&builder->messages);

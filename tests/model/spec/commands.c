@@ -313,6 +313,12 @@ commands_end(const struct line *l)
     if (is_purge && count != NEVER)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
+    if (line_is(l, "dlq redrive") && line_has(l, "--count") && count == 0 &&
+        model.result->status == RESULT_DONE && !line_has(l, "--filter"))
+        EACH_COPY (c, queue_of(l))
+            REQUIRE(c->state != DEAD || c->content.job != 0 || c->since_ms >= model.line_ms ||
+                        c->queue->dead_letter_queue != NULL,
+                    "Honest", "a redrive has found no dead letter in %s", c->queue->name);
     if ((line_is(l, "dlq redrive") || line_is(l, "redrive")) &&
         !queue_of(l)->tasks[DO_REDRIVE].is_running)
         (void)end_redrive(queue_of(l));
