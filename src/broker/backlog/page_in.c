@@ -67,6 +67,8 @@ struct page_in {
     int64_t share_bytes;
     /* totals.delivered when share_bytes was last increased. */
     uint64_t delivered;
+    /* The value that totals.delivered must reach before memory counts as ample again. */
+    uint64_t ample_at_delivered;
     uint64_t stalled_ms; /* How long a consumer has waited for reads without a page-in. */
     /* The time of the last page_in_step() if a consumer was still waiting for a read
      * afterwards, and otherwise 0. */
@@ -390,7 +392,8 @@ is_searching(const struct step *s)
 }
 
 /* Counts the running fetches and one more. They could otherwise take the queue to
- * LOOK_AHEAD_CROWDED together, where their messages would be paged out and then read again. */
+ * LOOK_AHEAD_CROWDED together, where their messages would be paged out and then read again. Large
+ * messages can defeat this estimate, so a queue that was crowded must deliver a message first. */
 static bool
 has_ample_memory(const struct step *s)
 {
@@ -399,7 +402,8 @@ has_ample_memory(const struct step *s)
     for (unsigned i = 0; i < FETCHES_MAX; i++)
         if (s->in->fetches[i].quota_bytes > 0)
             bytes += max_u64(s->in->fetches[i].quota_bytes, average_bytes);
-    return pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE, bytes);
+    return s->q->totals.delivered >= s->in->ample_at_delivered &&
+           pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE, bytes);
 }
 
 /* Fills the read-ahead window of the key stream whose first segment is g, if that is needed and
@@ -520,6 +524,8 @@ plan(struct step *s)
     in->delivered = delivered;
     if (s->is_starved && keys_are_active(s->q))
         page_out_make_room(s->b, s->lq);
+    if (s->lq->pager.needs_room)
+        in->ample_at_delivered = delivered + 1;
     plan_look_ahead(s);
     if (s->lq->pager.is_trimming)
         plan_trimmed(s);
