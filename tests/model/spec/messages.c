@@ -345,7 +345,7 @@ see_delivery(struct copy *c, const struct observation *o)
             "Faithful", "message %u of %s does not match the selector", SERIAL(c), c->queue->name);
     REQUIRE(o->is_leased || !c->must_be_leased, "Faithful",
             "message %u of %s is in flight beside an earlier one", SERIAL(c), c->queue->name);
-    REQUIRE(consumer->overdue_ms == 0 || !c->was_taken_from[o->client], "Faithful",
+    REQUIRE(consumer->overdue_ms == 0 || consumer->overdue != c, "Faithful",
             "message %u of %s has returned to the channel on which it timed out", SERIAL(c),
             c->queue->name);
     c->unseen -= c->unseen > 0;
@@ -445,8 +445,10 @@ closes_channel(const struct copy *c, bool is_settled)
     struct consumer *consumer = &model.consumers[c->holder];
     if (consumer->by == BY_AMQP091 && !is_settled &&
         MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED &&
-        model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT])
+        model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT]) {
         consumer->overdue_ms = model.now_ms;
+        consumer->overdue = c;
+    }
     return consumer->overdue_ms != 0;
 }
 

@@ -236,8 +236,9 @@ struct consumer {
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, started_ms, settled_ms;
-    uint64_t
-        overdue_ms; /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0. */
+    /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. */
+    uint64_t overdue_ms;
+    const struct copy *overdue;
 };
 
 struct schedule {
