@@ -106,6 +106,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     if (line_is(l, "node")) {
         model.has_small_disk = line_has(l, "disk");
         model.memory_bytes = line_number(l, "memory", UNLIMITED);
+        model.segment_bytes = line_number(l, "segment", UNLIMITED);
         model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
         model.has_paging = line_has(l, "resident");
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;

@@ -5,16 +5,17 @@
 #include <string.h>
 
 /* A dead letter that had no destination is tried again after about a minute. */
-#define FORWARD_RETRY_MS 120000
+#define FORWARD_RETRY_MS      120000
 /* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
-#define STARVED_MESSAGES 16
+#define STARVED_MESSAGES      16
 /* The memory that a message needs besides its body, and for its history if it is durable. */
-#define OVERHEAD_BYTES   512
-#define HISTORY_BYTES    1024
+#define OVERHEAD_BYTES        512
+#define HISTORY_BYTES         1024
 /* An upper bound for the memory that an empty queue or topic needs. */
-#define OBJECT_BYTES     16384
-/* The memory that a segment of an archive needs. */
-#define SEGMENT_BYTES    384
+#define OBJECT_BYTES          16384
+/* The memory that a segment of a backlog and of an archive needs. */
+#define SEGMENT_BYTES         768
+#define ARCHIVE_SEGMENT_BYTES 256
 
 unsigned
 consumer_count(const struct object *q)
@@ -148,6 +149,13 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
+/* Returns true if the message may have a segment to itself, because the segments are tiny. */
+static bool
+fills_segment(const struct content *c, uint64_t segment_bytes)
+{
+    return c->m->size + OVERHEAD_BYTES > segment_bytes / 2;
+}
+
 /* Returns true if messages that cannot be paged out may leave no memory for the next message of q.
  * A queue with nothing in flight may use a reserve, which lasts until 3/4 of the budget is in use.
  * Any other queue is certain of only a quarter, within which it also reads past blocked keys. */
@@ -157,17 +165,19 @@ may_lack_memory(const struct object *q)
     uint64_t pinned_bytes = 0, object_bytes = 0, next_bytes = 0;
     EACH_OBJECT (other) {
         object_bytes += other->exists ? OBJECT_BYTES : 0;
-        EACH_COPY (c, other)
+        EACH_COPY (c, other) {
+            pinned_bytes += fills_segment(&c->content, model.segment_bytes) ? SEGMENT_BYTES : 0;
             if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
                 (model.has_full_disk && (c->state == DEAD || c->since_ms >= model.disk_full_ms)))
                 pinned_bytes += c->content.m->size + OVERHEAD_BYTES +
                                 (c->content.is_volatile ? 0 : HISTORY_BYTES);
             else if (other == q && c->state == WAITING)
                 next_bytes = MAX_OF(next_bytes, c->content.m->size);
+        }
     }
-    EACH_ARCHIVED (a) /* A tiny segment may hold a single message. */
-        if (a->topic != NULL && a->content.m->size + OVERHEAD_BYTES > model.archive_segment_bytes)
-            pinned_bytes += SEGMENT_BYTES;
+    EACH_ARCHIVED (a)
+        if (a->topic != NULL && fills_segment(&a->content, model.archive_segment_bytes))
+            pinned_bytes += ARCHIVE_SEGMENT_BYTES;
     if (count_in(q, IN_FLIGHT) > 0)
         return pinned_bytes > model.memory_bytes / 4;
     return pinned_bytes + object_bytes + next_bytes > model.memory_bytes / 4 * 3;
