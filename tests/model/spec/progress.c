@@ -121,12 +121,15 @@ is_throttled(const struct object *q)
     return q->settings[RATE] != UNLIMITED || q->settings[KEY_RATE] != UNLIMITED;
 }
 
-/* Returns true if the current line makes the consumer ready, which the server may not know yet. */
+/* Returns true if the current line makes the consumer ready, which the server may not know yet. A
+ * leap in time also hides whether the saved session of an active consumer has ended first. */
 static bool
 is_getting_ready(const struct consumer *consumer)
 {
     const struct line *l = model.line;
     return (line_is(l, "credit") && consumer == &model.consumers[l->client]) ||
+           (consumer->queue->settings[DISPATCH] == SINGLE_ACTIVE &&
+            session_end_of(consumer->queue) > model.request_ms) ||
            (line_is(l, "queue resume") && strcmp(l->words[2], consumer->queue->name) == 0);
 }
 
