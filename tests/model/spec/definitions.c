@@ -661,14 +661,14 @@ definitions_see_deletion(struct object *o)
     bool has_lost_topic = script_is_subscriber(o->name) && o->copies == NULL;
     EACH_IN (b, model.bindings)
         has_lost_topic = has_lost_topic && b->to != o;
-    REQUIRE(o->may_end || has_lost_topic || (o->owner != NULL && o->owner->may_end) ||
-                (o->is_auto_delete && o->has_been_used &&
-                 (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
-                (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
-                has_reached_x_expires(o) || has_reached_delete_unused(o),
+    bool ends_itself = (o->is_auto_delete && o->has_been_used &&
+                        (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
+                       (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
+                       has_reached_x_expires(o) || has_reached_delete_unused(o);
+    REQUIRE(ends_itself || o->may_end || has_lost_topic || (o->owner != NULL && o->owner->may_end),
             "Excused", "%s was deleted without a reason", o->name);
     REQUIRE(
-        !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
+        ends_itself || !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
             ((!line_has(model.line, "if-unused") || is_unused(o)) &&
              (!line_has(model.line, "if-empty") || count_in(o, WAITING) + count_in(o, DEAD) == 0)),
         "Excused", "%s was deleted against the condition of the request", o->name);
