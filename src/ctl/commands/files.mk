@@ -1,5 +1,6 @@
 # The holdfastctl commands that need client-side code.
 noinst_LIBRARIES += src/ctl/commands/libctl_commands.a
+src_ctl_commands_libctl_commands_a_CFLAGS = $(AM_CFLAGS) $(PCRE2_CFLAGS)
 src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/admin.c src/ctl/commands/admin.h \
 	src/ctl/commands/admin_bulk.c \

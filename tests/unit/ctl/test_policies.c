@@ -15,14 +15,10 @@ static const struct {
     {"^((?!dlq).)*$", "a.dl", "a.dlq.b"},
     {"(?<!\\.dead)$", "a.dea", "a.dead"},
     {"^(a|bc)+?\\d{2,3}\\z", "abca123", "abca1234"},
-    {"^(a*)*b|^$", "aab", "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"},
+    {"^(a)\\1[[:alpha:]]++$", "aab", "abb"},
     {"^[^]a-c\\d][\\w-]$", "d-", "]-"},
     {"(?i)\\bJob\\b", "a.jOB", "a_job"},
     {"^..$", "\xc3\xa4", "a"},
-};
-
-static const char *const UNKNOWN_PATTERNS[] = {
-    "(a)\\1", "a++", "(?>a)", "[[:alpha:]]", "\\p{L}", "a{,2}", "(?x)a", "(a", "a)", "[a", "[a-", "*", "a\\",
 };
 
 #define POLICY(members, keys) "{'pattern':'q'," members "'definition':{" keys "}}"
@@ -56,27 +52,34 @@ static const struct {
      "{'x-delivery-limit':3," QUORUM "}", 0},
     {"", ONE("'overflow':'reject-publish-dlx'"), "{'x-overflow':'reject-publish'}", 1},
     {"", ONE("'federation-upstream':'u','expires':1"), "{'x-expires':1}", 1},
-    {"", POLICIES("{'pattern':'q++','definition':{'expires':1}}"), "{}", 1},
+    {"", POLICIES("{'pattern':'q(','definition':{'expires':1}}"), "{}", 1},
     {"", "'parameters':[{'component':'shovel'},{'component':'vhost-limits'}],'users':[{}]", "{}", 1},
 };
 /* clang-format on */
 
+static enum pattern_result
+search(const char *text, const char *name)
+{
+    struct pattern *pattern = pattern_new(text);
+    ck_assert_ptr_nonnull(pattern);
+    enum pattern_result result = pattern_search(pattern, slice_from_text(name));
+    pattern_free(pattern);
+    return result;
+}
+
 START_TEST(a_pattern_matches_anywhere_in_a_name)
 {
-    const char *pattern = PATTERNS[_i].pattern;
-    ck_assert_int_eq(pattern_search(pattern, slice_from_text(PATTERNS[_i].matches)),
-                     PATTERN_MATCHES);
-    ck_assert_int_eq(pattern_search(pattern, slice_from_text(PATTERNS[_i].differs)),
-                     PATTERN_DIFFERS);
+    ck_assert_int_eq(search(PATTERNS[_i].pattern, PATTERNS[_i].matches), PATTERN_MATCHES);
+    ck_assert_int_eq(search(PATTERNS[_i].pattern, PATTERNS[_i].differs), PATTERN_DIFFERS);
 }
 END_TEST
 
 START_TEST(an_uncertain_pattern_has_no_answer)
 {
-    for (int i = 0; i < COUNT_OF(UNKNOWN_PATTERNS); i++)
-        ck_assert_int_eq(pattern_search(UNKNOWN_PATTERNS[i], slice_from_text("")), PATTERN_UNKNOWN);
-    ck_assert_int_eq(pattern_search("\\w", slice_from_text("\xc3\xa4")), PATTERN_UNKNOWN);
-    ck_assert_int_eq(pattern_search("(a{999}){999}", slice_from_text("a")), PATTERN_UNKNOWN);
+    ck_assert_ptr_null(pattern_new("(a"));
+    ck_assert_int_eq(search("\\w", "\xc3\xa4"), PATTERN_UNKNOWN);
+    /* This search ends within the library's default limit, but not within ours. */
+    ck_assert_int_eq(search("^(a+)+$", "aaaaaaaaaaaaaaaaaab"), PATTERN_UNKNOWN);
 }
 END_TEST
 

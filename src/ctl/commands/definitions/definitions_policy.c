@@ -19,7 +19,7 @@ enum target {
 struct policy {
     const struct json_node *entry; /* Has the name and the host. */
     const struct json_node *definition;
-    const char *pattern;
+    struct pattern *pattern;
     long long priority;
     unsigned targets; /* A mask of enum target. */
     bool is_operator;
@@ -140,21 +140,19 @@ add_policy(struct policies *p, const struct json_node *entry, bool is_operator)
     const struct json_node *body = is_operator ? json_tree_get(entry, "value") : entry;
     struct policy policy = {.entry = entry,
                             .definition = json_tree_get(body, "definition"),
-                            .pattern = json_tree_get(body, "pattern")->text,
                             .priority = strtoll(json_tree_get(body, "priority")->text, NULL, 10),
                             .is_operator = is_operator};
     size_t i = 0, count = sizeof APPLY_TO / sizeof APPLY_TO[0];
     while (i < count && strcmp(APPLY_TO[i].name, json_tree_get(body, "apply-to")->text) != 0)
         i++;
     if (i == count || policy.definition->type != JSON_OBJECT ||
-        json_tree_get(body, "pattern")->type != JSON_STRING) {
+        json_tree_get(body, "pattern")->type != JSON_STRING ||
+        (policy.pattern = pattern_new(json_tree_get(body, "pattern")->text)) == NULL) {
         definitions_skip(p->file, SKIP_AFFECTS_MESSAGES, kind_of(&policy), entry,
                          "its pattern, definition or apply-to is not valid");
         return;
     }
     policy.targets = APPLY_TO[i].targets;
-    if (search(p, &policy, "") == PATTERN_UNKNOWN)
-        return;
     read_keys(p, &policy);
     p->items[p->count++] = policy;
 }
@@ -183,6 +181,8 @@ policies_init(struct policies *p, struct definitions *file)
 void
 policies_fini(struct policies *p)
 {
+    for (size_t i = 0; i < p->count; i++)
+        pattern_free(p->items[i].pattern);
     mem_free(p->items);
 }
 

@@ -1,9 +1,10 @@
-/* Evaluates the pattern of a RabbitMQ policy, which is a Perl-compatible regular expression on bytes.
- * The matcher knows a part of that syntax, and gives no answer where it could be wrong. */
+/* Evaluates the pattern of a RabbitMQ policy, which is a Perl-compatible regular expression on bytes. */
 #ifndef HF_CTL_COMMANDS_POLICY_PATTERN_H
 #define HF_CTL_COMMANDS_POLICY_PATTERN_H
 
 #include "base/bytes.h"
+
+struct pattern;
 
 enum pattern_result {
     PATTERN_DIFFERS,
@@ -11,9 +12,13 @@ enum pattern_result {
     PATTERN_UNKNOWN,
 };
 
-/* Searches for the pattern anywhere in the name. Returns PATTERN_UNKNOWN for unsupported syntax, for
- * a name of more than 255 bytes, and if the answer needs too many steps or depends on whether a byte
- * outside ASCII is a letter or a space. */
-enum pattern_result pattern_search(const char *pattern, struct slice name);
+/* Compiles a pattern. Returns NULL if it is not valid. */
+struct pattern *pattern_new(const char *text);
+/* Frees a pattern, which may be NULL. */
+void pattern_free(struct pattern *p);
+
+/* Searches for the pattern anywhere in the name. Returns PATTERN_UNKNOWN if the answer needs too many
+ * steps or too much memory, or depends on whether a byte outside ASCII is a letter or a space. */
+enum pattern_result pattern_search(const struct pattern *p, struct slice name);
 
 #endif
