@@ -96,24 +96,28 @@ declaration_is_exclusive(const struct api_request *r)
 void
 declaration_put_declared(struct api_request *r, const struct api_request *declared)
 {
-    struct reader changes = reader_of(slice_of(declared->changes.data, declared->changes.size));
+    struct bytes actual = {0};
+    bytes_put(&actual, r->changes.data, r->changes.size);
+    struct reader changes = reader_of(slice_of(actual.data, actual.size));
     struct metadata_entry entry;
     enum metadata_change change;
     while (metadata_next_change(&changes, &change, &entry)) {
         char name[sizeof METADATA_DECLARED_PREFIX + METADATA_NAME_BYTES];
         struct bytes text = {0};
         struct slice value;
-        if (find_change(r, entry.name, &value)
-                ? change != METADATA_REMOVE && slice_equal(value, entry.value)
-                : change == METADATA_REMOVE)
+        bool is_declared = find_change(declared, entry.name, &value);
+        if (change == METADATA_REMOVE || (is_declared && slice_equal(value, entry.value)))
             continue;
         (void)snprintf(name, sizeof name, METADATA_DECLARED_PREFIX "%.*s", (int)entry.name.size,
                        (const char *)entry.name.data);
-        bytes_put_text(&text, change != METADATA_REMOVE ? "=" : "");
-        bytes_put_slice(&text, entry.value);
+        if (is_declared) {
+            bytes_put_u8(&text, '=');
+            bytes_put_slice(&text, value);
+        }
         put_change(r, METADATA_DEFAULT, name, slice_of(text.data, text.size));
         bytes_fini(&text);
     }
+    bytes_fini(&actual);
 }
 
 bool

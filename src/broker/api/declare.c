@@ -3,11 +3,15 @@
 
 #include "base/json/json.h"
 #include "base/text/virtual_host.h"
+#include "broker/admin/admin.h"
 #include "broker/admin/metadata.h"
 #include "broker/admin/operate.h"
 #include "broker/api/api.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/client/temporary.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/expiry.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/roles.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
@@ -243,6 +247,30 @@ declare_execute(struct broker *b, struct api_request *r)
     temporary_use(b, leader_queue_of(q));
     count(b, q, r);
     return 0;
+}
+
+void
+declare_override(struct broker *b,
+                 const struct queue *q,
+                 struct slice map,
+                 const struct record_settings_set *set)
+{
+    struct record record = {.type = RECORD_SETTINGS_SET, .queue = q->number, .settings = *set};
+    struct leader_queue *lq = leader_queue_of(q);
+    batch_pin(b);
+    (void)broker_metadata_store(b, q, map);
+    if (set->count > 0)
+        (void)operate_apply(b, &record);
+    if (q->settings[SETTING_DEAD_LETTER_QUEUE] == 0)
+        grants_record_target(b, q);
+    batch_unpin(b);
+    admin_settings_changed(b, lq);
+    expiry_schedule(b, lq);
+    temporary_use(b, lq);
+    temporary_check_soon(b, lq);
+    if (q->counts.dead > 0)
+        forward_all(b, lq);
+    dispatch(b, lq);
 }
 
 void

@@ -2,7 +2,7 @@
  * decision 213).
  *
  * A declaration creates a missing object with one record. If the object exists, the declaration
- * only compares its attributes and writes no record.  An object that was created in another way
+ * only compares its attributes and writes no record. An object that was created in another way
  * has no attributes, so its settings must fulfil the arguments. Core thread of the leader only. */
 #ifndef HF_BROKER_DECLARE_H
 #define HF_BROKER_DECLARE_H
@@ -11,6 +11,7 @@
 
 struct broker;
 struct queue;
+struct record_settings_set;
 
 /* Handles API_DECLARE and API_UNDECLARE. Takes ownership of the request and replies to it. */
 void api_declare(struct broker *b, struct api_request *r);
@@ -35,6 +36,14 @@ bool declare_find_unmet(const struct queue *q,
 
 /* Changes the node's default settings to the initial ones of the declaration in this metadata. */
 void declare_apply_defaults(struct slice map, bool is_topic, uint64_t *settings);
+
+/* Gives a declared queue or topic metadata with other overrides, and the settings that follow from
+ * them, in one log entry. `map` comes from broker_metadata_prepare(). The caller has checked the
+ * permissions and the ranges of the settings. */
+void declare_override(struct broker *b,
+                      const struct queue *q,
+                      struct slice map,
+                      const struct record_settings_set *set);
 
 /* Adapts the declaration of a queue that an import has just created, possibly under a new name. */
 void declare_adapt_import(struct broker *b, const struct queue *q);

@@ -267,10 +267,6 @@ test("imported policies take effect, match plain declarations, and survive an ex
   assert.deepEqual(exported(), first);
   await check();
 
-  rabbit.policies[0].definition["max-length"] = 2;
-  refused(rabbit, /queue 'work'.*exists with another x-max-length \(max-length=1\)/);
-  ctl("queue", "set", "shop.work", "max-length=2");
-  apply(rabbit);
   first.queues["shop.work"].declaration.overrides["x-dead-letter-exchange"] = "in";
   refused(first, /x-dead-letter-exchange differs/);
 
@@ -278,6 +274,63 @@ test("imported policies take effect, match plain declarations, and survive an ex
   ok("backup", backup, "--queue", "shop.work");
   ok("queue", "restore", "shop.work", backup, "--as", "shop.copy");
   await (await channel("shop")).assertQueue("copy");
+});
+
+test("an import gives its policies to declared objects, and a second one changes them", async () => {
+  const entry = (name, more) => ({ vhost: "shop", name, durable: true, ...more });
+  const own = { "x-max-length": 5 };
+  const file = (definition) => ({
+    vhosts: [{ name: "shop", default_queue_type: "quorum" }],
+    queues: [entry("work", { arguments: own })],
+    exchanges: [entry("in", { type: "direct" })],
+    policies: definition ? [entry("p", { pattern: "^(work|in)$", definition })] : [],
+  });
+  const ch = await channel("shop");
+  async function declare() {
+    await ch.assertQueue("work", { arguments: own });
+    await ch.assertExchange("in", "direct");
+  }
+  const shown = () => exported().queues["shop.work"];
+  await declare();
+  await ch.assertExchange("rest", "fanout");
+  await ch.assertQueue("failed");
+  await ch.bindQueue("failed", "rest", "");
+  const failed = await consume(ch, "failed", { noAck: true });
+  const nextFailed = async () => String((await failed.take(1))[0].content);
+  for (const body of ["dead", "dropped", "rejected"]) await publish(ch, "", "work", body);
+  ctl("queue", "set", "shop.work", "on-reject=dead");
+  ch.reject(await ch.get("work"), false);
+  await ch.checkQueue("work");
+
+  const routes = { "dead-letter-exchange": "rest", "alternate-exchange": "rest" };
+  const first = file({ ...routes, "max-length": 1, "consumer-timeout": 60000 });
+  assert.match(apply(first), /overrides.x-max-length: 5 -> 1/);
+  await declare();
+  assert.deepEqual([await nextFailed(), await nextFailed()].sort(), ["dead", "dropped"]);
+  ch.reject(await ch.get("work"), true);
+  const again = await ch.get("work");
+  assert.equal(again.properties.headers["x-delivery-count"], 1);
+  ch.reject(again, false);
+  assert.equal(await nextFailed(), "rejected");
+  await publish(ch, "in", "", "unroutable");
+  assert.equal(await nextFailed(), "unroutable");
+  assert.equal(shown().declaration.overrides["x-consumer-timeout"], 60000);
+
+  ctl("queue", "set", "shop.work", "max-length=2");
+  assert.match(apply(first), /no changes\n$/);
+  assert.match(apply(file(null)), /keeps the policy of an earlier import\nno changes\n$/);
+  assert.equal(shown().settings["max-length"], 2);
+  apply(file({ "message-ttl": 9000, "alternate-exchange": "other" }));
+  await declare();
+  assert.deepEqual(shown().declaration.overrides, { "x-queue-type": "quorum", "x-message-ttl": 9000 });
+  assert.deepEqual(Object.keys(shown().settings), ["on-reject"]);
+  apply(file({ "max-length": 9 }));
+  assert.deepEqual(shown().declaration.overrides, { "x-queue-type": "quorum" });
+
+  ctl("queue", "set", "shop.work", "dead-letter-queue=shop.failed");
+  refused(first, /dead-letter-queue excludes a dead-letter exchange/);
+  ok("definitions", "apply", write("expires.json", JSON.stringify(file({ expires: 1 }))));
+  await until(() => !ok("queue", "list").includes("shop.work"));
 });
 
 test("a declaration matches an operator's queue only if the queue has its values", async () => {
@@ -324,7 +377,7 @@ test("an imported queue matches its clients, whatever the default queue type was
   apply(first);
   for (const type of [null, "quorum", "classic"]) await ch.assertQueue("q", typed(type));
   await assert.rejects(ch.assertQueue("q", { maxLength: 1 }), { code: 406 });
-  await assert.rejects((await channel()).assertQueue("early", typed("quorum")), { code: 406 });
+  for (const type of [null, "quorum"]) await (await channel()).assertQueue("early", typed(type));
 });
 
 test("the export of a single host is imported into that host", () => {

@@ -8,6 +8,7 @@
 #include "broker/tenant/grants.h"
 #include "diagnostics/declared.h"
 #include "queue/forward_fields.h"
+#include "queue/metadata.h"
 #include "rpc/exchange.h"
 
 bool
@@ -214,7 +215,7 @@ compare_declared(struct item *item, const struct queue *old, const struct readin
 }
 
 /* Checks that an existing object has the values that must take effect. A foreign item never changes
- * it, so its settings count too, and a difference is a skip. */
+ * an operator's queue, so its settings count too, and a difference is a skip. */
 static bool
 compare_effect(struct item *item, const struct queue *old, const struct api_request *r)
 {
@@ -236,6 +237,18 @@ compare_effect(struct item *item, const struct queue *old, const struct api_requ
 }
 
 static bool
+check_forwarding(struct item *item, const char *stored, const struct bytes *map)
+{
+    if (grants_allow_forwarding(item->broker, slice_from_text(stored),
+                                slice_of(map->data, map->size)))
+        return true;
+    command_refuse(item->command, FAILURE_DENIED,
+                   "the key needs consume on this object, and publish on its dead-letter or "
+                   "alternate exchange");
+    return false;
+}
+
+static bool
 prepare(struct item *item, const char *stored, struct slice changes, struct bytes *ret_map)
 {
     const struct json_node *declaration = item_at(item, "declaration", NULL);
@@ -243,15 +256,102 @@ prepare(struct item *item, const char *stored, struct slice changes, struct byte
     json_tree_print(declaration, false, &text);
     item_compare(item, NULL, "declaration", slice_from_text(""), slice_of(text.data, text.size));
     bytes_fini(&text);
-    if (!item_check_code(item, broker_metadata_prepare_declared(item->broker, changes, ret_map)))
-        return false;
-    if (grants_allow_forwarding(item->broker, slice_from_text(stored),
-                                slice_of(ret_map->data, ret_map->size)))
-        return true;
-    command_refuse(item->command, FAILURE_DENIED,
-                   "the key needs consume on this object, and publish on its dead-letter or "
-                   "alternate exchange");
-    return false;
+    return item_check_code(item,
+                           broker_metadata_prepare_declared(item->broker, changes, ret_map)) &&
+           check_forwarding(item, stored, ret_map);
+}
+
+/* The state of a comparison between the overrides of an existing object and those of the file. */
+struct update {
+    struct slice old;
+    struct slice wanted; /* The metadata that the object would get if it were new. */
+    struct bytes changes;
+    bool has_policy; /* True if one of the file's policies matches the object. */
+};
+
+static void
+update_attribute(struct item *item, struct update *u, struct slice name)
+{
+    struct slice from, to, argument = declaration_argument_name(name);
+    enum setting_id id;
+    char member[METADATA_NAME_BYTES + 1];
+    bool had = metadata_find(u->old, METADATA_ATTRIBUTE, name, &from);
+    bool has = metadata_find(u->wanted, METADATA_ATTRIBUTE, name, &to);
+    if (had == has && slice_equal(from, to))
+        return;
+    metadata_put_change(&u->changes, has ? METADATA_SET : METADATA_REMOVE, METADATA_ATTRIBUTE, name,
+                        to);
+    *(char *)mempcpy(member, argument.data, argument.size) = '\0';
+    if (declaration_affects_messages(name, &id) || slice_equal_text(name, QUEUE_TYPE_ARGUMENT))
+        item_compare(item, "overrides", member,
+                     had && from.size == 0 ? slice_from_text("\"\"") : from,
+                     has && to.size == 0 ? slice_from_text("\"\"") : to);
+}
+
+/* Updates each attribute that the file overrides or, if is_removal is set, that only the object does.
+ * A quorum queue keeps its type. Returns true if there was a removal. */
+static bool
+update_overrides(struct item *item, struct update *u, bool is_removal)
+{
+    struct reader r = reader_of(is_removal ? u->old : u->wanted);
+    struct metadata_entry entry;
+    bool is_quorum = slice_equal_text(metadata_attribute(u->old, QUEUE_TYPE_ARGUMENT), "quorum");
+    bool has_removal = false;
+    while (metadata_next(&r, &entry) && entry.kind == METADATA_ATTRIBUTE) {
+        struct slice name = entry.name, value;
+        if (!slice_skip_prefix(&name, METADATA_DECLARED_PREFIX))
+            continue;
+        if ((is_quorum && slice_equal_text(name, QUEUE_TYPE_ARGUMENT)) ||
+            (is_removal && metadata_find(u->wanted, entry.kind, entry.name, &value)))
+            continue;
+        has_removal |= is_removal;
+        if (is_removal && !u->has_policy)
+            continue;
+        update_attribute(item, u, name);
+        update_attribute(item, u, entry.name);
+    }
+    return has_removal;
+}
+
+/* Stores the metadata of `old` with the file's overrides in ret_map, if they differ. As in RabbitMQ,
+ * a file without a policy for the object does not remove an earlier one. */
+static bool
+prepare_update(struct item *item,
+               const struct queue *old,
+               const struct api_request *r,
+               struct bytes *ret_map)
+{
+    struct bytes wanted = {0};
+    struct reader changes = reader_of(changes_of(r));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&changes, &change, &entry))
+        metadata_edit(&wanted, &entry, change == METADATA_REMOVE);
+    struct update u = {metadata_slice(old->metadata), .wanted = slice_of(wanted.data, wanted.size)};
+    u.has_policy = json_tree_has(item_at(item, "declaration", NULL), "has_policy");
+    bool is_done = true;
+    if (old->settings[SETTING_DEAD_LETTER_QUEUE] != 0 &&
+        forward_target_get(u.wanted, &(struct forward_target){0})) {
+        item->affects_messages = true;
+        bytes_printf(&item->ignored,
+                     "%sits dead-letter-queue excludes a dead-letter exchange: remove that setting",
+                     item->ignored.size > 0 ? ", and " : "");
+    } else {
+        (void)update_overrides(item, &u, false);
+        if (update_overrides(item, &u, true) && !u.has_policy)
+            bytes_printf(&item->ignored, "%sit keeps the policy of an earlier import",
+                         item->ignored.size > 0 ? ", and " : "");
+    }
+    if (u.changes.size > 0)
+        is_done = caller_require(item->command, ACCESS_ADMIN, old->name) &&
+                  item_check_code(item, broker_metadata_prepare(
+                                            item->broker, old,
+                                            slice_of(u.changes.data, u.changes.size), ret_map)) &&
+                  check_forwarding(item, old->name, ret_map);
+    item->is_changed |= u.changes.size > 0;
+    bytes_fini(&u.changes);
+    bytes_fini(&wanted);
+    return is_done;
 }
 
 static bool
@@ -314,13 +414,15 @@ item_read_declaration(struct item *item,
     if (actual.overrides->type != JSON_OBJECT && actual.overrides->type != JSON_NULL)
         return item_fail(item, EXIT_USAGE, "\"overrides\" must be an object");
     bool is_done = read_request(item, stored, &declared) && read_request(item, stored, &actual);
-    if (is_done && old != NULL) {
-        is_done =
-            compare_declared(item, old, &declared) && compare_effect(item, old, actual.request);
-    } else if (is_done) {
+    if (is_done)
         declaration_put_declared(actual.request, declared.request);
+    if (is_done && old == NULL)
         is_done = prepare(item, stored, changes_of(actual.request), ret_map);
-    }
+    else if (is_done)
+        is_done = compare_declared(item, old, &declared) &&
+                  (item->is_foreign && declared_exists(old)
+                       ? prepare_update(item, old, actual.request, ret_map)
+                       : compare_effect(item, old, actual.request));
     if (declared.request != NULL)
         rpc_free(&declared.request->rpc);
     if (actual.request != NULL)

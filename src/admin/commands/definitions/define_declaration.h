@@ -21,7 +21,8 @@ bool item_read_host(struct item *item,
                     struct slice *ret_host) MUST_USE;
 
 /* Checks the declaration of the object with this stored name, if the definition has one. If `old`
- * is NULL, stores the metadata of the new object in ret_map. Otherwise the two must match. */
+ * is NULL, stores the metadata of the new object in ret_map. Otherwise the two must match, and
+ * ret_map gets new metadata for `old` only if a foreign item changes its overrides. */
 bool item_read_declaration(struct item *item,
                            const char *stored,
                            const struct queue *old,

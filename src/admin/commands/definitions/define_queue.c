@@ -29,7 +29,7 @@ struct queue_plan {
     struct item_target owner;           /* The dedicated queue, if the kind is KIND_DLQ. */
     struct record_settings_set changes; /* From the old settings, or from the defaults. */
     bool lacks_target;                  /* True if its dead-letter queue is not created yet. */
-    struct bytes declaration;           /* The first metadata of a new object. */
+    struct bytes declaration;           /* The result of item_read_declaration(). */
     struct bytes tag_changes;
     struct bytes metadata;
 };
@@ -523,11 +523,39 @@ store(struct item *item, struct queue_plan *plan)
     return true;
 }
 
+/* Changes the overrides of an existing object. A setting follows only if its default changes, so an
+ * operator's change survives a repeated import. */
+static bool
+override(struct item *item, struct queue_plan *plan)
+{
+    const struct queue *q = plan->old;
+    const struct slice map = slice_of(plan->declaration.data, plan->declaration.size);
+    uint64_t before[SETTING_COUNT], after[SETTING_COUNT], *wanted = plan->spec.settings;
+    use_declared_defaults(item->command, q->name, metadata_slice(q->metadata), q->tier, before);
+    use_declared_defaults(item->command, q->name, map, q->tier, after);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        wanted[id] = before[id] != after[id] ? after[id] : q->settings[id];
+        if (wanted[id] == q->settings[id])
+            continue;
+        if (!check_change(item, q, id, wanted[id]))
+            return false;
+        add_setting(&plan->changes, id, wanted[id]);
+    }
+    item->warning = command_deletion_warning(item->state, q, wanted);
+    if (item->warning == NULL && q->counts.messages > 0)
+        item->warning = "the policy also applies to the messages in the queue, and may delete them";
+    if (!item_check_open(item, q))
+        return false;
+    if (!item->is_dry_run)
+        declare_override(item->broker, q, map, &plan->changes);
+    return true;
+}
+
 static bool
 change(struct item *item, struct queue_plan *plan)
 {
     if (item->is_foreign && !item->is_new)
-        return true;
+        return plan->declaration.size == 0 || override(item, plan);
     return (item->is_new || check_existing(item, plan)) && plan_settings(item, plan) &&
            plan_tags(item, plan) && (!item->is_new || check_new(item, plan)) &&
            (!item->is_changed ||

@@ -34,8 +34,7 @@ struct item {
     const struct json_node *planned;
     bool has_dlq_item; /* True if the file also defines the NAME.dlq of this dedicated queue. */
     bool is_dry_run;
-    bool
-        is_foreign; /* True if RabbitMQ has exported the file. Existing objects stay as they are. */
+    bool is_foreign; /* True if RabbitMQ has exported the file. It changes only overrides. */
     const struct json_node *exported;    /* The definition of a binding that is to be deleted. */
     const struct key_change *key_change; /* For a key, the result of key_change_prepare(). */
     uint32_t *tally;                     /* Has TALLY_COUNT elements. */

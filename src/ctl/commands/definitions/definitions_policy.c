@@ -246,6 +246,8 @@ policies_put_overrides(struct policies *p,
     const struct json_node *limits = find_definition(p, entry, target, true);
     bool forwards = json_tree_has(arguments, "x-dead-letter-exchange") ||
                     json_tree_has(policy, "dead-letter-exchange");
+    if (policy->count + limits->count > 0)
+        json_put_bool(w, "has_policy", true);
     json_object_begin(w, "overrides");
     /* A stream then fails the leader's check. */
     if (queue_type != NULL && strcmp(queue_type, "classic") != 0)

@@ -19,8 +19,8 @@ bool policies_is_parameter(const struct json_node *entry);
 void policies_init(struct policies *p, struct definitions *file);
 void policies_fini(struct policies *p);
 
-/* Writes the member "overrides" for an entry of the export. `queue_type` is NULL for an exchange.
- * Can add to file->skipped. */
+/* Writes the member "overrides" for an entry of the export, and "has_policy" if a policy matches it.
+ * `queue_type` is NULL for an exchange. Can add to file->skipped. */
 void policies_put_overrides(struct policies *p,
                             const struct json_node *entry,
                             const char *queue_type,
