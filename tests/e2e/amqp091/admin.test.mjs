@@ -333,6 +333,11 @@ test("an import gives its policies to declared objects, and a second one changes
   await until(() => !ok("queue", "list").includes("shop.work"));
 });
 
+test("a file with only policies and users is one from RabbitMQ", () => {
+  const policies = [{ name: "p", pattern: "", definition: { expires: 1 } }];
+  assert.match(apply({ policies, users: [{ name: "ann" }] }), /get no policy\nskip user 'ann'/);
+});
+
 test("a declaration matches an operator's queue only if the queue has its values", async () => {
   ctl("queue", "create", "q", "message-ttl-ms=5000", "max-deliveries=3", "delete-unused-secs=7200");
   ctl("topic", "create", "t");

@@ -195,13 +195,16 @@ convert_list(struct policies *policies, struct json_writer *w, const struct json
 static bool
 is_export(const struct json_node *root)
 {
+    static const char *const own_lists[] = {"exchanges", "vhosts", "policies", "users", NULL};
     const struct json_node *queues = json_tree_get(root, "queues");
     if (json_tree_has(root, "rabbit_version") || json_tree_has(root, "rabbitmq_version"))
         return true;
     if (queues->type == JSON_ARRAY && queues->count > 0 && json_tree_has(queues->children, "vhost"))
         return true;
-    return queues->type != JSON_OBJECT && (json_tree_get(root, "exchanges")->type == JSON_ARRAY ||
-                                           json_tree_get(root, "vhosts")->type == JSON_ARRAY);
+    for (const char *const *list = own_lists; *list != NULL; list++)
+        if (json_tree_get(root, *list)->type == JSON_ARRAY)
+            return queues->type != JSON_OBJECT;
+    return false;
 }
 
 bool
