@@ -9,11 +9,14 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 
+#include <string.h>
+
 #define DAY_SECS        INT64_C(86400)
 #define SEARCH_SECS     (DAY_SECS * 366 * CRON_SEARCH_YEARS)
 #define YEAR_10000_MS   UINT64_C(253402300800000)
 #define QUOTE_MAX_BYTES 48
 #define NAME_BYTES      3
+#define WORDS_MAX       (CRON_FIELD_COUNT + 1) /* The last word can be a year. */
 
 /* Bit N of a set stands for the value N. In the set of days, this bit stands for L. */
 #define LAST_DAY   0
@@ -28,6 +31,7 @@ static const struct field {
     const char *names; /* The names of the values from min on. */
     const char *rule;
 } fields[CRON_FIELD_COUNT] = {
+    {"second", 0, 59, "", "a value must be 0 to 59"},
     {"minute", 0, 59, "", "a value must be 0 to 59"},
     {"hour", 0, 23, "", "a value must be 0 to 23"},
     {"day of month", 1, 31, "", "a value must be 1 to 31, or a single L for the last day"},
@@ -73,7 +77,7 @@ day_matches(const struct cron *cron, uint32_t day, uint32_t days_left, uint32_t 
 static int64_t
 find_local(const struct cron *cron, int64_t from_secs, int64_t end_secs)
 {
-    int64_t secs = from_secs < 0 ? 0 : (from_secs + 59) / 60 * 60;
+    int64_t secs = from_secs < 0 ? 0 : from_secs;
     while (secs < end_secs) {
         struct calendar_time t = calendar_time_of((uint64_t)secs);
         int64_t day = secs / DAY_SECS;
@@ -84,8 +88,10 @@ find_local(const struct cron *cron, int64_t from_secs, int64_t end_secs)
             secs = (day + 1) * DAY_SECS;
         else if (!has(cron, CRON_HOUR, t.hour))
             secs += 3600 - secs % 3600;
-        else if (!has(cron, CRON_MINUTE, t.minute))
-            secs += 60;
+        else if (!has(cron, CRON_MINUTE, t.minute) || cron->sets[CRON_SECOND] >> t.second == 0)
+            secs += 60 - t.second;
+        else if (!has(cron, CRON_SECOND, t.second))
+            secs += __builtin_ctzll(cron->sets[CRON_SECOND] >> t.second);
         else
             return secs;
     }
@@ -221,19 +227,21 @@ add_item(enum cron_field index, struct slice item, uint64_t *set)
     bool has_step = cut(&item, '/', &rest);
     if (has_step && !parse_number(rest, 1, last - first + 1, &step))
         return "a step must be at least 1, and at most the number of values of the field";
-    if (!slice_equal_text(item, "*")) {
+    bool is_day = index == CRON_DAY || index == CRON_WEEKDAY;
+    if (!slice_equal_text(item, "*") && !(is_day && !has_step && slice_equal_text(item, "?"))) {
         bool is_range = cut(&item, '-', &rest);
         if (!parse_value(field, item, &first) || !parse_value(field, is_range ? rest : item, &last))
             return field->rule;
+        if (has_step && !is_range && index == CRON_WEEKDAY)
+            return "dialects end the week on different days, so list the days, as in MON,WED,FRI";
         if (has_step && !is_range)
-            return "a step must follow * or a range, as in */2 or 1-5/2";
+            last = field->max;
     }
-    if (index == CRON_WEEKDAY && first > 0 && last == 0)
-        last = 7; /* A range can end on Sunday, as in sat-sun. */
-    if (first > last)
-        return "a range must ascend, so write two ranges with a comma between them";
-    for (uint32_t value = first; value <= last; value += step)
-        *set |= UINT64_C(1) << (index == CRON_WEEKDAY ? weekday_bit(EVERY_WEEK, value) : value);
+    if (first > last && has_step && index == CRON_DAY)
+        return "months differ in length, so list the days, as in 28,30,1";
+    uint32_t count = index == CRON_WEEKDAY ? 7 : field->max - field->min + 1;
+    for (uint32_t value = first; value <= (first > last ? last + count : last); value += step)
+        *set |= UINT64_C(1) << (field->min + (value - field->min) % count);
     return NULL;
 }
 
@@ -274,19 +282,127 @@ parse_list(enum cron_field index, struct slice list, uint64_t *set, struct bytes
 
 /* Returns the number of words in text, and stores as many as fit. */
 static size_t
-split_words(struct slice text, struct slice ret_words[CRON_FIELD_COUNT])
+split_words(struct slice text, struct slice ret_words[WORDS_MAX])
 {
     size_t count = 0;
     size_t start = 0;
     for (size_t i = 0; i <= text.size; i++) {
         if (i < text.size && text.data[i] != ' ' && text.data[i] != '\t')
             continue;
-        if (i > start && count < CRON_FIELD_COUNT)
+        if (i > start && count < WORDS_MAX)
             ret_words[count] = slice_of(text.data + start, i - start);
         count += i > start;
         start = i + 1;
     }
     return count;
+}
+
+/* --- Dialects --- */
+
+static bool
+is_open_day(struct slice word)
+{
+    return word.data[0] == '*' || word.data[0] == '?';
+}
+
+static bool
+is_open_time(struct slice word)
+{
+    return word.data[0] == '*' || slice_begins_with(word, "0/");
+}
+
+/* Returns true if six words end with a year, as in EventBridge, and do not start with seconds. */
+static bool
+ends_with_year(const struct slice *words)
+{
+    uint32_t year;
+    return slice_equal_text(words[2], "?") || slice_equal_text(words[4], "?") ||
+           parse_number(words[5], 1970, 9999, &year);
+}
+
+/* Appends a valid day of week, in quotes and with names for its numbers. `one` is the weekday that
+ * the number 1 stands for. Returns the set of the numbers that were replaced. */
+static uint32_t
+put_named_weekdays(struct bytes *out, struct slice word, uint32_t one)
+{
+    struct bytes named = {0};
+    uint32_t numbers = 0;
+    bool is_value = true;
+    for (size_t i = 0; i < word.size; i++) {
+        uint8_t c = word.data[i];
+        is_value = c == ',' || (is_value && c != '#' && c != '/');
+        if (!is_value || !ascii_is_digit(c)) {
+            bytes_put_u8(&named, c);
+        } else if (i + 1 == word.size || !ascii_is_digit(word.data[i + 1])) {
+            uint32_t number = (uint32_t)(c - '0');
+            numbers |= 1u << number;
+            bytes_put(&named, &"SUNMONTUEWEDTHUFRISAT"[(number + one + 6) % 7 * NAME_BYTES],
+                      NAME_BYTES);
+        }
+    }
+    put_quoted(out, slice_of(named.data, named.size));
+    bytes_fini(&named);
+    return numbers;
+}
+
+/* Rejects valid day fields if Unix, Spring, Quartz and EventBridge do not agree on their meaning. */
+static enum status
+check_dialects(struct slice text, const struct slice *words, struct bytes *error)
+{
+    struct slice weekday = words[CRON_WEEKDAY];
+    if (!is_open_day(words[CRON_DAY]) && !is_open_day(weekday))
+        return reject(text,
+                      "restricts both day fields, which dialects combine differently: write five "
+                      "fields if one match suffices, or a day such as MON#1 for the first Monday",
+                      error);
+    if (memmem(weekday.data, weekday.size, "*/", 2) != NULL)
+        return reject(text,
+                      "steps through the week, which dialects start on different days: list the "
+                      "days, as in MON,WED,FRI",
+                      error);
+    struct bytes advice = {0};
+    bytes_put_text(&advice, "has numbers for weekdays, which differ between dialects: write ");
+    uint32_t numbers = put_named_weekdays(&advice, weekday, 0);
+    bytes_put_text(&advice, " if it is from Quartz or EventBridge, or ");
+    (void)put_named_weekdays(&advice, weekday, 1);
+    bytes_put_text(&advice, " if it is from Spring or Unix");
+    bytes_put_u8(&advice, 0);
+    /* Only Spring and Unix have the number 0. */
+    enum status status =
+        numbers == 0 || (numbers & 1) != 0 ? ST_OK : reject(text, (char *)advice.data, error);
+    bytes_fini(&advice);
+    return status;
+}
+
+/* Stores one word for each field. *ret_is_unix is true for five fields without a question mark. */
+static enum status
+split_fields(struct slice text,
+             struct slice words[WORDS_MAX],
+             bool *ret_is_unix,
+             struct bytes *error)
+{
+    size_t count = split_words(text, words);
+    for (size_t i = 0; count == 1 && i < sizeof(macros) / sizeof(macros[0]); i++) {
+        if (slice_equal_text(words[0], macros[i].name))
+            count = split_words(slice_from_text(macros[i].text), words);
+    }
+    if (count < 5 || count > WORDS_MAX)
+        return reject(text,
+                      "must have five fields (minute, hour, day of month, month, day of week), "
+                      "which may follow a field for seconds, "
+                      "or be @hourly, @daily, @weekly, @monthly or @yearly",
+                      error);
+    *ret_is_unix = count == 5 && memchr(text.data, '?', text.size) == NULL;
+    if (count == 5 || (count == 6 && ends_with_year(words))) {
+        memmove(words + 1, words, count++ * sizeof *words);
+        words[CRON_SECOND] = slice_from_text("0");
+    }
+    if (count == WORDS_MAX && !slice_equal_text(words[WORDS_MAX - 1], "*"))
+        return reject(text,
+                      "restricts the year: omit that field, and delete the schedule when it is no "
+                      "longer needed",
+                      error);
+    return ST_OK;
 }
 
 enum status
@@ -297,25 +413,20 @@ cron_parse(struct slice text, struct cron *ret_cron, struct bytes *error)
         bytes_printf(error, ": the limit is %d bytes", CRON_TEXT_MAX_BYTES);
         return status;
     }
-    struct slice words[CRON_FIELD_COUNT] = {0};
-    size_t count = split_words(text, words);
-    for (size_t i = 0; count == 1 && i < sizeof(macros) / sizeof(macros[0]); i++) {
-        if (slice_equal_text(words[0], macros[i].name))
-            count = split_words(slice_from_text(macros[i].text), words);
-    }
-    if (count != CRON_FIELD_COUNT)
-        return reject(text,
-                      "must have five fields (minute, hour, day of month, month, day of week) "
-                      "or be @hourly, @daily, @weekly, @monthly or @yearly",
-                      error);
+    struct slice words[WORDS_MAX] = {0};
+    bool is_unix = false;
+    if (split_fields(text, words, &is_unix, error) != ST_OK)
+        return ST_INVALID;
     struct cron cron = {
-        .needs_both_days = words[CRON_DAY].data[0] == '*' || words[CRON_WEEKDAY].data[0] == '*',
-        .has_fixed_times = words[CRON_MINUTE].data[0] != '*' && words[CRON_HOUR].data[0] != '*',
+        .needs_both_days = is_open_day(words[CRON_DAY]) || is_open_day(words[CRON_WEEKDAY]),
+        .has_fixed_times = !is_open_time(words[CRON_MINUTE]) && !is_open_time(words[CRON_HOUR]),
     };
     for (enum cron_field i = 0; i < CRON_FIELD_COUNT; i++) {
         if (parse_list(i, words[i], &cron.sets[i], error) != ST_OK)
             return ST_INVALID;
     }
+    if (!is_unix && check_dialects(text, words, error) != ST_OK)
+        return ST_INVALID;
     /* Every date falls on every weekday within the searched years. */
     if (find_local(&cron, 0, SEARCH_SECS) == SEARCH_SECS)
         return reject(text, "never occurs: one of its months must have a matching day", error);

@@ -1,8 +1,14 @@
 /* Parses cron expressions and computes their occurrences. Deterministic and thread-safe.
  *
- * An expression is a macro such as @daily, or the five fields of Debian's crontab(5). There are
- * three extensions. The day of month L is the last day. The day of week 5L is the last Friday of
- * the month, and 5#2 is the second.
+ * An expression is a macro such as @daily, or the five fields of Debian's crontab(5). The day of
+ * month L is the last day. The day of week 5L is the last Friday of the month, and 5#2 is the
+ * second. A range such as 22-2 wraps around, and 5/20 steps from 5 to the end of the field. The day
+ * field ? and the prefix 0/ of a minute or hour count as an asterisk.
+ *
+ * Spring and Quartz put a field for seconds first. Quartz and EventBridge put a year last, which
+ * must be an asterisk here. EventBridge requires a ? in a day field, and its position tells the two
+ * forms with six fields apart. What these dialects and Unix read differently is rejected in an
+ * expression that has a ? or more than five fields.
  *
  * If a day field starts with an asterisk, a day must match both day fields. Otherwise one suffices.
  *
@@ -19,7 +25,15 @@
 /* The rarest date, 29 February on a given weekday, recurs within 40 years. */
 #define CRON_SEARCH_YEARS   50
 
-enum cron_field { CRON_MINUTE, CRON_HOUR, CRON_DAY, CRON_MONTH, CRON_WEEKDAY, CRON_FIELD_COUNT };
+enum cron_field {
+    CRON_SECOND,
+    CRON_MINUTE,
+    CRON_HOUR,
+    CRON_DAY,
+    CRON_MONTH,
+    CRON_WEEKDAY,
+    CRON_FIELD_COUNT
+};
 
 /* A parsed expression, which owns no memory. The fields are private. */
 struct cron {
@@ -30,7 +44,7 @@ struct cron {
 
 /* Parses an expression.
  *
- * If text is malformed or matches no date, returns ST_INVALID and appends a message to `error`.
+ * If text is malformed, ambiguous or matches no date, returns ST_INVALID and appends a message to `error`.
  * The message is one printable line of less than 1 KiB, without a NUL. */
 enum status cron_parse(struct slice text, struct cron *ret_cron, struct bytes *error) MUST_USE;
 

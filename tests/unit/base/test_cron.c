@@ -116,6 +116,36 @@ START_TEST(lists_ranges_steps_names_and_macros_select_times)
 }
 END_TEST
 
+START_TEST(steps_can_follow_a_value_and_ranges_can_wrap)
+{
+    CHECK("UTC", "5/20 * * * ?", "2024-01-01", "2024-01-01T00:05Z", "2024-01-01T00:25Z",
+          "2024-01-01T00:45Z", "2024-01-01T01:05Z");
+    CHECK("UTC", "0 23-1 * * *", "2024-01-01", "2024-01-01T01:00Z", "2024-01-01T23:00Z",
+          "2024-01-02");
+    CHECK("UTC", "0 22-2/3 * * *", "2024-01-01", "2024-01-01T01:00Z", "2024-01-01T22:00Z");
+    CHECK("UTC", "0 0 31-1 dec-jan *", "2024-01-01", "2024-01-31", "2024-12-01", "2024-12-31",
+          "2025-01-01");
+    CHECK("UTC", "0 0 * * 6-1", "2024-01-01", "2024-01-06", "2024-01-07", "2024-01-08",
+          "2024-01-13");
+    CHECK("Europe/Berlin", "30 0/1 * * *", "2021-10-31", "2021-10-31T02:30+02:00",
+          "2021-10-31T02:30+01:00");
+}
+END_TEST
+
+START_TEST(further_fields_are_seconds_or_a_year)
+{
+    CHECK("UTC", "10/25 * * * * *", "2024-01-01", "2024-01-01T00:00:10Z", "2024-01-01T00:00:35Z",
+          "2024-01-01T00:01:10Z");
+    CHECK("UTC", "0 0 12 * * ?", "2024-01-01", "2024-01-01T12:00Z", "2024-01-02T12:00Z");
+    CHECK("UTC", "0 0 12 * ? *", "2024-01-01", "2024-01-12", "2024-02-12");
+    CHECK("UTC", "0 18 ? * MON-FRI *", "2024-01-05", "2024-01-05T18:00Z", "2024-01-08T18:00Z");
+    CHECK("UTC", "59 15 10 ? * FRI#3 *", "2024-01-01", "2024-01-19T10:15:59Z");
+    CHECK("UTC", "0 0 0 * * 0,6", "2024-01-01", "2024-01-06", "2024-01-07", "2024-01-13");
+    CHECK("Europe/Berlin", "15,45 30 2 * * *", "2021-03-28", "2021-03-28T03:00+02:00",
+          "2021-03-29T02:30:15+02:00");
+}
+END_TEST
+
 START_TEST(one_day_field_suffices_unless_one_starts_with_an_asterisk)
 {
     CHECK("UTC", "0 0 1-31/10 * fri", "2024-01-01", "2024-01-05", "2024-01-11", "2024-01-12");
@@ -187,7 +217,18 @@ START_TEST(errors_name_the_value_and_the_rule)
     memset(long_text, '1', CRON_TEXT_MAX_BYTES + 1);
     const char *const rows[][2] = {
         {"", "\"\" must have five fields"},
-        {"0 0 0 * * *", "\"0 0 0 * * *\" must have five fields"},
+        {"0 0 0 * * * * *", "\"0 0 0 * * * * *\" must have five fields"},
+        {"60 * * * * *", "second \"60\""},
+        {"? * * * *", "minute \"?\""},
+        {"0 0 9 ? * 2-6", "\"MON-FRI\" if it is from Quartz or EventBridge, or \"TUE-SAT\" if"},
+        {"0 9 ? * 6#3,1L *", "\"FRI#3,SUNL\" if it is from Quartz or EventBridge, or \"SAT#3,MONL"},
+        {"0 9 ? * 7", "\"SAT\" if it is from Quartz or EventBridge, or \"SUN\" if"},
+        {"0 0 9 * * 1-5/2", "or \"MON-FRI/2\" if it is from Spring"},
+        {"0 0 9 * * */2", "list the days"},
+        {"0 0 9 1-7 * MON", "restricts both day fields"},
+        {"0 9 * * ? 2030", "restricts the year"},
+        {"0 9 * * * 2030", "restricts the year"},
+        {"0 0 9 * * ? 2030-2040", "restricts the year"},
         {"@reboot", "or be @hourly"},
         {"1,60 * * * *", "minute \"60\": a value must be 0 to 59"},
         {"1, * * * *", "minute \"\""},
@@ -199,8 +240,8 @@ START_TEST(errors_name_the_value_and_the_rule)
         {"* * * * 5#6", "#1 to #5"},
         {"*/0 * * * *", "\"*/0\": a step must be"},
         {"*/90 * * * *", "\"*/90\": a step must be"},
-        {"5/10 * * * *", "\"5/10\": a step must follow"},
-        {"* 22-2 * * *", "\"22-2\": a range must ascend"},
+        {"* * * * mon/2", "\"mon/2\": dialects end the week"},
+        {"* * 28-3/2 * *", "\"28-3/2\": months differ"},
         {"0 0 31 2,4 *", "\"0 0 31 2,4 *\" never occurs"},
         {"0 0 */31 * 1#2", "never occurs"},
         {"\x01\x80 * * * *", "\"\\u0001\\x80\""},
@@ -308,6 +349,8 @@ suite_cron(void)
 {
     const TTest *const tests[] = {
         lists_ranges_steps_names_and_macros_select_times,
+        steps_can_follow_a_value_and_ranges_can_wrap,
+        further_fields_are_seconds_or_a_year,
         one_day_field_suffices_unless_one_starts_with_an_asterisk,
         last_days_and_numbered_weekdays_follow_the_month,
         a_skipped_fixed_time_occurs_once_at_the_end_of_the_gap,
