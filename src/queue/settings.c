@@ -200,8 +200,8 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_DELIVERY_RATE] = {"delivery-rate", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_MAX, 0, 0,
-        "The maximum rate of deliveries to all consumers together, such as 10/s, 90/m or "
-        "500/h. Retries count too."},
+        "The maximum rate of deliveries to all consumers together, such as 10/s, 500/d or "
+        "1/10m. Retries count too."},
     [SETTING_DELIVERY_BURST] = {"delivery-burst", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_COUNT_MAX, 0, 0,
@@ -210,7 +210,7 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_KEY_DELIVERY_RATE] = {"key-delivery-rate", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, RATE_MAX, 0, 0,
-        "The maximum rate of deliveries for each message key, such as 10/s, 90/m or 500/h. "
+        "The maximum rate of deliveries for each message key, such as 10/s, 500/d or 1/10m. "
         "Setting it changes a key-mode of none to auto."},
     [SETTING_KEY_DELIVERY_BURST] = {"key-delivery-burst", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,

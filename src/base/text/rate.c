@@ -1,54 +1,64 @@
-/* Encodes a rate as 1 + (count - 1) * RATE_PERIODS + the index of its period. */
+/* Encodes a rate as count + (period in seconds - 1) * RATE_COUNT_MAX. */
 #include "base/text/rate.h"
+
+#include "base/text/text.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
-static const struct {
-    char suffix;
-    uint32_t ms;
-} periods[RATE_PERIODS] = {{'s', 1000}, {'m', 60000}, {'h', 3600000}};
+/* Parses a duration with a unit. A unit without a number stands for one of it. */
+static bool
+parse_period(struct slice text, uint64_t *ret_secs)
+{
+    if (text.size == 0 || ascii_is_digit(text.data[text.size - 1]))
+        return false;
+    const uint8_t one[] = {'1', text.data[0]};
+    return quantity_parse(text.size == 1 ? slice_of(one, sizeof one) : text, UNIT_SECS, ret_secs) &&
+           *ret_secs > 0 && *ret_secs <= RATE_PERIOD_MAX_SECS;
+}
 
 bool
 rate_parse(struct slice text, uint64_t *ret_rate)
 {
     uint64_t count;
+    uint64_t secs;
     if (text.size == 0 || slice_equal(text, slice_from_text("0")) ||
         slice_equal(text, slice_from_text("unlimited"))) {
         *ret_rate = 0;
         return true;
     }
-    if (text.size < 3 || text.data[text.size - 2] != '/' ||
-        !quantity_parse(slice_of(text.data, text.size - 2), UNIT_NONE, &count) || count == 0 ||
-        count > RATE_COUNT_MAX)
+    const uint8_t *slash = memchr(text.data, '/', text.size);
+    size_t count_size = slash != NULL ? (size_t)(slash - text.data) : 0;
+    if (slash == NULL || !quantity_parse(slice_of(text.data, count_size), UNIT_NONE, &count) ||
+        count == 0 || count > RATE_COUNT_MAX ||
+        !parse_period(slice_after(text, count_size + 1), &secs))
         return false;
-    for (unsigned i = 0; i < RATE_PERIODS; i++) {
-        if (text.data[text.size - 1] == periods[i].suffix) {
-            *ret_rate = 1 + (count - 1) * RATE_PERIODS + i;
-            return true;
-        }
-    }
-    return false;
+    *ret_rate = count + (secs - 1) * RATE_COUNT_MAX;
+    return true;
 }
 
 struct quantity_text
 rate_format(uint64_t rate)
 {
     struct quantity_text out = {"unlimited"};
-    if (rate != 0)
-        (void)snprintf(out.text, sizeof out.text, "%" PRIu64 "/%c", rate_count(rate),
-                       periods[(rate - 1) % RATE_PERIODS].suffix);
+    if (rate == 0)
+        return out;
+    const struct quantity_text period = quantity_format(rate_period_ms(rate) / 1000, UNIT_SECS);
+    bool is_one = period.text[0] == '1' && !ascii_is_digit((uint8_t)period.text[1]);
+    (void)snprintf(out.text, sizeof out.text, "%" PRIu64 "/%.16s", rate_count(rate),
+                   is_one ? period.text + 1 : period.text);
     return out;
 }
 
 uint64_t
 rate_count(uint64_t rate)
 {
-    return (rate - 1) / RATE_PERIODS + 1;
+    return (rate - 1) % RATE_COUNT_MAX + 1;
 }
 
 uint64_t
 rate_period_ms(uint64_t rate)
 {
-    return periods[(rate - 1) % RATE_PERIODS].ms;
+    return 1000 * ((rate - 1) / RATE_COUNT_MAX + 1);
 }

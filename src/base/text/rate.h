@@ -1,4 +1,4 @@
-/* Parses and formats rates such as "10/s", "90/m" and "1/h".
+/* Parses and formats rates such as "10/s", "500/d" and "1/10m".
  *
  * A rate is encoded as one integer, so that it can be a queue setting. The encoding preserves the
  * period. 0 means no limit, and every other value up to RATE_MAX is a valid rate. Any thread may
@@ -8,12 +8,11 @@
 
 #include "base/text/quantity.h"
 
-#define RATE_COUNT_MAX 1000000
-#define RATE_PERIODS   3
-#define RATE_MAX       (RATE_COUNT_MAX * RATE_PERIODS)
+#define RATE_COUNT_MAX       1000000
+#define RATE_PERIOD_MAX_SECS (UINT64_C(366) * 86400)
+#define RATE_MAX             (RATE_COUNT_MAX * RATE_PERIOD_MAX_SECS)
 /* Describes the valid rates to a user. */
-#define RATE_RULE                                                                                  \
-    "a rate such as 10/s, 90/m or 500/h with a count from 1 to 1000000, or 'unlimited'"
+#define RATE_RULE            "a rate such as 10/s, 500/d or 1/10m (1 to 1000000 in 1s to 366d), or 'unlimited'"
 
 /* Parses a rate. "unlimited", "0" and an empty text give 0. Returns false if the text is
  * invalid. */

@@ -12,8 +12,9 @@
 
 #include <string.h>
 
-/* One token in the unit of a meter. The unit is so small that rounding a rate is harmless. */
-#define TOKEN             UINT64_C(360000000000)
+/* One token in the unit of a meter. The unit is so small that rounding a rate is harmless.
+ * RATE_COUNT_MAX tokens must fit in 64 bits. */
+#define TOKEN             UINT64_C(18000000000000)
 /* The automatic burst is the tokens of this time, so that a late timer does not lower a high
  * rate. */
 #define AUTO_BURST_MS     50

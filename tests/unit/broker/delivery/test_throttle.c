@@ -36,13 +36,36 @@ is_rate_limited(void)
 
 START_TEST(invalid_rates_are_rejected)
 {
-    const char *const texts[] = {"10",   "/s",  "0/s",  "-1/s",      "1.5/s",
-                                 "10/d", "10/", "1/ss", "1000001/h", "1s/s"};
+    const char *const texts[] = {"10",      "/s",    "0/s",  "-1/s",      "1.5/s",
+                                 "10/x",    "10/",   "1/10", "1/0s",      "1/367d",
+                                 "1/500ms", "1/s/s", "1/ss", "1000001/h", "1s/s"};
     uint64_t rate;
     begin(BUDGET, SEGMENT, KEY_MODE_NONE);
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         ck_assert_msg(!rate_parse(slice_from_text(texts[i]), &rate), "%s", texts[i]);
     set_rate(SETTING_DELIVERY_RATE, "1000000/h");
+}
+END_TEST
+
+START_TEST(a_rate_can_have_any_period)
+{
+    static const struct {
+        const char *text;
+        uint64_t count;
+        uint64_t period_secs;
+    } rows[] = {{"500/d", 500, 86400},
+                {"1/10m", 1, 600},
+                {"3/90s", 3, 90},
+                {"1000000/s", 1000000, 1},
+                {"1000000/366d", 1000000, RATE_PERIOD_MAX_SECS}};
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        set_rate(SETTING_DELIVERY_RATE, rows[i].text);
+        uint64_t rate = demo()->settings[SETTING_DELIVERY_RATE];
+        ck_assert_uint_eq(rate_count(rate), rows[i].count);
+        ck_assert_uint_eq(rate_period_ms(rate), 1000 * rows[i].period_secs);
+        check_world();
+    }
 }
 END_TEST
 
@@ -298,6 +321,7 @@ suite_throttle(void)
     TCase *c = tcase_create("throttle");
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_test(c, invalid_rates_are_rejected);
+    tcase_add_test(c, a_rate_can_have_any_period);
     tcase_add_loop_test(c, short_polls_get_evenly_spaced_messages_from_a_backlog_on_disk, 0, 2);
     tcase_add_test(c, a_rate_above_the_resolution_of_timers_is_reached);
     tcase_add_test(c, an_unresponsive_consumer_takes_no_token_and_excuses_no_backlog);
