@@ -48,6 +48,14 @@ add_value(struct command *command, const struct json_member *m, bool is_setting)
 }
 
 static bool
+add_object(struct command *command, const struct json_member *m)
+{
+    struct bytes arg = {0};
+    bytes_put_slice(&arg, m->value);
+    return add_argument(command, &arg);
+}
+
+static bool
 is_named(const struct json_member *m, const char *name)
 {
     return slice_equal(m->key, slice_from_text(name));
@@ -65,7 +73,11 @@ add_option(struct command *command, const struct json_member *m)
         return true;
     bytes_put_text(&arg, "--");
     bytes_put_slice(&arg, m->key);
-    return add_argument(command, &arg) && (is_flag || add_value(command, m, false));
+    if (!add_argument(command, &arg))
+        return false;
+    if (option->id == OPTION_ATTRIBUTES)
+        return m->type == JSON_OBJECT && add_object(command, m);
+    return is_flag || add_value(command, m, false);
 }
 
 /* Returns true if the last argument would be parsed as an option. */
@@ -118,11 +130,8 @@ find_positional(const struct command_def *def, const struct json_object *o, size
 static bool
 add_positional(struct command *command, const struct parameter *p, const struct json_member *m)
 {
-    if (p->schema != NULL && m->type == JSON_OBJECT) {
-        struct bytes arg = {0};
-        bytes_put_slice(&arg, m->value);
-        return add_argument(command, &arg);
-    }
+    if (p->schema != NULL && m->type == JSON_OBJECT)
+        return add_object(command, m);
     return add_value(command, m, false) && !ends_with_option(command);
 }
 

@@ -88,6 +88,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/trim.c src/broker/delivery/trim.h \
 	src/broker/jobs/pending.c src/broker/jobs/pending.h \
 	src/broker/jobs/occurrence.c src/broker/jobs/occurrence.h \
+	src/broker/jobs/schedule_message.c src/broker/jobs/schedule_message.h \
 	src/broker/jobs/schedules.c src/broker/jobs/schedules.h \
 	src/broker/publish/admission.c src/broker/publish/admission.h \
 	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \

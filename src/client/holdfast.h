@@ -382,6 +382,8 @@ struct holdfast_schedule {
     const char *key;
     const char *kind;
     const char *subject;
+    const struct holdfast_attribute *attributes;
+    size_t attribute_count;
 };
 
 enum holdfast_schedule_state {

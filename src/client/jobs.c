@@ -160,6 +160,21 @@ holdfast_reschedule_job_after(struct holdfast *client,
 
 /* --- Schedules --- */
 
+static void
+put_attributes(struct call *c, const struct holdfast_schedule *schedule)
+{
+    json_object_begin(&c->w, "attributes");
+    for (size_t i = 0; i < schedule->attribute_count; i++) {
+        const struct holdfast_attribute *a = &schedule->attributes[i];
+        if (a->name != NULL && a->value != NULL && utf8_is_valid(slice_from_text(a->name)))
+            put_optional(c, a->name, a->value);
+        else
+            (void)client_fail(&c->error, HOLDFAST_INVALID,
+                              "an attribute needs a name and a value in UTF-8");
+    }
+    json_object_end(&c->w);
+}
+
 /* Sends and finishes a call for a schedule. ret_status may be NULL. */
 static int
 call_schedule(struct holdfast *client,
@@ -207,6 +222,8 @@ holdfast_declare_schedule(struct holdfast *client,
     put_optional(&c, "key", schedule->key);
     put_optional(&c, "kind", schedule->kind);
     put_optional(&c, "subject", schedule->subject);
+    if (schedule->attribute_count > 0)
+        put_attributes(&c, schedule);
     return call_schedule(client, &c, ret_status, error);
 }
 

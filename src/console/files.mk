@@ -2,6 +2,7 @@
 console_files = \
 	src/console/access.js \
 	src/console/api.js \
+	src/console/attributes.js \
 	src/console/audit.js \
 	src/console/charts.js \
 	src/console/connect.js \

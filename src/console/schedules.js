@@ -1,6 +1,7 @@
 // The lists of schedules, the screen for one schedule, and the dialog that creates or edits one. A schedule belongs to
 // its target, which is the name of a queue or the result of topicName().
 import { runCommand, may, mayAdministerCluster, maySomewhere, self } from "./api.js";
+import { attributesField, formatAttributes, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
 import { SECOND, ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
 import { fetchRows, pager } from "./pager.js";
@@ -50,16 +51,20 @@ const timing = ({ cron, time_zone, every_secs }) =>
 // --- Creating and editing ---
 
 /** Returns the values that the form has before it is edited. A text area converts all line breaks to "\n". */
-const formValues = ({ cron, time_zone, every_secs, body, key, kind, subject, overlap }) => ({
+const formValues = ({ cron, time_zone, every_secs, body, attributes, key, kind, subject, overlap }) => ({
   cron,
   "time-zone": time_zone,
   every: every_secs && interval(every_secs),
   body: body?.replace(/\r\n?/g, "\n") ?? "",
+  attributes: formatAttributes(attributes).replace(/\r\n?/g, "\n"),
   key: key ?? "",
   kind: kind ?? "",
   subject: subject ?? "",
   overlap,
 });
+
+const toRequest = (values) =>
+  "attributes" in values ? { ...values, attributes: parseAttributes(values.attributes) } : values;
 
 function timingFields(repeat, old) {
   const input = (name, fallback) => ({ name, value: old[name] ?? fallback, required: true });
@@ -82,16 +87,16 @@ function openScheduleDialog(schedule) {
   let repeat = old.every ? BY_INTERVAL : BY_CRON;
 
   async function create(values) {
-    const created = await runCommand("schedule/create", { queue, body: "", ...values });
+    const created = await runCommand("schedule/create", { queue, body: "", ...toRequest(values) });
     closeDialog();
     location.hash = scheduleRoute(created);
   }
 
   // Only edited fields are sent, which preserves concurrent changes and the fields that this key cannot read.
   async function save(values) {
-    const all = { body: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
+    const all = { body: "", attributes: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
     const edited = Object.entries(all).filter(([option, value]) => value !== old[option]);
-    if (edited.length > 0) await runCommand("schedule/set", { queue, name, ...Object.fromEntries(edited) });
+    if (edited.length > 0) await runCommand("schedule/set", { queue, name, ...toRequest(Object.fromEntries(edited)) });
     closeDialog();
     showToast(edited.length > 0 ? `Saved ${name}.` : "Nothing was changed.");
   }
@@ -120,6 +125,7 @@ function openScheduleDialog(schedule) {
         timingFields(repeat, old),
         (!name || "body" in schedule) && [
           textField("Body", { name: "body", rows: 3 }, old.body),
+          attributesField(old.attributes),
           optional("Message key", "key"),
           hasLabels && h("div.pair", optional("Kind", "kind"), optional("Subject", "subject")),
         ],
@@ -264,6 +270,7 @@ function details(schedule) {
     ["Key", schedule.key],
     ["Kind", schedule.kind],
     ["Subject", schedule.subject],
+    ["Attributes", schedule.attributes && h("pre", formatAttributes(schedule.attributes))],
   ]);
 }
 

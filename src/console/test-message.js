@@ -1,5 +1,6 @@
 // The dialogs that send a test message and track its delivery.
 import { ApiError, sendAdminRequest, may } from "./api.js";
+import { attributesField, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
 import { now, route, topicName } from "./format.js";
 import { followMessage, messageHistory, describeState } from "./message.js";
@@ -33,13 +34,14 @@ function watchMessage(id, queue, result) {
 }
 
 export function openTestMessageDialog(name, { isTopic = false } = {}) {
-  async function send({ body = "", delay, unit, at, replace, ...labels }) {
+  async function send({ body = "", attributes, delay, unit, at, replace, ...labels }) {
     if (delay && at) throw new ApiError(400, "Enter either a delay or a delivery time.");
     if (replace && !labels.jobid) throw new ApiError(400, "Enter the id of the job to replace.");
     const target = isTopic ? topicName(name) : name;
     const { id, job } = await sendAdminRequest(target, {
       cmd: "addmsg",
       body,
+      attributes: attributes && parseAttributes(attributes),
       delay: delay && delay * UNIT_SECS[unit],
       deliverat: at && Date.parse(at),
       replace: replace && true,
@@ -59,6 +61,7 @@ export function openTestMessageDialog(name, { isTopic = false } = {}) {
         "Send",
         send,
         textField("Body", { name: "body", rows: 5, autofocus: true }, '{"test":true}'),
+        attributesField(),
         field("Message key (optional)", { name: "publisherkey" }),
         h(
           "div.pair",

@@ -101,13 +101,13 @@ describe("the console", () => {
     await tab.examineIfFull("queue-empty");
 
     await tab.click("Send a test message");
-    await tab.fill({ Body: "is anybody there?" });
+    await tab.fill({ Body: "is anybody there?", Attributes: "task=add\nquery=a=b" });
     await tab.examine("test-message");
     await tab.click("Send");
     await tab.sees("The message is waiting for a consumer.");
     const consumer = await cluster.subscriber(1, { password });
-    const { id, body } = await consumer.message();
-    assert.equal(body, "is anybody there?");
+    const { id, body, attributes } = await consumer.message();
+    assert.deepEqual([body, attributes], ["is anybody there?", { task: "add", query: "a=b" }]);
     await tab.sees("The message is in flight");
     await consumer.ask({ id, ack: 1 });
     await tab.sees("The message has left the queue: acknowledged");
@@ -488,12 +488,13 @@ describe("the console", () => {
     await tab.click("Edit");
     ctl("schedule", "set", "yearly", "--body", "concurrent");
     await tab.dialog.getByRole("combobox").selectOption("at an interval");
-    await tab.fill({ Interval: "1h30m", "Message key": "" });
+    await tab.fill({ Interval: "1h30m", "Message key": "", Attributes: "task=report" });
     await page.getByLabel(/^Skip an/).uncheck();
     await tab.examineIfFull("edit-schedule");
     await tab.answer("Save");
     const { every_secs, key, overlap, body } = show();
     assert.deepEqual([every_secs, key, overlap, body], [5400, undefined, "allow", "concurrent"]);
+    await tab.sees("Attributes task=report");
 
     await tab.click("Pause");
     await tab.answer("Pause");

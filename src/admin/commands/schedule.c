@@ -8,14 +8,17 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
+#include "base/mem.h"
 #include "base/reserved_name.h"
 #include "base/text/calendar.h"
 #include "base/text/cron.h"
 #include "base/text/text.h"
 #include "broker/jobs/occurrence.h"
+#include "broker/jobs/schedule_message.h"
 #include "broker/jobs/schedules.h"
 #include "broker/tenant/change_rate.h"
 #include "broker/work.h"
+#include "command/attributes.h"
 #include "queue/metadata_fields.h"
 
 #include <inttypes.h>
@@ -220,6 +223,9 @@ put_message(struct command *command, struct json_writer *w, const struct schedul
             json_put_text(w, names[i], values[i]);
         put_line(&command->text, names[i], values[i]);
     }
+    if (d->attributes.size > 0)
+        json_put_raw(w, "attributes", d->attributes);
+    put_line(&command->text, "attributes", d->attributes);
 }
 
 /* Appends the local time of an occurrence to the text if the schedule's zone is not UTC. */
@@ -325,6 +331,32 @@ read_timing(struct command *command, struct schedule_definition *d)
     return true;
 }
 
+/* The resulting attributes borrow from command->context. */
+static bool
+read_attributes(struct command *command, struct schedule_definition *d)
+{
+    char error[OPTIONS_ERROR_BYTES];
+    struct bytes json = {0};
+    bool is_valid = options_put_attributes(&command->options, d->attributes, &json, error);
+    mem_free(command->context);
+    command->context = json.data;
+    d->attributes = slice_of(json.data, json.size);
+    work_charge(broker_of(command), json.size / 4 * WORK_VISIT_STEPS);
+    const char *reserved = schedule_message_reserved_attribute(d);
+    if (!is_valid)
+        command_fail(command, EXIT_USAGE, "%s", error);
+    else if (json.size > SCHEDULE_ATTRIBUTES_MAX_BYTES)
+        command_fail(command, EXIT_USAGE,
+                     "the attributes have %zu bytes as JSON, but the limit is %d", json.size,
+                     SCHEDULE_ATTRIBUTES_MAX_BYTES);
+    else if (reserved != NULL)
+        command_fail(command, EXIT_USAGE,
+                     "the schedule sets the attribute '%s' itself: choose another name", reserved);
+    else
+        return true;
+    return false;
+}
+
 /* Applies the command's options to a definition. */
 static bool
 read_definition(struct command *command, const uint64_t *settings, struct schedule_definition *d)
@@ -336,7 +368,9 @@ read_definition(struct command *command, const uint64_t *settings, struct schedu
     override(&d->subject, o->subject);
     if (o->overlap != NULL)
         d->skips_overlap = strcmp(o->overlap, "skip") == 0;
-    if (d->body.size > settings[SETTING_MAX_MESSAGE_BYTES])
+    if (!read_attributes(command, d))
+        return false;
+    if (schedule_message_counted_bytes(d) > settings[SETTING_MAX_MESSAGE_BYTES])
         command_fail_code(command, FAILURE_BODY_SIZE);
     else if (!labels_are_valid(&(struct labels){.kind = d->kind, .subject = d->subject}))
         command_fail_code(command, FAILURE_LABELS);
@@ -398,7 +432,8 @@ is_same_definition(const struct schedule_definition *a, const struct schedule_de
 {
     return has_same_timing(a, b) && a->skips_overlap == b->skips_overlap &&
            slice_equal(a->body, b->body) && slice_equal(a->key, b->key) &&
-           slice_equal(a->kind, b->kind) && slice_equal(a->subject, b->subject);
+           slice_equal(a->kind, b->kind) && slice_equal(a->subject, b->subject) &&
+           slice_equal(a->attributes, b->attributes);
 }
 
 static bool

@@ -1,11 +1,11 @@
 /* Publishes the occurrences of schedules, and logs their changes. */
 #include "broker/jobs/schedules.h"
 
-#include "base/text/calendar.h"
 #include "broker/admin/audit.h"
 #include "broker/api/api.h"
 #include "broker/backlog/scan.h"
 #include "broker/internal.h"
+#include "broker/jobs/schedule_message.h"
 #include "broker/publish/admission.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/access.h"
@@ -28,13 +28,6 @@
 #define OFFSET_JITTER_MS 250
 /* The failure of a schedule whose time zone this leader lacks. No publish has this error. */
 #define FAILURE_ZONE     FAILURE_ARGUMENT
-
-/* The times for which a message is published. */
-struct occasion {
-    uint64_t scheduled_ms;
-    uint64_t missed_until_ms; /* 0 unless the message stands for several occurrences. */
-    bool is_manual;
-};
 
 void
 schedules_configure(struct broker *b, uint64_t started_ms, uint64_t election_ms)
@@ -131,17 +124,13 @@ propose(struct broker *b,
 /* --- The message --- */
 
 static void
-put_attributes(struct bytes *out, struct slice name, struct occasion at)
+expand(const struct broker *b,
+       const struct schedule *x,
+       struct occasion at,
+       struct schedule_message *ret_message)
 {
-    bytes_put_text(out, "{\"schedule\":\"");
-    bytes_put_slice(out, name);
-    bytes_put_text(out, "\",\"scheduled_time\":\"");
-    calendar_put(out, at.scheduled_ms);
-    if (at.missed_until_ms != 0) {
-        bytes_put_text(out, "\",\"missed_until\":\"");
-        calendar_put(out, at.missed_until_ms);
-    }
-    bytes_put_text(out, at.is_manual ? "\",\"manual\":\"true\"}" : "\"}");
+    schedule_message_init(ret_message, &x->fields, at);
+    work_charge(b, (ret_message->body.size + 4 * ret_message->attributes.size) / WORK_STEP_BYTES);
 }
 
 /* Builds a message. Returns false if memory is short. The caller releases publish->body.
@@ -155,21 +144,21 @@ build_message(const struct broker *b,
               struct publish_fields *publish)
 {
     const struct schedule_definition *d = &x->fields.definition;
-    struct bytes attributes = {0};
-    put_attributes(&attributes, x->fields.name, at);
-    struct publish_parts parts = {.body = d->body,
+    struct schedule_message m;
+    expand(b, x, at, &m);
+    struct publish_parts parts = {.body = slice_of(m.body.data, m.body.size),
                                   .key = d->key,
-                                  .attributes = slice_of(attributes.data, attributes.size),
+                                  .attributes = slice_of(m.attributes.data, m.attributes.size),
                                   .labels = {.kind = d->kind, .subject = d->subject}};
     publish->fields = message_fields_default();
     publish->fields.type = BODY_RAW_TEXT;
     publish->fields.durability = 2;
     publish->fields.attributes_kind = ATTRIBUTES_JSON;
     publish->fields.delay_secs = (uint32_t)x->queue->settings[SETTING_DELAY_SECS];
-    publish->counted_bytes = (uint32_t)d->body.size;
-    work_charge(b, 4 * WORK_DECISION_STEPS + d->body.size / WORK_STEP_BYTES);
+    publish->counted_bytes = (uint32_t)schedule_message_counted_bytes(d);
+    work_charge(b, 4 * WORK_DECISION_STEPS);
     bool is_built = publish_set_parts(publish, &parts);
-    bytes_fini(&attributes);
+    schedule_message_fini(&m);
     return is_built;
 }
 
@@ -186,6 +175,7 @@ publish_and_advance(struct broker *b,
     struct publish_fields publish = {.body = NULL};
     uint64_t batch;
     const struct admission how = {.tenant = tenant};
+    at.id = clock_session_id(&b->clock);
     unsigned code = build_message(b, x, at, &publish)
                         ? admission_check(b, leader_queue_of(q), &publish, &how).code
                         : FAILURE_NO_MEMORY;
@@ -244,14 +234,14 @@ will_read(const struct broker *b, const struct schedule *x, struct subscription 
     const struct schedule_progress *p = &x->fields.progress;
     if (sub->topic->topic->end.sequence - subscription_lag(sub) > p->last_sequence)
         return false;
-    struct bytes attributes = {0};
+    struct schedule_message m;
     struct filter_view view;
-    put_attributes(&attributes, x->fields.name, (struct occasion){.scheduled_ms = p->done_ms});
+    expand(b, x, (struct occasion){.scheduled_ms = p->done_ms}, &m);
     filter_view_init(
         &view, (struct message_source){.kind = d->kind,
                                        .subject = d->subject,
-                                       .body = d->body,
-                                       .attributes = slice_of(attributes.data, attributes.size),
+                                       .body = slice_of(m.body.data, m.body.size),
+                                       .attributes = slice_of(m.attributes.data, m.attributes.size),
                                        .body_type = BODY_RAW_TEXT,
                                        .attributes_kind = ATTRIBUTES_JSON,
                                        .key = d->key,
@@ -262,7 +252,7 @@ will_read(const struct broker *b, const struct schedule *x, struct subscription 
                     predicate_matches(subscription_predicate(sub), &view);
     work_charge(b, WORK_DECISION_STEPS + view.steps);
     filter_view_fini(&view);
-    bytes_fini(&attributes);
+    schedule_message_fini(&m);
     return is_match;
 }
 

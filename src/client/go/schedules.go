@@ -12,7 +12,8 @@ type ScheduleOptions struct {
 	Every       time.Duration // an interval of up to 366 days, in whole seconds
 	SkipOverlap bool          // skips an occurrence while the previous message is unfinished
 
-	Key, Kind, Subject string // as in [PublishOptions]
+	Key, Kind, Subject string            // as in [PublishOptions]
+	Attributes         map[string]string // as in [PublishOptions]
 }
 
 // A ScheduleStatus describes the progress of a schedule.
@@ -45,6 +46,9 @@ func (d Destination) DeclareSchedule(
 	}
 	if options.Every != 0 {
 		request["every"] = wholeSeconds(options.Every)
+	}
+	if len(options.Attributes) > 0 {
+		request["attributes"] = options.Attributes
 	}
 	if options.SkipOverlap {
 		request["overlap"] = "skip"

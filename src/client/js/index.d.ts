@@ -107,7 +107,7 @@ export interface Settings {
   defaultDurability?: 0 | 1 | 2;
   /** With `ordered`, the messages of one message key are handled one at a time and in order. */
   keyMode?: "none" | "ordered" | "limit" | "fair" | "auto";
-  /** The maximum rate of deliveries to all consumers together, such as `"10/s"`, `"90/m"` or `"500/h"`. */
+  /** The maximum rate of deliveries to all consumers together, such as `"10/s"`, `"500/d"` or `"1/10m"`. */
   deliveryRate?: string;
   /** How many messages `deliveryRate` allows at once. The default is 0, which spaces the deliveries evenly. */
   deliveryBurst?: number;
@@ -181,7 +181,7 @@ export interface Topic<T = any> {
 }
 
 /** Set either `cron` or `every`. */
-export interface ScheduleOptions extends Pick<PublishOptions, "key" | "kind" | "subject"> {
+export interface ScheduleOptions extends Pick<PublishOptions, "key" | "kind" | "subject" | "attributes"> {
   /** A cron expression, such as "0 2 * * *". */
   cron?: string;
   /** The zone of `cron`, such as "Europe/Berlin". The default is UTC. */

@@ -42,15 +42,16 @@ function decodeStatus({ state, failure, next_ms, last_ms, last_id, published, sk
 }
 
 export async function declareSchedule(run, name, content, options) {
-  const { cron, timeZone, every, skipOverlap, key, kind, subject, ...unknown } = options;
+  const { cron, timeZone, every, skipOverlap, key, kind, subject, attributes, ...unknown } = options;
   checkNoOthers(unknown, "declareSchedule");
   check((cron === undefined) !== (every === undefined), "declareSchedule needs either the option cron or every");
-  const { body } = encodeMessage(content, {});
-  check(typeof body === "string", "the body of a schedule must be text or JSON, not binary data");
+  const encoded = encodeMessage(content, { attributes });
+  check(typeof encoded.body === "string", "the body of a schedule must be text or JSON, not binary data");
   check(every === undefined || Number.isInteger(every), `every must be a whole number of seconds, but is ${every}`);
   const timing = { cron, "time-zone": timeZone, every };
   const overlap = skipOverlap ? "skip" : undefined;
-  const result = await run({ cmd: "schedule declare", name, ...timing, overlap, body, key, kind, subject });
+  const message = { body: encoded.body, attributes: encoded.attributes, key, kind, subject };
+  const result = await run({ cmd: "schedule declare", name, ...timing, overlap, ...message });
   return { ...decodeStatus(result), created: result.created, changed: result.changed };
 }
 

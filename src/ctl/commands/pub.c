@@ -1,11 +1,14 @@
 /* Implements pub, which publishes its argument or each line of standard input. Each
  * message is confirmed before the next is sent, so no line after a failed one is
  * stored. It uses the client library, or the admin request "addmsg" on a control socket. */
+#include "base/json/json_tree.h"
+#include "base/mem.h"
 #include "base/text/calendar.h"
 #include "base/text/text.h"
 #include "base/topic_name.h"
 #include "client/message.h"
 #include "client/publisher.h"
+#include "command/attributes.h"
 #include "ctl/cli/answer.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/library.h"
@@ -25,6 +28,8 @@ struct pub {
     struct library library;
     uint64_t count; /* The number of confirmed messages. */
     uint64_t at_ms; /* The value of --at, or 0. */
+    struct json_node attribute_tree;
+    struct holdfast_attribute *attributes; /* Borrows from attribute_tree. */
 };
 
 static const struct {
@@ -136,6 +141,8 @@ publish_body(struct pub *p, struct slice body)
     struct holdfast_publication m = publication_of(p->o, body);
     struct holdfast_publish_result result = {.id = ""};
     m.deliver_at_ms = p->at_ms;
+    m.attributes = p->attributes;
+    m.attribute_count = p->attribute_tree.count;
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
     enum ctl_exit code = p->o->state->is_client ? send_to_library(p, &m, &result)
@@ -206,6 +213,31 @@ is_ambiguous(const struct options *o, const char *body)
 }
 
 static enum ctl_exit
+read_attributes(struct pub *p)
+{
+    char error[OPTIONS_ERROR_BYTES];
+    struct json_tree_error cause;
+    struct json_node *tree = &p->attribute_tree;
+    struct bytes json = {0};
+    if (p->o->attribute_lines == NULL)
+        return CTL_DONE;
+    if (p->o->is_copy)
+        return ctl_fail(p->o, CTL_USAGE, "--attribute cannot be combined with --copy");
+    if (!options_put_attributes(p->o, slice_of(NULL, 0), &json, error))
+        return ctl_fail(p->o, CTL_USAGE, "%s", error);
+    enum status status =
+        json_tree_parse(slice_of(json.data, json.size), 1 + OPTIONS_ATTRIBUTES_MAX, tree, &cause);
+    bytes_fini(&json);
+    if (status != ST_OK)
+        return ctl_fail(p->o, CTL_USAGE, "invalid attributes: %s", cause.text);
+    p->attributes = mem_calloc(tree->count, sizeof *p->attributes);
+    for (uint32_t i = 0; i < tree->count; i++)
+        p->attributes[i] =
+            (struct holdfast_attribute){tree->children[i].key, tree->children[i].text};
+    return CTL_DONE;
+}
+
+static enum ctl_exit
 publish_all(const struct options *o, int argc, char **argv)
 {
     struct pub p = {.o = o};
@@ -222,13 +254,17 @@ publish_all(const struct options *o, int argc, char **argv)
                         "invalid time '%.64s': --at takes a date that exists and a time with a "
                         "zone, such as 2027-11-09T10:00Z. For a duration, use --delay",
                         o->at);
-    enum ctl_exit code = open_transport(&p);
+    enum ctl_exit code = read_attributes(&p);
+    if (code == CTL_DONE)
+        code = open_transport(&p);
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);
     else
         for (uint64_t i = 0; i < count && code == CTL_DONE; i++)
             code = publish_body(&p, slice_from_text(argv[0]));
     (void)holdfast_close(p.library.client, NULL); /* No publishes are pending. */
+    mem_free(p.attributes);
+    json_tree_fini(&p.attribute_tree);
     return code;
 }
 

@@ -5,9 +5,9 @@
  * Publishing is the most frequent request, so it takes one pass over the fields and one
  * copy of the body. A JSON body is stored exactly as received, with its escapes. Plain
  * text and binary frames are converted to that form here. */
-#include "base/json/json_walk.h"
 #include "base/minmax.h"
 #include "base/text/text.h"
+#include "encoding/json_attributes.h"
 #include "protocol/websocket/fields.h"
 #include "protocol/websocket/reserve.h"
 
@@ -252,34 +252,15 @@ read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
         code_add(code, FAILURE_SEQUENCE);
 }
 
-/* Attributes are stored as the client wrote them, including white space. Their size for
- * max-message-bytes is at least the size of that JSON text divided by this number, so
- * that padding cannot evade the limit. */
-#define ATTRIBUTE_TEXT_PER_BYTE 8
-
 struct slice
 publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code)
 {
-    struct json_walk walk;
-    struct json_item item;
-    size_t name_size = 0;
-    size_t value_size = 0;
-    size_t size = 0;
-    size_t count = 0;
-    json_walk_begin(&walk, text);
-    bool is_valid = json_walk_next(&walk, &item) && item.type == JSON_OBJECT;
-    for (; is_valid && json_walk_next(&walk, &item); count++) {
-        is_valid = item.type == JSON_STRING && item.key.size > 0 &&
-                   json_unescaped_size(item.key, &name_size) == ST_OK &&
-                   json_unescaped_size(item.raw, &value_size) == ST_OK;
-        size += name_size + value_size;
-    }
-    is_valid = is_valid && json_walk_is_done(&walk);
-    if (count > 0)
-        *counted_bytes += max_u64(size, text.size / ATTRIBUTE_TEXT_PER_BYTE);
+    size_t size;
+    bool is_valid = json_attributes_measure(text, &size);
+    *counted_bytes += size;
     if (!is_valid)
         code_add(code, FAILURE_ATTRIBUTES);
-    return is_valid && count > 0 ? text : slice_of(NULL, 0);
+    return is_valid && size > 0 ? text : slice_of(NULL, 0);
 }
 
 /* Copies a string field to buffer, because the unescaped text may be in p->scratch,

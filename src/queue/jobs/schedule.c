@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/text/cron.h"
 #include "base/text/text.h"
+#include "encoding/json_attributes.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
@@ -155,7 +156,7 @@ schedule_cost_bytes(const struct schedule_fields *f)
 {
     const struct schedule_definition *d = &f->definition;
     return FIXED_COST_BYTES + f->name.size + f->owner.size + d->cron.size + d->zone.size +
-           d->body.size + d->key.size + d->kind.size + d->subject.size;
+           d->body.size + d->key.size + d->kind.size + d->subject.size + d->attributes.size;
 }
 
 uint64_t
@@ -321,13 +322,21 @@ is_text(struct slice text, size_t max_bytes)
 }
 
 static bool
+attributes_are_valid(struct slice text)
+{
+    size_t size;
+    return text.size == 0 || (is_text(text, SCHEDULE_ATTRIBUTES_MAX_BYTES) && text.data[0] == '{' &&
+                              json_attributes_measure(text, &size) && size > 0);
+}
+
+static bool
 definition_is_valid(const struct schedule_definition *d)
 {
     bool has_timing = d->every_secs > 0
                           ? d->cron.size + d->zone.size == 0
                           : is_text(d->cron, CRON_TEXT_MAX_BYTES) && zone_name_is_valid(d->zone);
     return has_timing && is_text(d->body, SCHEDULE_BODY_MAX_BYTES) &&
-           is_text(d->key, LIMIT_KEY_BYTES) &&
+           is_text(d->key, LIMIT_KEY_BYTES) && attributes_are_valid(d->attributes) &&
            labels_are_valid(&(struct labels){.kind = d->kind, .subject = d->subject});
 }
 
@@ -370,6 +379,7 @@ code_schedule(struct record_codec c, enum record_type type, struct schedule_fiel
     CODE_SLICE(c, f->definition.kind, CODE_U32);
     CODE_SLICE(c, f->definition.subject, CODE_U32);
     CODE_SLICE(c, f->definition.body, CODE_U32);
+    CODE_SLICE(c, f->definition.attributes, CODE_U32);
 }
 
 void

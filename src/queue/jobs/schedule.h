@@ -9,9 +9,10 @@
 
 #include "queue/state.h"
 
-#define SCHEDULE_NAME_MAX_BYTES 120
-#define SCHEDULE_BODY_MAX_BYTES 65536
-#define SCHEDULE_NEVER_MS       (RECORD_TIME_LIMIT - 1)
+#define SCHEDULE_NAME_MAX_BYTES       120
+#define SCHEDULE_BODY_MAX_BYTES       65536
+#define SCHEDULE_ATTRIBUTES_MAX_BYTES 16384
+#define SCHEDULE_NEVER_MS             (RECORD_TIME_LIMIT - 1)
 
 /* Each record replaces the struct, so a pointer is valid only until the schedule's next record. */
 struct schedule {

@@ -15,6 +15,7 @@ struct schedule_definition {
     struct slice key;
     struct slice kind;
     struct slice subject;
+    struct slice attributes; /* Empty, or ATTRIBUTES_JSON with at least one attribute. */
 };
 
 /* What changes while a schedule runs. schedules_now_ms() defines the clock of its times. */

@@ -179,6 +179,7 @@ static int
 call_schedule(const char *verb, const char *name, struct event *e, struct holdfast_error *error)
 {
     static const char *const states[] = {"active", "paused", "failing"};
+    const struct holdfast_attribute task = {"task", option("task")};
     const struct holdfast_schedule schedule = {
         .cron = option("cron"),
         .time_zone = option("time-zone"),
@@ -188,6 +189,8 @@ call_schedule(const char *verb, const char *name, struct event *e, struct holdfa
         .key = option("key"),
         .kind = option("kind"),
         .subject = option("topic"),
+        .attributes = &task,
+        .attribute_count = task.value != NULL,
     };
     struct holdfast_schedule_status s;
     char target[300];

@@ -110,9 +110,13 @@ func callOne(ctx context.Context, client *holdfast.Client, verb, name string) (f
 	case "after":
 		return fields{}, queue.RescheduleJobAfter(ctx, name, seconds("delay"))
 	case "declare":
+		attributes := map[string]string{}
+		if task, ok := args["task"]; ok {
+			attributes["task"] = task
+		}
 		return statusFields(target.DeclareSchedule(ctx, name, []byte(args["body"]), holdfast.ScheduleOptions{
 			Cron: args["cron"], TimeZone: args["time-zone"], Every: seconds("every"), SkipOverlap: args["skip-overlap"] != "",
-			Key: args["key"], Kind: args["kind"], Subject: args["topic"],
+			Key: args["key"], Kind: args["kind"], Subject: args["topic"], Attributes: attributes,
 		}))
 	case "pause":
 		return fields{}, target.PauseSchedule(ctx, name)

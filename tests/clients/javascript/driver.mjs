@@ -48,6 +48,7 @@ async function call(client) {
     key: args.key,
     kind: args.kind,
     subject: args.topic,
+    attributes: args.task && { task: args.task },
   };
   const codes = { cancelled: 0, rescheduled: 0, not_found: 226, in_flight: 227 };
   const verbs = {

@@ -97,6 +97,7 @@ def call_for_schedule(target: holdfast.Topic, verb: str, name: str) -> dict[str,
     options = numbers("every", "skip-overlap")
     options.update((option, args.get(option)) for option in ("cron", "key", "kind"))
     options.update(time_zone=args.get("time-zone"), subject=args.get("topic"))
+    options.update(attributes={"task": args["task"]} if "task" in args else None)
     status = target.declare_schedule(name, args["body"], **options) if verb == "declare" else target.get_schedule(name)
     if not status:
         return {"code": 609}

@@ -34,6 +34,7 @@ class Jobs(Case):
         next_ms = round(asyncio.run(declare()).next_at.timestamp() * 1000)
         shown = json.loads(ctl("schedule", "show", "s", "--queue", self.queue.name))
         self.assertEqual((shown["body"], shown["every_secs"], shown["next_ms"]), ('{"a":1}', 365 * 86400, next_ms))
+        self.assertEqual(shown["attributes"], {"content-type": "application/json"})
 
     def test_a_time_zone_can_be_a_zoneinfo(self):
         status = self.queue.declare_schedule("s", "a", cron="0 12 1 1 *", time_zone=ZoneInfo("Asia/Tokyo"))

@@ -99,7 +99,8 @@ test(
     shared.dead = dead.id;
     admin.drop();
     publisher.drop();
-    shared.schedule = cluster.ctl(leader, ..."schedule create s --queue demo --every 1d --body x".split(" "));
+    const schedule = "schedule create s --queue demo --every 1d --body x --attribute task=add";
+    shared.schedule = cluster.ctl(leader, ...schedule.split(" "));
     shared.key = cluster.ctl(leader, ..."key create ended --allow demo:publish --expires now".split(" "));
     const load = publishing();
     for (const [name, id] of [

@@ -194,6 +194,7 @@ test("an export gives the same export in an empty cluster", async () => {
     },
     schedules: {
       "topics/news": { tick: { every: "36h", body: "a\n\u001b", kind: "k", subject: "s", key: "x", overlap: "skip" } },
+      failed: { task: { every: "2d", body: "", attributes: { id: "{{occurrence_id}}", 'é"=': "a\nb", z: "" } } },
     },
     subscriptions: {
       news: {
@@ -245,6 +246,8 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     ["subscriptions.news", { small: { selector: "(" } }, "invalid filter"],
     ["schedules.small", { s: { every: "1h", body: "x".repeat(1025) } }, "max-message-bytes"],
     ["schedules.orders", { s: { cron: "0 0 * * *", "time-zone": "Mars", body: "" } }, "unknown time zone"],
+    ["schedules.failed", { s: { every: "1h", body: "", attributes: { n: 1 } } }, "'n' must be a string"],
+    ["schedules.small", { s: { every: "1h", body: "", attributes: { a: "x".repeat(1024) } } }, "max-message-bytes"],
     ["schedules.t1", { s: { every: "1h", body: "" } }, "write 'topics/t1'"],
     ["schedules.failed", { s: { every: "1h" } }, '"body" is required'],
   ].map(([path, definition, rule]) => {

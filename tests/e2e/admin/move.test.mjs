@@ -500,11 +500,12 @@ test("the history of a moved dead letter still gives its reason", () => {
 test("an operator's schedule continues in the target cluster", async () => {
   source.ctl(1, "queue", "declare", "beats");
   succeeds(ctl("--context", "old", "schedule", "create", "beat", "--queue", "beats", "--every", "1s", "--body", "x"));
+  source.ctl(1, "schedule", "set", "beat", "--attribute", "task=add");
   source.ctl(1, "schedule", "run", "beat");
   succeeds(move("queue", "beats", "--keys", "ignore"));
   assert.deepEqual(source.ctl(1, "schedule", "list").schedules, []);
-  const { published, owner } = target.ctl(1, "schedule", "show", "beat");
-  assert.equal(owner, undefined);
+  const { published, owner, attributes } = target.ctl(1, "schedule", "show", "beat");
+  assert.deepEqual([owner, attributes], [undefined, { task: "add" }]);
   await until(() => show(target, "beats").messages > published);
   assert.equal(target.ctl(1, "schedule", "pause", "beat").published, show(target, "beats").messages);
 });

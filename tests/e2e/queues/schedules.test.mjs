@@ -43,6 +43,11 @@ test("bad input is rejected with the value and the rule", () => {
       zone,
     ]),
     ...["0s", "500ms", "soon"].map((every) => [new RegExp(`'${every}'.*from 1s`), "--every", every]),
+    [/"MON-FRI" if it is from Quartz/, "--cron", "0 0 9 ? * 2-6"],
+    [/'task'.*NAME=VALUE/, "--every", "1s", "--attribute", "task"],
+    [/needs a name/, "--every", "1s", "--attribute", "=add"],
+    [/'manual' itself/, "--every", "1s", "--attribute", "manual=yes"],
+    [/limit is 16384/, "--every", "1s", "--attribute", `a=${"x".repeat(16384)}`],
     [/either --every/],
     [/either --every/, "--every", "1s", "--cron", "@daily"],
     [/either --every/, "--every", "1s", "--time-zone", "UTC"],
@@ -83,6 +88,7 @@ test("set, pause and run keep the times, and an SQS consumer gets the attributes
 });
 
 test("a schedule is deleted and restored with its queue, and is paused in a renamed copy", async () => {
+  ctl("schedule set night --attribute task=add");
   ctl("schedule create second --queue reports --every 1d --body x");
   assert.throws(() => ctl("schedule create second --queue reports --every 1d --body x"), /already exists/);
   const [original, file] = [show("night"), join(cluster.dir, "backup")];
@@ -129,6 +135,28 @@ test("an application declares its own schedules within its quota, until its key 
   const third = await application("third", "app:publish");
   assert.equal(succeeds(await third("declare", daily)).result.owner, "third");
   succeeds(await third("delete"));
+});
+
+test("pub and schedules set attributes, and each occurrence has its own id", async () => {
+  ctl("queue declare tasks max-message-bytes=1024");
+  const shown = (id) => ctl(`msg get ${id} --queue tasks`);
+  const { id } = ctl("pub --queue tasks x --attribute a=1 --attribute b=c=d --attribute e=");
+  assert.deepEqual(shown(id).attributes, { a: "1", b: "c=d", e: "" });
+  assert.throws(() => ctl("pub --queue tasks x --attribute a"), /NAME=VALUE/);
+
+  const declare = (more) => ctl(`schedule declare job --queue tasks --every 1d --body <{{occurrence_id}}> ${more}`);
+  declare("--attribute task=add --attribute id={{occurrence_id}}");
+  assert.equal(declare("--attribute id={{occurrence_id}} --attribute task=add").changed, false);
+  assert.deepEqual(ctl("schedule set job --attribute task=sum").attributes, { id: "{{occurrence_id}}", task: "sum" });
+  const messages = [1, 2].map(() => shown(ctl("schedule run job").last_id));
+  for (const { body, attributes } of messages) {
+    assert.match(attributes.id, /^[0-9a-f-]{36}$/);
+    assert.deepEqual([body, attributes.task], [`<${attributes.id}>`, "sum"]);
+  }
+  assert.notEqual(messages[0].body, messages[1].body);
+  assert.throws(() => ctl("schedule set job --body", "{{occurrence_id}}".repeat(28)), /max-message-bytes/);
+  assert.deepEqual(declare("--attribute a=1").attributes, { a: "1" });
+  ctl("schedule delete job");
 });
 
 test("a full queue raises a problem, and a topic's schedule skips while a copy is unfinished", async () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { program, root, until } from "../../e2e/lib/harness.mjs";
 import { Fixture } from "../support.mjs";
 
 const fixture = new Fixture("kombu");
@@ -44,3 +45,29 @@ test("a Celery worker connects over HTTPS if botocore's own CA bundle contains t
   await fixture.waitUntilEmpty("celery");
   await worker.stop();
 });
+
+/** Runs the commands in a section of docs/guides/celery-beat.md. */
+function runRecipe(title) {
+  const sections = readFileSync(`${root}/docs/guides/celery-beat.md`, "utf8").split(/^## /m);
+  const [, commands] = /^```sh\n(.*?)^```$/ms.exec(sections.find((text) => text.startsWith(`${title}\n`)));
+  const tool = `holdfastctl() { "${program("ctl", "holdfastctl")}" --socket "${fixture.node.socket}" "$@"; }`;
+  fixture.run(["sh", "-ec", `${tool}\n${commands}`]);
+}
+
+for (const [title, brokerUrl] of [
+  ["Over SQS", ({ sqs }) => sqs.replace("http:", "sqs:")],
+  ["Over AMQP 0-9-1", ({ amqp }) => amqp.replace("//", "//guest:guest@")],
+])
+  test(`${title}, a schedule replaces Celery beat, and each task has its own id and can be retried`, async (t) => {
+    const env = { BROKER_URL: brokerUrl(fixture.node) };
+    const worker = fixture.start(t, ["venv/bin/celery", "--app", "beat", "worker", "--concurrency=1"], env);
+    await until(() => fixture.ctl("queue", "show", "celery"), 60000);
+    runRecipe(title);
+    fixture.ctl("schedule", "set", "sales-report", "--every", "1s");
+    const ids = () =>
+      new Set(worker.lines().flatMap((line) => /report sales 8 ([0-9a-f-]{36})$/.exec(line)?.[1] ?? []));
+    await until(() => (assert.ok(ids().size >= 2, worker.lines().join("\n")), true), 60000);
+    fixture.ctl("schedule", "delete", "sales-report");
+    await worker.stop();
+    fixture.ctl("queue", "delete", "celery", "--yes");
+  });

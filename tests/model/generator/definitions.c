@@ -472,6 +472,8 @@ change_schedule(void)
             add("--every %us", 100 + duration(DAY_SECS));
         if (below(2) == 0)
             add("--overlap skip");
+        if (draw.next_serial % 3 != 0)
+            add("--attribute color=%s", draw.next_serial % 3 == 1 ? "red" : "blue");
     }
     emit();
 }

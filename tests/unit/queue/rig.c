@@ -447,7 +447,9 @@ rig_sample(enum record_type type)
         record.schedule = (struct schedule_fields){
             .name = slice_from_text("abc"),
             .progress.next_ms = 1796000030123u,
-            .definition = {.every_secs = 2, .body = slice_from_text("tick")}};
+            .definition = {.every_secs = 2,
+                           .body = slice_from_text("tick"),
+                           .attributes = slice_from_text("{\"a\":\"b\"}")}};
     } else if (type == RECORD_ROUTE) {
         record.route = slice_from_text("\5\1");
     } else if (type == RECORD_MATCHES) {

@@ -3,6 +3,7 @@
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/schedule.h"
 #include "broker/jobs/occurrence.h"
+#include "broker/jobs/schedule_message.h"
 #include "broker/jobs/schedules.h"
 #include "broker/work.h"
 
@@ -36,6 +37,8 @@ put_row(struct page *p, const struct schedule *x)
                    caller_has(p->command, ACCESS_ADMIN, x->queue->name));
     json_object_begin(&p->w, "definition");
     json_put_text(&p->w, "body", x->fields.definition.body); /* It is required even if empty. */
+    if (x->fields.definition.attributes.size > 0)
+        json_put_raw(&p->w, "attributes", x->fields.definition.attributes);
     item_put_fields(&p->w, fields.list + 1);
     json_object_end(&p->w);
     json_object_end(&p->w);
@@ -85,24 +88,44 @@ compare(struct item *item, const struct schedule *old, const struct schedule_def
         fields_of(old != NULL ? &old->fields.definition : &none, &texts[0]);
     const struct schedule_members to = fields_of(d, &texts[1]);
     item->is_changed = item->is_new = old == NULL;
+    item_compare(item, NULL, "attributes",
+                 old != NULL ? old->fields.definition.attributes : none.attributes, d->attributes);
     item_compare_fields(item, from.list, to.list);
     if (old != NULL && !schedules_allow_owner(item->broker, old->queue, old->fields.owner))
         item_compare(item, NULL, "owner", slice_from_text("(a key without permission)"),
                      slice_from_text("(the caller)"));
 }
 
-/* A body that stays the same is valid even if max-message-bytes has been lowered since. */
+/* Passes the member "attributes" to the item's command, which owns the text. */
+static void
+pass_attributes(struct item *item)
+{
+    struct command *command = item->command;
+    struct bytes json = {0};
+    if (!json_tree_has(item->definition, "attributes"))
+        return;
+    json_tree_print(json_tree_get(item->definition, "attributes"), false, &json);
+    bytes_put_u8(&json, 0);
+    command->options.attributes = command->argv[command->argc++] = (char *)json.data;
+}
+
+/* A message that stays the same is valid even if max-message-bytes has been lowered since. */
 static bool
 read_schedule(struct item *item,
               const struct schedule *old,
               struct item_target *target,
               struct schedule_definition *ret_definition)
 {
-    if (old != NULL && slice_equal_text(old->fields.definition.body,
-                                        json_tree_get(item->definition, "body")->text))
-        target->settings[SETTING_MAX_MESSAGE_BYTES] = UINT64_MAX;
-    return command_read_schedule(item->command, item->parent, target->kind, target->settings,
-                                 ret_definition);
+    uint64_t max_bytes = target->settings[SETTING_MAX_MESSAGE_BYTES];
+    target->settings[SETTING_MAX_MESSAGE_BYTES] = UINT64_MAX;
+    pass_attributes(item);
+    if (!command_read_schedule(item->command, item->parent, target->kind, target->settings,
+                               ret_definition))
+        return false;
+    bool is_same = old != NULL && slice_equal(old->fields.definition.body, ret_definition->body) &&
+                   slice_equal(old->fields.definition.attributes, ret_definition->attributes);
+    return is_same || schedule_message_counted_bytes(ret_definition) <= max_bytes ||
+           item_check_code(item, FAILURE_BODY_SIZE);
 }
 
 static bool
@@ -112,7 +135,7 @@ define_cb(struct item *item)
     const struct schedule *old = find(item);
     struct schedule_definition d;
     struct item_target target;
-    if (!item_read(item, "schedule", "declare", (const char *const[]){NULL}) ||
+    if (!item_read(item, "schedule", "declare", (const char *const[]){"attributes*", NULL}) ||
         !caller_require(command, ACCESS_TO_SEE, item->parent) ||
         (old != NULL && !caller_may_read_schedule(command, old) &&
          !caller_require(command, ACCESS_TO_READ, item->parent)) ||

@@ -73,11 +73,13 @@ item_check_open(struct item *item, const struct queue *q)
 
 /* --- Members --- */
 
-/* Returns true if the option describes the object itself, and not its name or how to create it. */
+/* Returns true if the option describes the object itself, and not its name or how to create it.
+ * Attributes are an object, which their section reads. */
 static bool
 is_member(const struct command_def *def, enum option_id id, struct parameter *ret_option)
 {
     return id != OPTION_QUEUE && id != OPTION_TOPIC && id != OPTION_FROM && id != OPTION_FORCE &&
+           id != OPTION_ATTRIBUTE && id != OPTION_ATTRIBUTES &&
            command_option(def, id, SCOPE_SERVER, ret_option);
 }
 

@@ -1,6 +1,7 @@
 """The commands for pending jobs and schedules. A target is the name of a queue, or "topics/NAME"."""
 
 import secrets
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict, cast
@@ -50,7 +51,7 @@ class ScheduleOptions(TypedDict, total=False):
     every         An interval of up to 366 days, in seconds or as a timedelta. It must be whole seconds.
     skip_overlap  If True, an occurrence is skipped while the previous message is unfinished.
 
-    key, kind and subject are those of PublishOptions.
+    key, kind, subject and attributes are those of PublishOptions.
     """
 
     cron: str | None
@@ -60,6 +61,7 @@ class ScheduleOptions(TypedDict, total=False):
     key: str | None
     kind: str | None
     subject: str | None
+    attributes: Mapping[str, str] | None
 
 
 @dataclass(frozen=True)
@@ -172,7 +174,7 @@ async def declare_schedule(
         check(isinstance(fields["time-zone"], str), f"time_zone must be a name or a named ZoneInfo, not {zone!r}")
     if fields.pop("skip-overlap", False):
         fields["overlap"] = "skip"
-    fields["body"] = to_frame(body, {})["body"]
+    fields |= to_frame(body, {"attributes": fields.pop("attributes", None)})
     check(isinstance(fields["body"], str), "the body of a schedule must be str, dict or list, not bytes")
     return _parse_status(await call_schedule(cluster, "declare", target, name, fields))
 

@@ -106,6 +106,27 @@ START_TEST(one_message_stands_for_an_outage_or_a_restart)
 }
 END_TEST
 
+START_TEST(each_occurrence_has_the_attributes_with_an_id_of_its_own)
+{
+    char ids[2][UUID_TEXT_SIZE + 1] = {""};
+    char expected[128];
+    const char *defined = "{\"a\":\"{{occurrence_id}}\",\"b\":\"{{x}} {{occurrence_id}}\"}";
+    create("s",
+           (struct schedule_definition){.every_secs = 1, .attributes = slice_from_text(defined)});
+    for (uint64_t i = 0; i < 2; i++) {
+        run_for(1000, 50);
+        ck_assert_uint_eq(progress()->published, i + 1);
+        struct slice all = message_attributes(queue_message(demo(), &progress()->last_id));
+        memcpy(ids[i], slice_end(all) - 2 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
+        (void)snprintf(expected, sizeof expected, "Z\",\"a\":\"%.36s\",\"b\":\"{{x}} %.36s\"}",
+                       ids[i], ids[i]);
+        assert_last_has(expected);
+    }
+    ck_assert_str_ne(ids[0], ids[1]);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
 START_TEST(an_occurrence_waits_for_the_disk_without_growing_the_log)
 {
     create_nightly();
@@ -315,6 +336,7 @@ suite_schedules(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_loop_test(tc, an_occurrence_is_published_once_whether_or_not_its_entry_commits, 0, 2);
     tcase_add_loop_test(tc, one_message_stands_for_an_outage_or_a_restart, 0, 2);
+    tcase_add_test(tc, each_occurrence_has_the_attributes_with_an_id_of_its_own);
     tcase_add_test(tc, an_occurrence_waits_for_the_disk_without_growing_the_log);
     tcase_add_test(tc, a_paged_out_or_leased_message_is_unfinished);
     tcase_add_loop_test(tc, a_paged_out_message_is_searched_only_once, 0, 2);
