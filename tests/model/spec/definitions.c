@@ -673,6 +673,8 @@ definitions_see_deletion(struct object *o)
              (!line_has(model.line, "if-empty") || count_in(o, WAITING) + count_in(o, DEAD) == 0)),
         "Excused", "%s was deleted against the condition of the request", o->name);
     o->exists = false;
+    EACH_IN (consumer, model.consumers)
+        consumer->has_lost_queue |= consumer->queue == o && consumer->started_ms < model.line_ms;
     while (o->copies != NULL) /* Their deliveries may still arrive. */
         remove_copy(o->copies);
     for (struct copy *c = model.owed; c != NULL; c = c->next) /* The publish may have come later. */

@@ -29,8 +29,9 @@ end_consumer(const struct observation *o)
     bool is_saved = (line_is(model.line, "drop") || line_is(model.line, "crash")) &&
                     (consumer->by == BY_LIBRARY || consumer->by == BY_BASE);
     if (own != NULL) {
-        REQUIRE(!o->is_by_server || !own->exists || model.line->client == o->client ||
-                    model.now_ms < model.disrupted_until_ms || has_timed_out(consumer) ||
+        REQUIRE(!o->is_by_server || !own->exists || consumer->has_lost_queue ||
+                    model.line->client == o->client || model.now_ms < model.disrupted_until_ms ||
+                    has_timed_out(consumer) ||
                     (own->settings[DISPATCH] == SINGLE_ACTIVE &&
                      own->settings[ACK_TIMEOUT] != UNLIMITED),
                 "Live", "a consumer of %s was ended without a reason", own->name);

@@ -231,7 +231,8 @@ struct consumer {
     unsigned prefetch;
     char color[NAME_BYTES]; /* Its selector. */
     bool is_ready, is_presettled;
-    unsigned unsettled; /* Its deliveries, including those whose message it has lost since. */
+    bool has_lost_queue; /* Another queue may have taken the name since. */
+    unsigned unsettled;  /* Its deliveries, including those whose message it has lost since. */
     /* How often it has reached the ack timeout since it last settled, and how many of those timeouts
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
