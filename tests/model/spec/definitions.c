@@ -599,7 +599,8 @@ definitions_apply(const struct line *l)
     } else if (line_is(l, "delete") && object_named(l->words[1])->exists) {
         struct object *o = object_named(l->words[1]);
         bool is_own = o->is_declared && o->creator == key_named(l->key);
-        require_permission(o, MAY_ADMIN | (is_own ? MAY_CONSUME | MAY_MANAGE : 0));
+        if (!may_end_itself(o)) /* Anybody may delete a queue that is gone. */
+            require_permission(o, MAY_ADMIN | (is_own ? MAY_CONSUME | MAY_MANAGE : 0));
         o->may_end = true;
     }
 }
@@ -655,18 +656,25 @@ has_reached_delete_unused(const struct object *q)
     return lag_of(q, NULL) == 0;
 }
 
-void
-definitions_see_deletion(struct object *o)
+bool
+may_end_itself(const struct object *o)
 {
     bool has_lost_topic = script_is_subscriber(o->name) && o->copies == NULL;
     EACH_IN (b, model.bindings)
         has_lost_topic = has_lost_topic && b->to != o;
-    bool ends_itself = (o->is_auto_delete && o->has_been_used &&
-                        (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
-                       (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
-                       has_reached_x_expires(o) || has_reached_delete_unused(o);
-    REQUIRE(ends_itself || o->may_end || has_lost_topic || (o->owner != NULL && o->owner->may_end),
-            "Excused", "%s was deleted without a reason", o->name);
+    return has_lost_topic || o->has_lost_owner ||
+           (o->is_auto_delete && o->has_been_used &&
+            (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
+           (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
+           has_reached_x_expires(o) || has_reached_delete_unused(o);
+}
+
+void
+definitions_see_deletion(struct object *o)
+{
+    bool ends_itself = may_end_itself(o);
+    REQUIRE(ends_itself || o->may_end || (o->owner != NULL && o->owner->may_end), "Excused",
+            "%s was deleted without a reason", o->name);
     REQUIRE(
         ends_itself || !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
             ((!line_has(model.line, "if-unused") || is_unused(o)) &&

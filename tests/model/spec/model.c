@@ -42,7 +42,7 @@ end_consumer(const struct observation *o)
         own->presettled_end_ms = consumer->is_presettled ? model.now_ms : own->presettled_end_ms;
     }
     EACH_OBJECT (q) {
-        q->may_end = q->may_end || (q->exclusive_to == o->client && o->is_connection);
+        q->has_lost_owner |= q->exclusive_to == o->client && o->is_connection;
         EACH_COPY (c, q)
             if (c->holder == o->client && c->held_until_ms == UNLIMITED) {
                 c->held_until_ms = model.now_ms + (is_saved ? q->settings[SESSION_TIMEOUT] : 0);

@@ -182,7 +182,8 @@ struct object {
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
     bool is_quorum, is_auto_delete, has_been_used;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
-    bool may_end;          /* A request or the end of that connection deletes it. */
+    bool has_lost_owner;   /* That connection has ended. */
+    bool may_end;          /* A request deletes it. */
     uint64_t used_ms;      /* The last time at which a client has used it. */
     uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
     uint64_t ttl_set_ms;   /* The last time at which a command has set message-ttl-ms, or 0. */
@@ -314,6 +315,8 @@ void definitions_check_match(const struct line *l, const struct result *r);
 void definitions_unbind_key(const struct observation *step);
 /* Returns false if a limit of 0 removes each message that no consumer takes at once. */
 bool keeps_waiting_messages(const struct object *q);
+/* Returns true if the object's lifetime may have ended, so that no request need delete it. */
+bool may_end_itself(const struct object *o);
 /* Removes an object that the server has deleted, and checks that it had a reason. */
 void definitions_see_deletion(struct object *o);
 
