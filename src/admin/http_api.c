@@ -8,6 +8,9 @@
  * checked again each time. A request with an unknown key is also delayed and retried,
  * because a follower may learn of a new key shortly after the client does.
  *
+ * A request of RabbitMQ's management API also returns to admit() for each part of its response
+ * (commands/management/view.h).
+ *
  * The API uses no cookies. Cross-site requests are rejected nevertheless, because a
  * browser remembers credentials that were once entered in its address bar, and because
  * an authenticating proxy (sign_in.h) has a cookie of its own. */
@@ -27,6 +30,7 @@
 #include <string.h>
 
 #define API            "/v1/"
+#define MANAGEMENT_API "/api/"
 #define WATCH_MS       1000
 #define LOGIN_TRIES    10
 #define LOGIN_RETRY_MS 50
@@ -41,6 +45,8 @@
 static void
 put_header(struct http_response *r, unsigned status, const char *media_type)
 {
+    bool has_challenge =
+        slice_begins_with(slice_of(r->headers.data, r->headers.size), "WWW-Authenticate:");
     r->status = status;
     bytes_printf(&r->headers, "Content-Type: %s\r\n", media_type);
     bytes_put_text(&r->headers,
@@ -53,9 +59,9 @@ put_header(struct http_response *r, unsigned status, const char *media_type)
                    "Cross-Origin-Resource-Policy: same-origin\r\n"
                    "Referrer-Policy: no-referrer\r\n"
                    "X-Content-Type-Options: nosniff\r\n");
-    /* Offer only Bearer authentication, because Basic would open the browser's login
-     * dialog. */
-    if (status == 401)
+    /* Basic would open the browser's login dialog. Some libraries fail if the Basic challenge of
+     * offer_basic() is not the only one. */
+    if (status == 401 && !has_challenge)
         bytes_put_text(&r->headers, "WWW-Authenticate: Bearer realm=\"holdfast\"\r\n");
     if (status == 429 || status == 503)
         bytes_put_text(&r->headers, "Retry-After: 1\r\n");
@@ -77,6 +83,27 @@ fail(struct http_exchange *x, unsigned status, const char *reason)
                                                 : EXIT_USAGE);
     json_object_end(&w);
     bytes_put_u8(&x->response.body, '\n');
+    return NULL;
+}
+
+/* Works like fail(), but writes the error in the form of RabbitMQ's management API. */
+static struct admin_request *
+fail_management(struct http_exchange *x, unsigned status, struct slice reason)
+{
+    struct json_writer w;
+    put_header(&x->response, status, "application/json");
+    json_write_begin(&w, &x->response.body);
+    json_object_begin(&w, NULL);
+    if (status == 503)
+        json_put_string(&w, "status", "failed");
+    json_put_string(&w, "error",
+                    status == 400                    ? "bad_request"
+                    : status == 401 || status == 403 ? "not_authorised"
+                    : status == 404                  ? "Object Not Found"
+                    : status == 405                  ? "method_not_allowed"
+                                                     : "unavailable");
+    json_put_text(&w, "reason", reason);
+    json_object_end(&w);
     return NULL;
 }
 
@@ -176,6 +203,14 @@ read_login(const struct http_exchange *x, struct access_login *ret_login, bool *
     return is_valid;
 }
 
+/* Some HTTP libraries send their credentials only after this challenge. */
+static void
+offer_basic(struct http_exchange *x, const struct admin_request *q)
+{
+    if (q->offers_basic)
+        bytes_put_text(&x->response.headers, "WWW-Authenticate: Basic realm=\"holdfast\"\r\n");
+}
+
 /* Reads the credentials without verifying them. Returns false if it has written an error
  * response. */
 static bool
@@ -190,10 +225,12 @@ read_credentials(struct http_exchange *x, struct admin_request *q)
     }
     if (http_header(x->request, "authorization").data != NULL)
         http_auth_failed(x, AUTH_ADMIN, slice_of(NULL, 0), AUTH_MALFORMED);
-    if (has_user)
+    if (has_user) {
         (void)fail(x, 403, PROXY_REFUSAL);
-    else
+    } else {
+        offer_basic(x, q);
         (void)fail(x, 401, "an access key is required, for example: curl --user ID:SECRET");
+    }
     return false;
 }
 
@@ -252,6 +289,7 @@ admit(struct http_exchange *x, struct admin_request *q)
     } else if (q->sign_in.is_used) {
         (void)fail(x, 403, PROXY_REFUSAL);
     } else {
+        offer_basic(x, q);
         (void)fail(x, 401, ACCESS_LOGIN_REFUSAL);
     }
     rpc_free(&q->rpc);
@@ -333,10 +371,74 @@ read_command(struct http_exchange *x, struct slice path, struct admin_request *q
 }
 
 static struct admin_request *
+new_request(const struct http_exchange *x)
+{
+    struct admin_request *q = mem_calloc(1, sizeof *q);
+    q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
+    q->reply.is_secret = true;
+    return q;
+}
+
+/* Writes the command for the first part of the response. The leader answers everything except for
+ * the health checks of this node. */
+static void
+request_first_part(const struct http_request *r, struct admin_request *q)
+{
+    struct json_writer w;
+    struct slice check = r->path;
+    bool is_local = slice_skip_prefix(&check, MANAGEMENT_API "health/checks/") &&
+                    !slice_begins_with(check, "alarms");
+    json_write_begin(&w, &q->text);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "argv");
+    json_put_string(&w, NULL, "management");
+    json_put_string(&w, NULL, is_local ? "check" : "page");
+    json_put_text(&w, NULL, r->target);
+    json_array_end(&w);
+    json_object_end(&w);
+}
+
+/* guest_key is NULL, or the ID:SECRET for which guest:guest stands. */
+static struct admin_request *
+parse_management(struct http_exchange *x, const char *guest_key)
+{
+    const struct http_request *r = x->request;
+    if (is_cross_site(r))
+        return fail_management(x, 403, slice_from_text("cross-site requests are not allowed"));
+    if (!slice_equal_text(r->method, "GET")) {
+        bytes_put_text(&x->response.headers, "Allow: GET\r\n");
+        return fail_management(x, 405,
+                               slice_from_text("Holdfast implements only the GET requests of "
+                                               "RabbitMQ's management API: make changes with "
+                                               "holdfastctl or a definitions file"));
+    }
+    if (!slice_begins_with(r->target, MANAGEMENT_API) || !utf8_is_valid(r->target))
+        return fail_management(x, 404, slice_from_text("expected a path below " MANAGEMENT_API));
+    struct admin_request *q = new_request(x);
+    q->form = ADMIN_REQUEST_MANAGEMENT;
+    /* A browser would remember the key, and send it with every later request to this port. */
+    q->offers_basic = http_header(r, "sec-fetch-site").data == NULL &&
+                      !slice_begins_with(http_header(r, "user-agent"), "Mozilla/");
+    if (!read_credentials(x, q)) {
+        rpc_free(&q->rpc);
+        return NULL;
+    }
+    if (guest_key != NULL && strcmp(q->login.id, "guest") == 0 &&
+        strcmp(q->login.secret, "guest") == 0 &&
+        access_key_find(x->keys, slice_from_text("guest")) == NULL &&
+        !access_login_read(slice_from_text(guest_key), &q->login))
+        q->login = (struct access_login){0};
+    request_first_part(r, q);
+    return admit(x, q);
+}
+
+static struct admin_request *
 parse_request(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     struct slice path = r->path;
+    if (slice_begins_with(path, MANAGEMENT_API))
+        return parse_management(x, NULL);
     if (!slice_skip_prefix(&path, API) || slice_equal_text(path, "openapi.json")) {
         (void)slice_skip_prefix(&path, "/");
         return serve_file(x, path.size > 0 ? path : slice_from_text("index.html"));
@@ -345,9 +447,7 @@ parse_request(struct http_exchange *x)
         return fail(x, 403, "cross-site requests are not allowed");
     bool is_watch = slice_skip_prefix(&path, "watch");
     const char *method = is_watch ? "GET" : "POST";
-    struct admin_request *q = mem_calloc(1, sizeof *q);
-    q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
-    q->reply.is_secret = true;
+    struct admin_request *q = new_request(x);
     if (!read_credentials(x, q)) {
         rpc_free(&q->rpc);
         return NULL;
@@ -436,12 +536,57 @@ reply(struct http_exchange *x, struct admin_request *q)
     return NULL;
 }
 
+/* Works like reply() for one part of a response of the management API. After a failure in a later
+ * part, the response is not valid JSON, so the client cannot mistake it for a complete list. */
+static struct admin_request *
+reply_management(struct http_exchange *x, struct admin_request *q)
+{
+    struct json_object part;
+    struct bytes text = {0};
+    json_object_init(&part);
+    (void)json_parse(&part, slice_of(q->reply.data, q->reply.size));
+    const struct json_member *next = json_find(&part, "next");
+    const struct json_member *content = json_find(&part, q->status == 200 ? "body" : "error");
+    if (content != NULL)
+        json_unescape_loosely(content->value, q->status == 200 ? &x->response.body : &text);
+    if (q->status != 200) {
+        (void)fail_management(x, q->status, slice_of(text.data, text.size));
+        x->closes = q->has_begun;
+    } else if (!q->has_begun && x->response.body.size > 0) {
+        put_header(&x->response, 200, "application/json");
+        q->has_begun = true;
+    }
+    bytes_clear(&q->text);
+    if (next != NULL)
+        bytes_printf(&q->text, "{\"argv\":%.*s}", (int)next->value.size,
+                     (const char *)next->value.data);
+    bytes_fini(&text);
+    json_object_fini(&part);
+    bytes_clear(&q->reply);
+    q->status = 0;
+    x->is_delayed = q->text.size > 0;
+    if (x->is_delayed)
+        return q;
+    rpc_free(&q->rpc);
+    return NULL;
+}
+
 static struct admin_request *
 step(struct http_exchange *x, struct admin_request *q)
 {
     if (q == NULL)
         return parse_request(x);
-    return q->status == 0 ? admit(x, q) : reply(x, q);
+    if (q->status == 0)
+        return admit(x, q);
+    return q->form == ADMIN_REQUEST_MANAGEMENT ? reply_management(x, q) : reply(x, q);
+}
+
+static struct admin_request *
+step_management(struct http_exchange *x, struct admin_request *q)
+{
+    const char *guest_key = x->options;
+    x->options = NULL; /* This listener has no sign-in through a proxy. */
+    return q == NULL ? parse_management(x, guest_key) : step(x, q);
 }
 
 static bool
@@ -458,6 +603,17 @@ admin_http_handler(void)
                                                  .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
                                                  .is_for = is_for,
                                                  .step = step,
+                                                 .refuse = refuse};
+    return &protocol;
+}
+
+const struct http_handler *
+admin_management_handler(void)
+{
+    static const struct http_handler protocol = {.name = "admin",
+                                                 .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
+                                                 .is_for = is_for,
+                                                 .step = step_management,
                                                  .refuse = refuse};
     return &protocol;
 }

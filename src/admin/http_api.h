@@ -16,4 +16,8 @@
  * struct sign_in_config. */
 const struct http_handler *admin_http_handler(void);
 
+/* Returns a static handler that serves only RabbitMQ's management API. Its options are NULL, or the
+ * text ID:SECRET of the access key for which guest:guest stands. */
+const struct http_handler *admin_management_handler(void);
+
 #endif

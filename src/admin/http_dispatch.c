@@ -324,7 +324,7 @@ run(struct http_job *job)
     command->actor.address = q->address;
     memcpy(command->actor.person, q->sign_in.person, sizeof command->actor.person);
     command->login->groups = q->sign_in.groups;
-    if (job->form == ADMIN_REQUEST_LINE)
+    if (job->form == ADMIN_REQUEST_LINE || job->form == ADMIN_REQUEST_MANAGEMENT)
         dispatcher_begin(control_dispatcher(n->control), command, text);
     else if (job->form == ADMIN_REQUEST_CONTROL ? json_request_read(command, text)
                                                 : json_request_read_fields(command, q->name, text))

@@ -43,6 +43,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/text/mask.c src/base/text/mask.h \
 	src/base/text/nearest.c src/base/text/nearest.h \
 	src/base/text/plural.h \
+	src/base/text/pattern.c src/base/text/pattern.h \
 	src/base/text/printable.c src/base/text/printable.h \
 	src/base/text/quantity.c src/base/text/quantity.h \
 	src/base/text/rate.c src/base/text/rate.h \

@@ -41,7 +41,8 @@
     X(AMQP_ANONYMOUS, "amqp-anonymous-listen", "amqp", amqp, "amqp-tls-listen", 5672) \
     X(AMQP, "amqp-listen", "amqp-login", amqp, "amqp-tls-listen", 5672) \
     X(AMQP_TLS, "amqp-tls-listen", "amqp-tls", amqp, NULL, 0) \
-    X(ADMIN, "admin-listen", "admin", admin, NULL, 0)
+    X(ADMIN, "admin-listen", "admin", admin, NULL, 0) \
+    X(MANAGEMENT, "management-listen", "management", management, "admin-listen", 15672)
 /* clang-format on */
 
 #define LISTENER_ID(id, ...) LISTENER_##id,
@@ -100,6 +101,8 @@ struct config {
     char *queue_domain;
     char *definitions; /* The file that the node applies at startup, or NULL. */
     char *allowed_origins;
+    /* The ID:SECRET for which guest:guest stands on management-listen. Borrowed from --dev, or NULL. */
+    const char *management_guest_key;
     const struct http_filter *http_filter; /* Borrowed from --dev, and otherwise NULL. */
     char *sign_in_key;
     char *sign_in_groups;

@@ -108,6 +108,16 @@ declared_put(struct json_writer *w, const struct queue *q)
 /* --- Views --- */
 
 void
+declared_put_arguments(struct json_writer *w, struct slice map)
+{
+    struct bytes declared = {0}, overrides = {0};
+    split_overrides(map, &declared, &overrides);
+    put_arguments(w, "arguments", slice_of(declared.data, declared.size));
+    bytes_fini(&declared);
+    bytes_fini(&overrides);
+}
+
+void
 declared_put_summary(struct json_writer *w, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);

@@ -17,6 +17,8 @@ struct slice declared_name(const struct queue *q);
 void declared_put_text(struct json_writer *w, const char *key, struct slice text);
 /* Writes the member "declaration" of holdfast-definitions(5), if q has one. */
 void declared_put(struct json_writer *w, const struct queue *q);
+/* Writes the member "arguments" with the values that clients declare. `map` is an object's metadata. */
+void declared_put_arguments(struct json_writer *w, struct slice map);
 /* If q has a declaration, writes "vhost" and "original_name", and the type and the counter of
  * unroutable messages of an exchange. */
 void declared_put_summary(struct json_writer *w, const struct queue *q);

@@ -20,6 +20,9 @@ enum admin_request_form {
     /* `text` is a request of a control connection, which names the command in its field
      * "cmd". The reply is JSON if `code` is 0, and an error text otherwise. */
     ADMIN_REQUEST_CONTROL,
+    /* `text` is a command line of the control socket that writes a part of a response of RabbitMQ's
+     * management API. The reply is JSON. */
+    ADMIN_REQUEST_MANAGEMENT,
 };
 
 /* The identity of a person behind an authenticating proxy (admin/sign_in.h). */
@@ -50,6 +53,7 @@ struct admin_request {
     /* Private to the HTTP handler: */
     unsigned login_tries;
     bool has_begun;     /* True once the HTTP response header has been sent. */
+    bool offers_basic;  /* True if status 401 may ask the client for Basic authentication. */
     const char *stream; /* The static name of the watched stream. */
 };
 

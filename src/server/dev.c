@@ -37,7 +37,7 @@ static const char HELP[] =
     "  --key ID:SECRET   use this access key (default: a random one)\n"
     "  --base-port PORT  first port of the range (default 9443; 0: any free ports)\n"
     "  --port NAME=PORT  port of one listener: websocket, sqs, sqs-tls, amqp,\n"
-    "                    amqp-tls, amqp-guest, admin, metrics or cluster\n"
+    "                    amqp-tls, amqp-guest, admin, management, metrics or cluster\n"
     "  --listen IP       use this address (default: 127.0.0.1 and ::1; all: 0.0.0.0)\n"
     "  --host NAME       accept requests for this host name or *.DOMAIN\n"
     "  --allow-origin ORIGIN\n"
@@ -189,6 +189,9 @@ parse_arguments(struct dev *d, struct parsing *p, int argc, char **argv)
     for (size_t id = 0; id < DEV_AMQP_GUEST; id++)
         if (!p->has_port[id] && p->base_port != 0)
             d->ports[id] = (uint16_t)(p->base_port + DEV_PORTS[id].offset);
+    d->has_management_option = p->has_port[DEV_MANAGEMENT];
+    if (!d->has_management_option)
+        d->ports[DEV_MANAGEMENT] = p->base_port == BASE_PORT_DEFAULT ? DEV_MANAGEMENT_PORT : 0;
     return true;
 }
 

@@ -8,14 +8,15 @@
 
 #include <limits.h>
 
-#define DEV_HOST_BYTES 256
+#define DEV_HOST_BYTES      256
 /* The buffer size for the path of any file in the directory of --dev. */
-#define DEV_PATH_BYTES (PATH_MAX + 32)
+#define DEV_PATH_BYTES      (PATH_MAX + 32)
 /* The buffer size for ID:SECRET. */
-#define DEV_KEY_BYTES  (LIMIT_ACCESS_ID_BYTES + LIMIT_ACCESS_SECRET_BYTES + 2)
-#define DEV_LIST_MAX   24
-#define DEV_GUEST_PORT 5672 /* The port to which AMQP clients connect by default. */
-#define DEV_REGION     "us-east-1"
+#define DEV_KEY_BYTES       (LIMIT_ACCESS_ID_BYTES + LIMIT_ACCESS_SECRET_BYTES + 2)
+#define DEV_LIST_MAX        24
+#define DEV_GUEST_PORT      5672  /* The port to which AMQP clients connect by default. */
+#define DEV_MANAGEMENT_PORT 15672 /* The same for clients of RabbitMQ's management API. */
+#define DEV_REGION          "us-east-1"
 
 enum dev_port_id {
     DEV_WEBSOCKET,
@@ -24,6 +25,7 @@ enum dev_port_id {
     DEV_AMQP,
     DEV_AMQP_TLS,
     DEV_ADMIN,
+    DEV_MANAGEMENT,
     DEV_METRICS,
     DEV_CLUSTER,
     DEV_AMQP_GUEST, /* Must be last, because it yields its port to any other listener. */
@@ -56,7 +58,8 @@ struct dev {
     struct dev_list key_options; /* dev_setup() overwrites their secrets. */
     char **command;
     bool is_json;
-    bool has_guest_option; /* True if --port has asked for the listener amqp-guest. */
+    bool has_guest_option;      /* True if --port has asked for the listener amqp-guest. */
+    bool has_management_option; /* The same for the listener management. */
 
     /* dev_setup() replaces a 0 with a free port. Afterwards, 0 means that the listener is off. */
     uint16_t ports[DEV_PORT_COUNT];

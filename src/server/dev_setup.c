@@ -36,6 +36,7 @@ const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT] = {
     [DEV_AMQP] = {"amqp", "amqp-listen", 40, "amqp", "AMQP 1.0 and 0-9-1"},
     [DEV_AMQP_TLS] = {"amqp-tls", "amqp-tls-listen", 50, "amqps", "AMQP over TLS"},
     [DEV_ADMIN] = {"admin", "admin-listen", 80, "https", "Console and admin API"},
+    [DEV_MANAGEMENT] = {"management", "management-listen", 0, "http", "RabbitMQ's management API"},
     [DEV_METRICS] = {"metrics", "metrics-listen", 20, "http", "Metrics and health checks"},
     [DEV_CLUSTER] = {"cluster", "cluster-listen", 10, NULL, NULL},
     [DEV_AMQP_GUEST] = {"amqp-guest", "amqp-anonymous-listen", 0, "amqp", "AMQP as guest:guest"},
@@ -150,6 +151,10 @@ reserve_port(struct dev *d, size_t id)
     }
     if (omit(d, id))
         return true;
+    if (id == DEV_MANAGEMENT && !d->has_management_option && d->ports[id] != 0) {
+        d->ports[id] = 0; /* reserve_ports() selects a free port later. */
+        return true;
+    }
     if (errno != EADDRINUSE)
         return dev_fail("cannot listen on port %s of %s for %s: %s", port, host, name,
                         strerror(errno));
@@ -440,6 +445,8 @@ dev_setup(struct dev *d)
         return false;
     if (d->config->initial_admin_key == NULL)
         d->config->initial_admin_key = mem_copy_text(d->key);
+    if (d->ports[DEV_AMQP_GUEST] != 0)
+        d->config->management_guest_key = d->key;
     dev_install_filter(d);
     config_cluster_id(d->config, cluster_id);
     return !is_new ||

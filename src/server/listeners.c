@@ -106,6 +106,17 @@ configure_admin(struct node *n, struct listener *l)
 }
 
 static void
+configure_management(struct node *n, struct listener *l)
+{
+    l->handler = admin_management_handler();
+    configure_http(n, l, &l->handler, 1);
+    l->options.http.put_cb = http_dispatcher_post;
+    l->options.http.put_context = n->http_dispatcher;
+    l->options.http.handler_options = n->config->management_guest_key;
+    l->net->is_admin = true;
+}
+
+static void
 configure_amqp(struct node *n, struct listener *l)
 {
     l->net->protocol = amqp_protocol();

@@ -29,6 +29,9 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/key_change.c src/admin/commands/key_change.h \
 	src/admin/commands/key_quotas.c src/admin/commands/key_quotas.h \
 	src/admin/commands/login.c \
+	src/admin/commands/management/health.c \
+	src/admin/commands/management/objects.c \
+	src/admin/commands/management/view.c src/admin/commands/management/view.h \
 	src/admin/commands/members.c \
 	src/admin/commands/messages/msg.c src/admin/commands/messages/msg.h \
 	src/admin/commands/queue.c \

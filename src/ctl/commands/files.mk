@@ -1,6 +1,5 @@
 # The holdfastctl commands that need client-side code.
 noinst_LIBRARIES += src/ctl/commands/libctl_commands.a
-src_ctl_commands_libctl_commands_a_CFLAGS = $(AM_CFLAGS) $(PCRE2_CFLAGS)
 src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/admin.c src/ctl/commands/admin.h \
 	src/ctl/commands/admin_bulk.c \
@@ -25,8 +24,6 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/definitions/definitions_remote.h \
 	src/ctl/commands/definitions/definitions_stamp.c \
 	src/ctl/commands/definitions/definitions_stamp.h \
-	src/ctl/commands/definitions/policy_pattern.c \
-	src/ctl/commands/definitions/policy_pattern.h \
 	src/ctl/commands/drill/drill.c \
 	src/ctl/commands/drill/drill_cluster.c src/ctl/commands/drill/drill_cluster.h \
 	src/ctl/commands/drill/drill_probes.c src/ctl/commands/drill/drill_probes.h \

@@ -12,6 +12,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
+import { get } from "node:http";
 import { connect, createServer } from "node:net";
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -90,6 +91,28 @@ test("the node serves clients on loopback as soon as it prints, and Ctrl-C remov
   assert.ok(existsSync(node.dir));
   assert.equal(await node.stop("SIGINT"), 0);
   assert.deepEqual(readdirSync(tmp), []);
+});
+
+test("the management API needs no TLS, and accepts guest:guest only while AMQP does", async () => {
+  for (const [args, guestStatus] of [
+    [["--port", "amqp-guest=0"], 200],
+    [[], 401],
+  ]) {
+    const node = await startDev(...args);
+    const status = async (path, login, headers) => {
+      const [response] = await once(
+        get(node.urls.management + path, { auth: login, headers, agent: false }),
+        "response",
+      );
+      return response.resume().statusCode;
+    };
+    const login = `${node.key.id}:${node.key.secret}`;
+    assert.equal(await status("/api/overview", login), 200);
+    assert.equal(await status("/api/overview", "guest:guest"), guestStatus);
+    assert.equal(await status("/api/overview", login, { host: "evil.example.net" }), 403);
+    assert.equal(await status("/v1/watch", login), 404);
+    assert.equal(await node.stop(), 0);
+  }
 });
 
 test("a secret may contain any printable character", async () => {
@@ -305,7 +328,14 @@ test("literal ARNs and queue URLs in us-east-1 work for a client in any region",
   await node.stop();
 });
 
-const PAGES = { sqs: "/health", "sqs-tls": "/health", admin: "/", metrics: "/status", websocket: "/jobs" };
+const PAGES = {
+  sqs: "/health",
+  "sqs-tls": "/health",
+  admin: "/",
+  management: "/readyz",
+  metrics: "/status",
+  websocket: "/jobs",
+};
 
 /** Sends each case's headers to each port. A case also gives the option that the rejection must name, if there is one. */
 async function checkRequests(node, cases, pages = PAGES) {

@@ -14,12 +14,13 @@ const words = (text) => text.trim().split(/\s+/);
 
 // These commands accept any key, and omit what it may not see.
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
-  queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page`;
+  queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page
+  management/check`;
 const ALLOWED = {
   backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
     queue/show queue/explain queue/inspect topic/show topic/inspect subscription/show schedule/show task/show
-    topic/declare subscription/declare client/list
+    topic/declare subscription/declare client/list management/page
     getlivestats getstats getusage getcfg audit notifications
     GetQueueUrl GetQueueAttributes ListQueueTags ListDeadLetterSourceQueues ListMessageMoveTasks GetTopicAttributes`),
 };
@@ -27,6 +28,8 @@ const ALLOWED = {
 const SEARCHES = /^(schedule\/|task\/|msg\/inspect)/;
 // The arguments of the commands that have no path of their own.
 const ARGV = {
+  "management/page": ["/api/queues"],
+  "management/check": ["/api/health/checks/local-alarms"],
   "backup/stream": [],
   "backup/position": ["state", "1"],
   "queue/fence": ["orders", "status"],

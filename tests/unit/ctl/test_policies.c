@@ -1,6 +1,6 @@
 /* Tests how the policies of RabbitMQ's export become overrides. RabbitMQ 4.2 gives the same results. */
+#include "base/text/pattern.h"
 #include "ctl/commands/definitions/definitions_file.h"
-#include "ctl/commands/definitions/policy_pattern.h"
 #include "suites.h"
 
 #define COUNT_OF(array) ((int)(sizeof(array) / sizeof((array)[0])))
@@ -62,7 +62,7 @@ search(const char *text, const char *name)
 {
     struct pattern *pattern = pattern_new(text);
     ck_assert_ptr_nonnull(pattern);
-    enum pattern_result result = pattern_search(pattern, slice_from_text(name));
+    enum pattern_result result = pattern_search(pattern, slice_from_text(name), NULL);
     pattern_free(pattern);
     return result;
 }

@@ -4,8 +4,8 @@
 #include "ctl/commands/definitions/definitions_policy.h"
 
 #include "base/mem.h"
+#include "base/text/pattern.h"
 #include "ctl/commands/definitions/definitions_rabbitmq.h"
-#include "ctl/commands/definitions/policy_pattern.h"
 
 #include <stdlib.h>
 
@@ -82,7 +82,7 @@ kind_of(const struct policy *policy)
 static enum pattern_result
 search(struct policies *p, struct policy *policy, const char *name)
 {
-    enum pattern_result result = pattern_search(policy->pattern, slice_from_text(name));
+    enum pattern_result result = pattern_search(policy->pattern, slice_from_text(name), NULL);
     if (result == PATTERN_UNKNOWN && !policy->is_reported)
         definitions_skip(p->file, SKIP_AFFECTS_MESSAGES, kind_of(policy), policy->entry,
                          "Holdfast cannot evaluate its pattern for every name: simplify it");

@@ -1,7 +1,7 @@
 /* Uses PCRE2, as RabbitMQ does. Erlang has its own character tables, in which the letters of Latin-1
  * are word characters, but its digits and spaces are not special. PCRE2 has no such mode, so a result
  * counts only if its ASCII rules and its Unicode rules agree. */
-#include "ctl/commands/definitions/policy_pattern.h"
+#include "base/text/pattern.h"
 
 #include "base/mem.h"
 
@@ -23,7 +23,8 @@ compile(const char *text, uint32_t options)
 {
     int error;
     PCRE2_SIZE offset;
-    return pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options, &error, &offset, NULL);
+    return pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options | PCRE2_AUTO_CALLOUT,
+                         &error, &offset, NULL);
 }
 
 struct pattern *
@@ -53,6 +54,15 @@ pattern_free(struct pattern *p)
     mem_free(p);
 }
 
+/* PCRE2's own limit begins again at each position of the name, and its count cannot be read. */
+static int
+count_step_cb(pcre2_callout_block *block, void *ctx)
+{
+    uint64_t *steps = ctx;
+    (void)block;
+    return ++*steps > 2 * MATCH_STEPS_MAX ? PCRE2_ERROR_CALLOUT : 0;
+}
+
 static enum pattern_result
 search(const struct pattern *p, const pcre2_code *code, struct slice name)
 {
@@ -63,8 +73,14 @@ search(const struct pattern *p, const pcre2_code *code, struct slice name)
 }
 
 enum pattern_result
-pattern_search(const struct pattern *p, struct slice name)
+pattern_search(const struct pattern *p, struct slice name, uint64_t *ret_steps)
 {
+    uint64_t steps = 0;
+    (void)pcre2_set_callout(p->limits, count_step_cb, &steps);
     enum pattern_result result = search(p, p->ascii, name);
-    return result == search(p, p->unicode, name) ? result : PATTERN_UNKNOWN;
+    if (result != search(p, p->unicode, name))
+        result = PATTERN_UNKNOWN;
+    if (ret_steps != NULL)
+        *ret_steps = steps;
+    return result;
 }

@@ -1,0 +1,211 @@
+/* Shows the nodes and answers the health checks of RabbitMQ's management API.
+ *
+ * Every access key may run a check, so the reason for a failure names no other node. A failure has
+ * the exit code EXIT_NO_LEADER, which the admin port sends as status 503. */
+#include "admin/authz.h"
+#include "admin/commands/management/view.h"
+#include "base/mem.h"
+#include "base/text/text.h"
+#include "metrics/metrics.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define NODE_NAME_BYTES 40
+#define UNIT_DAY_MS     (24 * HOUR_MS)
+
+/* --- Nodes --- */
+
+static struct slice
+name_of(const struct node_sample *n, char name[NODE_NAME_BYTES])
+{
+    (void)snprintf(name, NODE_NAME_BYTES, "holdfast@node%" PRIu64, n->id);
+    return slice_from_text(name);
+}
+
+static bool
+is_running(const struct view *v, const struct node_sample *n)
+{
+    return n->is_connected || n->id == v->monitor->cluster.node;
+}
+
+static void
+put_node(struct view *v, const struct node_sample *n, struct slice name)
+{
+    json_put_text(&v->w, "name", name);
+    json_put_string(&v->w, "type", "disc");
+    json_put_bool(&v->w, "running", is_running(v, n));
+    if (!is_running(v, n) || n->health[HEALTH_MEMORY_BYTES] == 0)
+        return;
+    json_put_u64(&v->w, "mem_used", n->health[HEALTH_MEMORY_BYTES]);
+    json_put_bool(&v->w, "mem_alarm", n->health[HEALTH_MEMORY_PRESSURE] != 0);
+    if (n->health[HEALTH_DISK_BYTES] != 0)
+        json_put_u64(&v->w, "disk_free", n->health[HEALTH_DISK_FREE_BYTES]);
+    json_put_bool(&v->w, "disk_free_alarm", n->health[HEALTH_DISK_FULL] != 0);
+}
+
+static bool
+may_see_nodes(struct view *v)
+{
+    return view_may_see(v, ALL_NAMES) ||
+           view_fail(v, EXIT_DENIED, "the request requires the monitor permission on *");
+}
+
+void
+view_nodes(struct view *v)
+{
+    const struct cluster_sample *c = &v->monitor->cluster;
+    char name[NODE_NAME_BYTES];
+    if (!may_see_nodes(v))
+        return;
+    for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count; n++) {
+        if (!view_begin_row(v, name_of(n, name)))
+            continue;
+        put_node(v, n, slice_from_text(name));
+        view_end_row(v);
+    }
+    view_end_list(v);
+}
+
+void
+view_node(struct view *v)
+{
+    const struct cluster_sample *c = &v->monitor->cluster;
+    char name[NODE_NAME_BYTES];
+    if (!may_see_nodes(v))
+        return;
+    for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count; n++) {
+        if (!slice_equal(name_of(n, name), v->args[0]))
+            continue;
+        view_begin_object(v);
+        put_node(v, n, v->args[0]);
+        view_end_object(v);
+        return;
+    }
+    view_fail(v, EXIT_NOT_FOUND, "there is no node with this name: /api/nodes lists the names");
+}
+
+/* --- Health checks --- */
+
+/* Passes the check if `failure` is NULL. */
+static void
+report(struct view *v, const char *failure)
+{
+    if (failure != NULL) {
+        view_fail(v, EXIT_NO_LEADER, "%s", failure);
+        return;
+    }
+    view_begin_object(v);
+    json_put_string(&v->w, "status", "ok");
+    view_end_object(v);
+}
+
+static const struct node_sample *
+own_sample(const struct view *v)
+{
+    static const struct node_sample unlisted;
+    const struct cluster_sample *c = &v->monitor->cluster;
+    for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count; n++)
+        if (n->id == c->node)
+            return n;
+    return &unlisted;
+}
+
+static const char *
+alarm_of(const struct node_sample *n)
+{
+    return n->health[HEALTH_DISK_FULL] != 0         ? "the disk of a node is full"
+           : n->health[HEALTH_MEMORY_PRESSURE] != 0 ? "a node is short of memory"
+                                                    : NULL;
+}
+
+void
+view_alarms(struct view *v)
+{
+    const struct cluster_sample *c = &v->monitor->cluster;
+    const char *alarm = NULL;
+    for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count && alarm == NULL; n++)
+        alarm = is_running(v, n) ? alarm_of(n) : NULL;
+    report(v, alarm);
+}
+
+void
+view_local_alarms(struct view *v)
+{
+    report(v, alarm_of(own_sample(v)));
+}
+
+void
+view_readiness(struct view *v)
+{
+    struct metrics *m = mem_calloc(1, sizeof *m);
+    metrics_collect(v->command->node, m);
+    const char *reason = metrics_not_ready(m);
+    report(v, reason == NULL || view_may_see(v, ALL_NAMES) ? reason : "this node is not ready");
+    metrics_free(m);
+}
+
+/* A cluster of one node passes, as in RabbitMQ. */
+void
+view_quorum(struct view *v)
+{
+    const struct cluster_sample *c = &v->monitor->cluster;
+    bool is_critical =
+        c->voters > 1 && own_sample(v)->is_voter && c->voters_connected <= c->voters / 2 + 1;
+    report(v, is_critical ? "the cluster has no quorum without this node" : NULL);
+}
+
+void
+view_port(struct view *v)
+{
+    const struct config_listen *listen = v->command->node->config->listen;
+    bool is_found = false;
+    for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
+        for (size_t i = 0; i < listen[id].count; i++) {
+            const char *colon = strrchr(listen[id].addresses[i], ':');
+            is_found |= colon != NULL && slice_equal_text(v->args[0], colon + 1);
+        }
+    }
+    report(v, is_found ? NULL : "this node has no listener on the port");
+}
+
+void
+view_protocol(struct view *v)
+{
+    static const struct {
+        const char *name;
+        enum listener_id id;
+    } protocols[] = {
+        {"amqp", LISTENER_AMQP},         {"amqp", LISTENER_AMQP_ANONYMOUS},
+        {"amqp091", LISTENER_AMQP},      {"amqp091", LISTENER_AMQP_ANONYMOUS},
+        {"amqp10", LISTENER_AMQP},       {"amqp10", LISTENER_AMQP_ANONYMOUS},
+        {"amqp/ssl", LISTENER_AMQP_TLS}, {"amqps", LISTENER_AMQP_TLS},
+        {"http", LISTENER_MANAGEMENT},   {"https", LISTENER_ADMIN},
+    };
+    bool is_found = false;
+    for (size_t i = 0; i < sizeof protocols / sizeof protocols[0]; i++)
+        is_found |= slice_equal_text(v->args[0], protocols[i].name) &&
+                    v->command->node->config->listen[protocols[i].id].count > 0;
+    report(v, is_found ? NULL : "this node has no listener for the protocol");
+}
+
+void
+view_certificates(struct view *v)
+{
+    const uint64_t *health = own_sample(v)->health;
+    uint64_t count, days = slice_equal_text(v->args[1], "days")     ? 1
+                           : slice_equal_text(v->args[1], "weeks")  ? 7
+                           : slice_equal_text(v->args[1], "months") ? 30
+                           : slice_equal_text(v->args[1], "years")  ? 365
+                                                                    : 0;
+    if (days == 0 || !decimal_parse(v->args[0], UINT16_MAX, &count)) {
+        view_fail(v, EXIT_USAGE,
+                  "the path must end with a number and days, weeks, months or years");
+        return;
+    }
+    uint64_t until_ms = node_wall_ms() + count * days * UNIT_DAY_MS;
+    bool expires = false;
+    for (enum health h = HEALTH_CLIENT_CERTIFICATE_MS; h <= HEALTH_CLUSTER_CERTIFICATE_MS; h++)
+        expires |= health[h] != 0 && health[h] < until_ms;
+    report(v, expires ? "a certificate of this node expires within that time" : NULL);
+}

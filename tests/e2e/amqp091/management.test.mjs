@@ -1,0 +1,195 @@
+// Tests the reading part of RabbitMQ's management API. The requests go to a follower.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
+import { closeAll, connect, consume, openChannel, publish } from "./support.mjs";
+
+const STANDARD = ["", "amq.direct", "amq.fanout", "amq.headers", "amq.match", "amq.topic"];
+
+let cluster, admin, watcher, leader;
+const channel = async (vhost) =>
+  openChannel(await connect(cluster.info.nodes[0].amqp_login, { vhost, key: cluster.info.access_key }));
+const names = (rows) => rows.map(({ name }) => name);
+const routes = (rows) => rows.map((b) => `${b.source}>${b.destination} ${b.routing_key}`).sort();
+
+async function ask(path, api = admin, { method = "GET", headers } = {}) {
+  const authorization = `Basic ${Buffer.from(`${api.key.id}:${api.key.secret}`).toString("base64")}`;
+  const response = await api.fetch(method, `/api/${path}`, { headers: { authorization, ...headers } });
+  return { ...response, json: JSON.parse(response.body) };
+}
+
+async function read(path, api) {
+  const { status, json } = await ask(path, api);
+  assert.equal(status, 200, `${path}: ${JSON.stringify(json)}`);
+  return json;
+}
+
+async function fails(path, status, reason, api) {
+  const response = await ask(path, api);
+  assert.equal(response.status, status, path);
+  assert.match(response.json.reason, reason);
+}
+
+before(async () => {
+  cluster = await Cluster.up();
+  leader = await cluster.waitLeader();
+  admin = new Api(cluster, (leader % 3) + 1);
+  await admin.ok("queue/delete", { name: "demo" });
+  watcher = await admin.withKey("watcher", "shop.*:monitor");
+  for (const vhost of ["/", "secret", "shop"]) {
+    const ch = await channel(vhost);
+    await ch.assertExchange("events:all", "topic");
+    await ch.assertExchange("audit", "headers", { durable: false, internal: true });
+    await ch.assertQueue("mail:high", { arguments: { "x-queue-type": "quorum", "x-max-length": 9 } });
+    await ch.assertQueue("jobs", { durable: false });
+    await ch.bindQueue("mail:high", "events:all", "mail.#");
+    await ch.bindQueue("jobs", "amq.match", "", { kind: 1 });
+    await ch.bindExchange("audit", "events:all", "#");
+    for (const body of "abc") await publish(ch, "events:all", "mail.sent", body);
+    await publish(ch, "", "jobs", "d");
+    await ch.prefetch(1);
+    await (await consume(ch, "mail:high")).take();
+  }
+  // These bindings connect the host "shop" with the host "secret".
+  const root = await channel("/");
+  await root.bindQueue("secret.jobs", "shop.audit", "secret");
+  await root.bindQueue("shop.jobs", "secret.audit", "secret");
+  await (await channel("bare")).assertExchange("only", "fanout");
+});
+
+after(async () => {
+  await closeAll();
+  await cluster?.down();
+});
+
+test("a queue has its original name, its declaration and its counts", async () => {
+  const { message_stats: stats, ...queue } = await read("queues/shop/mail%3Ahigh");
+  assert.deepEqual(queue, {
+    ...{ name: "mail:high", vhost: "shop", type: "quorum", state: "running" },
+    ...{ durable: true, auto_delete: false, exclusive: false },
+    arguments: { "x-queue-type": "quorum", "x-max-length": 9 },
+    ...{ consumers: 1, messages: 3, messages_ready: 2, messages_unacknowledged: 1 },
+  });
+  assert.deepEqual([stats.publish, stats.deliver_get, stats.ack], [3, 1, 0]);
+  await until(async () => (await read("queues/shop/jobs")).message_stats.publish_details.rate >= 0);
+  assert.deepEqual(names(await read("queues/%2F")), ["jobs", "mail:high"]);
+  assert.equal((await read("queues//")).length, 6);
+  await fails("queues/%2F/shop.jobs", 404, /no queue/);
+});
+
+test("exchanges and bindings include the standard ones", async () => {
+  assert.deepEqual(names(await read("vhosts")), ["/", "secret", "shop", "bare"]);
+  assert.deepEqual(names(await read("exchanges/shop")), [...STANDARD, "audit", "events:all"]);
+  assert.equal((await read("exchanges")).length, 4 * STANDARD.length + 7);
+  assert.equal((await read("overview")).object_totals.exchanges, 4 * STANDARD.length + 7);
+  assert.deepEqual(await read("exchanges/shop/audit"), {
+    ...{ name: "audit", vhost: "shop", type: "headers" },
+    ...{ durable: false, auto_delete: false, internal: true, arguments: {} },
+  });
+  assert.equal((await read("exchanges/shop/amq.default")).type, "direct");
+  assert.deepEqual(await read("bindings/shop/e/amq.match/q/jobs"), [
+    {
+      ...{ source: "amq.match", vhost: "shop", destination: "jobs", destination_type: "queue" },
+      ...{ routing_key: "", arguments: { kind: 1 } },
+    },
+  ]);
+  for (const [path, expected] of Object.entries({
+    "queues/shop/mail:high/bindings": [">mail:high mail:high", "events:all>mail:high mail.#"],
+    "exchanges/shop/events:all/bindings/source": ["events:all>audit #", "events:all>mail:high mail.#"],
+    "exchanges/shop/audit/bindings/destination": ["events:all>audit #"],
+    "exchanges/shop/amq.default/bindings/source": [">jobs jobs", ">mail:high mail:high"],
+    "exchanges/shop/amq.topic/bindings/source": [],
+    "exchanges/shop/amq.topic/bindings/destination": [],
+    "bindings/shop/e/events:all/e/audit": ["events:all>audit #"],
+  }))
+    assert.deepEqual(routes(await read(path)), expected, path);
+});
+
+test("a key that is limited to one virtual host sees nothing else", async () => {
+  const overview = await read("overview", watcher);
+  assert.deepEqual(overview.object_totals, { queues: 2, exchanges: 8, consumers: 1 });
+  assert.deepEqual(overview.queue_totals, { messages: 4, messages_ready: 3, messages_unacknowledged: 1 });
+  assert.deepEqual(await read("vhosts", watcher), [{ name: "shop" }]);
+  for (const [list, total] of Object.entries({ queues: 2, exchanges: 8, bindings: 5 })) {
+    const page = await read(`${list}?page=1`, watcher);
+    assert.deepEqual([page.total_count, page.items.length], [total, total]);
+    assert.deepEqual([...new Set(page.items.map(({ vhost }) => vhost))], ["shop"]);
+    assert.deepEqual(await read(`${list}/%2F`, watcher), []);
+    await fails(`${list}/secret`, 403, /monitor/, watcher);
+  }
+  for (const path of ["bindings", "queues/shop/jobs/bindings", "exchanges/shop/audit/bindings/source"]) {
+    assert.match(JSON.stringify(await read(path)), /"routing_key":"secret"/);
+    assert.doesNotMatch(JSON.stringify(await read(path, watcher)), /secret/);
+  }
+  for (const path of ["nodes", "vhosts/secret", "queues/%2F/jobs", "queues/%2F/missing", "exchanges/%2F/amq.topic"])
+    await fails(path, 403, /monitor/, watcher);
+  const application = await admin.withKey("application", "shop.*:publish,consume");
+  await fails("queues", 403, /monitor/, application);
+  assert.equal((await read("whoami", application)).name, "application");
+});
+
+test("the parameters select pages, names and columns", async () => {
+  assert.deepEqual(await read("queues?page=2&page_size=2&name=L:H&columns=vhost,message_stats.publish"), {
+    items: [{ vhost: "shop", message_stats: { publish: 3 } }],
+    ...{ item_count: 1, filtered_count: 3, total_count: 6, page: 2, page_size: 2, page_count: 2 },
+  });
+  const search = (name) => `queues/shop?page=1&use_regex=true&pagination=false&name=${encodeURIComponent(name)}`;
+  assert.deepEqual(names((await read(search("^\\w+:(high|low)$"))).items), ["mail:high"]);
+  assert.deepEqual((await read(search("^high"))).items, []);
+  assert.equal((await read("queues?page=1&name=.")).filtered_count, 0);
+  await fails(search("("), 400, /regular expression/);
+  await fails(search("(.?){30}(.?){30}\\d"), 400, /too many steps/);
+  await fails("queues?page=2", 400, /out of range/);
+  await fails("queues?page=1&page_size=0", 400, /page_size/);
+  await fails("queues?sort=messages", 400, /order/);
+});
+
+test("other requests get an error, and a browser gets no login dialog", async () => {
+  await fails("connections", 404, /does not implement/);
+  await fails("queues/%zz", 400, /hexadecimal/);
+  await fails(`queues/shop/${"x".repeat(256)}`, 404, /255/);
+  assert.equal((await ask("queues/shop/jobs", admin, { method: "DELETE" })).status, 405);
+  assert.equal((await ask("overview", admin, { headers: { "sec-fetch-site": "cross-site" } })).status, 403);
+  const unknown = new Api(cluster, admin.nodeId, { id: "guest", secret: "guest" });
+  for (const [headers, scheme] of [
+    [{}, "Basic"],
+    [{ authorization: undefined }, "Basic"],
+    [{ "user-agent": "Mozilla/5.0" }, "Bearer"],
+    [{ "sec-fetch-site": "none", authorization: undefined }, "Bearer"],
+  ]) {
+    const response = await ask("overview", unknown, { headers });
+    assert.deepEqual([response.status, response.headers["www-authenticate"]], [401, `${scheme} realm="holdfast"`]);
+  }
+});
+
+test("a list that exceeds the work of one turn has every row once", async () => {
+  const ch = await channel("large");
+  const expected = Array.from({ length: 1200 }, (_, i) => `q${1000 + i}`);
+  await ch.assertExchange("keys", "direct");
+  const channels = await Promise.all(Array.from({ length: 20 }, () => channel("large")));
+  await Promise.all(expected.map((name, i) => channels[i % 20].assertQueue(name)));
+  await Promise.all(expected.map((key, i) => channels[i % 20].bindQueue("q1000", "keys", key.padEnd(100, "."))));
+  const { headers, json } = await ask("queues/large");
+  assert.equal(headers["transfer-encoding"], "chunked");
+  assert.deepEqual(names(json), expected);
+  assert.deepEqual(names((await read("queues/large?page=3&page_size=500")).items), expected.slice(1000));
+  const bindings = routes(await read("bindings/large"));
+  assert.deepEqual([bindings.length, new Set(bindings).size], [2400, 2400]);
+  assert.equal((await read("overview")).object_totals.queues, 1206);
+  assert.equal((await read("vhosts")).length, 5);
+});
+
+test("the health checks and the nodes report the loss of a node", async () => {
+  const { port } = new URL(cluster.info.nodes[admin.nodeId - 1].amqp_login);
+  const checks = ["alarms", "local-alarms", "virtual-hosts", "node-is-quorum-critical", "protocol-listener/amqp"];
+  for (const check of [...checks, `port-listener/${port}`, "certificate-expiration/1/days"])
+    assert.deepEqual(await read(`health/checks/${check}`, watcher), { status: "ok" });
+  assert.deepEqual(await read("aliveness-test/shop", watcher), { status: "ok" });
+  await fails("health/checks/port-listener/1", 503, /no listener/);
+  await fails("health/checks/certificate-expiration/200/years", 503, /expires/);
+  await until(async () => (await read("nodes")).every((node) => node.running && node.mem_used > 0));
+  await cluster.command("kill", leader);
+  await until(async () => (await read(`nodes/holdfast@node${leader}`)).running === false);
+  await until(async () => (await ask("health/checks/node-is-quorum-critical")).json.status === "failed");
+});
