@@ -110,6 +110,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.segment_bytes = line_number(l, "segment", UNLIMITED);
         model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
         model.has_paging = line_has(l, "resident");
+        model.can_shorten_queues = model.has_paging && line_number(l, "short", UNLIMITED) >=
+                                                           line_number(l, "resident", 0) / 8;
         model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
         model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;
     } else if (line_is(l, "credit")) {

@@ -312,7 +312,7 @@ check_consumer(const struct consumer *consumer)
                                     q->settings[MAX_MESSAGES] / 2)
         return;
     bool may_have_full_dlq =
-        (model.has_small_disk || (model.has_memory_limit && !model.has_paging)) &&
+        (model.has_small_disk || (model.has_memory_limit && !model.can_shorten_queues)) &&
         q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||

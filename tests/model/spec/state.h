@@ -276,6 +276,8 @@ extern struct model {
     uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
 
     bool has_shortage, has_full_disk, has_small_disk, has_paging;
+    /* True if the first messages of a queue, which page-out leaves, are within the option `short`. */
+    bool can_shorten_queues;
     bool has_memory_limit; /* Also true for a small disk. */
     uint64_t disk_full_ms; /* With has_full_disk, the time since which nothing is paged out. */
     uint64_t memory_bytes; /* The memory budget. */
