@@ -92,7 +92,9 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     }
     /* These lines can fail after a part of their work. */
     if (r->status == RESULT_FAILED &&
-        (line_is(l, "migrate") || (line_is(l, "dlq redrive") && line_has(l, "--count"))))
+        (line_is(l, "migrate") || (line_is(l, "dlq redrive") && line_has(l, "--count")) ||
+         ((line_is(l, "msg purge") || line_is(l, "dlq purge")) && !line_has(l, "--dry-run") &&
+          strstr(r->text, "no longer exists") != NULL)))
         commands_begin(l);
     REQUIRE(!line_has(l, "--from") || strstr(r->text, "Cannot publish") == NULL, "Honest",
             "a start in the past was rejected like a publish to a full queue");
