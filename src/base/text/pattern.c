@@ -10,6 +10,7 @@
 
 #define MATCH_STEPS_MAX    100000
 #define MATCH_HEAP_MAX_KIB 16384
+#define STEP_COMPARISONS   64
 
 struct pattern {
     pcre2_code *ascii;
@@ -54,13 +55,15 @@ pattern_free(struct pattern *p)
     mem_free(p);
 }
 
-/* PCRE2's own limit begins again at each position of the name, and its count cannot be read. */
+/* PCRE2's own limit begins again at each position of the name, and its count cannot be read. An item
+ * such as a repeated class can compare each of its bytes with each remaining byte of the name. */
 static int
 count_step_cb(pcre2_callout_block *block, void *ctx)
 {
     uint64_t *steps = ctx;
-    (void)block;
-    return ++*steps > 2 * MATCH_STEPS_MAX ? PCRE2_ERROR_CALLOUT : 0;
+    size_t remaining = block->subject_length - block->current_position;
+    *steps += 1 + block->next_item_length * remaining / STEP_COMPARISONS;
+    return *steps > 2 * MATCH_STEPS_MAX ? PCRE2_ERROR_CALLOUT : 0;
 }
 
 static enum pattern_result

@@ -145,6 +145,18 @@ test("the parameters select pages, names and columns", async () => {
   await fails("queues?sort=messages", 400, /order/);
 });
 
+test("a regular expression is charged for the bytes that it scans", async () => {
+  const ch = await channel("long");
+  const name = "a".repeat(255);
+  await ch.assertQueue(name);
+  const search = (text) => `queues/long?page=1&use_regex=true&name=${encodeURIComponent(text)}`;
+  assert.equal((await read(search("^\\w+$"))).filtered_count, 1);
+  // This search has few items, but each repetition of the class compares 60 properties.
+  await fails(search(`(?:.?){2}(?=[${"\\pM".repeat(60)}\\pL]*+)\\d`), 400, /too many steps/);
+  await fails(search("()".repeat(128)), 400, /255 bytes/);
+  await ch.deleteQueue(name);
+});
+
 test("other requests get an error, and a browser gets no login dialog", async () => {
   await fails("connections", 404, /does not implement/);
   await fails("queues/%zz", 400, /hexadecimal/);

@@ -315,6 +315,11 @@ static void
 compile_name(struct view *v, bool is_regex)
 {
     struct bytes text = {0};
+    /* Each step of a search copies all capture groups, so this limit also bounds a step. */
+    if (v->name.size > ORIGINAL_NAME_BYTES) {
+        view_fail(v, EXIT_USAGE, "'name' must have at most %d bytes", ORIGINAL_NAME_BYTES);
+        return;
+    }
     bytes_put_text(&text, "(?i)");
     for (size_t i = 0; i < v->name.size; i++)
         bytes_printf(&text, is_regex && v->name.data[i] != 0 ? "%c" : "\\x%02x", v->name.data[i]);
