@@ -160,6 +160,8 @@ test("a regular expression is charged for the bytes that it scans", async () => 
 test("other requests get an error, and a browser gets no login dialog", async () => {
   await fails("connections", 404, /does not implement/);
   await fails("queues/%zz", 400, /hexadecimal/);
+  const long = await admin.withKey("long", `${"h".repeat(200)}*:monitor`);
+  await fails(`queues/${"h".repeat(300)}`, 404, /at most 64/, long);
   await fails(`queues/shop/${"x".repeat(256)}`, 404, /255/);
   assert.equal((await ask("queues/shop/jobs", admin, { method: "DELETE" })).status, 405);
   assert.equal((await ask("overview", admin, { headers: { "sec-fetch-site": "cross-site" } })).status, 403);

@@ -425,7 +425,7 @@ run(struct command *command, const struct route *routes)
     v.decoded.size = 0;
     (void)slice_skip_prefix(&target, "/api/");
     const struct route *route = read_path(&v, routes, split_next(&target, '?'));
-    if (route != NULL && !route->allows_any_key && !may_see_host(&v))
+    if (v.exit == EXIT_DONE && !route->allows_any_key && !may_see_host(&v))
         view_fail(&v, EXIT_DENIED, "the request requires the monitor permission on this vhost");
     read_query(&v, target);
     if (command->arg_count > 1)
