@@ -547,7 +547,9 @@ reply_management(struct http_exchange *x, struct admin_request *q)
     (void)json_parse(&part, slice_of(q->reply.data, q->reply.size));
     const struct json_member *next = json_find(&part, "next");
     const struct json_member *content = json_find(&part, q->status == 200 ? "body" : "error");
-    if (content != NULL)
+    /* The connection frees the body only if the response has a status, so an empty part must not
+     * allocate one. */
+    if (content != NULL && content->value.size > 0)
         json_unescape_loosely(content->value, q->status == 200 ? &x->response.body : &text);
     if (q->status != 200) {
         (void)fail_management(x, q->status, slice_of(text.data, text.size));
