@@ -106,7 +106,7 @@ test("exchanges and bindings include the standard ones", async () => {
     assert.deepEqual(routes(await read(path)), expected, path);
 });
 
-test("a key that is limited to one virtual host sees nothing else", async () => {
+async function seesOnlyShop(watcher) {
   const overview = await read("overview", watcher);
   assert.deepEqual(overview.object_totals, { queues: 2, exchanges: 8, consumers: 1 });
   assert.deepEqual(overview.queue_totals, { messages: 4, messages_ready: 3, messages_unacknowledged: 1 });
@@ -124,9 +124,20 @@ test("a key that is limited to one virtual host sees nothing else", async () => 
   }
   for (const path of ["nodes", "vhosts/secret", "queues/%2F/jobs", "queues/%2F/missing", "exchanges/%2F/amq.topic"])
     await fails(path, 403, /monitor/, watcher);
-  const application = await admin.withKey("application", "shop.*:publish,consume");
-  await fails("queues", 403, /monitor/, application);
-  assert.equal((await read("whoami", application)).name, "application");
+}
+
+for (const permission of ["monitor", "publish", "consume"])
+  test(`a key with ${permission} on one virtual host sees nothing else`, async () =>
+    seesOnlyShop(await admin.withKey(`only-${permission}`, `shop.*:${permission}`)));
+
+test("the figures of the cluster need more than publish and consume", async () => {
+  const application = await admin.withKey("application", "*:publish,consume");
+  assert.deepEqual(Object.keys((await read("overview", application)).object_totals), [
+    "queues",
+    "exchanges",
+    "consumers",
+  ]);
+  await fails("nodes", 403, /monitor/, application);
 });
 
 test("the parameters select pages, names and columns", async () => {

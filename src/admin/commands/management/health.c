@@ -47,7 +47,7 @@ put_node(struct view *v, const struct node_sample *n, struct slice name)
 static bool
 may_see_nodes(struct view *v)
 {
-    return view_may_see(v, ALL_NAMES) ||
+    return view_may_see_cluster(v) ||
            view_fail(v, EXIT_DENIED, "the request requires the monitor permission on *");
 }
 
@@ -141,7 +141,7 @@ view_readiness(struct view *v)
     struct metrics *m = mem_calloc(1, sizeof *m);
     metrics_collect(v->command->node, m);
     const char *reason = metrics_not_ready(m);
-    report(v, reason == NULL || view_may_see(v, ALL_NAMES) ? reason : "this node is not ready");
+    report(v, reason == NULL || view_may_see_cluster(v) ? reason : "this node is not ready");
     metrics_free(m);
 }
 

@@ -121,7 +121,7 @@ names_of(const struct view *v, enum name_index index, const char *prefix)
                               .index = index,
                               .prefix = slice_from_text(prefix),
                               .viewer = v->command->caller,
-                              .permissions = ACCESS_TO_SEE};
+                              .permissions = ACCESS_ANY};
 }
 
 static void
@@ -566,7 +566,7 @@ view_overview(struct view *v)
     json_put_u64(&v->w, "queues", n[VIEW_QUEUES]);
     json_put_u64(&v->w, "exchanges", n[VIEW_EXCHANGES]);
     json_put_u64(&v->w, "consumers", n[VIEW_CONSUMERS]);
-    if (view_may_see(v, ALL_NAMES))
+    if (view_may_see_cluster(v))
         json_put_u64(&v->w, "connections", connections);
     json_object_end(&v->w);
     json_object_begin(&v->w, "queue_totals");

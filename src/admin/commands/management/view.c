@@ -42,7 +42,13 @@ view_fail(struct view *v, enum control_exit exit, const char *format, ...)
 bool
 view_may_see(const struct view *v, const char *name)
 {
-    return caller_has(v->command, ACCESS_TO_SEE, name);
+    return caller_has(v->command, ACCESS_ANY, name);
+}
+
+bool
+view_may_see_cluster(const struct view *v)
+{
+    return caller_has(v->command, ACCESS_TO_SEE, ALL_NAMES);
 }
 
 bool
@@ -178,7 +184,7 @@ view_whoami(struct view *v)
     view_begin_object(v);
     json_put_text(&v->w, "name", key != NULL ? slice_of(key->id, key->id_size) : slice_of("", 0));
     json_array_begin(&v->w, "tags");
-    json_put_string(&v->w, NULL, view_may_see(v, ALL_NAMES) ? "monitoring" : "management");
+    json_put_string(&v->w, NULL, view_may_see_cluster(v) ? "monitoring" : "management");
     json_array_end(&v->w);
     view_end_object(v);
 }
@@ -301,7 +307,7 @@ may_see_host(const struct view *v)
                                    (const char *)v->host.data, v->host.size > 0 ? "." : "");
     for (size_t i = 0; key != NULL && i < key->rule_count; i++) {
         const struct access_rule *r = &key->rules[i];
-        if ((r->permissions & ACCESS_TO_SEE) != 0 && (r->is_prefix || r->pattern_size >= size) &&
+        if ((r->permissions & ACCESS_ANY) != 0 && (r->is_prefix || r->pattern_size >= size) &&
             memcmp(key->patterns + r->pattern_offset, prefix, min_u64(size, r->pattern_size)) == 0)
             return true;
     }

@@ -71,8 +71,11 @@ typedef void view_cb(struct view *v);
 
 /* Fails the request, unless it has already failed. Returns false. */
 bool view_fail(struct view *v, enum control_exit exit, const char *format, ...) PRINTF_LIKE(3, 4);
-/* Returns true if the caller may read the counters of this stored name. */
+/* Returns true if the caller may see the object with this stored name. The permission to publish or
+ * consume suffices, as for a passive declaration and for ListQueues and GetQueueAttributes of SQS. */
 bool view_may_see(const struct view *v, const char *name);
+/* Returns true if the caller may see the nodes and the figures of the whole cluster. */
+bool view_may_see_cluster(const struct view *v);
 /* Returns true if the request has failed, or if this part has used up its work. */
 bool view_must_stop(const struct view *v);
 /* Counts a row of a list. Returns true if the row belongs to the response. The caller must then
