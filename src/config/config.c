@@ -486,6 +486,10 @@ set_value(struct reading *r, const char *name, const char *value)
     for (size_t i = 0; i < KEY_COUNT; i++) {
         if (strcmp(KEYS[i].name, name) != 0)
             continue;
+        /* Only --dev opens this listener, because its clients send their secrets in plaintext. */
+        if (KEYS[i].offset == offsetof(struct config, listen[LISTENER_MANAGEMENT]) &&
+            r->source != SOURCE_PROGRAM)
+            break;
         /* Keys such as cluster-token and cluster-token-file set the same value, so they
          * share one element of key_sources. */
         size_t row = KEYS[i].type == KEY_SECRET_FILE ? i - 1 : i;

@@ -169,6 +169,7 @@ static const struct {
     {"initial-cluster = x=d:4", ":13: initial-cluster: invalid value"},
     {"initial-cluster = 4=d", ":13: initial-cluster: invalid value"},
     {"websocket-listen = 443", ":13: websocket-listen: invalid value"},
+    {"management-listen = 127.0.0.1:15672", ":13: unknown key 'management-listen'"},
     {"sqs-listen = 9503", ":13: sqs-listen: invalid value"},
     {"sqs-listen = 127.0.0.1:1,0.0.0.0:1", "sqs-listen: 0.0.0.0:1: a listener without TLS"},
     {"sqs-listen = [::]:1", "sqs-listen: [::]:1: a listener without TLS"},
