@@ -16,13 +16,6 @@
 
 /* --- Nodes --- */
 
-static struct slice
-name_of(const struct node_sample *n, char name[NODE_NAME_BYTES])
-{
-    (void)snprintf(name, NODE_NAME_BYTES, "holdfast@node%" PRIu64, n->id);
-    return slice_from_text(name);
-}
-
 static bool
 is_running(const struct view *v, const struct node_sample *n)
 {
@@ -30,9 +23,8 @@ is_running(const struct view *v, const struct node_sample *n)
 }
 
 static void
-put_node(struct view *v, const struct node_sample *n, struct slice name)
+put_node(struct view *v, const struct node_sample *n)
 {
-    json_put_text(&v->w, "name", name);
     json_put_string(&v->w, "type", "disc");
     json_put_bool(&v->w, "running", is_running(v, n));
     if (!is_running(v, n) || n->health[HEALTH_MEMORY_BYTES] == 0)
@@ -44,45 +36,24 @@ put_node(struct view *v, const struct node_sample *n, struct slice name)
     json_put_bool(&v->w, "disk_free_alarm", n->health[HEALTH_DISK_FULL] != 0);
 }
 
-static bool
-may_see_nodes(struct view *v)
-{
-    return view_may_see_cluster(v) ||
-           view_fail(v, EXIT_DENIED, "the request requires the monitor permission on *");
-}
-
 void
 view_nodes(struct view *v)
 {
     const struct cluster_sample *c = &v->monitor->cluster;
     char name[NODE_NAME_BYTES];
-    if (!may_see_nodes(v))
+    if (!view_may_see_cluster(v)) {
+        view_fail(v, EXIT_DENIED, "the request requires the monitor permission on *");
         return;
+    }
     for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count; n++) {
-        if (!view_begin_row(v, name_of(n, name)))
+        (void)snprintf(name, sizeof name, "holdfast@node%" PRIu64, n->id);
+        if (!view_begin_row(v, slice_from_text(name)))
             continue;
-        put_node(v, n, slice_from_text(name));
-        view_end_row(v);
+        json_put_string(&v->w, "name", name);
+        put_node(v, n);
+        view_end_object(v);
     }
     view_end_list(v);
-}
-
-void
-view_node(struct view *v)
-{
-    const struct cluster_sample *c = &v->monitor->cluster;
-    char name[NODE_NAME_BYTES];
-    if (!may_see_nodes(v))
-        return;
-    for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count; n++) {
-        if (!slice_equal(name_of(n, name), v->args[0]))
-            continue;
-        view_begin_object(v);
-        put_node(v, n, v->args[0]);
-        view_end_object(v);
-        return;
-    }
-    view_fail(v, EXIT_NOT_FOUND, "there is no node with this name: /api/nodes lists the names");
 }
 
 /* --- Health checks --- */

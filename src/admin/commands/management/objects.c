@@ -1,8 +1,8 @@
-/* Shows virtual hosts, queues, exchanges and bindings in the form of RabbitMQ's management API.
+/* Shows queues, exchanges and bindings in the form of RabbitMQ's management API.
  *
  * A declared object belongs to the host of its declaration. Any other object belongs to "/", and
- * also to the host of the path if it has that prefix, because AMQP clients find it in both. A host
- * exists while the caller sees one of its objects. Its standard exchanges need not be stored. */
+ * also to the host of the path if it has that prefix, because AMQP clients find it in both. The
+ * standard exchanges of a host need not be stored. */
 #include "admin/authz.h"
 #include "admin/commands/management/view.h"
 #include "base/text/text.h"
@@ -39,7 +39,6 @@ struct walk {
     /* Returns false if the next part must visit the entry again. */
     bool (*visit_cb)(struct view *v, const struct walk *w, const struct name_entry *e);
     /* These are for visit_object_cb(), and may be NULL. */
-    void (*host_cb)(struct view *v, struct slice host);
     void (*queue_cb)(struct view *v, struct object o);
     void (*exchange_cb)(struct view *v, struct object o);
     struct binding_ends ends;
@@ -163,34 +162,6 @@ walk(struct view *v, uint64_t phase, const struct walk *w)
 }
 
 static bool
-has_visible_queue(const struct view *v, struct slice host)
-{
-    char prefix[STORED_NAME_BYTES + 1];
-    set_prefix(prefix, host, false);
-    for (struct name_walk names = names_of(v, NAMES_OF_QUEUES, prefix); name_walk_next(&names);)
-        if (is_visible(v, names.at.queue) && slice_equal(object_of(v, names.at.queue).host, host))
-            return true;
-    return false;
-}
-
-/* Returns true for one object of each host. Only objects of "/" can lie between two queues of a
- * host, or between two of its exchanges. */
-static bool
-introduces_host(struct view *v, struct object o)
-{
-    char mark[sizeof v->at.host];
-    if (o.host.size == 0)
-        return v->at.numbers[VIEW_HAS_DEFAULT_HOST]++ == 0;
-    bool is_exchange = o.queue->topic != NULL;
-    (void)snprintf(mark, sizeof mark, "%c%.*s", is_exchange ? 'e' : 'q', (int)o.host.size,
-                   (const char *)o.host.data);
-    if (strcmp(mark, v->at.host) == 0)
-        return false;
-    memcpy(v->at.host, mark, sizeof mark);
-    return !is_exchange || !has_visible_queue(v, o.host);
-}
-
-static bool
 visit_object_cb(struct view *v, const struct walk *w, const struct name_entry *e)
 {
     if (!is_visible(v, e->queue))
@@ -198,53 +169,29 @@ visit_object_cb(struct view *v, const struct walk *w, const struct name_entry *e
     struct object o = object_of(v, e->queue);
     if (!is_in_path(v, o))
         return true;
-    if (w->host_cb != NULL && !v->has_host && introduces_host(v, o))
-        w->host_cb(v, o.host);
     if (e->queue->topic == NULL && w->queue_cb != NULL)
         w->queue_cb(v, o);
-    else if (e->queue->topic != NULL && w->exchange_cb != NULL && !is_standard(o.name))
+    else if (e->queue->topic != NULL && w->exchange_cb != NULL &&
+             !(is_standard(o.name) && slice_equal(o.host, v->host)))
         w->exchange_cb(v, o);
     return true;
 }
 
-/* Runs the callbacks of w for the visible objects in the host of the path, or in all hosts. */
+/* Runs the callbacks of w for the visible objects in the host of the path, or in all hosts. Begins
+ * with the standard exchanges of that host, or of "/". */
 static void
 walk_objects(struct view *v, struct walk w)
 {
     w.visit_cb = visit_object_cb;
-    w.omits_topics = w.host_cb == NULL && w.exchange_cb == NULL;
+    w.omits_topics = w.exchange_cb == NULL;
     if (v->has_host)
         set_prefix(w.prefix, v->host, w.queue_cb == NULL);
-    if (w.host_cb != NULL && (v->has_host || may_see_standard(v, v->host, slice_of("", 0))) &&
-        v->at.numbers[VIEW_HAS_DEFAULT_HOST]++ == 0)
-        w.host_cb(v, v->host);
+    bool is_first_part = v->at.name[0] == '\0';
+    for (const char *const *name = STANDARD_EXCHANGES; *name != NULL; name++)
+        if (is_first_part && !w.omits_topics &&
+            may_see_standard(v, v->host, slice_from_text(*name)))
+            w.exchange_cb(v, (struct object){v->host, slice_from_text(*name), NULL});
     walk(v, 0, &w);
-}
-
-/* --- Virtual hosts --- */
-
-static void
-list_host_cb(struct view *v, struct slice host)
-{
-    if (!view_begin_row(v, host.size > 0 ? host : slice_from_text("/")))
-        return;
-    put_host(v, "name", host);
-    view_end_row(v);
-}
-
-void
-view_hosts(struct view *v)
-{
-    walk_objects(v, (struct walk){.host_cb = list_host_cb});
-    view_end_list(v);
-}
-
-void
-view_host(struct view *v)
-{
-    view_begin_object(v);
-    put_host(v, "name", v->host);
-    view_end_object(v);
 }
 
 /* --- Queues --- */
@@ -320,7 +267,7 @@ list_queue_cb(struct view *v, struct object o)
     if (!view_begin_row(v, o.name))
         return;
     put_queue(v, o);
-    view_end_row(v);
+    view_end_object(v);
 }
 
 void
@@ -365,21 +312,13 @@ list_exchange_cb(struct view *v, struct object o)
     if (!view_begin_row(v, o.name))
         return;
     put_exchange(v, o);
-    view_end_row(v);
-}
-
-static void
-list_standard_cb(struct view *v, struct slice host)
-{
-    for (const char *const *name = STANDARD_EXCHANGES; *name != NULL; name++)
-        if (may_see_standard(v, host, slice_from_text(*name)))
-            list_exchange_cb(v, (struct object){host, slice_from_text(*name), NULL});
+    view_end_object(v);
 }
 
 void
 view_exchanges(struct view *v)
 {
-    walk_objects(v, (struct walk){.host_cb = list_standard_cb, .exchange_cb = list_exchange_cb});
+    walk_objects(v, (struct walk){.exchange_cb = list_exchange_cb});
     view_end_list(v);
 }
 
@@ -413,7 +352,7 @@ list_binding(struct view *v, struct binding_ends ends, struct binding binding)
     declared_put_text(&v->w, "routing_key", binding.key);
     json_put_raw(&v->w, "arguments", slice_of("", 0));
     declared_format_arguments(v->w.out, binding.arguments);
-    view_end_row(v);
+    view_end_object(v);
 }
 
 static void
@@ -464,7 +403,7 @@ list_bindings(struct view *v, struct binding_ends ends)
     if (has_default && ends.destination.name.data == NULL) {
         walk_objects(v, (struct walk){.queue_cb = list_default_binding_cb});
     } else if (v->at.numbers[VIEW_PHASE] == 0) {
-        if (has_default && to != NULL && to->topic == NULL)
+        if (has_default && to != NULL)
             list_default_binding_cb(v, ends.destination);
         v->at.numbers[VIEW_PHASE]++;
     }
@@ -496,14 +435,6 @@ view_source_bindings(struct view *v)
 }
 
 void
-view_destination_bindings(struct view *v)
-{
-    struct binding_ends ends = {0};
-    if (find(v, v->args[0], true, &ends.destination))
-        list_bindings(v, ends);
-}
-
-void
 view_bindings_to_queue(struct view *v)
 {
     struct binding_ends ends;
@@ -511,22 +442,7 @@ view_bindings_to_queue(struct view *v)
         list_bindings(v, ends);
 }
 
-void
-view_bindings_to_exchange(struct view *v)
-{
-    struct binding_ends ends;
-    if (find(v, v->args[0], true, &ends.source) && find(v, v->args[1], true, &ends.destination))
-        list_bindings(v, ends);
-}
-
 /* --- Overview --- */
-
-static void
-count_standard_cb(struct view *v, struct slice host)
-{
-    for (const char *const *name = STANDARD_EXCHANGES; *name != NULL; name++)
-        v->at.numbers[VIEW_EXCHANGES] += may_see_standard(v, host, slice_from_text(*name));
-}
 
 static void
 count_exchange_cb(struct view *v, struct object o)
@@ -551,9 +467,7 @@ view_overview(struct view *v)
     const struct cluster_sample *cluster = &v->monitor->cluster;
     const uint64_t *n = v->at.numbers;
     uint64_t connections = 0;
-    walk_objects(v, (struct walk){.host_cb = count_standard_cb,
-                                  .queue_cb = count_queue_cb,
-                                  .exchange_cb = count_exchange_cb});
+    walk_objects(v, (struct walk){.queue_cb = count_queue_cb, .exchange_cb = count_exchange_cb});
     if (v->has_more)
         return;
     for (uint32_t i = 0; i < cluster->node_count; i++)

@@ -5,8 +5,6 @@
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
-#include "admin/page.h"
-#include "base/json/json_tree.h"
 #include "base/minmax.h"
 #include "base/text/pattern.h"
 #include "base/text/split.h"
@@ -75,9 +73,23 @@ matches_name(struct view *v, struct slice name)
 void
 view_begin_object(struct view *v)
 {
-    bytes_clear(&v->row);
-    json_write_begin(&v->w, &v->row);
+    json_write_begin(&v->w, &v->body);
     json_object_begin(&v->w, NULL);
+    v->object_offset = v->body.size;
+}
+
+void
+view_end_object(struct view *v)
+{
+    json_object_end(&v->w);
+    work_charge(v->broker, ROW_BYTE_STEPS * (v->body.size - v->object_offset));
+}
+
+/* A list is opened only by its first row or its end. Until then, it can fail with an HTTP status. */
+static const char *
+opening(const struct view *v)
+{
+    return v->page != 0 ? "{\"items\":[" : "[";
 }
 
 bool
@@ -89,70 +101,9 @@ view_begin_row(struct view *v, struct slice name)
     uint64_t index = v->at.numbers[VIEW_MATCHING_ROWS]++;
     if (v->page != 0 && index / v->page_size != v->page - 1)
         return false;
+    bytes_put_text(&v->body, v->at.numbers[VIEW_WRITTEN_ROWS]++ == 0 ? opening(v) : ",");
     view_begin_object(v);
     return true;
-}
-
-/* Writes the members of `object` that the columns name. A column such as "a.b" names a member of a
- * member. */
-static void
-put_columns(struct json_writer *w, const struct json_node *object, struct slice columns)
-{
-    for (const struct json_node *m = object->children; m < object->children + object->count; m++) {
-        struct bytes inner = {0};
-        bool is_whole = false;
-        for (struct slice rest = columns; rest.size > 0 && !is_whole;) {
-            struct slice column = split_next(&rest, ',');
-            if (!slice_equal_text(split_next(&column, '.'), m->key))
-                continue;
-            is_whole = column.size == 0;
-            bytes_put_slice(&inner, column);
-            bytes_put_u8(&inner, ',');
-        }
-        if (is_whole) {
-            json_put_tree(w, m->key, m);
-        } else if (inner.size > 0 && m->type == JSON_OBJECT && m->count > 0) {
-            json_object_begin(w, m->key);
-            put_columns(w, m, slice_of(inner.data, inner.size));
-            json_object_end(w);
-        }
-        bytes_fini(&inner);
-    }
-}
-
-/* A row keeps all columns if the arguments of a binding are too many or too deep to parse. */
-void
-view_end_object(struct view *v)
-{
-    struct json_node tree = {0};
-    struct json_tree_error error;
-    json_object_end(&v->w);
-    struct slice row = slice_of(v->row.data, v->row.size);
-    work_charge(v->broker, ROW_BYTE_STEPS * row.size);
-    if (v->columns.size > 0 && json_tree_parse(row, PAGE_ROWS_MAX, &tree, &error) == ST_OK) {
-        work_charge(v->broker, ROW_BYTE_STEPS * row.size + tree.count * v->columns.size);
-        json_write_begin(&v->w, &v->body);
-        json_object_begin(&v->w, NULL);
-        put_columns(&v->w, &tree, v->columns);
-        json_object_end(&v->w);
-    } else {
-        bytes_put_slice(&v->body, row);
-    }
-    json_tree_fini(&tree);
-}
-
-/* A list is opened only by its first row or its end. Until then, it can fail with an HTTP status. */
-static const char *
-opening(const struct view *v)
-{
-    return v->page != 0 ? "{\"items\":[" : "[";
-}
-
-void
-view_end_row(struct view *v)
-{
-    bytes_put_text(&v->body, v->at.numbers[VIEW_WRITTEN_ROWS]++ == 0 ? opening(v) : ",");
-    view_end_object(v);
 }
 
 void
@@ -178,18 +129,6 @@ view_end_list(struct view *v)
 /* --- Paths --- */
 
 static void
-view_whoami(struct view *v)
-{
-    const struct access_key *key = v->command->caller;
-    view_begin_object(v);
-    json_put_text(&v->w, "name", key != NULL ? slice_of(key->id, key->id_size) : slice_of("", 0));
-    json_array_begin(&v->w, "tags");
-    json_put_string(&v->w, NULL, view_may_see_cluster(v) ? "monitoring" : "management");
-    json_array_end(&v->w);
-    view_end_object(v);
-}
-
-static void
 view_aliveness(struct view *v)
 {
     v->needs_commit = true;
@@ -206,11 +145,7 @@ struct route {
 static const struct route LEADER_ROUTES[] = {
     {"overview", view_overview, false},
     {"nodes", view_nodes, false},
-    {"nodes/*", view_node, false},
-    {"vhosts", view_hosts, false},
-    {"vhosts/%", view_host, false},
     {"queues", view_queues, false},
-    {"queues/detailed", view_queues, false},
     {"queues/%", view_queues, false},
     {"queues/%/*", view_queue, false},
     {"queues/%/*/bindings", view_queue_bindings, false},
@@ -218,12 +153,9 @@ static const struct route LEADER_ROUTES[] = {
     {"exchanges/%", view_exchanges, false},
     {"exchanges/%/*", view_exchange, false},
     {"exchanges/%/*/bindings/source", view_source_bindings, false},
-    {"exchanges/%/*/bindings/destination", view_destination_bindings, false},
     {"bindings", view_bindings, false},
     {"bindings/%", view_bindings, false},
     {"bindings/%/e/*/q/*", view_bindings_to_queue, false},
-    {"bindings/%/e/*/e/*", view_bindings_to_exchange, false},
-    {"whoami", view_whoami, true},
     {"aliveness-test/%", view_aliveness, true},
     {"health/checks/alarms", view_alarms, true},
     {NULL, NULL, false},
@@ -282,8 +214,8 @@ read_path(struct view *v, const struct route *route, struct slice path)
     if (route->path == NULL) {
         view_fail(v, EXIT_NOT_FOUND,
                   "Holdfast does not implement this part of RabbitMQ's management API: it has "
-                  "overview, nodes, vhosts, queues, exchanges, bindings, whoami, aliveness-test "
-                  "and the health checks that holdfast-management(7) lists");
+                  "overview, nodes, queues, exchanges, bindings, aliveness-test and the health "
+                  "checks that holdfast-management(7) lists");
         return NULL;
     }
     if (!virtual_host_parse(v->has_host ? decode(v, v->host, false) : slice_of("", 0), &v->host))
@@ -336,7 +268,7 @@ compile_name(struct view *v, bool is_regex)
     bytes_fini(&text);
 }
 
-/* Ignores unknown parameters, as RabbitMQ does. Most of them select statistics. */
+/* Ignores unknown parameters, as RabbitMQ does. Most of them select columns or statistics. */
 static void
 read_query(struct view *v, struct slice query)
 {
@@ -353,9 +285,7 @@ read_query(struct view *v, struct slice query)
                       PAGE_SIZE_MAX);
             return;
         }
-        if (slice_equal_text(key, "columns"))
-            v->columns = value;
-        else if (slice_equal_text(key, "name"))
+        if (slice_equal_text(key, "name"))
             v->name = value;
         else if (slice_equal_text(key, "use_regex"))
             is_regex = slice_equal_text(value, "true");
@@ -374,8 +304,6 @@ read_position(struct view *v, struct slice text)
     for (size_t i = 0; i < VIEW_NUMBERS; i++)
         if (!decimal_parse(split_next(&text, ','), UINT64_MAX, &v->at.numbers[i]))
             view_fail(v, EXIT_USAGE, "the position must come from the previous part");
-    struct slice host = split_next(&text, ',');
-    memcpy(v->at.host, host.data, min_u64(host.size, sizeof v->at.host - 1));
     memcpy(v->at.name, text.data, min_u64(text.size, sizeof v->at.name - 1));
 }
 
@@ -385,7 +313,7 @@ put_next(const struct view *v, struct json_writer *w)
     struct bytes text = {0};
     for (size_t i = 0; i < VIEW_NUMBERS; i++)
         bytes_printf(&text, "%" PRIu64 ",", v->at.numbers[i]);
-    bytes_printf(&text, "%s,%s", v->at.host, v->at.name);
+    bytes_put_text(&text, v->at.name);
     json_array_begin(w, "next");
     json_put_string(w, NULL, v->command->argv[0]);
     json_put_string(w, NULL, v->command->argv[1]);
@@ -442,7 +370,6 @@ run(struct command *command, const struct route *routes)
     reply(&v);
     pattern_free(v.pattern);
     bytes_fini(&v.decoded);
-    bytes_fini(&v.row);
     bytes_fini(&v.body);
 }
 

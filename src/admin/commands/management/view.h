@@ -22,7 +22,6 @@ enum view_number {
     VIEW_PHASE,    /* The number of finished walks. */
     VIEW_PART,     /* See name_entry.part. */
     VIEW_BINDINGS, /* The listed bindings of an unfinished subscription, or 0. */
-    VIEW_HAS_DEFAULT_HOST,
     VIEW_ROWS,
     VIEW_MATCHING_ROWS,
     VIEW_WRITTEN_ROWS,
@@ -36,8 +35,6 @@ enum view_number {
 
 struct view_position {
     uint64_t numbers[VIEW_NUMBERS];
-    char host[VIRTUAL_HOST_BYTES +
-              2]; /* The last host other than "/", after "q" or "e" for its kind of object. */
     char name[STORED_NAME_BYTES + 1]; /* The last visited name, or empty before the first. */
 };
 
@@ -57,8 +54,9 @@ struct view {
     struct json_writer w; /* Writes the current row. */
 
     /* Private. */
-    struct bytes decoded, row, body;
-    struct slice columns, name;
+    struct bytes decoded, body;
+    size_t object_offset; /* Where the current object begins in `body`. */
+    struct slice name;
     struct pattern *pattern;
     uint64_t page, page_size; /* page is 0 if the list has no pages. */
     uint64_t end_steps;
@@ -79,22 +77,19 @@ bool view_may_see_cluster(const struct view *v);
 /* Returns true if the request has failed, or if this part has used up its work. */
 bool view_must_stop(const struct view *v);
 /* Counts a row of a list. Returns true if the row belongs to the response. The caller must then
- * write its members to v->w, and call view_end_row(). */
+ * write its members to v->w, and call view_end_object(). */
 bool view_begin_row(struct view *v, struct slice name) MUST_USE;
-/* Adds the requested columns of the row to the list. */
-void view_end_row(struct view *v);
 /* Completes a list, unless it has more parts. */
 void view_end_list(struct view *v);
 /* Begins a response that is one object. The caller writes its members to v->w. */
 void view_begin_object(struct view *v);
-/* Adds the requested columns of the object to the response. */
+/* Completes a row or an object, and charges its bytes. */
 void view_end_object(struct view *v);
 
 /* The views of objects.c and health.c. The tables of view.c give their paths. */
-view_cb view_overview, view_hosts, view_host, view_queues, view_queue, view_exchanges,
-    view_exchange, view_bindings, view_queue_bindings, view_source_bindings,
-    view_destination_bindings, view_bindings_to_queue, view_bindings_to_exchange;
-view_cb view_nodes, view_node, view_alarms, view_local_alarms, view_readiness, view_quorum,
-    view_port, view_protocol, view_certificates;
+view_cb view_overview, view_queues, view_queue, view_exchanges, view_exchange, view_bindings,
+    view_queue_bindings, view_source_bindings, view_bindings_to_queue;
+view_cb view_nodes, view_alarms, view_local_alarms, view_readiness, view_quorum, view_port,
+    view_protocol, view_certificates;
 
 #endif
