@@ -20,7 +20,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define SAMPLE_MESSAGES 100 /* The messages scanned to find a dominant key or reason. */
+#define SAMPLE_MESSAGES  100  /* The messages scanned to find a dominant key or reason. */
+#define SAMPLE_CONSUMERS 1000 /* The consumers scanned to find one at its capacity. */
 
 /* Appends advice to the recommended action, and replaces each NAME in it with the queue's
  * name. */
@@ -80,23 +81,46 @@ too_large(struct problem_text *s, const struct problem_subject *of)
     advise(s, of, "Compress such messages, or store their content elsewhere and send a reference.");
 }
 
+/* Returns the capacity of a consumer that is held at it, or 0 if the scan finds none. */
+static uint32_t
+reached_capacity(const struct problem_subject *of)
+{
+    const struct queue *q =
+        of->state == NULL ? NULL : state_queue_by_name(of->state, slice_from_text(of->name));
+    const struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order);
+    for (unsigned i = 0; n != NULL && i < SAMPLE_CONSUMERS; i++, n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        if (consumer_limit_of(x) == CONSUMER_AT_COUNT)
+            return x->capacity;
+    }
+    return 0;
+}
+
 static void
 consumer_limit(struct problem_text *s, const struct problem_subject *of)
 {
+    bool is_memory = of->queue->consumer_limit == CONSUMER_AT_MEMORY;
+    uint32_t capacity = is_memory ? 0 : reached_capacity(of);
+    bool is_setting = capacity > 0 && capacity < LIMIT_CAPACITY;
     bytes_printf(&s->text, "%s waiting while a consumer is at a limit of the server.",
                  phrase_counted(of->queue->waiting, "message").text);
-    if (of->queue->consumer_limit == CONSUMER_AT_MEMORY)
+    if (is_memory)
         bytes_put_text(&s->cause, "Further unacknowledged messages would take the memory that "
                                   "publishers need.");
+    else if (capacity == 0)
+        bytes_put_text(&s->cause, "The consumer has as many unacknowledged messages as it may.");
     else
-        bytes_put_text(&s->cause, "The consumer has as many unacknowledged messages as its "
-                                  "protocol or max-subscriber-capacity allows.");
+        bytes_printf(&s->cause, "The consumer has %s, which is the limit %s.",
+                     phrase_counted(capacity, "unacknowledged message").text,
+                     is_setting ? "from max-subscriber-capacity" : "that no setting raises");
     advise(s, of,
            "Find it with 'holdfastctl consumer list --queue NAME'. Keep scheduled tasks in "
            "a queue of their own, and ");
-    bytes_put_text(&s->next, of->queue->consumer_limit == CONSUMER_AT_MEMORY
-                                 ? "give the nodes more memory."
-                                 : "add consumers.");
+    bytes_put_text(&s->next, is_memory ? "give the nodes more memory." : "add consumers.");
+    if (is_setting)
+        advise(s, of,
+               " To remove the limit, run 'holdfastctl queue set NAME "
+               "max-subscriber-capacity=1024' and restart the consumer.");
 }
 
 /* Explains why a queue's messages are not being consumed, if delivery is paused,
@@ -258,9 +282,13 @@ failing(struct problem_text *s, const struct problem_subject *of)
         if (f->blocked > 0)
             bytes_printf(&s->cause, " The failures block %s with the same key.",
                          phrase_counted(f->blocked, "other message").text);
+        /* Without a retry delay, a failed message alternates between the other two states. */
         advise(s, of,
-               "Look in 'holdfastctl msg search --queue NAME --state retrying' and in "
-               "the consumers' logs. To give up on a message, run 'holdfastctl dlq "
+               f->retrying > 0 ? "Look in 'holdfastctl msg search --queue NAME --state retrying'"
+                               : "Look in 'holdfastctl msg search --queue NAME --state in_flight', "
+                                 "in 'holdfastctl msg search --queue NAME --state waiting'");
+        advise(s, of,
+               " and in the consumers' logs. To give up on a message, run 'holdfastctl dlq "
                "move ID --queue NAME'.");
         return;
     }

@@ -139,6 +139,21 @@ START_TEST(the_advice_for_a_full_queue_depends_on_its_contents)
 }
 END_TEST
 
+START_TEST(the_advice_for_a_failing_message_names_its_state)
+{
+    struct problem_text s;
+    const struct queue_sample sample = {.failed = 3, .failed_messages = 1, .retrying = _i != 0};
+    problem_text_init(&s, PROBLEM_FAILING,
+                      &(struct problem_subject){.queue = &sample, .name = "jobs"});
+    bytes_put_u8(&s.next, 0);
+    const char *advice = (const char *)s.next.data;
+    ck_assert_int_eq(strstr(advice, "jobs --state retrying") != NULL, _i);
+    ck_assert_int_eq(strstr(advice, "jobs --state in_flight") != NULL, !_i);
+    ck_assert_int_eq(strstr(advice, "jobs --state waiting") != NULL, !_i);
+    problem_text_fini(&s);
+}
+END_TEST
+
 START_TEST(queue_sample_yields_the_expected_problem)
 {
     struct problems p = {0};
@@ -437,6 +452,7 @@ suite_problems(void)
     tcase_add_test(tc, the_forecast_follows_steady_growth);
     tcase_add_loop_test(tc, the_advice_for_a_full_queue_depends_on_its_contents, 0,
                         ROWS(FULL_QUEUES));
+    tcase_add_loop_test(tc, the_advice_for_a_failing_message_names_its_state, 0, 2);
     tcase_add_test(tc, cluster_time_that_is_ahead_takes_twice_the_skew_to_recover);
     tcase_add_loop_test(tc, the_advice_without_a_leader_depends_on_what_the_node_waits_for, 0,
                         ROWS(LEADERLESS));
