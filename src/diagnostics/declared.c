@@ -191,6 +191,10 @@ declared_describe(struct bytes *out, const struct queue *q)
             bytes_printf(out, ", %s", *flag);
     split_overrides(map, &declared, &overrides);
     describe_arguments(out, "arguments", &declared);
+    struct slice type =
+        metadata_attribute(slice_of(declared.data, declared.size), QUEUE_TYPE_ARGUMENT);
+    if (slice_equal_text(type, QUEUE_TYPE_ANY))
+        bytes_put_text(out, " (imported: clients may declare either queue type or none)");
     describe_arguments(out, "overrides", &overrides);
     bytes_fini(&declared);
     bytes_fini(&overrides);

@@ -86,6 +86,9 @@ struct stream_ops {
     /* Returns false if the tenant's connections keep so many messages for a retry (is_retrying)
      * that this one must not accept another. */
     bool (*may_retain)(struct stream *s);
+    /* Logs a rate-limited warning about the client's use of a queue or topic, which `queue` names
+     * by its stored name. */
+    void (*warn)(struct stream *s, const char *event, struct slice queue, const char *reason);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */

@@ -129,20 +129,20 @@ create(struct broker *b, struct api_request *r)
     return code;
 }
 
-static bool
-has_setting(const struct queue *q,
-            const struct api_request *r,
-            enum setting_id id,
-            struct slice text)
+/* Returns the value that a setting of q needs for an argument of r, whose value is `text`. */
+static uint64_t
+needed_value(const struct queue *q,
+             const struct api_request *r,
+             enum setting_id id,
+             struct slice text)
 {
     uint64_t wanted[SETTING_COUNT];
     int64_t expires_ms;
-    if (id == SETTING_DELETE_UNUSED_SECS)
-        return json_plain_integer(text, &expires_ms) == ST_OK &&
-               (uint64_t)expires_ms == 1000 * q->settings[id];
+    if (id == SETTING_DELETE_UNUSED_SECS && json_plain_integer(text, &expires_ms) == ST_OK)
+        return min_u64(((uint64_t)expires_ms + 999) / 1000, setting_info(id)->max);
     memcpy(wanted, q->settings, sizeof wanted);
     apply_settings(r, false, wanted);
-    return wanted[id] == q->settings[id];
+    return wanted[id];
 }
 
 static void
@@ -155,6 +155,15 @@ describe_setting(struct bytes *out, enum setting_id id, uint64_t value)
         bytes_put_slice(out, setting_value_name(id, value));
     else
         bytes_printf(out, "%" PRIu64, value);
+}
+
+static void
+describe_need(struct bytes *out, const struct queue *q, enum setting_id id, uint64_t needed)
+{
+    bytes_put_text(out, "it has ");
+    describe_setting(out, id, q->settings[id]);
+    bytes_put_text(out, ", but needs ");
+    describe_setting(out, id, needed);
 }
 
 bool
@@ -175,10 +184,14 @@ declare_find_unmet(const struct queue *q,
             (exists && slice_equal(value, entry.value)))
             continue;
         bool is_setting = uses_settings && id != SETTING_COUNT;
-        if (is_setting && has_setting(q, r, id, entry.value))
+        uint64_t needed = is_setting ? needed_value(q, r, id, entry.value) : 0;
+        if (is_setting && needed == q->settings[id])
             continue;
         if (is_setting)
-            describe_setting(current, id, q->settings[id]);
+            describe_need(current, q, id, needed);
+        else if (!metadata_has(metadata_slice(q->metadata), METADATA_HOST))
+            bytes_put_text(current, "an operator created it, and only a declaration or "
+                                    "definitions can give it this argument");
         else
             bytes_put_slice(current, exists ? value : slice_from_text("none"));
         *ret_attribute = entry.name;
@@ -187,13 +200,22 @@ declare_find_unmet(const struct queue *q,
     return false;
 }
 
+/* Tells the client's node if an operator's queue lacks the default limit of a quorum queue. */
+static void
+note_missing_limit(const struct queue *q, struct api_request *r)
+{
+    uint64_t needed = needed_value(q, r, SETTING_MAX_DELIVERIES, slice_of(NULL, 0));
+    if (q->settings[SETTING_MAX_DELIVERIES] == MAX_DELIVERIES_AUTO && needed != MAX_DELIVERIES_AUTO)
+        describe_need(&r->names, q, SETTING_MAX_DELIVERIES, needed);
+}
+
 /* After FAILURE_QUEUE_DIFFERS, r->metadata has the current value of the differing attribute. */
 static unsigned
 compare(struct broker *b, const struct queue *q, struct api_request *r)
 {
     struct slice map = metadata_slice(q->metadata);
     struct metadata_entry entry = {.kind = METADATA_ATTRIBUTE};
-    struct bytes current = {0}, setting = {0};
+    struct bytes current = {0};
     if (temporary_is_locked(b, q, &r->rpc))
         return FAILURE_EXCLUSIVE_QUEUE;
     if (r->flags & API_IS_PASSIVE)
@@ -201,9 +223,11 @@ compare(struct broker *b, const struct queue *q, struct api_request *r)
     if (declaration_is_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
         return FAILURE_EXCLUSIVE_QUEUE;
     if (!metadata_has(map, METADATA_HOST)) {
-        if (!declare_find_unmet(q, r, true, &entry.name, &setting))
+        if (!declare_find_unmet(q, r, true, &entry.name, &r->names)) {
+            note_missing_limit(q, r);
             return 0;
-        entry.value = slice_of(setting.data, setting.size);
+        }
+        entry.value = slice_from_text("");
     } else if (!broker_metadata_differs(q, api_changes(r), &entry)) {
         return 0;
     } else if (!declaration_find(map, entry.kind, entry.name, &entry.value)) {
@@ -212,7 +236,6 @@ compare(struct broker *b, const struct queue *q, struct api_request *r)
     metadata_put(&current, &entry);
     r->metadata = blob_copy(slice_of(current.data, current.size));
     bytes_fini(&current);
-    bytes_fini(&setting);
     return FAILURE_QUEUE_DIFFERS;
 }
 

@@ -3,7 +3,9 @@
  *
  * A declaration creates a missing object with one record. If the object exists, the declaration
  * only compares its attributes and writes no record. An object that was created in another way
- * has no attributes, so its settings must fulfil the arguments. Core thread of the leader only. */
+ * has no attributes, so its settings must fulfil the arguments. If they do not, api_request.names
+ * gets an explanation. So it does if a quorum queue's declaration matches, but the queue lacks its
+ * default delivery limit. Core thread of the leader only. */
 #ifndef HF_BROKER_DECLARE_H
 #define HF_BROKER_DECLARE_H
 
@@ -27,7 +29,7 @@ declare_permissions(const struct broker *b, const struct queue *q, const struct 
 
 /* Returns true if r has an argument that changes what happens to messages, and q lacks its value. If
  * uses_settings is set, the corresponding setting may have the value instead. Stores the argument's
- * attribute, which borrows from r, and appends what q has to `current`. */
+ * attribute, which borrows from r, and appends a description of what q has to `current`. */
 bool declare_find_unmet(const struct queue *q,
                         const struct api_request *r,
                         bool uses_settings,

@@ -322,11 +322,21 @@ may_retain(struct stream *s)
     return c->tenant->retry_bytes < c->worker->budget.pending_request_max;
 }
 
+/* The line has no port, so that a client that reconnects in a loop repeats the same line. */
+static void
+warn(struct stream *s, const char *event, struct slice queue, const char *reason)
+{
+    struct slice host = stream_peer_host(s);
+    log_limited(LOG_WARN, event, "address=%.*s queue=%.*s reason=%s", (int)host.size,
+                (const char *)host.data, (int)queue.size, (const char *)queue.data,
+                log_quote(reason));
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
-        find_queue,           log_in,      log_out,    peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed, set_client, is_ready,  describe, may_retain};
+        find_queue,  log_in,     log_out,  peer_name, may_copy,   admit, tenant_pending_bytes,
+        auth_failed, set_client, is_ready, describe,  may_retain, warn};
     return &calls;
 }

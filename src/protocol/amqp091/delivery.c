@@ -6,8 +6,11 @@
 #include "protocol/amqp091/consumer.h"
 
 #include "base/minmax.h"
+#include "base/text/virtual_host.h"
 #include "protocol/amqp091/message.h"
 #include "rpc/client_batch.h"
+
+#define TIMEOUT_NAMES "ack-timeout-secs (x-consumer-timeout)"
 
 /* --- To the client --- */
 
@@ -224,10 +227,16 @@ static void
 time_out(const struct amqp091_link *link)
 {
     struct amqp091_channel *ch = link->client.channel;
+    struct stream *s = ch->connection->stream;
+    char buffer[STORED_NAME_BYTES + 1];
+    s->ops->warn(
+        s, "consumer.timed_out",
+        virtual_host_store_target(slice_from_text(ch->connection->host), link->queue, buffer),
+        "a delivery exceeded " TIMEOUT_NAMES);
     ch->method_id = AMQP091_NO_METHOD;
     amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
-                 "delivery acknowledgement on channel %u timed out: a message of queue '%.*s' in "
-                 "vhost '%s' has exceeded ack-timeout-secs",
+                 "delivery acknowledgement on channel %u timed out: it exceeded " TIMEOUT_NAMES
+                 " of queue '%.*s' in vhost '%s'",
                  ch->number, AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
 }
 

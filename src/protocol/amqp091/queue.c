@@ -7,7 +7,11 @@
 #include "protocol/amqp091/consumer.h"
 #include "rpc/declaration.h"
 
+#include <stdio.h>
 #include <string.h>
+
+/* A longer name could push the settings out of a reply text. */
+#define SHOWN_NAME_BYTES 64
 
 /* Some clients read the count as a signed number. */
 static uint32_t
@@ -39,6 +43,17 @@ shown_value(struct slice value, struct slice other)
     return slice_from_text(slice_equal(other, slice_from_text("true")) ? "false" : "none");
 }
 
+/* Logs how the declaration differs from an operator's queue or topic (broker/api/declare.h). */
+static void
+log_difference(struct amqp091_channel *ch, const struct api_request *r, struct slice argument)
+{
+    struct stream *s = ch->connection->stream;
+    char reason[AMQP091_SHORT_BYTES + 1];
+    (void)snprintf(reason, sizeof reason, "%s %.*s: %.*s", r->code == 0 ? "ignored" : "rejected",
+                   AMQP091_TEXT(argument), AMQP091_TEXT(r->names));
+    s->ops->warn(s, "declaration.differs", slice_of(r->queue, r->queue_size), reason);
+}
+
 void
 amqp091_refuse_declaration(struct amqp091_channel *ch,
                            const struct api_request *r,
@@ -52,6 +67,13 @@ amqp091_refuse_declaration(struct amqp091_channel *ch,
         return;
     }
     struct slice argument = declaration_argument_name(entry.name);
+    if (r->names.size > 0) {
+        struct slice shown = utf8_prefix(name, SHOWN_NAME_BYTES);
+        log_difference(ch, r, argument);
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "inequivalent arg '%.*s' for %s '%.*s': %.*s",
+                     AMQP091_TEXT(argument), kind, AMQP091_TEXT(shown), AMQP091_TEXT(r->names));
+        return;
+    }
     struct slice received = shown_value(received_value(r, entry.name), entry.value);
     struct slice current = shown_value(entry.value, received);
     amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
@@ -77,9 +99,11 @@ static void
 declared_cb(struct amqp091_channel *ch, const struct amqp091_method *m, const struct rpc_msg *reply)
 {
     const struct api_request *r = CONTAINER_OF(reply, const struct api_request, rpc);
-    struct slice name = r->names.size > 0 ? slice_of(r->names.data, r->names.size) : m->queue;
+    struct slice name = m->queue.size == 0 ? slice_of(r->names.data, r->names.size) : m->queue;
     struct amqp091_method ok = {
         .queue = name, .message_count = message_count(r), .consumer_count = r->consumer_count};
+    if (r->code == 0 && m->queue.size > 0 && r->names.size > 0)
+        log_difference(ch, r, slice_from_text(QUEUE_TYPE_ARGUMENT "=quorum"));
     if (r->code != 0)
         amqp091_refuse_declaration(
             ch, r, "queue", name.size > 0 ? name : slice_from_text(GENERATED_NAME_PREFIX "*"));

@@ -9,6 +9,7 @@ import { createInterface } from "node:readline";
 import { after, afterEach, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
+import { readLog } from "../lib/monitoring.mjs";
 import { closeAll, connect, consume, openChannel, publish } from "./support.mjs";
 
 let cluster, initial;
@@ -345,19 +346,44 @@ test("a declaration matches an operator's queue only if the queue has its values
   const declare = async (args) => (await channel()).assertQueue("q", { arguments: args });
   await declare({ "x-queue-type": "quorum", "x-custom": 1 });
   await declare({ "x-message-ttl": 5000, "x-delivery-limit": 2, "x-expires": 7200000 });
-  for (const [name, value, current] of [
-    ["x-message-ttl", 1, "message-ttl-ms=5000"],
-    ["x-max-length", 1, "max-length=unlimited"],
-    ["x-overflow", "drop-head", "on-overflow=reject-publish"],
-    ["x-expires", 1000, "delete-unused-secs=7200"],
-    ["x-consumer-timeout", 1000, "ack-timeout-secs="],
-    ["x-single-active-consumer", true, "dispatch="],
-    ["x-dead-letter-exchange", "", "none"],
+  await declare({ "x-expires": 7199500 });
+  for (const [name, value, text] of [
+    ["x-message-ttl", 1, "message-ttl-ms=5000, but needs message-ttl-ms=1"],
+    ["x-max-length", 1, "max-length=unlimited, but needs max-length=1"],
+    ["x-overflow", "drop-head", "on-overflow=reject-publish, but needs on-overflow=drop-head"],
+    ["x-delivery-limit", 3, "max-deliveries=3, but needs max-deliveries=4"],
+    ["x-expires", 1500, "delete-unused-secs=7200, but needs delete-unused-secs=2"],
+    ["x-consumer-timeout", 60000, "ack-timeout-secs=0, but needs ack-timeout-secs=60"],
+    ["x-single-active-consumer", true, "needs dispatch=single-active"],
+    ["x-dead-letter-exchange", "", "only a declaration or definitions can give it this argument"],
   ])
-    await assert.rejects(declare({ [name]: value }), new RegExp(`406.*'${name}'.*current is '${current}`));
+    await assert.rejects(declare({ [name]: value }), new RegExp(`406.*'${name}'.*${text}"`));
   await (await channel()).assertExchange("t", "topic");
   await assert.rejects((await channel()).assertExchange("t", "topic", { alternateExchange: "x" }), { code: 406 });
   assert.deepEqual(exported(), before);
+});
+
+test("the node logs how a declaration differs from an operator's queue", async () => {
+  const long = "n".repeat(115);
+  const declare = async (name, args) => (await channel("shop")).assertQueue(name, { arguments: args });
+  ctl("queue", "create", "shop.limited", "max-deliveries=5");
+  for (const name of ["plain", "op", long]) ctl("queue", "create", `shop.${name}`);
+  await declare("plain", {});
+  for (const name of ["limited", "op", "op"]) await declare(name, { "x-queue-type": "quorum" });
+  await assert.rejects(declare(long, { "x-max-length-bytes": 1e9 }), /needs max-length-bytes=1000000000"/);
+  const lines = () =>
+    readLog(cluster.info.nodes[0]).filter((l) => l.event === "declaration.differs" && l.queue.startsWith("shop."));
+  await until(() => lines().length >= 2);
+  assert.deepEqual(
+    lines().map(({ queue, reason }) => [queue, reason]),
+    [
+      ["shop.op", "ignored x-queue-type=quorum: it has max-deliveries=auto, but needs max-deliveries=21"],
+      [
+        `shop.${long}`,
+        "rejected x-max-length-bytes: it has max-length-bytes=unlimited, but needs max-length-bytes=1000000000",
+      ],
+    ],
+  );
 });
 
 test("queue show lists the arguments without effect", async () => {
@@ -381,6 +407,7 @@ test("an imported queue matches its clients, whatever the default queue type was
   await ch.deleteQueue("q");
   apply(first);
   for (const type of [null, "quorum", "classic"]) await ch.assertQueue("q", typed(type));
+  assert.match(ok("queue", "show", "q"), /"any"} \(imported: clients may declare either queue type or none\)$/m);
   await assert.rejects(ch.assertQueue("q", { maxLength: 1 }), { code: 406 });
   for (const type of [null, "quorum"]) await (await channel()).assertQueue("early", typed(type));
 });

@@ -46,9 +46,29 @@ test("x-consumer-timeout closes the channel, and a declaration need not repeat i
   await publish(main, "", "slow", "task");
   const channel = await openChannel(connection);
   const { messages } = await consume(channel, "slow");
-  assert.match((await failure(channel)).message, /406.*timed out/);
+  assert.match((await failure(channel)).message, /406.*timed out.*x-consumer-timeout.* queue 'slow'/);
+  const line = await until(() => readLog(node).find(({ event }) => event === "consumer.timed_out"));
+  assert.deepEqual([line.queue, line.reason], ["slow", "a delivery exceeded ack-timeout-secs (x-consumer-timeout)"]);
   assert.equal(messages.length, 1);
   assert.equal((await get(main, "slow")).fields.redelivered, true);
+});
+
+test("a follower logs a quorum declaration of an operator's queue without a delivery limit", async () => {
+  cluster.ctl(leader.id, "queue", "create", "op");
+  assert.equal((await main.assertQueue("op", { arguments: { "x-queue-type": "quorum" } })).queue, "op");
+  const line = await until(() => readLog(node).find(({ event }) => event === "declaration.differs"));
+  assert.match(line.reason, /needs max-deliveries=21$/);
+});
+
+test("the advice for a consumer at max-subscriber-capacity names that setting", async () => {
+  cluster.ctl(leader.id, "queue", "create", "narrow", "max-subscriber-capacity=2");
+  for (const body of ["a", "b", "c"]) await publish(main, "", "narrow", body);
+  const channel = await openChannel(connection);
+  await consume(channel, "narrow");
+  const { cause, next } = await problem("narrow", "consumer-limit");
+  assert.match(cause, /has 2 unacknowledged messages, .* max-subscriber-capacity/);
+  assert.match(next, /queue set narrow max-subscriber-capacity=1024/);
+  await channel.close();
 });
 
 test("a consumer is reported at its capacity, and keeps that many messages in a failover", async () => {
@@ -58,7 +78,7 @@ test("a consumer is reported at its capacity, and keeps that many messages in a 
   const channel = await openChannel(connection, { confirms: false });
   const consumer = await consume(channel, "scheduled");
   const held = await consumer.take(CAPACITY);
-  await problem("scheduled", "consumer-limit");
+  assert.match((await problem("scheduled", "consumer-limit")).cause, /65,535 unacknowledged .* no setting raises/);
   process.kill(leader.pid, "SIGKILL");
   channel.ack(held.at(-1));
   assert.equal(String((await consumer.take())[0].content), "last");

@@ -98,6 +98,15 @@ peer_name(struct stream *s)
     return slice_of(NULL, 0);
 }
 
+static void
+warn(struct stream *s, const char *event, struct slice queue, const char *reason)
+{
+    (void)s;
+    (void)event;
+    (void)queue;
+    (void)reason;
+}
+
 static bool
 always(struct stream *s)
 {
@@ -346,7 +355,8 @@ connection_open(struct connection *c, const struct connection_handler *handler)
                                           .auth_failed = auth_failed,
                                           .is_ready = always,
                                           .describe = describe,
-                                          .may_retain = always};
+                                          .may_retain = always,
+                                          .warn = warn};
     assert(!c->is_open);
     refresh();
     bytes_fini(&c->input);

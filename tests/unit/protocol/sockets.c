@@ -76,6 +76,15 @@ describe(struct stream *s, const struct connection_details *details)
     sockets_of(s)->details = *details;
 }
 
+static void
+warn(struct stream *s, const char *event, struct slice queue, const char *reason)
+{
+    (void)s;
+    (void)event;
+    (void)queue;
+    (void)reason;
+}
+
 static bool
 may_retain(struct stream *s)
 {
@@ -86,8 +95,8 @@ void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
     static const struct stream_ops ops = {
-        find_queue,           log_in,      log_out, peer_name, may_copy, admit,
-        tenant_pending_bytes, auth_failed, NULL,    NULL,      describe, may_retain};
+        find_queue,  log_in, log_out, peer_name, may_copy,   admit, tenant_pending_bytes,
+        auth_failed, NULL,   NULL,    describe,  may_retain, warn};
     memset(s, 0, sizeof(*s));
     s->protocol = s->stream.protocol = protocol;
     s->tick.now_ms = 1000;
