@@ -18,5 +18,10 @@ export function parseAttributes(text = "") {
   return Object.fromEntries(lines.map(parseLine));
 }
 
+/** Returns the field `attributeLines`. The name "attributes" would hide the DOM property of its form. */
 export const attributesField = (text = "") =>
-  textField("Attributes (optional)", { name: "attributes", rows: 2, placeholder: "One NAME=VALUE on each line" }, text);
+  textField(
+    "Attributes (optional)",
+    { name: "attributeLines", rows: 2, placeholder: "One NAME=VALUE on each line" },
+    text,
+  );

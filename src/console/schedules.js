@@ -56,15 +56,15 @@ const formValues = ({ cron, time_zone, every_secs, body, attributes, key, kind, 
   "time-zone": time_zone,
   every: every_secs && interval(every_secs),
   body: body?.replace(/\r\n?/g, "\n") ?? "",
-  attributes: formatAttributes(attributes).replace(/\r\n?/g, "\n"),
+  attributeLines: formatAttributes(attributes).replace(/\r\n?/g, "\n"),
   key: key ?? "",
   kind: kind ?? "",
   subject: subject ?? "",
   overlap,
 });
 
-const toRequest = (values) =>
-  "attributes" in values ? { ...values, attributes: parseAttributes(values.attributes) } : values;
+const toRequest = ({ attributeLines, ...values }) =>
+  attributeLines === undefined ? values : { ...values, attributes: parseAttributes(attributeLines) };
 
 function timingFields(repeat, old) {
   const input = (name, fallback) => ({ name, value: old[name] ?? fallback, required: true });
@@ -94,7 +94,7 @@ function openScheduleDialog(schedule) {
 
   // Only edited fields are sent, which preserves concurrent changes and the fields that this key cannot read.
   async function save(values) {
-    const all = { body: "", attributes: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
+    const all = { body: "", attributeLines: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
     const edited = Object.entries(all).filter(([option, value]) => value !== old[option]);
     if (edited.length > 0) await runCommand("schedule/set", { queue, name, ...toRequest(Object.fromEntries(edited)) });
     closeDialog();
@@ -125,7 +125,7 @@ function openScheduleDialog(schedule) {
         timingFields(repeat, old),
         (!name || "body" in schedule) && [
           textField("Body", { name: "body", rows: 3 }, old.body),
-          attributesField(old.attributes),
+          attributesField(old.attributeLines),
           optional("Message key", "key"),
           hasLabels && h("div.pair", optional("Kind", "kind"), optional("Subject", "subject")),
         ],

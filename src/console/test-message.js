@@ -34,14 +34,14 @@ function watchMessage(id, queue, result) {
 }
 
 export function openTestMessageDialog(name, { isTopic = false } = {}) {
-  async function send({ body = "", attributes, delay, unit, at, replace, ...labels }) {
+  async function send({ body = "", attributeLines, delay, unit, at, replace, ...labels }) {
     if (delay && at) throw new ApiError(400, "Enter either a delay or a delivery time.");
     if (replace && !labels.jobid) throw new ApiError(400, "Enter the id of the job to replace.");
     const target = isTopic ? topicName(name) : name;
     const { id, job } = await sendAdminRequest(target, {
       cmd: "addmsg",
       body,
-      attributes: attributes && parseAttributes(attributes),
+      attributes: attributeLines && parseAttributes(attributeLines),
       delay: delay && delay * UNIT_SECS[unit],
       deliverat: at && Date.parse(at),
       replace: replace && true,

@@ -246,8 +246,6 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
     ["subscriptions.news", { small: { selector: "(" } }, "invalid filter"],
     ["schedules.small", { s: { every: "1h", body: "x".repeat(1025) } }, "max-message-bytes"],
     ["schedules.orders", { s: { cron: "0 0 * * *", "time-zone": "Mars", body: "" } }, "unknown time zone"],
-    ["schedules.failed", { s: { every: "1h", body: "", attributes: { n: 1 } } }, "'n' must be a string"],
-    ["schedules.small", { s: { every: "1h", body: "", attributes: { a: "x".repeat(1024) } } }, "max-message-bytes"],
     ["schedules.t1", { s: { every: "1h", body: "" } }, "write 'topics/t1'"],
     ["schedules.failed", { s: { every: "1h" } }, '"body" is required'],
   ].map(([path, definition, rule]) => {
@@ -469,6 +467,9 @@ test("a schedule may keep a body that exceeds a later max-message-bytes", async 
   ctl("queue set shrunk max-message-bytes=1024");
   assert.equal(await apply(await exported()), "no changes\n");
   await refused({ schedules: schedules("y") }, /max-message-bytes/);
+  const larger = { ...schedules("x").shrunk.s, attributes: { a: "b" } };
+  await refused({ schedules: { shrunk: { s: larger } } }, /max-message-bytes/);
+  await refused({ schedules: { shrunk: { s: { ...larger, attributes: { n: 1 } } } } }, /'n' must be a string/);
   ctl("queue delete shrunk --yes");
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { allRows } from "../lib/control.mjs";
+import { allRows, runOne } from "../lib/control.mjs";
 import { succeeds } from "../lib/fixture.mjs";
 import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
@@ -139,16 +139,16 @@ test("an application declares its own schedules within its quota, until its key 
 
 test("pub and schedules set attributes, and each occurrence has its own id", async () => {
   ctl("queue declare tasks max-message-bytes=1024");
-  const shown = (id) => ctl(`msg get ${id} --queue tasks`);
+  const shown = (id) => runOne(cluster.info.nodes[0].socket, ["msg", "inspect", id]);
   const { id } = ctl("pub --queue tasks x --attribute a=1 --attribute b=c=d --attribute e=");
-  assert.deepEqual(shown(id).attributes, { a: "1", b: "c=d", e: "" });
+  assert.deepEqual((await shown(id)).attributes, { a: "1", b: "c=d", e: "" });
   assert.throws(() => ctl("pub --queue tasks x --attribute a"), /NAME=VALUE/);
 
   const declare = (more) => ctl(`schedule declare job --queue tasks --every 1d --body <{{occurrence_id}}> ${more}`);
   declare("--attribute task=add --attribute id={{occurrence_id}}");
   assert.equal(declare("--attribute id={{occurrence_id}} --attribute task=add").changed, false);
   assert.deepEqual(ctl("schedule set job --attribute task=sum").attributes, { id: "{{occurrence_id}}", task: "sum" });
-  const messages = [1, 2].map(() => shown(ctl("schedule run job").last_id));
+  const messages = await Promise.all([1, 2].map(() => shown(ctl("schedule run job").last_id)));
   for (const { body, attributes } of messages) {
     assert.match(attributes.id, /^[0-9a-f-]{36}$/);
     assert.deepEqual([body, attributes.task], [`<${attributes.id}>`, "sum"]);
