@@ -374,6 +374,17 @@ check_dialects(struct slice text, const struct slice *words, struct bytes *error
     return status;
 }
 
+/* Removes the cron(...) that surrounds an expression in EventBridge. Without the question mark that
+ * EventBridge requires, six fields would be read as those of Spring, so the text stays invalid. */
+static struct slice
+unwrap(struct slice text)
+{
+    if (!slice_begins_with(text, "cron(") || text.data[text.size - 1] != ')' ||
+        memchr(text.data, '?', text.size) == NULL)
+        return text;
+    return slice_after(slice_of(text.data, text.size - 1), strlen("cron("));
+}
+
 /* Stores one word for each field. *ret_is_unix is true for five fields without a question mark. */
 static enum status
 split_fields(struct slice text,
@@ -381,7 +392,7 @@ split_fields(struct slice text,
              bool *ret_is_unix,
              struct bytes *error)
 {
-    size_t count = split_words(text, words);
+    size_t count = split_words(unwrap(text), words);
     for (size_t i = 0; count == 1 && i < sizeof(macros) / sizeof(macros[0]); i++) {
         if (slice_equal_text(words[0], macros[i].name))
             count = split_words(slice_from_text(macros[i].text), words);

@@ -8,7 +8,7 @@
  * Spring and Quartz put a field for seconds first. Quartz and EventBridge put a year last, which
  * must be an asterisk here. EventBridge requires a ? in a day field, and its position tells the two
  * forms with six fields apart. What these dialects and Unix read differently is rejected in an
- * expression that has a ? or more than five fields.
+ * expression that has a ? or more than five fields. An expression with a ? may be inside cron(...).
  *
  * If a day field starts with an asterisk, a day must match both day fields. Otherwise one suffices.
  *

@@ -138,6 +138,7 @@ START_TEST(further_fields_are_seconds_or_a_year)
           "2024-01-01T00:01:10Z");
     CHECK("UTC", "0 0 12 * * ?", "2024-01-01", "2024-01-01T12:00Z", "2024-01-02T12:00Z");
     CHECK("UTC", "0 0 12 * ? *", "2024-01-01", "2024-01-12", "2024-02-12");
+    CHECK("UTC", "cron(0 12 * * ? *)", "2024-01-01", "2024-01-01T12:00Z", "2024-01-02T12:00Z");
     CHECK("UTC", "0 18 ? * MON-FRI *", "2024-01-05", "2024-01-05T18:00Z", "2024-01-08T18:00Z");
     CHECK("UTC", "59 15 10 ? * FRI#3 *", "2024-01-01", "2024-01-19T10:15:59Z");
     CHECK("UTC", "0 0 0 * * 0,6", "2024-01-01", "2024-01-06", "2024-01-07", "2024-01-13");
@@ -227,6 +228,9 @@ START_TEST(errors_name_the_value_and_the_rule)
         {"0 0 9 * * */2", "list the days"},
         {"0 0 9 1-7 * MON", "restricts both day fields"},
         {"0 9 * * ? 2030", "restricts the year"},
+        {"cron(0 9 * * ? 2030)", "restricts the year"},
+        {"cron(0 9 ? * 2 *)", "\"MON\" if it is from Quartz"},
+        {"cron(0 12 * * * *)", "\"cron(0\""},
         {"0 9 * * * 2030", "restricts the year"},
         {"0 0 9 * * ? 2030-2040", "restricts the year"},
         {"@reboot", "or be @hourly"},
