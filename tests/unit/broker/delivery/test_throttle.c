@@ -141,6 +141,28 @@ START_TEST(a_quiet_period_or_a_failover_gives_one_burst)
 }
 END_TEST
 
+START_TEST(long_periods_space_deliveries_and_allow_the_largest_burst)
+{
+    enum setting_id id = _i == 0 ? SETTING_DELIVERY_RATE : SETTING_KEY_DELIVERY_RATE;
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0, .key = "a"}, 30);
+    set_rate(id, "500/d");
+    ck_assert_uint_eq(consume(10).count, 1);
+    run_for(172000, 1000);
+    ck_assert_uint_eq(consume(10).count, 0);
+    tick(1000);
+    ck_assert_uint_eq(consume(10).count, 1);
+    set_rate(id, "1/366d");
+    run_for(86400000, 3600000);
+    ck_assert_uint_eq(consume(10).count, 0);
+    set_setting(&w, _i == 0 ? SETTING_DELIVERY_BURST : SETTING_KEY_DELIVERY_BURST, RATE_COUNT_MAX);
+    run_for(120000, 1000);
+    ck_assert_uint_eq(consume(10).count, 0);
+    fail_over();
+    ck_assert_uint_eq(consume(10).count, 10);
+}
+END_TEST
+
 START_TEST(a_new_rate_applies_at_once_and_gives_no_extra_token)
 {
     enum setting_id id = _i == 0 ? SETTING_DELIVERY_RATE : SETTING_KEY_DELIVERY_RATE;
@@ -326,6 +348,7 @@ suite_throttle(void)
     tcase_add_test(c, a_rate_above_the_resolution_of_timers_is_reached);
     tcase_add_test(c, an_unresponsive_consumer_takes_no_token_and_excuses_no_backlog);
     tcase_add_loop_test(c, a_quiet_period_or_a_failover_gives_one_burst, 0, 2);
+    tcase_add_loop_test(c, long_periods_space_deliveries_and_allow_the_largest_burst, 0, 2);
     tcase_add_loop_test(c, a_new_rate_applies_at_once_and_gives_no_extra_token, 0, 2);
     tcase_add_loop_test(c, a_key_stays_limited_without_messages_and_messages_without_a_key_are_not,
                         0, KEY_MODE_AUTO + 1);
