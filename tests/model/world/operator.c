@@ -45,21 +45,25 @@ find_queue(const char *wanted)
     return NULL;
 }
 
-/* Finds a copy of a message in q, and prefers one that is dead if wants_dead is true. */
+/* Finds a copy of a message in q, and prefers one that is dead if wants_dead is true. Of several, it
+ * takes the highest id, so that paging does not change the choice. */
 static bool
 find_copy(const struct queue *q, unsigned serial, bool wants_dead, struct uuid *ret_id)
 {
     struct bytes all = {0};
-    bool is_found = false;
+    unsigned best = 0;
     if (q != NULL)
         list_queue(q, &all);
     EACH (struct listed, m, &all) {
-        if (m->serial == serial && (!is_found || (m->state == LISTED_DEAD) == wants_dead))
-            *ret_id = m->uuid;
-        is_found = is_found || m->serial == serial;
+        unsigned rank = (m->state == LISTED_DEAD) == wants_dead ? 2 : 1;
+        if (m->serial != serial || rank < best ||
+            (rank == best && uuid_compare(&m->uuid, ret_id) < 0))
+            continue;
+        *ret_id = m->uuid;
+        best = rank;
     }
     bytes_fini(&all);
-    return is_found;
+    return best > 0;
 }
 
 /* Replaces a word that begins with '#'. Returns false if it stands for nothing. */
