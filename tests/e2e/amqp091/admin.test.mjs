@@ -334,6 +334,21 @@ test("an import gives its policies to declared objects, and a second one changes
   await until(() => !ok("queue", "list").includes("shop.work"));
 });
 
+test("an import creates its bindings before a policy dead-letters the messages of an existing queue", async () => {
+  const ch = await channel();
+  await ch.assertExchange("dlx", "fanout");
+  for (const name of ["work", "audit"]) await ch.assertQueue(name);
+  await ch.bindQueue("audit", "dlx", "");
+  for (const body of ["old", "new"]) await publish(ch, "", "work", body);
+  apply({
+    queues: ["work", "failed"].map((name) => ({ vhost: "/", name, durable: true })),
+    bindings: [{ source: "dlx", destination: "failed", destination_type: "queue", routing_key: "" }],
+    policies: [{ name: "p", pattern: "^work$", definition: { "dead-letter-exchange": "dlx", "max-length": 1 } }],
+  });
+  await until(async () => (await ch.checkQueue("audit")).messageCount === 1);
+  for (const name of ["failed", "audit", "work"]) assert.equal((await ch.purgeQueue(name)).messageCount, 1, name);
+});
+
 test("a file with only policies and users is one from RabbitMQ", () => {
   const policies = [{ name: "p", pattern: "", definition: { expires: 1 } }];
   assert.match(apply({ policies, users: [{ name: "ann" }] }), /get no policy\nskip user 'ann'/);

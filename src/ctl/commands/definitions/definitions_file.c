@@ -194,6 +194,8 @@ definition_stage(const struct definitions *file, const struct definition *d, boo
 {
     const struct json_node *queues = json_tree_get(&file->root, "queues");
     enum stage stage = d->section->stage;
+    if (file->is_foreign && !is_new && !d->section->is_list)
+        return STAGE_OVERRIDES;
     if (stage != STAGE_QUEUES)
         return stage == STAGE_SUBSCRIPTIONS && is_new ? STAGE_NEW_SUBSCRIPTIONS : stage;
     for (const char *name = d->node->key; stage < STAGE_CYCLES; stage++) {

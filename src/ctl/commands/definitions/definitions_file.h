@@ -28,6 +28,7 @@ enum stage {
     STAGE_TOPICS,
     STAGE_NEW_SUBSCRIPTIONS, /* They may take over messages that a changed filter excludes. */
     STAGE_SUBSCRIPTIONS,
+    STAGE_OVERRIDES, /* A policy can make an existing queue or topic forward messages at once. */
     STAGE_SCHEDULES,
     STAGE_COUNT
 };
