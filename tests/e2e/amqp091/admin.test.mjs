@@ -349,6 +349,19 @@ test("an import creates its bindings before a policy dead-letters the messages o
   for (const name of ["failed", "audit", "work"]) assert.equal((await ch.purgeQueue(name)).messageCount, 1, name);
 });
 
+test("a diff shows the operator's settings that a policy replaces", async () => {
+  await (await channel()).assertQueue("work");
+  ctl("queue", "set", "work", "max-length=10", "max-deliveries=unlimited");
+  const rabbit = {
+    queues: [{ vhost: "/", name: "work", durable: true, arguments: { "x-queue-type": "quorum" } }],
+    policies: [{ name: "p", pattern: "", definition: { "max-length-bytes": 1000 } }],
+  };
+  const { stdout } = run("definitions", "diff", file(rabbit));
+  assert.match(stdout, /settings.on-overflow: reject-publish -> drop-head/);
+  assert.match(stdout, /settings.max-deliveries: unlimited -> 21/);
+  assert.doesNotMatch(stdout, /settings.max-length:/);
+});
+
 test("a file with only policies and users is one from RabbitMQ", () => {
   const policies = [{ name: "p", pattern: "", definition: { expires: 1 } }];
   assert.match(apply({ policies, users: [{ name: "ann" }] }), /get no policy\nskip user 'ann'/);

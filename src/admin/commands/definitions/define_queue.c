@@ -534,11 +534,16 @@ override(struct item *item, struct queue_plan *plan)
     use_declared_defaults(item->command, q->name, metadata_slice(q->metadata), q->tier, before);
     use_declared_defaults(item->command, q->name, map, q->tier, after);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        char from[COMMAND_SETTING_BYTES], to[COMMAND_SETTING_BYTES];
         wanted[id] = before[id] != after[id] ? after[id] : q->settings[id];
         if (wanted[id] == q->settings[id])
             continue;
         if (!check_change(item, q, id, wanted[id]))
             return false;
+        command_format_setting(item->state, id, q->settings[id], from);
+        command_format_setting(item->state, id, wanted[id], to);
+        item_compare(item, "settings", setting_info(id)->name, slice_from_text(from),
+                     slice_from_text(to));
         add_setting(&plan->changes, id, wanted[id]);
     }
     item->warning = command_deletion_warning(item->state, q, wanted);
