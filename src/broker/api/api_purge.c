@@ -19,10 +19,10 @@
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"
 
-#define PURGE_AGAIN_MS   60000
-/* A purge checks this often whether forwarding has ended, for at most FORWARD_WAIT_MS. */
-#define FORWARD_CHECK_MS 5
-#define FORWARD_WAIT_MS  5000
+#define PURGE_AGAIN_MS  60000
+/* The interval at which a purge checks whether a wait for forwarding or a commit has ended. */
+#define CHECK_MS        5
+#define FORWARD_WAIT_MS 5000
 
 struct purge {
     struct api_request *request;
@@ -70,7 +70,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     bool is_dead = purge->dead_until_ms != 0;
     if (b->clock.time_ms < purge->dead_until_ms &&
         (forward_is_running(lq) || forward_has_untried(lq))) {
-        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + FORWARD_CHECK_MS);
+        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
         return;
     }
     struct bulk bulk = {
@@ -88,6 +88,12 @@ bulk(struct broker *b, struct leader_queue *lq)
     broker_set_actor(b, NULL);
     if (status == ST_AGAIN) {
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
+        return;
+    }
+    /* Deleted topic messages use memory until their deletion commits, so the previous step may
+     * have left none for this one. */
+    if (status == ST_NOMEM && !batch_is_idle(b)) {
+        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
         return;
     }
     /* A purge is allowed even on a full disk, so only its scan can fail. */
