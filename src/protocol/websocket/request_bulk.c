@@ -2,8 +2,8 @@
  * extend the base protocol and are described in holdfast-protocol(7).
  *
  * A redrive selects either one message by "id" or up to "count" messages. A purge
- * always takes a count. Messages can be filtered by state, dead-letter reason, age and
- * message key. */
+ * always takes a count. With a count, messages can be filtered by state, dead-letter reason,
+ * age and message key. */
 #include "base/limits.h"
 #include "protocol/websocket/fields.h"
 
@@ -61,6 +61,12 @@ read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
         code_add(code, FAILURE_FILTER); /* These filters apply only to dead letters. */
 }
 
+static bool
+has_filter(const struct admin_bulk *bulk)
+{
+    return bulk->reasons != 0 || bulk->key_size != 0 || bulk->older_secs != 0;
+}
+
 static void
 read_many(struct request_parser *p, struct request *r, uint16_t *code)
 {
@@ -88,7 +94,7 @@ request_read_details(struct request_parser *p, struct request *r, uint16_t *code
         return;
     f->bulk.scope = BULK_DLQ;
     read_filters(p, &f->bulk, code);
-    if (f->is_before && (f->bulk.reasons != 0 || f->bulk.key_size != 0 || f->bulk.older_secs != 0))
+    if (f->is_before && has_filter(&f->bulk))
         /* Reject filters in a request for the page before a given id. That page is
          * found by counting messages backwards, which does not work with filters. */
         code_add(code, FAILURE_FILTER);
@@ -98,12 +104,17 @@ bool
 request_read_redrive(struct request_parser *p, struct request *r, uint16_t *code)
 {
     const struct json_member *id = json_find(&p->object, "id");
-    r->admin->bulk.scope = BULK_DLQ;
-    r->admin->bulk.is_one = id != NULL;
-    if (id != NULL)
-        r->admin->has_id = field_id(p, id, &r->admin->id);
-    else
+    struct admin_bulk *bulk = &r->admin->bulk;
+    bulk->scope = BULK_DLQ;
+    bulk->is_one = id != NULL;
+    if (id == NULL) {
         read_many(p, r, code);
+        return true;
+    }
+    r->admin->has_id = field_id(p, id, &r->admin->id);
+    read_filters(p, bulk, code);
+    if (has_filter(bulk) || bulk->is_dry || json_find(&p->object, "after") != NULL)
+        code_add(code, FAILURE_FILTER);
     return true;
 }
 

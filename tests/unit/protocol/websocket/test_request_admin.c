@@ -387,6 +387,22 @@ START_TEST(redrive_selects_one_message_or_many)
 }
 END_TEST
 
+START_TEST(redrive_of_one_message_rejects_filters)
+{
+#define REDRIVE_ONE "{\"cmd\":\"redrive\",\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\","
+    static const struct code_case bad[] = {
+        {REDRIVE_ONE "\"dryrun\":true}", "418"},
+        {REDRIVE_ONE "\"count\":1,\"dryrun\":true}", "418"},
+        {REDRIVE_ONE "\"reason\":\"nack\"}", "418"},
+        {REDRIVE_ONE "\"older\":60}", "418"},
+        {REDRIVE_ONE "\"publisherkey\":\"k-1\"}", "418"},
+        {REDRIVE_ONE "\"after\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}", "418"},
+    };
+#undef REDRIVE_ONE
+    CHECK_CODES(bad, ROLE, TYPE);
+}
+END_TEST
+
 START_TEST(dead_letter_filters_require_details)
 {
     struct request *r =
@@ -455,6 +471,7 @@ suite_request_admin(void)
         read_only_settings_are_415,
         lowest_code_of_several_invalid_settings_is_reported,
         redrive_selects_one_message_or_many,
+        redrive_of_one_message_rejects_filters,
         dead_letter_filters_require_details,
         purge_requires_a_state,
     };
