@@ -10,7 +10,9 @@ test("random methods have the same results as on RabbitMQ, except for accepted d
   await startRabbitMQ(t, fixture);
   await closeAll(); // The comparison blocks this process, so that it sends no heartbeats.
   const compare = (...options) =>
-    t.diagnostic(fixture.run(["venv/bin/python", "differential.py", RABBITMQ_URL, fixture.node.amqp, ...options]).join("\n"));
+    t.diagnostic(
+      fixture.run(["venv/bin/python", "differential.py", RABBITMQ_URL, fixture.node.amqp, ...options]).join("\n"),
+    );
   compare("--seeds", "1-250", "--with", "quorum");
   compare("--seeds", "251-500", "--with", "quorum");
   compare("--seeds", "501-700", "--without", "quorum");
