@@ -284,6 +284,7 @@ test("queue set changes every setting, and reports the range of an invalid value
     dispatch: "round-robin",
     "dedup-scope": "key",
     "exhaust-on": "delivery",
+    "max-priority": "quorum",
   };
   const shown = await admin.ask({ cmd: "getcfg" }); // getcfg shows only the base protocol's settings.
   const explained = (await done("queue", "explain", "demo")).settings;

@@ -249,7 +249,7 @@ for (const [rate, burst] of [
       const { delivered_total, settings } = await show(q);
       assert.deepEqual([delivered_total, settings[rate]], [2, "1/h"], String(receive));
     }
-    assert.throws(() => cluster.ctl(leader, "queue", "set", "demo", `${rate}=10/d`), /'10\/d' is not a rate such as/);
+    assert.throws(() => cluster.ctl(leader, "queue", "set", "demo", `${rate}=10/y`), /'10\/y' is not a rate such as/);
   });
 }
 
