@@ -19,6 +19,8 @@ const STREAM_COMMANDS = [
   "queue fence",
   "key export",
   "key import",
+  "management page",
+  "management check",
 ];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.
