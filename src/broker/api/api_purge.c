@@ -30,6 +30,7 @@ struct purge {
     struct uuid last;
     struct uuid seen; /* The last message id that the purge has processed. */
     bool has_seen;
+    uint64_t batch; /* The batch of the previous step, or 0. */
     /* Once the purge has reached the dead letters, the end of its wait for forwarding. */
     uint64_t dead_until_ms;
 };
@@ -92,7 +93,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     }
     /* Deleted topic messages use memory until their deletion commits, so the previous step may
      * have left none for this one. */
-    if (status == ST_NOMEM && !batch_is_idle(b)) {
+    if (status == ST_NOMEM && broker_committed_batch(b) < purge->batch) {
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
         return;
     }
@@ -105,6 +106,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     purge->request->ready_count += result.count + result.skipped;
     purge->has_seen = result.has_more;
     purge->seen = result.seen;
+    purge->batch = result.batch;
     bool begins_dead = !result.has_more && !is_dead && is_partial && lq->queue->counts.dead > 0 &&
                        queue_forwards(lq->queue);
     if (begins_dead) {
