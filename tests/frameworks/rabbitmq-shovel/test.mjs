@@ -8,7 +8,8 @@ import { RABBITMQ_URL, startRabbitMQ } from "../rabbitmq.mjs";
 import { Fixture } from "../support.mjs";
 
 const PAGE = readFileSync(`${root}/docs/guides/moving-from-rabbitmq.md`, "utf8");
-const BLOCKS = [...PAGE.matchAll(/```sh\n(.*?)```/gs)].map(([, code]) => code);
+const SECTION = PAGE.slice(PAGE.indexOf("## Move a virtual host"));
+const BLOCKS = [...SECTION.matchAll(/```sh\n(.*?)```/gs)].map(([, code]) => code);
 const WAIT_MS = 300000;
 const BACKLOG = 3000; // More than the shovel's prefetch count.
 const ARGUMENTS = { "x-queue-type": "quorum", "x-max-length": 100000 };
