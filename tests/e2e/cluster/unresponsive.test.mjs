@@ -5,7 +5,7 @@ import { Connection } from "../lib/amqp.mjs";
 import { Cluster, sleep, until } from "../lib/harness.mjs";
 import { get, readLog, scrape, value } from "../lib/monitoring.mjs";
 import { PeerProxies } from "../lib/proxy.mjs";
-import { HttpConnection, elements, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+import { HttpConnection, elements, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const ELECTION_MS = 2000;
 let proxies, cluster, key, leader, follower, other, followerPid;
@@ -44,8 +44,23 @@ async function sqs(node, action, parameters) {
 const send = (queue, body) => sqs(leader, "SendMessage", { QueueUrl: queue, MessageBody: body });
 const sqsPoll = async (node, queue) =>
   JSON.parse((await HttpConnection.once(node.sqs, receiveRequest(queue))).text).Messages?.[0];
-const smqPoll = (node, queue) =>
-  HttpConnection.once(node.sqs, smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`));
+
+/**
+ * Polls until it gets a body. A follower that continues may first echo an old heartbeat. The leader then resumes it
+ * and pauses it again, which can empty the reply to a long poll. No poll may fail.
+ */
+async function receiveBody(node, queue, usesSqs) {
+  for (let attempt = 0; attempt < 3; attempt++) {
+    const request = usesSqs
+      ? receiveRequest(queue)
+      : smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`);
+    const reply = await HttpConnection.once(node.sqs, request);
+    assert.match(outcome(reply), /^(200|404 MessageNotExist)$/, reply.text);
+    const body = usesSqs ? JSON.parse(reply.text).Messages?.[0]?.Body : elements(reply.text, "MessageBody")[0];
+    if (body !== undefined) return body;
+  }
+  assert.fail(`node ${node.id} has delivered nothing`);
+}
 
 /** Causes the fault, and waits until the leader has noticed it. */
 async function silence(fault) {
@@ -66,9 +81,7 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
     const got = { [leader.id]: [], [follower.id]: [], [other.id]: [] };
     const workers = Array.from({ length: 30 }, async (_, i) => {
       const node = cluster.info.nodes[i % 3];
-      const body =
-        i % 2 ? (await sqsPoll(node, queue))?.Body : elements((await smqPoll(node, queue)).text, "MessageBody")[0];
-      got[node.id].push(body);
+      got[node.id].push(await receiveBody(node, queue, i % 2 === 1));
     });
     await until(async () => (await gauge("holdfast_queue_long_polls", queue)) === 30);
     try {
@@ -84,7 +97,7 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
       await heal();
     }
     await Promise.all(workers);
-    assert.equal(new Set(Object.values(got).flat().filter(Boolean)).size, 30);
+    assert.equal(new Set(Object.values(got).flat()).size, 30);
   });
 }
 
