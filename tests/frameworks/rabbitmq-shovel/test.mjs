@@ -1,4 +1,4 @@
-// Runs the blocks marked `sh` in docs/guides/moving-from-rabbitmq.md against a real RabbitMQ.
+// Runs the `sh` blocks of "Move a virtual host" in docs/guides/moving-from-rabbitmq.md against a real RabbitMQ.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
