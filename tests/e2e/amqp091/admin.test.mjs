@@ -362,9 +362,11 @@ test("a diff shows the operator's settings that a policy replaces", async () => 
   assert.doesNotMatch(stdout, /settings.max-length:/);
 });
 
-test("a file with only policies and users is one from RabbitMQ", () => {
+test("a file with only policies and users is one from RabbitMQ, and its policies are skipped", () => {
   const policies = [{ name: "p", pattern: "", definition: { expires: 1 } }];
-  assert.match(apply({ policies, users: [{ name: "ann" }] }), /get no policy\nskip user 'ann'/);
+  const file = { policies, users: [{ name: "ann" }] };
+  refused(file, /skip policy 'p': .*no queues or exchanges \(affects messages\)/);
+  assert.match(apply(file, "--skip-unsupported"), /\(affects messages\)\nskip user 'ann'/);
 });
 
 test("a declaration matches an operator's queue only if the queue has its values", async () => {

@@ -126,7 +126,11 @@ read_keys(struct policies *p, struct policy *policy)
     }
     skip_keys(p, policy, SKIP_IS_HARMLESS, &harmless);
     skip_keys(p, policy, SKIP_AFFECTS_MESSAGES, &unknown);
-    if (has_arguments)
+    if (has_arguments && json_tree_get(&p->file->root, "queues")->count == 0 &&
+        json_tree_get(&p->file->root, "exchanges")->count == 0)
+        definitions_skip(p->file, SKIP_AFFECTS_MESSAGES, kind_of(policy), policy->entry,
+                         "it applies only to this file, which has no queues or exchanges");
+    else if (has_arguments)
         definitions_skip(
             p->file, SKIP_IS_HARMLESS,
             policy->is_operator ? "later use of operator policy" : "later use of policy",
