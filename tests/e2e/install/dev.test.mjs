@@ -147,6 +147,34 @@ test("--definitions logs a warning for each entry that it skips", () => {
     assert.match(stderr, new RegExp(`level=warn .*event=definitions.skipped .*${entry}`));
 });
 
+for (const [format, content] of Object.entries({
+  Holdfast: (limit) => ({
+    queues: Object.fromEntries(["full", "empty"].map((name) => [name, { settings: { "message-ttl-ms": limit } }])),
+  }),
+  RabbitMQ: (limit) => ({
+    queues: [{ name: "full" }, { name: "empty" }],
+    policies: [{ name: "limit", pattern: "", definition: { "message-ttl": limit } }],
+  }),
+})) {
+  test(`a restart with an old file from ${format} makes no change that may delete messages`, async () => {
+    const dir = join(base, `old-${format}`);
+    const [old, newer] = [1, 3600000].map((limit) => {
+      const file = join(base, `${format}-${limit}.json`);
+      writeFileSync(file, JSON.stringify(content(limit)));
+      return file;
+    });
+    const node = await startDev("--dir", dir, "--definitions", old);
+    ctl(node.env, "definitions", "apply", newer);
+    ctl(node.env, "pub", "--queue", "full", "kept");
+    await node.stop();
+
+    const script = `"$0" definitions diff "$1"; "$0" sub --queue full --count 1`;
+    const r = run(server, [...DEV, "--dir", dir, "--definitions", old, "--", "sh", "-c", script, tool, old]);
+    assert.match(r.stderr, /level=warn .*event=definitions.skipped .*queue full: .*definitions apply/);
+    assert.match(r.stdout, /^change queue full\n.*1 change to apply\nkept\n$/s);
+  });
+}
+
 test("--listen and --host apply to the listeners and the certificate", async () => {
   const node = await startDev("--listen", "127.0.0.2", "--host", "127.0.0.2", "--key", "test:test");
   assert.deepEqual(node.key, { id: "test", secret: "test" });

@@ -366,6 +366,24 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
     return d->is_excluded;
 }
 
+/* Skips a change that may delete messages. Nobody confirms it at a node's start, and that node's
+ * file may be older than the last apply. */
+static void
+withhold(struct run *r, struct definition *d, const char *warning)
+{
+    struct bytes name = {0}, reason = {0};
+    bytes_printf(&name, "%s%s%s", d->node->key, d->section->has_parents ? " of " : "", d->parent);
+    bytes_printf(&reason, "%s: only 'definitions apply' makes such a change", warning);
+    const struct skip skip = {.parts = {slice_from_text(d->section->noun),
+                                        slice_of(name.data, name.size),
+                                        slice_of(reason.data, reason.size)}};
+    describe_skip(&r->report, &skip);
+    bytes_put_u8(&r->report, '\n');
+    d->is_withheld = true;
+    bytes_fini(&name);
+    bytes_fini(&reason);
+}
+
 static bool
 result_cb(const struct definitions_pass *pass, struct definition *d, const struct json_node *result)
 {
@@ -385,6 +403,10 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
         ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
                  json_tree_get(result, "note")->text);
     if (pass->is_dry_run && json_tree_has(result, "warning")) {
+        if (definitions_stamp_is_used()) {
+            withhold(r, d, json_tree_get(result, "warning")->text);
+            return true;
+        }
         r->may_delete = true;
         ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
                  json_tree_get(result, "warning")->text);
@@ -570,8 +592,8 @@ apply(struct run *r)
     run_pass(r, &r->live, false);
     /* Takes over the schedules of changed keys, and restores the file's routes after --unbind. */
     for (size_t i = 0; i < r->file.count; i++)
-        r->file.items[i].is_selected =
-            r->has_changed_keys && definition_references(&r->file.items[i]).count > 0;
+        r->file.items[i].is_selected = r->has_changed_keys && !r->file.items[i].is_withheld &&
+                                       definition_references(&r->file.items[i]).count > 0;
     run_pass(r, &r->file, false);
     /* The caller's key comes last, because the dry run has assumed its old permissions. */
     for (size_t i = 0; i < r->file.count; i++)

@@ -21,6 +21,12 @@ digest_of(const struct definition *d, uint8_t ret_digest[SHA256_DIGEST_LENGTH])
 }
 
 bool
+definitions_stamp_is_used(void)
+{
+    return getenv(DEFINITIONS_STAMP_VARIABLE) != NULL;
+}
+
+bool
 definitions_stamp_read(struct definitions *file)
 {
     const char *path = getenv(DEFINITIONS_STAMP_VARIABLE);

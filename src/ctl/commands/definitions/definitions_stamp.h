@@ -9,6 +9,9 @@
 
 #define DEFINITIONS_STAMP_VARIABLE "HOLDFAST_APPLIED_KEYS"
 
+/* Returns true if a node runs this command at its start. */
+bool definitions_stamp_is_used(void);
+
 /* Deselects the keys that have not changed in the file since the stamp was written. */
 bool definitions_stamp_read(struct definitions *file) MUST_USE;
 
