@@ -329,6 +329,13 @@ see_assignment(struct copy *c, const struct observation *o)
     c->is_operator_work = false;
 }
 
+/* A resume repeats the messages that its session had, even if they leave it before they arrive. */
+static bool
+is_on_its_way(const struct copy *c, unsigned client)
+{
+    return c->unseen > 0 || (c->resumed_by == client && line_has(model.line, "resume"));
+}
+
 static void
 see_delivery(struct copy *c, const struct observation *o)
 {
@@ -338,17 +345,18 @@ see_delivery(struct copy *c, const struct observation *o)
     REQUIRE(o->serial == SERIAL(c) &&
                 (o->color[0] == '?' || strcmp(o->color, c->content.m->color) == 0),
             "Faithful", "message %u of %s was changed", SERIAL(c), c->queue->name);
-    REQUIRE(c->unseen > 0 || (c->holder == o->client && line_has(model.line, "resume")), "Faithful",
-            "message %u of %s was delivered twice", SERIAL(c), c->queue->name);
+    REQUIRE(is_on_its_way(c, o->client), "Faithful", "message %u of %s was delivered twice",
+            SERIAL(c), c->queue->name);
     REQUIRE(is_polled || consumer->color[0] == '\0' ||
                 strcmp(consumer->color, c->content.m->color) == 0,
             "Faithful", "message %u of %s does not match the selector", SERIAL(c), c->queue->name);
     REQUIRE(o->is_leased || !c->must_be_leased, "Faithful",
             "message %u of %s is in flight beside an earlier one", SERIAL(c), c->queue->name);
-    REQUIRE(consumer->overdue_ms == 0 || consumer->overdue != c, "Faithful",
+    REQUIRE(consumer->overdue != c, "Faithful",
             "message %u of %s has returned to the channel on which it timed out", SERIAL(c),
             c->queue->name);
-    c->unseen -= c->unseen > 0;
+    c->unseen -= !is_repeated;
+    c->resumed_by = is_repeated ? 0 : c->resumed_by;
     if (c->state == GONE && c->queue->presettled > 0)
         c->queue->presettled--;
     if (c->state != IN_FLIGHT)
@@ -401,10 +409,8 @@ see_settlement(struct copy *c, const struct observation *o)
     if (o->settlement != SETTLE_EXTEND)
         return;
     uint64_t end_ms = o->at_ms + o->delay_ms;
-    bool has_succeeded = model.result->status == RESULT_DONE;
-    c->held_at_most_ms =
-        has_succeeded ? 0 : MAX_OF(c->held_at_most_ms, MAX_OF(c->held_until_ms, end_ms));
-    c->held_until_ms = has_succeeded ? end_ms : MIN_OF(c->held_until_ms, end_ms);
+    c->held_at_most_ms = MAX_OF(c->held_at_most_ms, MAX_OF(c->held_until_ms, end_ms));
+    c->held_until_ms = MIN_OF(c->held_until_ms, end_ms);
 }
 
 /* A WebSocket settlement names only the id. If its delivery has timed out, it applies to a new
@@ -438,18 +444,18 @@ is_plain_retry(const struct copy *c)
            model.now_ms < c->held_until_ms;
 }
 
-/* Returns true if an ack timeout is closing the AMQP 0-9-1 channel that has the message. */
+/* Returns true if an ack timeout may be closing the AMQP 0-9-1 channel that has the message. */
 static bool
 closes_channel(const struct copy *c, bool is_settled)
 {
     struct consumer *consumer = &model.consumers[c->holder];
-    if (consumer->by == BY_AMQP091 && !is_settled &&
+    if (consumer->by == BY_AMQP091 && (!is_settled || consumer->overdue == NULL) &&
         MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED &&
         model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT]) {
         consumer->overdue_ms = model.now_ms;
-        consumer->overdue = c;
+        consumer->overdue = is_settled ? NULL : c;
     }
-    return consumer->overdue_ms != 0;
+    return is_closing(consumer);
 }
 
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
@@ -465,12 +471,8 @@ end_delivery(struct copy *c)
                       model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT] ||
                       (q->settings[DISPATCH] == SINGLE_ACTIVE &&
                        model.now_ms < consumer->timeout_ms + ROUNDING_MS);
-
-    /* An extension can wait behind other requests until the lease has ended. */
-    bool is_late = HAS_SENT(c, SETTLE_EXTEND) && line_is(model.line, "extend") &&
-                   model.now_ms > model.line_ms + ROUNDING_MS / 2;
-    REQUIRE(is_settled || is_timeout || is_late || has_failed_request(c) ||
-                model.now_ms >= c->held_until_ms || model.now_ms < model.disrupted_until_ms,
+    REQUIRE(is_settled || is_timeout || has_failed_request(c) || model.now_ms >= c->held_until_ms ||
+                model.now_ms < model.disrupted_until_ms,
             "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
     c->was_taken_from[c->holder] = true;
     c->losses += !is_settled && !c->is_polled;
@@ -802,7 +804,7 @@ find_copy(const struct object *q, const struct observation *o)
     }
     for (struct copy *c = model.gone;
          c != NULL && o->type == SAW_DELIVERY && (found == NULL || found->unseen == 0); c = c->next)
-        if (c->id == o->id && c->queue == q && c->unseen > 0)
+        if (c->id == o->id && c->queue == q && is_on_its_way(c, o->client))
             found = c;
     return found;
 }

@@ -18,6 +18,8 @@ start_consumer(const struct line *l)
     (void)snprintf(consumer->color, NAME_BYTES, "%s",
                    line_has(l, "color") ? line_text(l, "color") : "");
     consumer->queue->has_been_used = true;
+    EACH_COPY (c, consumer->queue)
+        c->resumed_by = line_has(l, "resume") && c->holder == l->client ? l->client : 0;
 }
 
 /* A WebSocket consumer that disappears keeps its messages while its session is saved. */
@@ -52,6 +54,7 @@ end_consumer(const struct observation *o)
     }
     consumer->queue = NULL;
     consumer->overdue_ms = 0;
+    consumer->overdue = NULL;
 }
 
 /* Returns the number of the current line's messages that must fit together. */
@@ -210,6 +213,19 @@ check_receive(const struct object *q)
             model.receivable);
 }
 
+/* A lease can reach its old end while the request is on its way, so only the reply makes the new
+ * end certain. */
+static void
+end_extension(void)
+{
+    EACH_OBJECT (q)
+        EACH_COPY (c, q) {
+            if ((c->settlements & 1u << SETTLE_EXTEND) && model.result->status == RESULT_DONE)
+                c->held_until_ms = c->held_at_most_ms = model.line_ms + c->snooze_ms;
+            c->settlements &= ~(1u << SETTLE_EXTEND);
+        }
+}
+
 void
 model_end_line(uint64_t now_ms)
 {
@@ -238,5 +254,7 @@ model_end_line(uint64_t now_ms)
         model.consumers[l->client].is_ready = true;
     else if (line_is(l, "receive") && model.result->status == RESULT_DONE)
         check_receive(object_named(l->words[1]));
+    else if (line_is(l, "extend"))
+        end_extension();
     commands_end(l);
 }

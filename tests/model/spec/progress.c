@@ -26,6 +26,12 @@ consumer_count(const struct object *q)
     return count;
 }
 
+bool
+is_closing(const struct consumer *consumer)
+{
+    return consumer->overdue != NULL || model.now_ms < consumer->overdue_ms + ROUNDING_MS;
+}
+
 /* The channel can close before the broker has had the time to requeue its messages. */
 bool
 has_timed_out(const struct consumer *consumer)
@@ -35,7 +41,7 @@ has_timed_out(const struct consumer *consumer)
             if (consumer->by == BY_AMQP091 && &model.consumers[c->holder] == consumer &&
                 model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT])
                 return true;
-    return consumer->overdue_ms != 0;
+    return is_closing(consumer);
 }
 
 bool
@@ -405,7 +411,7 @@ model_check_progress(void)
             check_queue(q);
     EACH_IN (consumer, model.consumers) {
         const struct object *q = consumer->queue;
-        REQUIRE(consumer->overdue_ms == 0 || model.now_ms < consumer->overdue_ms + GRACE_MS,
+        REQUIRE(consumer->overdue == NULL || model.now_ms < consumer->overdue_ms + GRACE_MS,
                 "Honest", "an ack timeout has left an AMQP 0-9-1 channel open");
         if (q == NULL || !q->exists)
             continue;

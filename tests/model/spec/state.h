@@ -122,6 +122,7 @@ struct copy {
 
     unsigned holder;                 /* The client that has it in flight, or 0. */
     unsigned unseen;                 /* Its assignments that have not reached a client yet. */
+    unsigned resumed_by;             /* The client whose resume may still repeat it, or 0. */
     uint64_t delivered_ms;           /* The time at which it has last reached a client. */
     uint64_t held_until_ms;          /* The end of its lease or of its consumer. */
     uint64_t held_at_most_ms;        /* A later end, if an extension may have failed. */
@@ -238,7 +239,8 @@ struct consumer {
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, started_ms, settled_ms;
-    /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. */
+    /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. That
+     * is NULL if a settlement may have come before the timeout. */
     uint64_t overdue_ms;
     const struct copy *overdue;
 };
@@ -402,6 +404,8 @@ void commands_see_task_end(struct object *q, const struct observation *o);
 bool has_ready_consumer(const struct copy *c, uint64_t since_ms);
 /* Returns true if the node has a memory limit, or if any access key has a quota. */
 bool has_quotas(void);
+/* Returns true if the consumer has lost a message to an ack timeout that may close its channel. */
+bool is_closing(const struct consumer *consumer);
 /* Returns true if an ack timeout may have closed the consumer's AMQP 0-9-1 channel. */
 bool has_timed_out(const struct consumer *consumer);
 /* Returns true if that, or a failure of the current line, may have closed its AMQP channel or link.
