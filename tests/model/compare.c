@@ -385,11 +385,10 @@ watch_line(const struct line *l, const struct result *r)
               pending_job(object_named(line_text(l, "--queue")),
                           (unsigned)strtoul(l->words[2], NULL, 10)) == NULL);
     permit_if(line_is(l, "task show")); /* A migration adds a task, and takes none along. */
-    /* A move ends the leases ("What moves" in docs/operations/scaling.md), and a restore can put a lag
-     * into its queue ("Unread messages" in docs/operations/backup.md). */
+    /* A move ends the leases ("What moves" in docs/operations/scaling.md). */
     EACH_OBJECT (q)
-        compare_end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) + lag_of(q, NULL) > 0,
-                       "a migration meets deliveries or a lag");
+        compare_end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) > 0,
+                       "a migration meets deliveries");
     /* "The queue forgets a producer after `dedup-window-secs`", which a new leader counts from its start. */
     permit_if(line_is(l, "publish") && line_has(l, "retry"));
     /* A receive "can return fewer messages than are ready". */

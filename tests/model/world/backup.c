@@ -41,9 +41,6 @@ struct stream {
 
 static struct bytes backup_file;
 
-/* True if a migration has restored a subscription with a lag, which can end that lag. */
-static bool has_restored_lag;
-
 /* --- Export --- */
 
 int
@@ -204,8 +201,6 @@ backup_run_fence(const struct line *l, struct result *ret_result)
     uint64_t ms = 1000 * strtoull(l->words[2], NULL, 10), start_ms = world_now_ms();
     if (find_queue(l->words[1]) == NULL)
         return;
-    /* A lag prevents a fence, even if the model does not know it because a filter rejects it all. */
-    compare_end_if(compare_is_on() && has_restored_lag, "a fence follows a restored lag");
     (void)snprintf(name, sizeof name, "%s", find_queue(l->words[1])->name);
     const struct json_object *reply = fence(name, "draining", MOVE_ID, ret_result);
     if (reply == NULL) {
@@ -466,7 +461,9 @@ backup_run_migration(const struct line *l, struct result *ret_result)
     ret_result->status = RESULT_FAILED;
     if (!plan_migration(&m))
         return;
-    has_restored_lag = has_restored_lag || m.is_restore;
+    /* A restore can put a lag into its queue ("Unread messages" in docs/operations/backup.md). The
+     * model does not know a lag of expired or filtered messages. */
+    compare_end_if(compare_is_on() && m.is_restore, "a migration restores a lag");
     if (m.is_restore)
         ret_result->status = copy_all(&m, ret_result) ? RESULT_DONE : RESULT_FAILED;
     else if (fence_all(&m, "draining", ret_result) && fence_all(&m, "closed", ret_result) &&
