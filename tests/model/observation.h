@@ -116,6 +116,10 @@ struct result {
  * result. */
 void observe(const struct observation *o);
 
+/* Returns true if dead letters have multiplied so often that the run ends after the current line. A
+ * long operation then stops early. ctx is unused. */
+bool run_is_too_large_cb(void *ctx);
+
 /* Ends the run with a failure. `property` is one word, such as "Excused". Failures count as the same
  * if they have the same format. */
 _Noreturn void fail_run(const char *property, const char *format, ...)

@@ -138,8 +138,8 @@ judge_background(void)
     model.now_ms = world_now_ms();
 }
 
-static bool
-is_too_large_cb(void *ctx)
+bool
+run_is_too_large_cb(void *ctx)
 {
     (void)ctx;
     return forwarded_count > FORWARDED_MAX;
@@ -148,9 +148,9 @@ is_too_large_cb(void *ctx)
 /* Queues that forward to each other make a copy for each order in which a message can visit them.
  * The model rejects every step of an endless cycle, so a run that grows too large ends as passed. */
 static void
-run_until(uint64_t end_ms)
+end_if_too_large(void)
 {
-    if (!world_run(end_ms, is_too_large_cb, NULL))
+    if (!run_is_too_large_cb(NULL))
         return;
     world_flush();
     judge_background();
@@ -159,6 +159,13 @@ run_until(uint64_t end_ms)
     if (verbosity > 0)
         printf("# The run ends, because its dead letters have multiplied too often.\n");
     leave(0);
+}
+
+static void
+run_until(uint64_t end_ms)
+{
+    (void)world_run(end_ms, run_is_too_large_cb, NULL);
+    end_if_too_large();
 }
 
 static uint64_t
@@ -220,6 +227,7 @@ play_request(const struct line *l)
     if (verbosity > 0)
         print_result(&r);
     judge(l, &r, begun_ms);
+    end_if_too_large();
 }
 
 /* Returns the first time after since_ms at which a message becomes ready, expires or is requeued. */

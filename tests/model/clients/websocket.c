@@ -572,7 +572,7 @@ run_bulk(struct client *c, const struct line *l)
         bytes_put_u8(&payload, '}');
         w->resume_after[0] = '\0';
         c->deadline_ms = world_now_ms() + REPLY_MS;
-    } while (call(&w->other) && w->resume_after[0] != '\0');
+    } while (call(&w->other) && w->resume_after[0] != '\0' && !run_is_too_large_cb(NULL));
     /* The earlier requests have taken effect, and the count says how far. */
     if (c->result->status == RESULT_FAILED && c->result->count > 0)
         c->result->status = RESULT_DONE;

@@ -210,7 +210,7 @@ backup_run_fence(const struct line *l, struct result *ret_result)
     if (reply_number(reply, "in_flight") > 0)
         (void)world_run(start_ms + min_u64(ms / 2, DRAIN_MS), NULL, NULL);
     if (fence(name, "closed", MOVE_ID, &step) != NULL)
-        (void)world_run(start_ms + ms, NULL, NULL);
+        (void)world_run(start_ms + ms, run_is_too_large_cb, NULL);
     if (fence(name, "none", MOVE_ID, &step) == NULL && find_queue(name) != NULL)
         fail_run("Live", "the move of %s cannot be aborted: %s", name, step.text);
 }
