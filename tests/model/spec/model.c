@@ -46,7 +46,8 @@ end_consumer(const struct observation *o)
     EACH_OBJECT (q) {
         q->has_lost_owner |= q->exclusive_to == o->client && o->is_connection;
         EACH_COPY (c, q)
-            if (c->holder == o->client && c->held_until_ms == UNLIMITED) {
+            if (c->holder == o->client &&
+                MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED) {
                 c->held_until_ms = model.now_ms + (is_saved ? q->settings[SESSION_TIMEOUT] : 0);
                 /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
                 c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : 0;
