@@ -135,12 +135,18 @@ parse_value(enum setting id, const char *text)
     return OTHER_WORD;
 }
 
-static void
-set_dead_letter_queue(struct object *q, const char *value)
+static struct object *
+dead_letter_queue_in(const char *value)
 {
     char name[NAME_BYTES];
     (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(value, ":"), value);
-    q->dead_letter_queue = name[0] != '\0' ? object_named(name) : NULL;
+    return name[0] != '\0' ? object_named(name) : NULL;
+}
+
+static void
+set_dead_letter_queue(struct object *q, const char *value)
+{
+    q->dead_letter_queue = dead_letter_queue_in(value);
     q->has_lost_destination = false;
     q->target_creator = q->exchange == NULL ? key_named(model.line->key) : q->target_creator;
     if (q->dead_letter_queue != NULL)
@@ -279,13 +285,25 @@ definitions_check_match(const struct line *l, const struct result *r)
             "Live", "a declaration was rejected although %s has all its arguments", q->name);
 }
 
-/* A repeated creation changes nothing, but counts as a use. */
+/* Returns true if the line names the object's target, and its key could have set that. */
+static bool
+repeats_target(const struct object *o, const struct line *l)
+{
+    const struct object *to = o->dead_letter_queue;
+    const char *text = line_text(l, l->by == BY_SQS ? "RedrivePolicy" : "dead-letter-queue");
+    if (l->by == BY_AMQP091)
+        return o->exchange != NULL && may_connect(o);
+    return text != NULL && to != NULL && to == dead_letter_queue_in(text) &&
+           has_permission(to, MAY_PUBLISH);
+}
+
+/* A repeated creation counts as a use, and takes over the target that it names. */
 static void
 create_unless_present(struct object *o, const struct line *l)
 {
     if (o->exists) {
         o->used_ms = l->by == BY_AMQP091 ? model.now_ms : o->used_ms;
-        if (l->by == BY_AMQP091 && o->exchange != NULL && may_connect(o))
+        if (repeats_target(o, l))
             o->target_creator = key_named(l->key);
         return;
     }
