@@ -250,7 +250,7 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
       minScale: 4,
       format: number,
       series: [
-        { label: "Unacknowledged", color: "--accent", values: depths.depth, isFilled: true },
+        { label: "Pending", color: "--accent", values: depths.depth, isFilled: true },
         { label: "Dead", color: "--critical", values: depths.dead },
       ],
     }),
@@ -267,7 +267,7 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
         { label: "Waiting for", color: "--accent", values: depths.oldest_age_secs, isFilled: true },
         // This series reveals messages that are retried or stuck in flight. It is hidden while the queue has delayed
         // messages, because their age is intended and can be so high that the other series becomes unreadable.
-        { label: "Unacknowledged for", color: "--ink", values: depths.unacked_age_secs, isHidden: delayed > 0 },
+        { label: "Pending for", color: "--ink", values: depths.pending_age_secs, isHidden: delayed > 0 },
       ],
     }),
     h(

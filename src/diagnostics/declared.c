@@ -21,6 +21,12 @@ declared_exists(const struct queue *q)
     return q != NULL && metadata_has(metadata_slice(q->metadata), METADATA_HOST);
 }
 
+bool
+declared_is_temporary(const struct queue *q)
+{
+    return q->is_transient && q->topic == NULL;
+}
+
 struct slice
 declared_name(const struct queue *q)
 {
@@ -121,6 +127,8 @@ void
 declared_put_summary(struct json_writer *w, const struct queue *q)
 {
     struct slice map = metadata_slice(q->metadata);
+    if (declared_is_temporary(q))
+        json_put_bool(w, "temporary", true);
     if (!declared_exists(q))
         return;
     json_put_text(w, "vhost", metadata_attribute(map, METADATA_HOST));

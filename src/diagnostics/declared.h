@@ -10,6 +10,8 @@ struct queue;
 
 /* Returns true if q, which may be NULL, has a declaration. */
 bool declared_exists(const struct queue *q);
+/* Returns true if q is a queue that ends with its clients, or within an hour after them. */
+bool declared_is_temporary(const struct queue *q);
 /* Returns the name of q in its virtual host, borrowed from q. */
 struct slice declared_name(const struct queue *q);
 
@@ -20,7 +22,7 @@ void declared_put(struct json_writer *w, const struct queue *q);
 /* Writes the member "arguments" with the values that clients declare. `map` is an object's metadata. */
 void declared_put_arguments(struct json_writer *w, struct slice map);
 /* If q has a declaration, writes "vhost" and "original_name", and the type and the counter of
- * unroutable messages of an exchange. */
+ * unroutable messages of an exchange. Writes "temporary" if declared_is_temporary(). */
 void declared_put_summary(struct json_writer *w, const struct queue *q);
 /* Writes the original name of q, which may be NULL, if it differs from the stored name. */
 void declared_put_alias(struct json_writer *w, const char *key, const struct queue *q);

@@ -13,7 +13,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum series { SERIES_DEPTH, SERIES_DEAD, SERIES_OLDEST_SECS, SERIES_UNACKED_SECS, SERIES_COUNT };
+enum series { SERIES_DEPTH, SERIES_DEAD, SERIES_OLDEST_SECS, SERIES_PENDING_SECS, SERIES_COUNT };
 
 /* The values of a queue, in a form that does not depend on the time. */
 struct depth_level {
@@ -130,7 +130,7 @@ depths_put_history(struct json_writer *w,
                    uint64_t now_ms)
 {
     static const char *const names[SERIES_COUNT] = {"depth", "dead", "oldest_age_secs",
-                                                    "unacked_age_secs"};
+                                                    "pending_age_secs"};
     uint64_t first = now_ms / DEPTHS_STEP_MS + 1 - step_count;
     assert(step_count <= DEPTHS_STEPS);
     json_object_begin(w, "depth_history");

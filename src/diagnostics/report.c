@@ -418,8 +418,15 @@ survey_queue(struct report *r,
         return;
     const struct monitored_queue sq = monitor_read(r->monitor, stored);
     sum_add(&y->total, &sq);
-    ranking_offer(&y->worst, (struct ranked){.score = attention_score(&sq), .queue = q->number});
-    ranking_offer(&y->busiest, (struct ranked){.score = traffic_score(&sq), .queue = q->number});
+    /* Readers fold these queues away, so they must not displace others. */
+    bool is_folded =
+        declared_is_temporary(q) && sq.problems.worst == SEVERITY_NONE && sq.sample.dead == 0;
+    y->temporary += declared_is_temporary(q);
+    ranking_offer(&y->worst, (struct ranked){.score = is_folded ? 0 : attention_score(&sq),
+                                             .queue = q->number});
+    if (!is_folded)
+        ranking_offer(&y->busiest,
+                      (struct ranked){.score = traffic_score(&sq), .queue = q->number});
 }
 
 bool
@@ -475,6 +482,7 @@ report_queues(struct report *r)
     }
     json_array_end(&r->w);
     put_busiest(r, &r->survey->busiest);
+    json_put_u64(&r->w, "temporary_count", r->survey->temporary);
     put_sum(r, "total", &all);
     sum_subtract(&all, &listed);
     put_sum(r, "rest", &all);

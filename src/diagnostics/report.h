@@ -34,6 +34,7 @@ struct survey {
     struct ranking worst;
     struct ranking busiest;
     struct report_sum total;
+    uint64_t temporary; /* The number of temporary queues in the total. */
 };
 
 struct report {
@@ -74,7 +75,8 @@ void report_nodes(struct report *r);
 /* Writes up to RANKING_MAX matching queues of the survey, starting with
  * the least healthy. Also writes the totals of all matching queues, and the totals of
  * the matching queues that are not listed. "busiest" has the REPORT_BUSIEST_MAX matching queues
- * with the most traffic. */
+ * with the most traffic. A temporary queue without a problem or dead letter comes last in the first
+ * list, and is not among the busiest. */
 void report_queues(struct report *r);
 
 /* Writes where the queue's messages are stored: their size in memory and on disk, and the

@@ -7,6 +7,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/backup.c \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
 	src/admin/commands/messages/bulk.c src/admin/commands/messages/bulk.h \
+	src/admin/commands/binding_json.c src/admin/commands/binding_json.h \
 	src/admin/commands/cluster.c \
 	src/admin/commands/connection.c \
 	src/admin/commands/create.c src/admin/commands/create.h \
@@ -22,6 +23,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/definitions/sections.c \
 	src/admin/commands/diagnostics.c \
 	src/admin/commands/messages/dlq.c \
+	src/admin/commands/exchange.c \
 	src/admin/commands/fence.c \
 	src/admin/commands/import.c \
 	src/admin/commands/messages/job.c \

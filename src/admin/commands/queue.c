@@ -22,6 +22,13 @@
  * of the size of a row. queue show still returns them. */
 #define SETTINGS_LISTED_MAX 1000
 
+/* Returns the word that texts use for q. */
+static const char *
+noun_of(const struct command *command, const struct queue *q)
+{
+    return topic_is_exchange(q) ? "exchange" : command_kind_name(command_kind_of(command, q));
+}
+
 static void
 put_queue(struct json_writer *w, const struct command *command, const struct queue *q)
 {
@@ -204,7 +211,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     put_queue(&w, command, q);
-    bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), name_plain_text(q->name),
+    bytes_printf(&command->text, "%s %s (%s)", noun_of(command, q), name_plain_text(q->name),
                  q->tier == TIER_DEV ? "dev" : "standard");
     declared_describe(&command->text, q);
     declared_report_ignored(&w, &command->text, q);
@@ -265,12 +272,10 @@ handle_queue_pause_or_resume(struct command *command)
 }
 
 void
-handle_delete(struct command *command)
+command_reply_delete(struct command *command, const struct queue *q, enum queue_kind named_kind)
 {
-    const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
+    const char *noun = noun_of(command, q);
     uint64_t batch = 0;
-    if (q == NULL)
-        return;
     if ((q->fence.phase == FENCE_DRAINING || q->fence.phase == FENCE_CLOSED)) {
         command_refuse(command, FAILURE_MOVING, "%s %s", q->name, command_fence_text(q));
         return;
@@ -279,18 +284,17 @@ handle_delete(struct command *command)
     const char *name = name_plain_text(memcpy(stored, q->name, strlen(q->name) + 1));
     /* A queue and a topic can have the same name, so a repeated `queue delete` can reach
      * the topic. That mistake must not destroy subscriptions or archived messages. */
-    if (q->topic != NULL && command_noun_kind(command) != KIND_TOPIC &&
-        (command_noun_kind(command) == KIND_SUBSCRIPTION || q->topic->subscription_count > 0 ||
+    if (q->topic != NULL && named_kind != KIND_TOPIC &&
+        (named_kind == KIND_SUBSCRIPTION || q->topic->subscription_count > 0 ||
          topic_archive_bytes(q->topic) > 0)) {
         command_refuse(command, FAILURE_NO_QUEUE,
-                       "there is no queue '%s': use 'topic delete' to delete the topic "
-                       "with that name",
-                       name);
+                       "there is no queue '%s': use '%s delete' to delete the %s with that name",
+                       name, noun, noun);
         return;
     }
     enum queue_kind kind = command_kind_of(command, q);
     const char *topic = caller_controlling_topic(command, q, ACCESS_ADMIN);
-    if (command_noun_kind(command) == KIND_SUBSCRIPTION && kind != KIND_SUBSCRIPTION) {
+    if (named_kind == KIND_SUBSCRIPTION && kind != KIND_SUBSCRIPTION) {
         command_fail(command, EXIT_USAGE,
                      "the queue %s was not created by 'subscription create': use 'subscription "
                      "unbind' to keep the queue, or 'queue delete' to delete it",
@@ -307,7 +311,7 @@ handle_delete(struct command *command)
     enum status st = broker_delete_queue(replica_broker(command->node->replica),
                                          slice_from_text(stored), &batch);
     if (st == ST_OK) {
-        bytes_printf(&command->text, "%s %s is deleted", command_kind_name(kind), name);
+        bytes_printf(&command->text, "%s %s is deleted", noun, name);
         command_put_deleted(command, messages, lag);
         command_wait_batch(command, batch);
     } else if (st == ST_CONFLICT) {
@@ -318,4 +322,12 @@ handle_delete(struct command *command)
     } else {
         command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s", status_name(st));
     }
+}
+
+void
+handle_delete(struct command *command)
+{
+    const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
+    if (q != NULL)
+        command_reply_delete(command, q, command_noun_kind(command));
 }

@@ -269,7 +269,7 @@ describe_options(struct bytes *text,
     struct slice kinds = parts.kinds.size > 0 ? parts.kinds : slice_from_text("(all)");
     struct slice prefix = parts.prefix.size > 0 ? parts.prefix : slice_from_text("(none)");
     if (options->language == FILTER_BINDINGS) {
-        bytes_put_text(text, "binding keys ");
+        bytes_put_text(text, "routing keys ");
         declared_describe_bindings(text, options->filter, policy_bytes);
         return;
     }
@@ -294,14 +294,17 @@ command_describe_options(struct command *command, const struct subscription_opti
     describe_options(&command->text, options, POLICY_TEXT_BYTES);
 }
 
-/* Appends two lines about a subscription. The first line names its queue if is_of_topic is set,
- * and otherwise its topic. */
+/* Appends a line that names the subscription's queue if is_of_topic is set, and otherwise its topic.
+ * A second line has the state, unless the topic is an exchange, whose bindings are always live. */
 static void
 describe(struct bytes *text, const struct subscription *sub, bool is_of_topic, size_t policy_bytes)
 {
     struct slice fallback = sub->fields.options.fallback;
     const struct queue *end = is_of_topic ? subscription_receiver(sub) : sub->topic;
-    bytes_printf(text, "\n%s %s",
+    bytes_printf(text, "\n%s%s %s",
+                 !topic_is_exchange(sub->topic) ? ""
+                 : is_of_topic                  ? "binding to "
+                                                : "binding from ",
                  topic_is_exchange(end) ? "exchange"
                  : is_of_topic          ? "queue"
                                         : "topic",
@@ -309,6 +312,8 @@ describe(struct bytes *text, const struct subscription *sub, bool is_of_topic, s
     declared_describe_alias(text, end);
     bytes_put_text(text, ", ");
     describe_options(text, &sub->fields.options, policy_bytes);
+    if (topic_is_exchange(sub->topic))
+        return;
     bytes_printf(text, "\n  %s: lag %llu, missed %llu", subscription_state_name(sub),
                  (unsigned long long)subscription_lag(sub),
                  (unsigned long long)sub->fields.position.missed);
@@ -535,6 +540,9 @@ bind_queue(struct command *command, struct bytes *storage)
         broker_bind(broker_of(command), topic, slice_from_text(q->name), &options, from_ms);
     if (code == FAILURE_RANGE) {
         command_refuse_range(command, topic, from_ms, 0);
+    } else if (code == FAILURE_IS_EXCHANGE) {
+        command_refuse(command, code, "%s is an exchange: use 'binding create'",
+                       name_plain_text(topic->name));
     } else if (code != 0) {
         command_fail_code(command, code);
     } else {
@@ -572,8 +580,10 @@ handle_subscription_unbind(struct command *command)
               ? caller_require(command, ACCESS_TO_SET, sub->topic->name)
               : caller_require(command, ACCESS_ADMIN, subscription_queue_name(sub))))
         return;
-    bytes_printf(&command->text, "queue %s is unbound from topic %s", subscription_queue_name(sub),
-                 topic_name_of(sub));
+    bytes_printf(&command->text, "%s %s is unbound from %s %s",
+                 topic_is_exchange(subscription_receiver(sub)) ? "exchange" : "queue",
+                 name_plain_text(subscription_queue_name(sub)),
+                 topic_is_exchange(sub->topic) ? "exchange" : "topic", topic_name_of(sub));
     command_put_deleted(command, 0, subscription_lag(sub));
     broker_unbind(broker_of(command), sub);
     command_reply(command);

@@ -53,6 +53,11 @@ command_show_subscribers(struct command *command, struct json_writer *w, const s
 void
 command_reply_show(struct command *command, const struct queue *q, const struct subscription *only);
 
+/* Deletes q if the caller may, replies and frees the command. named_kind is the kind that the
+ * command asks for. */
+void
+command_reply_delete(struct command *command, const struct queue *q, enum queue_kind named_kind);
+
 /* Completes the reply of a deletion with the number of deleted messages, and with the lag that
  * the deleted subscriptions had. */
 void command_put_deleted(struct command *command, uint64_t messages, uint64_t lag);

@@ -1,5 +1,5 @@
-/* Implements `topic list` and `replay start`, and the part of `topic show` that is specific to
- * topics. The create, show, set and delete commands of topics are shared with queues. */
+/* Implements `topic list`, `exchange list` and `replay start`, and the part of `topic show` that is
+ * specific to topics. The create, show, set and delete commands of topics are shared with queues. */
 #include "admin/commands/topic.h"
 
 #include "admin/authz.h"
@@ -46,14 +46,18 @@ command_show_topic(struct command *command, struct json_writer *w, const struct 
     char since[COMMAND_TIME_BYTES];
     command_time(t->since_ms, since);
     put_topic(command, w, q);
-    bytes_printf(&command->text,
-                 "\npublished %llu, subscriptions %u"
-                 "\narchive: %llu message%s, %llu bytes, all since %s",
-                 (unsigned long long)t->end.sequence - 1, t->subscription_count,
-                 (unsigned long long)archived(t), plural(archived(t)),
-                 (unsigned long long)topic_archive_bytes(t), since);
     if (topic_is_exchange(q))
-        bytes_printf(&command->text, "\nunroutable %llu", (unsigned long long)q->totals.unroutable);
+        bytes_printf(&command->text,
+                     "\npublished %llu, unroutable %llu, destinations of bindings %u",
+                     (unsigned long long)t->end.sequence - 1,
+                     (unsigned long long)q->totals.unroutable, t->subscription_count);
+    else
+        bytes_printf(&command->text,
+                     "\npublished %llu, subscriptions %u"
+                     "\narchive: %llu message%s, %llu bytes, all since %s",
+                     (unsigned long long)t->end.sequence - 1, t->subscription_count,
+                     (unsigned long long)archived(t), plural(archived(t)),
+                     (unsigned long long)topic_archive_bytes(t), since);
     command_show_subscribers(command, w, q);
 }
 
@@ -90,18 +94,38 @@ put_builtin_exchanges(struct command *command)
     put_unroutable(command, ALL_NAMES, "(other standard exchanges)", t->unlisted);
 }
 
-void
-handle_topic_list(struct command *command)
+static void
+reply_list(struct page p, const char *array)
 {
-    struct page p = {.command = command, .is_of_topics = true, .rows_cb = list_topic};
-    if (!page_write(&p, "topics"))
+    if (!page_write(&p, array))
         return;
     json_object_end(&p.w);
     if (page_is_empty_list(&p))
-        bytes_put_text(&command->text, "there are no topics");
+        bytes_printf(&p.command->text, "there are no %s", array);
     if (!p.has_more)
-        put_builtin_exchanges(command);
-    command_reply_query(command);
+        put_builtin_exchanges(p.command);
+    command_reply_query(p.command);
+}
+
+void
+handle_topic_list(struct command *command)
+{
+    reply_list((struct page){.command = command, .is_of_topics = true, .rows_cb = list_topic},
+               "topics");
+}
+
+static void
+list_exchange(struct page *p, const struct name_entry *e)
+{
+    if (topic_is_exchange(e->queue))
+        list_topic(p, e);
+}
+
+void
+handle_exchange_list(struct command *command)
+{
+    reply_list((struct page){.command = command, .is_of_topics = true, .rows_cb = list_exchange},
+               "exchanges");
 }
 
 /* --- Replays --- */

@@ -200,6 +200,8 @@ audit_creation(struct broker *b, const struct queue *q)
 {
     struct draft d;
     begin(b, &d, q->topic != NULL ? EVENT_TOPIC_CREATE : EVENT_QUEUE_CREATE, q);
+    if (topic_is_exchange(q))
+        json_put_bool(&d.w, "exchange", true);
     put_changed_settings(b, &d, q);
     finish(b, &d);
 }
@@ -251,6 +253,8 @@ audit_subscription(struct broker *b, const struct subscription *sub, enum event_
     begin_subscription(b, &d, action, sub);
     if (action == EVENT_SUBSCRIPTION_DELETE)
         put_unless_zero(&d, "lag", subscription_lag(sub));
+    if (action == EVENT_SUBSCRIPTION_DELETE && sub->fields.options.language == FILTER_BINDINGS)
+        json_put_u64(&d.w, "bindings", 0);
     if (action == EVENT_FILTER)
         put_options(&d, &sub->fields.options);
     finish(b, &d);
@@ -273,6 +277,8 @@ audit_deletion(struct broker *b, const struct queue *q)
         json_put_u64(&d.w, "messages", q->counts.messages);
     }
     put_unless_zero(&d, "lag", queue_lag(b->state, q));
+    if (topic_is_exchange(q))
+        json_put_bool(&d.w, "exchange", true);
     finish(b, &d);
 }
 

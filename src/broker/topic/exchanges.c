@@ -168,10 +168,12 @@ exchange_unbind(struct broker *b, const struct binding_spec *spec)
     return code;
 }
 
-static bool
-has_binding(struct broker *b, const struct ends *e, const struct binding_spec *spec)
+bool
+exchange_has_binding(struct broker *b, const struct binding_spec *spec)
 {
-    const struct subscription *sub = find_subscription(b, e);
+    struct ends e;
+    find_ends(b, spec, &e);
+    const struct subscription *sub = find_subscription(b, &e);
     struct bytes rest = {0};
     bool exists = sub != NULL && sub->fields.options.language == FILTER_BINDINGS &&
                   bindings_remove(sub->fields.options.filter,
@@ -189,7 +191,7 @@ is_permitted(struct broker *b, const struct ends *e, const struct binding_spec *
         return grant == GRANT_CREATE;
     if (!spec->is_to_exchange && (!is_bind || e->to.queue == NULL))
         return true;
-    return is_bind && has_binding(b, e, spec);
+    return is_bind && exchange_has_binding(b, spec);
 }
 
 unsigned

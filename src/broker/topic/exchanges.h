@@ -21,6 +21,8 @@ struct broker;
 unsigned exchange_bind(struct broker *b, const struct binding_spec *spec) MUST_USE;
 /* Removes a binding if it exists, which can delete the source. Returns 0 or FAILURE_MOVING. */
 unsigned exchange_unbind(struct broker *b, const struct binding_spec *spec) MUST_USE;
+/* Returns true if the binding exists. Checks no permission. */
+bool exchange_has_binding(struct broker *b, const struct binding_spec *spec);
 /* Checks the permissions of an API_BIND or API_UNBIND request and executes it. Returns 0 or an error
  * code. */
 unsigned exchange_execute(struct broker *b, const struct api_request *request) MUST_USE;

@@ -3,6 +3,7 @@ noinst_LIBRARIES += src/ctl/cli/libcli.a
 src_ctl_cli_libcli_a_SOURCES = \
 	src/ctl/cli/answer.c src/ctl/cli/answer.h \
 	src/ctl/cli/exit.c src/ctl/cli/exit.h \
+	src/ctl/cli/folded.c src/ctl/cli/folded.h \
 	src/ctl/cli/handlers.h \
 	src/ctl/cli/interrupt.c src/ctl/cli/interrupt.h \
 	src/ctl/cli/options.c src/ctl/cli/options.h \

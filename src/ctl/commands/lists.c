@@ -4,6 +4,7 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
+#include "ctl/cli/folded.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/socket.h"
@@ -15,6 +16,8 @@
 
 enum cell {
     CELL_TEXT,
+    CELL_KIND,     /* The kind of a queue, or "exchange". */
+    CELL_NAME,     /* A text or another JSON value that comes from a client. */
     CELL_NUMBER,   /* Shown as "-" if it is missing. */
     CELL_OPTIONAL, /* A text that is shown as "-" if it is missing. */
     CELL_DURATION, /* Milliseconds, or "-" if missing. */
@@ -26,6 +29,7 @@ enum cell {
     /* Like CELL_OPTIONAL and CELL_TIME, but the column is omitted if no row has a value. */
     CELL_RARE_TEXT,
     CELL_RARE_TIME,
+    CELL_RARE_NUMBER, /* Like CELL_NUMBER, but the column is omitted if it has only zeros. */
     /* A rare value of any type. On a terminal, which is too narrow, it is shown below its row. */
     CELL_DETAIL,
 };
@@ -56,7 +60,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"consumers", "subscribers", CELL_NUMBER},
                                     {"resident", "resident_bytes", CELL_NUMBER},
                                     {"disk", "disk_bytes", CELL_NUMBER},
-                                    {"kind", "kind", CELL_TEXT},
+                                    {"kind", "kind", CELL_KIND},
                                     {"paused", "paused", CELL_FLAG},
                                     {"vhost", "vhost", CELL_DETAIL},
                                     {"declared as", "original_name", CELL_DETAIL}},
@@ -171,8 +175,28 @@ static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                            {"form", "form", CELL_TEXT},
                                            {"source", "original_source", CELL_DETAIL},
                                            {"destination", "original_destination", CELL_DETAIL},
-                                           {"binding keys", "binding_keys", CELL_DETAIL}},
+                                           {"routing keys", "binding_keys", CELL_DETAIL}},
                                           11};
+
+static const struct list EXCHANGES = {{"exchange", "list"},
+                                      "exchanges",
+                                      {{"vhost", "vhost", CELL_NAME},
+                                       {"name", "original_name", CELL_NAME},
+                                       {"type", "exchange_type", CELL_NAME},
+                                       {"destinations", "subscriptions", CELL_NUMBER},
+                                       {"published", "published", CELL_NUMBER},
+                                       {"unroutable", "unroutable", CELL_NUMBER}},
+                                      6};
+
+static const struct list BINDINGS = {{"binding", "list"},
+                                     "bindings",
+                                     {{"vhost", "vhost", CELL_NAME},
+                                      {"exchange", "source", CELL_NAME},
+                                      {"destination", "destination", CELL_NAME},
+                                      {"kind", "destination_type", CELL_TEXT},
+                                      {"routing key", "routing_key", CELL_NAME},
+                                      {"arguments", "arguments", CELL_DETAIL}},
+                                     6};
 
 /* The tables of "status". */
 static const struct list STATUS_NODES = {{"overview", "show"},
@@ -188,12 +212,14 @@ static const struct list STATUS_QUEUES = {{"overview", "show"},
                                           {{"queue", "queue", CELL_TEXT},
                                            {"waiting", "waiting", CELL_NUMBER},
                                            {"in flight", "in_flight", CELL_NUMBER},
+                                           {"retrying", "retrying", CELL_RARE_NUMBER},
+                                           {"delayed", "delayed", CELL_RARE_NUMBER},
                                            {"dead", "dead", CELL_NUMBER},
                                            {"in/s", "in", CELL_RATE},
                                            {"acked/s", "out", CELL_RATE},
                                            {"consumers", "consumers", CELL_NUMBER},
                                            {"oldest", "oldest_age_ms", CELL_DURATION}},
-                                          8};
+                                          10};
 
 #define STATUS_PROBLEMS_MAX 4
 
@@ -204,8 +230,10 @@ format_detail(struct bytes *out, const struct json_member *m)
     struct bytes raw = {0};
     if (m == NULL || m->type == JSON_FALSE || m->type == JSON_TRUE)
         bytes_put_text(&raw, m != NULL && m->type == JSON_TRUE ? "yes" : "-");
-    else
+    else if (m->type == JSON_STRING)
         json_unescape_loosely(m->value, &raw);
+    else
+        bytes_put_slice(&raw, m->value);
     printable_put_inline(out, slice_of(raw.data, raw.size));
     bytes_fini(&raw);
 }
@@ -237,12 +265,18 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
     case CELL_TEXT:
         grid_put(g, reply_text(row, c->key));
         break;
+    case CELL_KIND:
+        grid_put(g, json_find(row, "exchange_type") != NULL ? slice_from_text("exchange")
+                                                            : reply_text(row, c->key));
+        break;
     case CELL_NUMBER:
+    case CELL_RARE_NUMBER:
         if (is_present)
             grid_put_u64(g, number);
         else
             grid_put_text(g, "-");
         break;
+    case CELL_NAME:
     case CELL_DETAIL:
         format_detail(&detail, json_find(row, c->key));
         grid_put(g, slice_of(detail.data, detail.size));
@@ -282,13 +316,14 @@ without_unused_columns(const struct list *l, struct slice rows, size_t width)
     json_object_init(&row);
     shown.count = 0;
     for (const struct column *c = l->columns; c < l->columns + l->count; c++) {
-        bool is_shown =
-            c->kind != CELL_RARE_TEXT && c->kind != CELL_RARE_TIME && c->kind != CELL_DETAIL;
+        bool is_shown = c->kind != CELL_RARE_TEXT && c->kind != CELL_RARE_TIME &&
+                        c->kind != CELL_RARE_NUMBER && c->kind != CELL_DETAIL;
         if (c->kind == CELL_DETAIL && width > 0)
             continue;
         for (struct slice rest = rows, element; !is_shown && reply_next(&rest, &element);)
-            is_shown =
-                json_parse(&row, element) == JSON_IS_OBJECT && json_find(&row, c->key) != NULL;
+            is_shown = json_parse(&row, element) == JSON_IS_OBJECT &&
+                       (c->kind == CELL_RARE_NUMBER ? reply_u64(&row, c->key) > 0
+                                                    : json_find(&row, c->key) != NULL);
         if (is_shown)
             shown.columns[shown.count++] = *c;
     }
@@ -296,11 +331,12 @@ without_unused_columns(const struct list *l, struct slice rows, size_t width)
     return shown;
 }
 
-/* Replaces the reply's text with a table. Keeps the node's text if there are no
- * rows. */
+/* Replaces the reply's text with a table. Keeps the node's text if there are no rows. If `folds` is
+ * set, temporary queues share one line below the table. */
 static void
-make_table(const struct list *l, struct control_reply *a)
+make_table(const struct list *l, struct control_reply *a, bool folds)
 {
+    struct folded folded = {0};
     struct json_object document;
     struct json_object row;
     struct slice element;
@@ -315,24 +351,28 @@ make_table(const struct list *l, struct control_reply *a)
     const struct list shown = without_unused_columns(l, rest, width);
     l = &shown;
     for (size_t i = 0; i < l->count; i++)
-        right_mask |=
-            l->columns[i].kind == CELL_NUMBER || l->columns[i].kind == CELL_RATE ? 1u << i : 0;
+        right_mask |= l->columns[i].kind == CELL_NUMBER || l->columns[i].kind == CELL_RARE_NUMBER ||
+                              l->columns[i].kind == CELL_RATE
+                          ? 1u << i
+                          : 0;
     grid_init(&g, l->count, right_mask);
     for (size_t i = 0; i < l->count; i++)
         grid_put_text(&g, l->columns[i].header);
     while (reply_next(&rest, &element)) {
-        if (json_parse(&row, element) != JSON_IS_OBJECT)
+        if (json_parse(&row, element) != JSON_IS_OBJECT || (folds && folded_add(&folded, &row)))
             continue;
         for (size_t i = 0; i < l->count; i++)
             put_cell(&g, &row, &l->columns[i]);
         if (width > 0)
             put_details_below(&g, &row, all);
     }
-    if (g.cells > l->count) {
+    if (g.cells > l->count || folded.queues > 0) {
         struct bytes text = a->text;
         a->text = (struct bytes){0};
         grid_write(&g, width, &a->text);
-        if (all == &TOPICS && text.size > 0) /* The text describes exchanges that have no row. */
+        folded_describe(&folded, &a->text);
+        /* The text describes exchanges that have no row. */
+        if ((all == &TOPICS || all == &EXCHANGES) && text.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)text.size, (const char *)text.data);
         bytes_fini(&text);
         /* The reply's "note" never contains JSON escapes, so it can be printed as it
@@ -354,9 +394,9 @@ make_table(const struct list *l, struct control_reply *a)
 static const struct list *
 find_list(const struct command_def *c)
 {
-    static const struct list *const lists[] = {&QUEUES,    &MEMBERS,    &SESSIONS, &LOGINS,
-                                               &KEYS,      &TASKS,      &TOPICS,   &SUBSCRIPTIONS,
-                                               &SCHEDULES, &CONNECTIONS};
+    static const struct list *const lists[] = {&QUEUES,    &MEMBERS,     &SESSIONS,  &LOGINS,
+                                               &KEYS,      &TASKS,       &TOPICS,    &SUBSCRIPTIONS,
+                                               &SCHEDULES, &CONNECTIONS, &EXCHANGES, &BINDINGS};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         if (strcmp(lists[i]->words[0], c->noun) == 0 && strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];
@@ -376,7 +416,7 @@ ctl_print_table(const struct options *o, int argc, char **argv)
     if (code != CTL_DONE)
         return code;
     if (!o->is_json && reply.exit == CTL_DONE)
-        make_table(l, &reply);
+        make_table(l, &reply, l == &QUEUES && !o->shows_temporary);
     code = control_print(o, &reply);
     control_reply_fini(&reply);
     return code;
@@ -396,7 +436,7 @@ static void
 put_table(const struct list *l, struct control_reply *a, const char *after, struct bytes *out)
 {
     bytes_clear(&a->text);
-    make_table(l, a);
+    make_table(l, a, false);
     if (a->text.size > 0)
         bytes_printf(out, "%.*s%s", (int)a->text.size, (const char *)a->text.data, after);
 }
@@ -465,11 +505,14 @@ make_status(struct control_reply *a)
     put_backup(&object, &text);
     put_problems(&object, &text);
     put_table(&STATUS_QUEUES, a, "\n", &text);
+    uint64_t temporary = reply_u64(&object, "temporary_count");
     const struct json_member *total = json_find(&object, "total");
     uint64_t count =
         total != NULL && reply_parse(total->value, &object) ? reply_u64(&object, "queues") : 0;
-    bytes_printf(&text, "%" PRIu64 " queue%s: see holdfastctl queue %s", count, plural(count),
-                 count > 0 ? "list" : "create");
+    bytes_printf(&text, "%" PRIu64 " queue%s", count, plural(count));
+    if (temporary > 0)
+        bytes_printf(&text, ", %" PRIu64 " of them temporary", temporary);
+    bytes_printf(&text, ": see holdfastctl queue %s", count > 0 ? "list" : "create");
     json_object_fini(&object);
     bytes_fini(&a->text);
     a->text = text;

@@ -6,6 +6,7 @@
 #include "base/now.h"
 #include "base/topic_name.h"
 #include "ctl/cli/answer.h"
+#include "ctl/cli/folded.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/socket.h"
@@ -185,6 +186,7 @@ put_overview(struct grid *g, const struct json_object *overview, struct bytes *a
     struct bytes shown = {0}; /* Each name is enclosed in spaces. */
     struct json_object q;
     struct slice element;
+    struct folded folded = {0};
     uint64_t count = 0;
     uint64_t rows = 0;
     json_object_init(&q);
@@ -198,7 +200,8 @@ put_overview(struct grid *g, const struct json_object *overview, struct bytes *a
             struct slice name = reply_text(&q, "queue");
             size_t size = shown.size;
             bytes_printf(&shown, " %.*s ", (int)name.size, (const char *)name.data);
-            if (memmem(shown.data, size, shown.data + size, shown.size - size) == NULL) {
+            if (memmem(shown.data, size, shown.data + size, shown.size - size) == NULL &&
+                !folded_add(&folded, &q)) {
                 put_overview_row(g, name, &q);
                 rows++;
             }
@@ -219,6 +222,7 @@ put_queues(struct top *t, size_t width, struct bytes *out)
                                           "in/s",  "acked/s",  "clients"};
     static const char *const counts[] = {"messages", "unacknowledged", "dead_letter"};
     struct json_object document, q;
+    struct folded folded = {0};
     struct grid g;
     struct slice element;
     json_object_init(&document);
@@ -238,6 +242,8 @@ put_queues(struct top *t, size_t width, struct bytes *out)
             continue; /* The subscription's row includes its dead letters. */
         bool is_topic = slice_equal(kind, slice_from_text("topic"));
         struct top_rates r = rates_of(t, &q);
+        if (folded_add(&folded, &q))
+            continue;
         grid_put(&g, reply_text(&q, "queue"));
         for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++)
             if (is_topic)
@@ -254,6 +260,7 @@ put_queues(struct top *t, size_t width, struct bytes *out)
     else
         bytes_printf(out, "queues: %.*s", (int)t->queues.text.size,
                      (const char *)t->queues.text.data);
+    folded_describe(&folded, out);
     grid_fini(&g);
     json_object_fini(&q);
     json_object_fini(&document);

@@ -467,7 +467,7 @@ test("the commands show and accept original names, which cannot control the term
   prints(["queue", "list"], shown);
   prints(["queue", "show", name], `'${shown}' in vhost 'shop', durable`, '"x-dead-letter-exchange":"A:B"', keys);
   prints(["topic", "list"], "A:B", "direct 1");
-  prints(["topic", "show", "shop.A:B"], "type 'direct'", "unroutable 1", `('${shown}'), binding keys ${keys}`);
+  prints(["topic", "show", "shop.A:B"], "type 'direct'", "unroutable 1", `('${shown}'), routing keys ${keys}`);
   prints(["subscription", "list", "--topic=shop.A:B"], "A:B", shown, keys);
   prints(["consumer", "list", name], "amqp091", "1 worker exclusive");
   await until(() => / shop +1 /.test(ok("client", "list")));
@@ -482,6 +482,102 @@ test("the commands show and accept original names, which cannot control the term
   for (const noun of ["topic", "subscription"]) await api.ok(`${noun}/list`);
   assert.ok(!run("queue", "show", name, ...using("other", "other:admin")).stderr.includes(stored));
   ok("queue", "delete", name, "--yes", ...using("owner", `${stored}:admin`));
+});
+
+test("exchange create and binding create make what a client's declarations make", async () => {
+  const shop = await channel("shop");
+  const inShop = (...args) => ok(...args, "--vhost", "shop");
+  const match = { "x-match": "any", size: 1 };
+  await shop.assertQueue("a@b");
+  const create = ["exchange", "create", "A:B", "--type=topic", '--arguments={"alternate-exchange":"rest"}'];
+  assert.equal(inShop(...create), "exchange 'A:B' is created in vhost 'shop'\n");
+  assert.match(inShop(...create), /already exists/);
+  inShop("exchange", "create", "rest", "--type=headers", "--internal", "--transient");
+  await shop.assertExchange("A:B", "topic", { alternateExchange: "rest" });
+  await shop.assertExchange("rest", "headers", { internal: true, durable: false });
+  assert.match(inShop("binding", "create", "A:B", "a@b", "--routing-key=eu.#"), /routing key 'eu.#' is created/);
+  assert.match(inShop("binding", "create", "A:B", "a@b", "--routing-key=eu.#"), /already exists/);
+  inShop("binding", "create", "rest", "a@b", "--arguments", JSON.stringify(match));
+  inShop("binding", "create", "amq.fanout", "A:B", "--to-exchange");
+  await publish(shop, "amq.fanout", "eu.de", "m");
+  await publish(shop, "A:B", "us", "m", { headers: { size: 1 } });
+  await publish(shop, "A:B", "us", "m");
+  assert.equal((await shop.purgeQueue("a@b")).messageCount, 2);
+
+  ok("topic", "declare", "ordinary");
+  assert.match(ok("exchange", "list"), /^shop +A:B +topic +1 /m);
+  assert.doesNotMatch(ok("exchange", "list"), /ordinary/);
+  assert.match(ok("binding", "list"), /^shop +A:B +a@b +queue +eu\.# /m);
+  assert.match(ok("queue", "list"), /^topics\/shop\.rest .* exchange /m);
+  const shown = inShop("exchange", "show", "A:B");
+  assert.match(shown, /^exchange .*^binding to queue .*routing keys 'eu\.#'/ms);
+  assert.doesNotMatch(shown.split("\n\n")[0], /subscription|archive|lag/);
+
+  inShop("binding", "delete", "A:B", "a@b", "--routing-key=eu.#", "--yes");
+  inShop("binding", "delete", "rest", "a@b", "--arguments", JSON.stringify(match), "--yes");
+  assert.match(inShop("exchange", "delete", "A:B", "--yes"), /^exchange .* is deleted/);
+  assert.deepEqual(ctl("binding", "list", "--prefix=shop.").bindings, []);
+});
+
+test("exchange create and binding create reject what AMQP rejects", async () => {
+  const shop = await channel("shop");
+  await shop.assertExchange("x", "headers");
+  await shop.assertQueue("q");
+  await shop.assertQueue("private", { exclusive: true });
+  const [writer, monitor] = [using("writer", "shop.*:publish"), using("monitor", "shop.*:monitor,manage")];
+  for (const [line, pattern, key = []] of [
+    ["exchange create y --type=random", /type must be direct/],
+    ["exchange create y --type=x-delayed-message", /x-delayed-type must be/],
+    ['exchange create y --arguments={"x":1}', /only the members/],
+    ["exchange create y --arguments=[", /must be a JSON object/],
+    ["exchange create amq.y", /must not start with "amq\."/],
+    ["exchange create amq.topic", /standard exchange/],
+    ["exchange create x", /another value of type/],
+    ["exchange create y", /requires the publish permission/, monitor],
+    ['exchange create y --arguments={"alternate-exchange":"x"}', /alternate exchange requires/, writer],
+    ["exchange show y", /no exchange 'y' in vhost 'shop'/],
+    ["exchange delete x --yes", /requires the admin permission/, monitor],
+    ["binding create y q", /no exchange 'y'/],
+    ["binding create x r", /no queue 'r'/],
+    ["binding create x private", /exclusive to another connection/],
+    ['binding create x q --arguments={"x-match":"most"}', /Invalid binding/],
+    ["binding create x q", /requires the consume permission/, writer],
+    ["binding create x q", /requires the consume permission/, monitor],
+    ["binding delete x q --yes", /there is no binding/],
+  ])
+    assert.match(run(...line.split(" "), "--vhost=shop", ...key).stderr, pattern, line);
+  assert.match(run("exchange", "create", "y", "--vhost=a.b").stderr, /invalid --vhost/);
+
+  const app = using("app", "shop.*:publish,consume");
+  ok("exchange", "create", "y", "--vhost=shop", ...app);
+  ok("binding", "create", "y", "q", "--vhost=shop", ...app);
+  assert.match(run("exchange", "create", "y", "--vhost=zoo", ...app).stderr, /permission/);
+  assert.equal(ctl("subscription", "show", "shop.q").creator, "app");
+  assert.deepEqual(JSON.parse(ok("binding", "list", "--json", ...using("zoo", "zoo.*:admin"))).bindings, []);
+});
+
+test("queue list, top and status fold temporary queues, and status shows delayed and retrying messages", async () => {
+  const ch = await channel("/");
+  await ch.assertQueue("fold-exclusive", { exclusive: true });
+  await ch.assertQueue("fold-brief", { expires: 3600000, exclusive: true });
+  await ch.assertQueue("lasting", { expires: 3600001 });
+  await publish(ch, "", "fold-brief", "m");
+  for (const text of [ok("queue", "list"), ok("queue", "list", "--prefix=fold"), ok("top", "--count=1")]) {
+    assert.doesNotMatch(text, /fold-/);
+    assert.match(text, /^and 2 temporary queues with 1 message:/m);
+  }
+  assert.match(ok("queue", "list"), /^lasting /m);
+  assert.match(ok("queue", "list", "--show-temporary"), /^fold-brief /m);
+  assert.equal(ctl("queue", "list", "--prefix=fold").queues.filter((row) => row.temporary).length, 2);
+  await until(() => /, 2 of them temporary/.test(ok("status")));
+  assert.doesNotMatch(ok("status"), /fold-|retrying/i);
+
+  ok("queue", "create", "again", "retry-delay-secs=600");
+  for (const body of ["a", "b"]) await publish(ch, "", "again", body);
+  for (let i = 0; i < 2; i++) ch.reject(await until(() => ch.get("again")), true);
+  await new Api(cluster, 1).administer("again", { cmd: "addmsg", body: "later", delay: 600 });
+  await until(() => /in flight +retrying +delayed +dead .*^again +0 +0 +2 +1 +0 /ims.test(ok("status")));
+  await ch.deleteQueue("again");
 });
 
 test("topic set rejects archive settings for an exchange", async () => {

@@ -103,6 +103,13 @@ export const ADMIN_TOUR = {
     for (const verb of ["pause", "resume"]) await api.ok(`queue/${verb}`, { name: "cms" });
     for (const verb of ["pause", "resume", "show", "delete"]) await api.ok(`subscription/${verb}`, { name: "cms" });
     await api.ok("topic/delete", { name: "news" });
+    const binding = { source: "events", destination: "search", "routing-key": "a", arguments: '{"n":1}' };
+    await api.ok("exchange/create", { name: "events", type: "topic" });
+    await api.ok("binding/create", binding);
+    for (const name of ["exchange/list", "binding/list"]) await api.ok(name);
+    await api.ok("exchange/show", { name: "events" });
+    await api.ok("binding/delete", binding);
+    await api.ok("exchange/delete", { name: "events" });
   },
 
   async backlogs(api) {

@@ -96,9 +96,14 @@ function otherNodeId(random, nodes) {
 const ARGUMENTS = {
   id,
   name: ({ random, pools, command }) =>
-    command.noun === "schedule"
+    ["schedule", "exchange"].includes(command.noun)
       ? random.text("a", "b")
       : pools.name(random, { archive: "topic", subscription: "source" }[command.noun] ?? command.noun),
+  source: ({ random }) => random.text("a", "b", "amq.topic"),
+  destination: ({ random, pools }) => (random.chance(0.2) ? random.text("a", "b") : pools.name(random, "queue")),
+  vhost: ({ random }) => random.text("/"),
+  type: ({ random }) => random.text("direct", "fanout", "topic", "headers"),
+  arguments: ({ random }) => random.text("{}", '{"x-match":"any","a":[1]}', '{"alternate-exchange":"b"}'),
   queue: ({ queue }) => queue,
   topic: ({ random, pools }) => pools.name(random, "topic"),
   subscription: ({ random, pools }) => pools.name(random, random.chance(0.7) ? "subscription" : "queue"),

@@ -15,12 +15,12 @@ const words = (text) => text.trim().split(/\s+/);
 // These commands accept any key, and omit what it may not see.
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
   queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page
-  management/check`;
+  exchange/list binding/list management/check`;
 const ALLOWED = {
   backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
     queue/show queue/explain queue/inspect topic/show topic/inspect subscription/show schedule/show task/show
-    topic/declare subscription/declare client/list management/page
+    exchange/show topic/declare subscription/declare client/list management/page
     getlivestats getstats getusage getcfg audit notifications
     GetQueueUrl GetQueueAttributes ListQueueTags ListDeadLetterSourceQueues ListMessageMoveTasks GetTopicAttributes`),
 };
@@ -69,6 +69,7 @@ before(async () => {
   };
   await api.ok("queue/create", { name: queue });
   await api.ok("topic/create", { name: "news" });
+  await api.ok("exchange/create", { name: "events" });
   await api.ok("subscription/create", { name: "cms", topic: "news" });
   await api.ok("schedule/create", { name: "nightly", queue, every: "1d", body: "PRIVATE", key: "PRIVATE" });
   await api.administer("news", message);

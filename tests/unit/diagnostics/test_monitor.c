@@ -310,7 +310,7 @@ START_TEST(the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused)
     struct api_receipt_handle handle = receive(&w);
     pass(2000);
     put_depths(1);
-    expect("'oldest_age_secs':[1],'unacked_age_secs':[3]");
+    expect("'oldest_age_secs':[1],'pending_age_secs':[3]");
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     pass(1000);
     put_depths(1);
