@@ -1,7 +1,7 @@
 // The audit log screen, which lists changes newest first. holdfast-audit(7) describes the events.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { count, date } from "./format.js";
+import { count, date, splitName } from "./format.js";
 import { buttonRow, button, filterField, head, table } from "./parts.js";
 import { TASK_KINDS } from "./tasks.js";
 import { refresh } from "./screen.js";
@@ -9,7 +9,7 @@ import { refresh } from "./screen.js";
 const PAGE_SIZE = 50;
 const INITIAL_STRIDE = 200;
 // These details are omitted because the description of the action already includes them or does not need them.
-const OMITTED_DETAILS = ["task", "kind", "state", "count", "format_version", "role", "schedule"];
+const OMITTED_DETAILS = ["task", "kind", "state", "count", "format_version", "role", "schedule", "exchange"];
 
 const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
 const TASK_OUTCOMES = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
@@ -50,21 +50,21 @@ const ACTION_TEXTS = {
   "schedule.run": ({ schedule }) => `ran the schedule ${schedule} of`,
   "schedule.set": ({ schedule }) => `changed the schedule ${schedule} of`,
   "settings.set": () => "changed the settings of",
-  "subscription.create": () => "created the subscription",
-  "subscription.delete": () => "deleted the subscription",
-  "subscription.filter": () => "changed the filter of",
+  "subscription.create": ({ bindings }) => (bindings ? "created a binding for" : "created the subscription"),
+  "subscription.delete": ({ bindings }) => (bindings === 0 ? "deleted the bindings for" : "deleted the subscription"),
+  "subscription.filter": ({ bindings }) => (bindings ? "changed the bindings for" : "changed the filter of"),
   "queue.pause": () => "paused",
   "queue.resume": () => "resumed",
   "subscription.pause": () => "paused",
   "subscription.resume": () => "resumed",
   "subscription.skip": (details) => `skipped ${count(details.count, "topic message")} by purging`,
-  "topic.create": () => "created the topic",
-  "topic.delete": () => "deleted the topic",
+  "topic.create": ({ exchange }) => `created the ${exchange ? "exchange" : "topic"}`,
+  "topic.delete": ({ exchange }) => `deleted the ${exchange ? "exchange" : "topic"}`,
 };
 
 export const actor = ({ person, who, by }) => (person ? `${person} (${who})` : who) ?? by ?? "unknown user";
 export const describeAction = ({ action, details, name = "" }) =>
-  `${ACTION_TEXTS[action]?.(details) ?? action} ${name}`;
+  `${ACTION_TEXTS[action]?.(details) ?? action} ${details.exchange ? splitName(name)[1] : name}`;
 
 function describeDetails({ details, dropped_before: dropped }) {
   const parts = Object.entries(details)

@@ -52,12 +52,15 @@ export function deleteButton(kind, name, contents) {
     title: `Delete the ${kind} ${name}?`,
     text: [
       kind === "topic" && "Its subscribed queues remain, but lose their lag. ",
-      "Its credentials are revoked and its clients are disconnected. This cannot be undone.",
+      kind === "exchange"
+        ? "Its bound queues remain. "
+        : "Its credentials are revoked and its clients are disconnected. ",
+      "This cannot be undone.",
     ],
     verb: `Delete it with ${contents}`,
     async work() {
       await runCommand(`${kind}/delete`, { name });
-      location.hash = route(kind === "topic" ? "topics" : "queues");
+      location.hash = route(["topic", "exchange"].includes(kind) ? "topics" : "queues");
       return `Deleted ${name}.`;
     },
   };

@@ -12,6 +12,7 @@ console_files = \
 	src/console/credentials.js \
 	src/console/dead-letters.js \
 	src/console/dom.js \
+	src/console/exchanges.js \
 	src/console/format.js \
 	src/console/json.js \
 	src/console/keyboard.js \

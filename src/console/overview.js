@@ -15,10 +15,11 @@ function healthSummary(overview, problems) {
     return h("div", h("h1", `${count(all, "problem needs", "problems need")} attention`), problems(overview));
   const traffic = total.out > 0 ? `${rate(total.out)} messages per second pass through` : "There is no traffic in";
   const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message is waiting", "messages are waiting")}.`;
+  const retrying = total.retrying > 0 && ` ${count(total.retrying, "message is", "messages are")} retrying.`;
   return h(
     "div",
     h("h1", isLive() ? "No problems" : "No problems at the last update"),
-    total.queues > 0 && h("p.lead", summary),
+    total.queues > 0 && h("p.lead", summary, retrying),
   );
 }
 

@@ -6,6 +6,7 @@ import { consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
 import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
+import { bindToExchangeButton } from "./exchanges.js";
 import { capitalize, count, number, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
@@ -146,6 +147,7 @@ export function queueScreen(name) {
         maySend && button("Send a test message", () => openTestMessageDialog(name)),
         queue.kind !== "dlq" && newScheduleButton(name),
         mayBind && button("Bind to a topic", () => openBindDialog({ name })),
+        bindToExchangeButton(queue),
         may(name, "manage") && [pauseButton(queue), button("Purge", purgeHandler(queue))],
       ),
       summary(queue),

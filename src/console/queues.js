@@ -12,6 +12,7 @@ import {
   buttonRow,
   filterField,
   head,
+  localButton,
   mainButton,
   mark,
   queueLink,
@@ -29,10 +30,14 @@ const perSecond = (value) => (value > 0 ? rate(value) : amount(value));
 /** Returns true if a queue delivers nothing, or if a subscription takes no messages from its topic. */
 const isPaused = ({ paused, state }) => paused || state === "paused";
 
+/** Returns true for a temporary queue that needs no attention. Frameworks create several for each worker. */
+const isFoldable = ({ temporary, severity, dead }) => temporary && !severity && !dead;
+
 /** Returns the labels that follow a queue's name. */
 export const badges = (queue) => [
-  queue.topic && h("span.badge", { title: `A subscription of the topic ${queue.topic}` }, "Subscription"),
-  !queue.topic && queue.binding_count > 1 && h("span.badge", `${queue.binding_count} topics`),
+  queue.kind === "subscription" && h("span.badge", "Subscription"),
+  queue.exchange_type && h("span.badge", "Exchange"),
+  queue.temporary && h("span.badge", "Temporary"),
   isPaused(queue) && h("span.badge.paused", "Paused"),
   storedName(queue.queue, queue.original_name),
 ];
@@ -66,10 +71,24 @@ const COLUMNS = [
 
 /**
  * Returns a table for the queues of an overview. Clicking a column title sorts by that column, and clicking it again
- * restores the order by severity.
+ * restores the order by severity. Temporary queues are folded into one button, unless view() gets `isFiltered`.
  */
 export function queueTable({ isBrief = false } = {}) {
   let sortedBy = null;
+  let isUnfolded = false;
+
+  function foldButton(foldable) {
+    function toggle() {
+      isUnfolded = !isUnfolded;
+      draw();
+    }
+    const text = `${isUnfolded ? "Hide" : "Show"} ${count(foldable.length, "temporary queue")}`;
+    const waiting = foldable.reduce((sum, queue) => sum + queue.waiting, 0);
+    return buttonRow(
+      localButton(text, toggle, { "aria-expanded": String(isUnfolded) }),
+      waiting > 0 && h("span.soft", `${number(waiting)} waiting`),
+    );
+  }
 
   function sortable(column) {
     if (!column.field) return column;
@@ -87,24 +106,29 @@ export function queueTable({ isBrief = false } = {}) {
     return field === "queue" ? name(a).localeCompare(name(b)) : (b[field] ?? 0) - (a[field] ?? 0);
   }
 
-  return {
-    order: () => (sortedBy ? `By ${sortedBy.title.toLowerCase()}` : "By severity"),
-    view: ({ queues, rest }) => [
+  function view({ queues, rest }, isFiltered = false) {
+    const foldable = isFiltered ? [] : queues.filter(isFoldable);
+    const rows = queues.filter((queue) => isUnfolded || !foldable.includes(queue));
+    const retrying = rest.retrying > 0 ? `, ${number(rest.retrying)} retrying` : "";
+    return [
       table({
         label: "Queues",
         columns: COLUMNS.filter((column) => !(isBrief && column.isDetail)).map(sortable),
-        rows: sortedBy ? [...queues].sort(compare) : queues,
+        rows: sortedBy ? rows.sort(compare) : rows,
         key: (row) => row.queue,
-        empty: "No queue name matches the filter.",
+        empty: foldable.length > 0 ? "All queues are temporary." : "No queue name matches the filter.",
       }),
+      foldable.length > 0 && foldButton(foldable),
       rest.queues > 0 &&
         h(
           "p.empty",
-          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} waiting and ${number(rest.dead)} dead. `,
+          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} waiting${retrying} and ${number(rest.dead)} dead. `,
           h("a", { href: route("queues", "all") }, "All queues by name"),
         ),
-    ],
-  };
+    ];
+  }
+
+  return { order: () => (sortedBy ? `By ${sortedBy.title.toLowerCase()}` : "By severity"), view };
 }
 
 export function noQueues() {
@@ -162,7 +186,7 @@ export function queuesScreen(which) {
         filterField("Filter by name", match, filter),
         maySomewhere("admin") && mainButton("New queue", openNewQueueDialog),
       ),
-      queues.view(overview),
+      queues.view(overview, match !== ""),
     ];
   }
 

@@ -119,7 +119,8 @@ function openScheduleDialog(schedule) {
         h(
           "div.pair",
           !name && field("Name", { name: "name", required: true, autofocus: true, maxlength: 120 }),
-          !queue && field("Queue or topic", { name: "queue", required: true }, "Write a topic as topics/NAME."),
+          !queue &&
+            field("Queue or topic", { name: "queue", required: true }, "Write a topic or exchange as topics/NAME."),
         ),
         selectField("Repeat", { onchange }, [BY_CRON, BY_INTERVAL], repeat),
         timingFields(repeat, old),
@@ -127,7 +128,7 @@ function openScheduleDialog(schedule) {
           textField("Body", { name: "body", rows: 3 }, old.body),
           attributesField(old.attributeLines),
           optional("Message key", "key"),
-          hasLabels && h("div.pair", optional("Kind", "kind"), optional("Subject", "subject")),
+          hasLabels && h("div.pair", optional("Kind", "kind"), optional("Subject or routing key", "subject")),
         ],
         checkField("Skip an occurrence while the previous message is unfinished", {
           name: "overlap",
@@ -269,7 +270,7 @@ function details(schedule) {
     ],
     ["Key", schedule.key],
     ["Kind", schedule.kind],
-    ["Subject", schedule.subject],
+    ["Subject or routing key", schedule.subject],
     ["Attributes", schedule.attributes && h("pre", formatAttributes(schedule.attributes))],
   ]);
 }

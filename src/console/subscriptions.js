@@ -22,7 +22,7 @@ const FORM_TEXTS = { raw: "Raw SNS delivery", sns: "Delivered in the SNS envelop
 export const ownsTopic = (topic) => may(topicName(topic), "manage", "admin");
 
 function filterText({ kinds, prefix, policy, policy_scope, selector, binding_keys }) {
-  if (binding_keys) return ["Binding keys: ", h("code", binding_keys)];
+  if (binding_keys) return ["Routing keys: ", h("code", binding_keys)];
   if (selector) return ["JMS selector: ", h("code", selector)];
   if (policy) return [`Filter policy on the ${policy_scope}: `, h("code", policy)];
   const conditions = [kinds && `kinds ${kinds}`, prefix && `subject prefix ${prefix}`];
@@ -90,10 +90,12 @@ function pauseButton({ subscription: name, topic, state }, label) {
   return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${label}` });
 }
 
-function unbindButton({ subscription: name, topic }, label) {
+function unbindButton({ subscription: name, topic, from_exchange, binding_keys }, label) {
   const confirmation = {
     title: `Unbind ${name} from ${topic}?`,
-    text: "The queue receives no more messages from the topic, including its lag. The queue and its messages remain.",
+    text: from_exchange
+      ? `This deletes the bindings with these routing keys: ${binding_keys}. The destination and its messages remain.`
+      : "The queue receives no more messages from the topic, including its lag. The queue and its messages remain.",
     verb: "Unbind",
     async work() {
       await runCommand("subscription/unbind", { name, topic });
@@ -116,9 +118,8 @@ export function subscriptionButtons(row, label, replay) {
   ];
 }
 
-/** Returns the section of the queue screen that lists the queue's topics, or null if the queue has none. */
+/** Returns the sections of the queue screen that list the queue's exchanges and topics, if it has any. */
 export function topicsOfQueue({ queue, bindings, binding_count: all }) {
-  if (bindings.length === 0) return null;
   const link = ({ topic, original_source: original }) => {
     const name = shownName(topic, original);
     return [
@@ -131,19 +132,27 @@ export function topicsOfQueue({ queue, bindings, binding_count: all }) {
       const details = maySee(topicName(topic)) ? await runCommand("topic/inspect", { name: topic }) : undefined;
       openReplayDialog(queue, topic, details);
     });
-  return section(
-    "Topics",
-    null,
-    table({
-      label: "Topics",
-      columns: [
-        { title: "Topic", kind: "name", cell: (row) => h("div", link(row), subscriptionNotes(row)) },
-        { title: "Missed", kind: "n mid", cell: (row) => amount(row.missed, "warn") },
-        { kind: "do", cell: (row) => subscriptionButtons(row, `${queue} from ${row.topic}`, replay(row)) },
-      ],
-      rows: bindings,
-      key: (row) => row.topic,
-    }),
+  const list = (label, title, rows) =>
+    rows.length > 0 &&
+    section(
+      label,
+      null,
+      table({
+        label,
+        columns: [
+          { title, kind: "name", cell: (row) => h("div", link(row), subscriptionNotes(row)) },
+          !rows[0].from_exchange && { title: "Missed", kind: "n mid", cell: (row) => amount(row.missed, "warn") },
+          { kind: "do", cell: (row) => subscriptionButtons(row, `${queue} from ${row.topic}`, replay(row)) },
+        ],
+        rows,
+        key: (row) => row.topic,
+      }),
+    );
+  const ofExchanges = bindings.filter((row) => row.from_exchange);
+  const ofTopics = bindings.filter((row) => !row.from_exchange);
+  return [
+    list("Bindings", "Exchange", ofExchanges),
+    list("Topics", "Topic", ofTopics),
     all > bindings.length && h("p.empty", `And ${number(all - bindings.length)} more.`),
-  );
+  ];
 }

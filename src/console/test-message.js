@@ -33,7 +33,7 @@ function watchMessage(id, queue, result) {
   });
 }
 
-export function openTestMessageDialog(name, { isTopic = false } = {}) {
+export function openTestMessageDialog(name, { isTopic = false, isExchange = false } = {}) {
   async function send({ body = "", attributeLines, delay, unit, at, replace, ...labels }) {
     if (delay && at) throw new ApiError(400, "Enter either a delay or a delivery time.");
     if (replace && !labels.jobid) throw new ApiError(400, "Enter the id of the job to replace.");
@@ -67,7 +67,9 @@ export function openTestMessageDialog(name, { isTopic = false } = {}) {
           "div.pair",
           field("Delay (optional)", { name: "delay", type: "number", min: 0 }),
           selectField("Unit", { name: "unit" }, Object.keys(UNIT_SECS), "seconds"),
-          isTopic && [field("Kind (optional)", { name: "kind" }), field("Subject (optional)", { name: "topic" })],
+          isExchange && field("Routing key", { name: "topic" }),
+          isTopic &&
+            !isExchange && [field("Kind (optional)", { name: "kind" }), field("Subject (optional)", { name: "topic" })],
         ),
         dateField("Delivery time (optional)", { name: "at" }, "In your local time. Use it instead of a delay."),
         !isTopic && [

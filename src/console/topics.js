@@ -1,9 +1,10 @@
-// The list of topics, and the screen for one topic with its subscriptions and archive.
+// The list of topics and exchanges, and the screen for one of them with its subscriptions or bindings.
 import { runCommand, may, maySee, maySomewhere } from "./api.js";
 import { openConnectDialog } from "./connect.js";
 import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
+import { newBindingButton, newExchangeButton } from "./exchanges.js";
 import { count, number, rate, route, size, topicName } from "./format.js";
 import { pager } from "./pager.js";
 import {
@@ -47,21 +48,34 @@ export function topicsScreen() {
   const view = (page) =>
     h(
       "div.column",
-      head(h("h1", "Topics"), list.filter(), maySomewhere("admin") && mainButton("New topic", openNewTopicDialog)),
-      h("p.intro", "A topic copies each message to its matching subscriptions and stores it in an archive for replay."),
+      head(
+        h("h1", "Topics and exchanges"),
+        list.filter(),
+        newExchangeButton(),
+        maySomewhere("admin") && mainButton("New topic", openNewTopicDialog),
+      ),
+      h(
+        "p.intro",
+        "A topic copies each message to its matching subscriptions and stores it in an archive for replay. ",
+        "An exchange routes each message to the queues whose bindings match it.",
+      ),
       table({
         label: "Topics",
         columns: [
-          { title: "Topic", kind: "name", cell: topicCell },
-          { title: "Subscriptions", kind: "n", cell: (row) => amount(row.subscriptions) },
+          { title: "Name", kind: "name", cell: topicCell },
+          { title: "Destinations", kind: "n", cell: (row) => amount(row.subscriptions) },
           { title: "Published", kind: "n mid", cell: (row) => amount(row.published) },
           page.rows.some((row) => row.exchange_type) && UNROUTABLE,
-          { title: "Archived", kind: "n", cell: (row) => amount(row.archive_messages) },
-          { title: "Size", kind: "n mid", cell: (row) => size(row.archive_bytes ?? 0) },
+          { title: "Archived", kind: "n", cell: (row) => amount(row.exchange_type ? null : row.archive_messages) },
+          {
+            title: "Size",
+            kind: "n mid",
+            cell: (row) => (row.exchange_type ? amount(null) : size(row.archive_bytes ?? 0)),
+          },
         ],
         rows: page.rows,
         key: (row) => row.topic,
-        empty: list.empty("There are no topics that this key can view."),
+        empty: list.empty("There are no topics or exchanges that this key can view."),
       }),
       list.buttons(page),
     );
@@ -76,17 +90,20 @@ function subscriptionName(row) {
 function subscriptions(topic) {
   const { topic: name, subscriptions: rows, subscription_count: all } = topic;
   const buttons = (row) => subscriptionButtons(row, row.queue, () => openReplayDialog(row.queue, name, topic));
+  const isExchange = Boolean(topic.exchange_type);
+  const label = isExchange ? "Bindings" : "Subscriptions";
   return section(
-    topic.exchange_type ? "Bindings" : "Subscriptions",
-    !topic.exchange_type &&
-      ownsTopic(name) && [
-        maySomewhere("manage", "admin") && button("Bind a queue", () => openBindDialog({ topic: name })),
-        maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
-      ],
+    label,
+    isExchange
+      ? newBindingButton(topic)
+      : ownsTopic(name) && [
+          maySomewhere("manage", "admin") && button("Bind a queue", () => openBindDialog({ topic: name })),
+          maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
+        ],
     table({
-      label: "Subscriptions",
+      label,
       columns: [
-        { title: "Subscription", kind: "name", cell: subscriptionName },
+        { title: isExchange ? "Destination" : "Subscription", kind: "name", cell: subscriptionName },
         { title: "Waiting", kind: "n", cell: (row) => amount(row.waiting) },
         { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },
         { title: "Dead", kind: "n mid", cell: (row) => amount(row.dead, row.severity) },
@@ -95,35 +112,35 @@ function subscriptions(topic) {
       ],
       rows,
       key: (row) => row.queue,
-      empty: "This topic has no subscriptions.",
+      empty: isExchange ? "This exchange has no bindings." : "This topic has no subscriptions.",
     }),
     all > rows.length &&
       h(
         "p.empty",
         `And ${number(all - rows.length)} more. `,
-        h("a", { href: route("subscriptions", name) }, "All subscriptions"),
+        h("a", { href: route("subscriptions", name) }, `All ${label.toLowerCase()}`),
       ),
   );
 }
 
 export function subscriptionsScreen(topic) {
   const list = pager("subscription/list", "subscriptions", { topic });
-  const title = `Subscriptions of ${topic}`;
+  const title = `Destinations of ${topic}`;
   const name = (row) => [destination(row, row.messages != null), subscriptionNotes(row)];
   const view = (page) =>
     h(
       "div.column",
       head(h("h1", title), list.filter()),
       table({
-        label: "Subscriptions",
+        label: "Destinations",
         columns: [
-          { title: "Subscription", kind: "name", cell: name },
+          { title: "Destination", kind: "name", cell: name },
           { title: "Messages", kind: "n", cell: (row) => amount(row.messages) },
           { title: "Dead", kind: "n", cell: (row) => amount(row.dead_letter) },
         ],
         rows: page.rows,
         key: (row) => row.subscription,
-        empty: list.empty("This topic has no subscriptions."),
+        empty: list.empty("There are no destinations."),
       }),
       list.buttons(page),
     );
@@ -146,6 +163,7 @@ export function topicScreen(name) {
     const archive = topic.archive_since_ms
       ? `The archive retains messages for ${count(topic.archive_days, "day")}.`
       : "The topic has no archive.";
+    const isExchange = Boolean(topic.exchange_type);
     const bound = topic.subscription_count;
     const contents = bound > 0 ? `its archive and ${count(bound, "subscription")}` : "its archive";
     return h(
@@ -159,20 +177,21 @@ export function topicScreen(name) {
         ),
         localButton("Connect", () => openConnectDialog(name, "topic")),
         may(topicName(name), "publish") &&
-          button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
+          button("Send a test message", () => openTestMessageDialog(name, { isTopic: true, isExchange })),
         newScheduleButton(topicName(name)),
       ),
       h(
         "p.lead",
         topic.in > 0 ? `${rate(topic.in)} messages are published per second. ` : "No messages are being published. ",
-        topic.exchange_type ? `${count(topic.unroutable, "message was", "messages were")} unroutable.` : archive,
+        isExchange ? `${count(topic.unroutable, "message was", "messages were")} unroutable.` : archive,
       ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
       schedules.view(),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
       tagList(topic),
-      may(topicName(name), "admin") && deleteButton("topic", name, contents),
+      may(topicName(name), "admin") &&
+        (isExchange ? deleteButton("exchange", name, "its bindings") : deleteButton("topic", name, contents)),
     );
   }
   return { title: name, load, view };

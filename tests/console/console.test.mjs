@@ -152,7 +152,7 @@ describe("the console", () => {
 
     await tab.visit("queue/emails", "Waiting 15 In flight 3 Retrying 0 Delayed 0 Dead 34");
     await tab.sees(/mailer:7 \S+:\d+, consumer \d+.* WebSocket test\/1\.0 .* 3 of 3/);
-    await tab.sees(/Depth Unacknowledged \d+ Dead 34 Oldest age/);
+    await tab.sees(/Depth Pending \d+ Dead 34 Oldest age/);
     await tab.sees("max-deliveries auto The maximum number of deliveries of a message, in every protocol.");
     await tab.sees("digest-de 12 digest-en 6");
     await tab.examine("queue");
@@ -650,6 +650,43 @@ describe("the console", () => {
     for (const text of ["channel 1, tag worker", "x-dead-letter-exchange", exchange]) await tab.sees(text);
     await tab.examineIfFull("declared-queue");
     await tab.visit("nodes", "vhost shop, 1 channel");
+  });
+
+  it("creates an exchange and bindings in a virtual host, and folds temporary queues", async (t) => {
+    t.after(closeAll);
+    const channel = await openChannel(await connect(served.amqp, { vhost: "mall" }));
+    await channel.assertQueue("paid");
+    await channel.assertQueue("pidbox", { exclusive: true });
+    await tab.visit("topics", "New exchange");
+    await tab.click("New exchange");
+    await tab.fill({ Name: "Sales:EU", "Virtual host": "mall" });
+    await tab.examineIfFull("new-exchange");
+    await tab.answer("Create");
+    await tab.sees("This exchange has no bindings.");
+    await channel.assertExchange("Sales:EU", "direct");
+    await tab.click("New binding");
+    await tab.fill({ Destination: "paid", "Routing key": "card" });
+    await tab.examineIfFull("new-binding");
+    await tab.answer("Bind");
+    await tab.link("paid").click();
+    await tab.click("Bind to an exchange");
+    await tab.fill({ Exchange: "Sales:EU", "Routing key": "cash" });
+    await tab.answer("Bind");
+    await tab.sees(/Bindings Exchange .*Sales:EU .*Routing keys: 'ca\w+', 'ca\w+'/);
+    assert.doesNotMatch(await page.locator("main .title").innerText(), /Subscription/);
+    await publish(channel, "Sales:EU", "cash", "a");
+    assert.ok(await channel.get("paid", { noAck: true }));
+
+    await tab.visit("queues", "Show 1 temporary queue");
+    assert.equal(await tab.link("pidbox").count(), 0);
+    await tab.click("Show 1 temporary queue");
+    await tab.sees("pidbox Temporary");
+    await tab.visit("topics", "Sales:EU");
+    await tab.link("Sales:EU").click();
+    await tab.click("Delete this exchange");
+    await tab.answer("Delete it with its bindings");
+    assert.deepEqual(ctl("exchange", "list", "--prefix", "mall.").exchanges, []);
+    await channel.deleteQueue("paid");
   });
 
   it("shows the tags of a queue as text", async () => {
