@@ -41,6 +41,12 @@ slice_compare(struct slice a, struct slice b)
 }
 
 bool
+slice_contains(struct slice s, struct slice part)
+{
+    return s.size >= part.size && memmem(s.data, s.size, part.data, part.size) != NULL;
+}
+
+bool
 slice_begins_with(struct slice s, const char *text)
 {
     size_t size = strlen(text);

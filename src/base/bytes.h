@@ -50,6 +50,8 @@ bool slice_equal_text(struct slice s, const char *text);
 /* Compares a and b like memcmp(). A prefix sorts before the longer slice. */
 int slice_compare(struct slice a, struct slice b);
 
+/* Returns true if part occurs in s. part must not be empty. */
+bool slice_contains(struct slice s, struct slice part);
 /* Returns true if text is a prefix of s. */
 bool slice_begins_with(struct slice s, const char *text);
 /* If text is a prefix of *s, removes it from *s and returns true. */

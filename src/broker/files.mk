@@ -25,6 +25,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/admin/fence.c src/broker/admin/fence.h \
 	src/broker/admin/import.c src/broker/admin/import.h \
 	src/broker/admin/import_position.c src/broker/admin/import_position.h \
+	src/broker/admin/match.c src/broker/admin/match.h \
 	src/broker/admin/message_history.c src/broker/admin/message_history.h \
 	src/broker/admin/metadata.c src/broker/admin/metadata.h \
 	src/broker/admin/operate.c src/broker/admin/operate.h \

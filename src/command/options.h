@@ -108,7 +108,9 @@ const struct parameter *option_find(struct slice name, enum option_scope program
  * any other parameter. */
 enum unit parameter_unit(const struct parameter *p);
 
-#define FILTER_TEXT "text="
+#define FILTER_TEXT         "text="
+/* The terms of --filter that apply to messages in any state, for error messages. */
+#define FILTER_COMMON_TERMS "key=PUBLISHERKEY, match=TEXT, attribute=NAME=VALUE"
 
 /* Finds the term "text=" in `filter`, the value of --filter, and returns a pointer to
  * it. Returns NULL if `filter` is NULL or has no such term. The term extends to the end

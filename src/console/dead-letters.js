@@ -71,7 +71,7 @@ function redriveDialog(queue, group, total) {
     table({
       label: "Reasons",
       columns: [
-        { title: "Reason", kind: "name", cell: (row) => [reasonText(row), groupNote(row)] },
+        { title: "Reason", kind: "name", cell: (row) => [reasonText(row), row.reason && groupNote(row)] },
         { title: "Count", kind: "n", cell: (row) => number(group ? total : row.count) },
       ],
       rows: group ? [group] : queue.reasons.top,
@@ -118,6 +118,17 @@ function deleteHandler(queue, group) {
       },
     });
   });
+}
+
+/** Returns the buttons that act on the dead letters which contain the search text. group is optional. */
+export function matchButtons(queue, match, group) {
+  const filter = [`match=${match.replaceAll(",", ",,")}`, group?.filter].filter(Boolean).join(",");
+  const matches = { filter, text: `${group ? reasonText(group) : "Any"}, if the message contains "${match}"` };
+  return h(
+    "p.quick",
+    button("Redrive the matches", redriveHandler(queue, matches)),
+    button("Delete the matches", deleteHandler(queue, matches)),
+  );
 }
 
 function sampleNote({ top, scanned, total }) {

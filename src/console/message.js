@@ -148,6 +148,7 @@ function attributes(message) {
       detailList([
         ["Published", date(message.received_ms)],
         ["Due", message.state === "delayed" ? date(message.ready_ms) : null],
+        ["Task or type", message.name],
         ["Job id", message.job],
         ["Key", message.key],
         ["Exchange", message.exchange === "" ? "(default)" : message.exchange],

@@ -1,6 +1,6 @@
 // The paged list of a queue's messages, filtered by state and text.
 import { may, runCommand } from "./api.js";
-import { reasonText } from "./dead-letters.js";
+import { matchButtons, reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
 import { DAY, ago, clock, date, now, number, route, size } from "./format.js";
 import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
@@ -30,9 +30,10 @@ const STATES = {
 /** The most recently listed messages. The message screen uses them for its Previous and Next links. */
 export let lastListed = [];
 
-function preview({ id, queue, job, body, encoding, body_bytes }) {
+function preview({ id, queue, name, job, body, encoding, body_bytes }) {
   const text = encoding === "text" ? body.trim() || "(blank)" : `(binary, ${size(body_bytes)})`;
-  return h("a.row", { href: route("message", id, queue) }, job && [h("span.badge", `Job ${job}`), " "], text);
+  const badges = [name, job && `Job ${job}`].map((label) => label && [h("span.badge", label), " "]);
+  return h("a.row", { href: route("message", id, queue) }, badges, text);
 }
 
 const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) : ago(time));
@@ -114,9 +115,10 @@ export function messageList(name) {
         "div.tabs",
         { role: "group", "aria-label": "Message state" },
         Object.keys(STATES).map(tab),
-        filterField("Id, key, reason or text", query.match, (text) => change({ match: text })),
+        filterField("Id, key, header or text", query.match, (text) => change({ match: text })),
         button("Find a job", () => openFindJobDialog(name)),
       ),
+      state === "dead" && match && may(name, "manage") && matchButtons(name, match, group),
       group &&
         h(
           "p.soft.quick",

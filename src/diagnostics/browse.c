@@ -5,11 +5,12 @@
 #include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
+#include "broker/admin/match.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
 #include "encoding/amqp091_block.h"
-#include "protocol/content/content.h"
+#include "protocol/content/description.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -29,29 +30,15 @@ static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed", "re
 struct decoded {
     const struct message *m;
     char id[UUID_TEXT_SIZE + 1];
-    struct content content;
-    struct bytes body; /* The decoded body, or empty if it is corrupt. */
+    struct description description;
 };
 
 static void
-decoded_init(struct decoded *o, const struct message *m)
+decoded_init(struct decoded *o, const struct broker *b, const struct message *m)
 {
-    *o = (struct decoded){.m = m, .content.type = BODY_TEXT};
+    *o = (struct decoded){.m = m};
     uuid_format(&m->id, o->id);
-    if (m->is_damaged)
-        return;
-    content_init(&o->content, &m->id, m->body, &m->fields, ATTRIBUTES_NONE);
-    enum status st = o->content.type == BODY_TEXT ? json_unescape(o->content.body, &o->body)
-                                                  : base64_decode(o->content.body, &o->body);
-    if (st != ST_OK)
-        bytes_clear(&o->body);
-}
-
-static void
-decoded_fini(struct decoded *o)
-{
-    content_fini(&o->content);
-    bytes_fini(&o->body);
+    match_describe(b, m, &o->description);
 }
 
 enum browse_state
@@ -86,16 +73,16 @@ put_base64(struct json_writer *w, const char *key, struct slice data)
 }
 
 static void
-put_body(struct json_writer *w, const struct decoded *o, size_t max_bytes)
+put_body(struct json_writer *w, const struct description *d, size_t max_bytes)
 {
-    bool is_truncated = o->body.size > max_bytes;
-    struct slice prefix = slice_of(o->body.data, is_truncated ? max_bytes : o->body.size);
-    if (o->content.type == BODY_TEXT)
+    bool is_truncated = d->body.size > max_bytes;
+    struct slice prefix = slice_of(d->body.data, is_truncated ? max_bytes : d->body.size);
+    if (d->is_text)
         json_put_text(w, "body", utf8_prefix(prefix, max_bytes));
     else
         put_base64(w, "body", prefix);
-    json_put_string(w, "encoding", o->content.type == BODY_TEXT ? "text" : "base64");
-    json_put_u64(w, "body_bytes", o->body.size);
+    json_put_string(w, "encoding", d->is_text ? "text" : "base64");
+    json_put_u64(w, "body_bytes", d->body.size);
     json_put_bool(w, "body_truncated", is_truncated);
 }
 
@@ -113,6 +100,8 @@ put_fields(struct json_writer *w,
     json_put_u64(w, "deliveries", m->queue == q ? m->deliveries : m->delivery.deliveries_before);
     json_put_u64(w, "durability", m->fields.durability);
     json_put_u64(w, "priority", m->fields.priority);
+    if (o->description.name.size > 0)
+        json_put_text(w, "name", o->description.name);
     if (m->fields.key_size > 0)
         json_put_text(w, "key", utf8_prefix(message_key(m), LIMIT_KEY_BYTES));
     if (m->fields.job_size > 0)
@@ -136,13 +125,7 @@ put_fields(struct json_writer *w,
 /* --- A page --- */
 
 static bool
-contains(struct slice text, struct slice part)
-{
-    return text.size >= part.size && memmem(text.data, text.size, part.data, part.size) != NULL;
-}
-
-static bool
-passes_filter(const struct bulk *filter, const struct message *m)
+passes_filter(const struct broker *b, const struct bulk *filter, const struct message *m)
 {
     if (filter == NULL)
         return true;
@@ -150,41 +133,41 @@ passes_filter(const struct bulk *filter, const struct message *m)
                                      .reasons = filter->reasons,
                                      .before_ms = filter->before_ms,
                                      .key = filter->key};
-    return bulk_matches(&rule, m) && msg_history_has_text(m, filter->text);
+    return bulk_matches(&rule, m) && msg_history_has_text(m, filter->text) &&
+           match_message(b, &filter->match, m);
 }
 
-/* Appends a message's id, delivery count and failure reason as a line of text. */
+/* Appends a message's id, name, delivery count and failure reason as a line of text. */
 static void
 print_message(struct bytes *out, const struct decoded *o)
 {
     struct slice text = msg_history_text(o->m);
-    bytes_printf(out, "%s  deliveries %u%s", o->id, o->m->deliveries, text.size > 0 ? "  " : "");
+    bytes_printf(out, "%s%s", o->id, o->description.name.size > 0 ? "  " : "");
+    printable_put_inline(out, o->description.name);
+    bytes_printf(out, "  deliveries %u%s", o->m->deliveries, text.size > 0 ? "  " : "");
     printable_put_inline(out, text);
     bytes_put_u8(out, '\n');
 }
 
-/* Writes the message and returns true if it matches the search text. */
+/* Writes the message and returns true if it passes the search's filter. */
 static bool
-put_if_matching(struct json_writer *w, const struct search *search, const struct message *m)
+put_if_matching(struct json_writer *w,
+                const struct broker *b,
+                const struct search *search,
+                const struct message *m)
 {
-    struct slice match = search->match;
     struct decoded o;
-    if (!passes_filter(search->filter, m))
+    if (!passes_filter(b, search->filter, m))
         return false;
-    decoded_init(&o, m);
-    bool is_match = match.size == 0 || contains(slice_from_text(o.id), match) ||
-                    contains(message_key(m), match) || contains(msg_history_text(m), match) ||
-                    contains(slice_of(o.body.data, o.body.size), match);
-    if (is_match) {
-        json_object_begin(w, NULL);
-        put_fields(w, search->queue, &o, search->state);
-        put_body(w, &o, PREVIEW_BYTES);
-        json_object_end(w);
-    }
-    if (is_match && search->text != NULL)
+    decoded_init(&o, b, m);
+    json_object_begin(w, NULL);
+    put_fields(w, search->queue, &o, search->state);
+    put_body(w, &o.description, PREVIEW_BYTES);
+    json_object_end(w);
+    if (search->text != NULL)
         print_message(search->text, &o);
-    decoded_fini(&o);
-    return is_match;
+    description_fini(&o.description);
+    return true;
 }
 
 static uint64_t
@@ -199,6 +182,7 @@ total_of(const struct state *s, const struct broker *b, const struct search *sea
 /* A page that is being written. */
 struct page {
     struct json_writer *w;
+    const struct broker *b;
     const struct search *search;
     uint64_t now_ms;
     /* An upper bound on the number of messages that are in the requested state and that
@@ -221,7 +205,7 @@ put_message_cb(void *ctx, struct message *m)
     if (state_of(search->queue, m, page->now_ms) == search->state) {
         page->unseen--;
         page->read_bytes += m->body->size;
-        page->found += put_if_matching(page->w, search, m);
+        page->found += put_if_matching(page->w, page->b, search, m);
     }
     return SCAN_CONTINUE;
 }
@@ -263,7 +247,7 @@ browse_put_page(struct json_writer *w,
                 const struct search *search)
 {
     const struct queue *q = search->queue;
-    struct page page = {w, search, broker_cluster_time_ms(b), total_of(s, b, search), 0, 0, 0};
+    struct page page = {w, b, search, broker_cluster_time_ms(b), total_of(s, b, search), 0, 0, 0};
     struct scan_range range = scan_range_of(s, q, search->state == BROWSE_DEAD);
     struct scan_progress progress;
     json_put_string(w, "queue", q->name);
@@ -302,15 +286,27 @@ browse_put_page(struct json_writer *w,
 
 /* --- One message --- */
 
+/* Returns true if an earlier attribute has the same name. */
+static bool
+is_hidden(const struct description *d, size_t index)
+{
+    for (size_t i = 0; i < index; i++)
+        if (slice_equal(d->attributes[i].name, d->attributes[index].name))
+            return true;
+    return false;
+}
+
 static void
-put_attributes(struct json_writer *w, const struct content *c)
+put_attributes(struct json_writer *w, const struct description *d)
 {
     struct bytes name = {0};
     size_t remaining_bytes = ATTRIBUTES_BYTES;
     bool is_truncated = false;
     json_object_begin(w, "attributes");
-    for (size_t i = 0; i < c->attribute_count; i++) {
-        const struct attribute *a = &c->attributes[i];
+    for (size_t i = 0; i < d->attribute_count - d->label_count; i++) {
+        const struct attribute *a = &d->attributes[i];
+        if (is_hidden(d, i))
+            continue;
         if (a->name.size + a->value.size > remaining_bytes ||
             memchr(a->name.data, 0, a->name.size) != NULL) {
             is_truncated = true;
@@ -345,6 +341,7 @@ put_history(struct json_writer *w, const struct history_report *history_report)
 
 void
 browse_put_message(struct json_writer *w,
+                   const struct broker *b,
                    const struct queue *q,
                    const struct message *m,
                    uint64_t now_ms)
@@ -352,11 +349,11 @@ browse_put_message(struct json_writer *w,
     struct envelope envelope = envelope_of(m->body, &m->fields);
     struct history_report history_report;
     struct decoded o;
-    decoded_init(&o, m);
+    decoded_init(&o, b, m);
     put_fields(w, q, &o, state_of(q, m, now_ms));
-    put_body(w, &o, BODY_BYTES);
-    put_attributes(w, &o.content);
-    decoded_fini(&o);
+    put_body(w, &o.description, BODY_BYTES);
+    put_attributes(w, &o.description);
+    description_fini(&o.description);
     if (m->fields.attributes_kind == ATTRIBUTES_AMQP091) {
         struct amqp091_block block = amqp091_block_read(message_attributes(m));
         json_put_text(w, "exchange", utf8_prefix(block.exchange, AMQP091_SHORT_BYTES));

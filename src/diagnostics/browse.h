@@ -10,7 +10,7 @@
 #define SEARCH_COUNT_MAX   100
 /* The maximum number of messages scanned for one page. */
 #define SEARCH_SCANNED_MAX 5000
-#define SEARCH_BYTES_MAX   (2u << 20) /* A page ends after this many body bytes were searched. */
+#define SEARCH_BYTES_MAX   (2u << 20) /* A page ends after this many bytes were searched. */
 
 enum browse_state {
     BROWSE_WAITING,
@@ -25,10 +25,8 @@ struct search {
     const struct queue *queue;
     enum browse_state state;
     bool may_read_shared; /* True if the caller may read the queue's shared dead-letter queue. */
-    /* The text to find in the id, message key, body or reason. Empty matches all. */
-    struct slice match;
-    /* Further conditions that a message must meet, or NULL. Only the fields reasons,
-     * before_ms, key and text are used. */
+    /* The conditions that a message must meet, or NULL. Only the fields reasons,
+     * before_ms, key, text and match are used. */
     const struct bulk *filter;
     /* If not NULL, the page is also appended to this buffer as text for a terminal. */
     struct bytes *text;
@@ -50,6 +48,7 @@ enum status browse_put_page(struct json_writer *w,
 /* Writes the fields, body, attributes and history of a message as members of the open
  * JSON object. m must be a message or a dead letter of q. Leader only. */
 void browse_put_message(struct json_writer *w,
+                        const struct broker *b,
                         const struct queue *q,
                         const struct message *m,
                         uint64_t now_ms);

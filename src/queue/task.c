@@ -271,6 +271,30 @@ code_import(struct record_codec c, struct task_import *import)
 }
 
 static void
+code_condition(struct record_codec c, uint8_t text[LIMIT_MATCH_BYTES], uint16_t *size)
+{
+    CODE_U16(c, *size);
+    if (code_require(c, *size <= LIMIT_MATCH_BYTES))
+        code_raw(c, text, *size);
+}
+
+static void
+code_selection(struct record_codec c, struct queue_task *task)
+{
+    CODE_U32(c, task->max);
+    uint16_t text_size = task->has_text ? task->text_size : NO_TEXT;
+    CODE_U16(c, text_size);
+    if (c.is_decoding && text_size != NO_TEXT) {
+        task->has_text = true;
+        task->text_size = text_size;
+    }
+    if (code_require(c, task->text_size <= sizeof task->text))
+        code_raw(c, task->text, task->text_size);
+    code_condition(c, task->match.text, &task->match.text_size);
+    code_condition(c, task->match.attribute, &task->match.attribute_size);
+}
+
+static void
 code_task(struct record_codec c, struct queue_task *task)
 {
     code_uuid(c, &task->id);
@@ -312,17 +336,8 @@ code_task(struct record_codec c, struct queue_task *task)
     }
     if (task->kind == TASK_PROMOTE)
         CODE_U8(c, task->scope);
-    if (task_has_max_and_text(task->kind)) {
-        CODE_U32(c, task->max);
-        uint16_t text_size = task->has_text ? task->text_size : NO_TEXT;
-        CODE_U16(c, text_size);
-        if (c.is_decoding && text_size != NO_TEXT) {
-            task->has_text = true;
-            task->text_size = text_size;
-        }
-        if (code_require(c, task->text_size <= sizeof task->text))
-            code_raw(c, task->text, task->text_size);
-    }
+    if (!task_has_cursor(task->kind))
+        code_selection(c, task);
 }
 
 void

@@ -47,14 +47,8 @@ task_is_replay(enum task_kind kind)
     return kind == TASK_REPLAY || kind == TASK_DRY_REPLAY;
 }
 
-/* Returns true if tasks of this kind use queue_task.max and queue_task.text. */
-static inline bool
-task_has_max_and_text(enum task_kind kind)
-{
-    return kind == TASK_REDRIVE || kind == TASK_PROMOTE;
-}
-
-/* Returns true if tasks of this kind use queue_task.cursor. */
+/* Returns true if tasks of this kind use queue_task.cursor. The others use queue_task.max,
+ * queue_task.text and queue_task.match. */
 static inline bool
 task_has_cursor(enum task_kind kind)
 {
@@ -69,7 +63,8 @@ struct message *task_message(const struct state *s,
                              const struct queue *q,
                              enum task_kind kind,
                              const struct uuid *id);
-/* Returns true if m passes the task's filters, whether or not it can be moved. */
+/* Returns true if m passes the task's filters, whether or not it can be moved. The caller must
+ * check queue_task.match. */
 bool task_selects(const struct queue_task *task, const struct message *m);
 /* Returns true if the task selects m and can move it. */
 bool task_matches(const struct queue_task *task, const struct message *m);

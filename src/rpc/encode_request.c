@@ -167,6 +167,8 @@ code_bulk(struct codec *c, struct admin_bulk *b)
     CODE(c, b->reasons);
     CODE_TEXT(c, b->key, b->key_size);
     CODE(c, b->older_secs);
+    CODE_TEXT(c, b->match.text, b->match.text_size);
+    CODE_TEXT(c, b->match.attribute, b->match.attribute_size);
     CODE_ID(c, b->after);
 }
 
@@ -194,6 +196,7 @@ code_admin(struct codec *c, struct admin_fields *a)
     CODE(c, a->is_before);
     CODE(c, a->is_open);
     CODE(c, a->is_detailed);
+    CODE(c, a->has_names);
     CODE(c, a->has_id);
     CODE_ID(c, a->id);
     CODE(c, a->count);

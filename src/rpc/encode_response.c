@@ -101,6 +101,8 @@ code_view(struct codec *c, const struct reply *reply, struct message_view *v)
         return;
     }
     code_message_fields(c, &v->fields);
+    if (reply->has_names)
+        code_blob(c, &v->name);
     if (!reply->is_detailed)
         return;
     code_interned_string(c, &v->dead_reason);
@@ -139,6 +141,7 @@ code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
 {
     CODE(c, r->has_more);
     CODE(c, r->is_detailed);
+    CODE(c, r->has_names);
     CODE_UP_TO(c, r->row_count, r->shape == REPLY_MESSAGE ? 1 : UINT32_MAX);
     if (r->shape == REPLY_BULK)
         CODE(c, r->lag);
@@ -161,7 +164,7 @@ code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
     code_buffer(c, &admin->members);
     code_blob(c, &admin->remote.result);
     code_blob(c, &admin->remote.text);
-    if (r->rows == NULL && (r->history == NULL || r->is_detailed))
+    if (r->rows == NULL && (r->history == NULL || r->is_detailed || r->has_names))
         r->row_count = 0;
 }
 

@@ -198,7 +198,7 @@ enum failure_kind {
       "No valid parameter with write permission specified.")                           \
     X(FAILURE_STATE, 417, 1, REQUEST, "Invalid state. Must be waiting, all or dlq.")   \
     X(FAILURE_FILTER, 418, 1, REQUEST,                                                 \
-      "Invalid filter (reason, publisherkey, older or dryrun).")                       \
+      "Invalid filter (reason, publisherkey, older, match, attribute or dryrun).")     \
     X(FAILURE_DAMAGED, 420, 1, CONFLICT, "Cannot redrive: the message body is corrupt.")  \
     /* Server errors */                                                                \
     X(FAILURE_INTERNAL, 500, 1, SERVER, "Internal error.")                             \

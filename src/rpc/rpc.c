@@ -138,6 +138,8 @@ clear_reply(struct request *r)
     struct reply *reply = &r->reply;
     for (uint32_t i = 0; reply->is_detailed && i < reply->row_count; i++)
         blob_put(reply->rows[i].dead_text);
+    for (uint32_t i = 0; reply->has_names && i < reply->row_count; i++)
+        blob_put(reply->rows[i].name);
     if (reply->shape == REPLY_MESSAGE && reply->rows != NULL)
         blob_put(reply->rows->body);
     mem_free(reply->rows);

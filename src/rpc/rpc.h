@@ -313,6 +313,7 @@ struct admin_bulk {
     uint8_t key_size; /* The size of the message key to match. 0 matches any key. */
     uint8_t key[LIMIT_KEY_BYTES];
     uint32_t older_secs; /* The minimum time since dead-lettering, or 0. */
+    struct message_match match;
     struct uuid after;
 };
 
@@ -358,6 +359,7 @@ struct admin_fields {
      * `bulk` apply. A request for dead letters then also covers a shared dead-letter
      * queue (broker/delivery/dead_letters.h). */
     bool is_detailed;
+    bool has_names; /* If set, a page of messages includes the name of each one. */
     /* True if the request's message id or page boundary is a valid UUID, which is then
      * in `id`. */
     bool has_id;
@@ -501,6 +503,7 @@ struct message_view {
     const char *dead_reason;
     /* An owned reference to the consumer's last failure reason, or NULL. */
     struct blob *dead_text;
+    struct blob *name; /* An owned reference to the name of the task or type, or NULL. */
     uint64_t dead_ms;
     struct dead_letter_info dead_letter; /* For REPLY_MESSAGE. */
 };
@@ -548,12 +551,13 @@ struct reply {
     uint64_t *config;
     struct history_report *history_report; /* For REPLY_MESSAGE_HISTORY. Owned. */
     uint64_t lag; /* For REPLY_BULK, the messages that a purge has left in archives. */
-    /* For REPLY_BULK, and for a REPLY_LIST with is_detailed set, true if more messages
+    /* For REPLY_BULK, and for a REPLY_LIST with is_detailed or has_names set, true if more messages
      * may match after the message `id`. A REPLY_BULK also has the number of affected
      * messages in `number`. */
     bool has_more;
     /* If set, a REPLY_LIST of dead letters includes reasons and times. */
     bool is_detailed;
+    bool has_names;
 };
 
 /* A network thread's record of a request's place in its flow (net/flows.h). It is not encoded. */

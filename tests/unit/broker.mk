@@ -13,6 +13,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_bounds.c \
 	tests/unit/broker/delivery/test_browser.c \
 	tests/unit/broker/admin/test_bulk.c \
+	tests/unit/broker/admin/test_description.c \
 	tests/unit/broker/test_api.c \
 	tests/unit/broker/test_clock.c \
 	tests/unit/broker/test_corrupt.c \

@@ -473,7 +473,6 @@ read_search(const struct options *o, struct search *search, struct uuid *after)
 {
     *search = (struct search){
         .state = o->message_state != NULL ? browse_find_state(o->message_state) : BROWSE_WAITING,
-        .match = slice_from_text(o->match != NULL ? o->match : ""),
         .after = o->after != NULL ? after : NULL,
         .count = o->count != 0 ? (uint32_t)o->count : SEARCH_COUNT,
     };
@@ -674,7 +673,7 @@ handle_msg_inspect(struct command *command)
         return;
     }
     struct report r = begin(command);
-    browse_put_message(&r.w, q, m, r.now_ms);
+    browse_put_message(&r.w, replica_broker(command->node->replica), q, m, r.now_ms);
     put_also_in(command, &r.w, q, m);
     scan_release(b, m);
     broker_audit_read(b, q);

@@ -492,6 +492,7 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
         .has_after = from->has_after,
         .after = from->after,
         .key = slice_of(from->key, from->key_size),
+        .match = from->match,
         .max = fields->count,
     };
     /* If the requested minimum age reaches back before time 0, set the cutoff time to

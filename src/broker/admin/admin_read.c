@@ -2,10 +2,12 @@
 #include "broker/admin/admin_read.h"
 
 #include "base/mem.h"
+#include "broker/admin/match.h"
 #include "broker/admin/message_history.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/stats_query.h"
 #include "broker/internal.h"
+#include "protocol/content/description.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -116,17 +118,31 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
 
 /* A page that is being filled. */
 struct page {
+    const struct broker *b;
     struct admin_fields *fields;
     struct reply *reply;
     struct record_bulk filter;
     uint32_t max_rows;
     uint32_t max_examined;
+    struct match_budget budget;
+    bool is_spent; /* True if the page has ended because of `budget`. */
 };
 
 static bool
 is_full(const struct page *page)
 {
-    return page->reply->row_count == page->max_rows || page->fields->examined == page->max_examined;
+    return page->is_spent || page->reply->row_count == page->max_rows ||
+           page->fields->examined == page->max_examined;
+}
+
+static struct blob *
+name_of(const struct broker *b, const struct message *m)
+{
+    struct description d;
+    match_describe(b, m, &d);
+    struct blob *name = d.name.size > 0 ? blob_copy(d.name) : NULL;
+    description_fini(&d);
+    return name;
 }
 
 static enum scan_action
@@ -134,15 +150,24 @@ add_row_cb(void *ctx, struct message *m)
 {
     struct page *page = ctx;
     struct reply *reply = page->reply;
+    const struct message_match *match = &page->fields->bulk.match;
+    bool needs_contents = reply->has_names || message_match_is_set(match);
     if (is_full(page))
+        return SCAN_STOP;
+    /* A client cannot continue a backward listing, so that omits the remaining names instead. */
+    bool may_read = !needs_contents || match_budget_admits(&page->budget, m);
+    page->is_spent = !may_read && !page->fields->is_before;
+    if (page->is_spent)
         return SCAN_STOP;
     /* reply->id is the highest id examined. A backward scan visits that id first. */
     if (page->fields->examined++ == 0 || !page->fields->is_before)
         reply->id = m->id;
-    if (!bulk_matches(&page->filter, m))
+    if (!bulk_matches(&page->filter, m) || !match_message(page->b, match, m))
         return SCAN_CONTINUE;
     struct message_view *row = &reply->rows[reply->row_count++];
     *row = view_of(m);
+    if (reply->has_names && may_read)
+        row->name = name_of(page->b, m);
     if (reply->is_detailed) {
         row->dead_reason = msg_history_dead_reason_name(msg_history_dead_reason(m, &row->dead_ms));
         row->dead_text = msg_history_get_text(m);
@@ -194,14 +219,16 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
     struct scan_range range = is_dead && fields->is_detailed ? scan_range_of_all_dead(b->state, q)
                                                              : scan_range_of(b->state, q, is_dead);
     uint32_t max = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
-    struct page page = {fields, reply, filter_of(&fields->bulk, b->clock.time_ms), max,
-                        fields->is_before ? max : LIMIT_BULK_MESSAGES};
+    struct page page = {b,     fields,
+                        reply, filter_of(&fields->bulk, b->clock.time_ms),
+                        max,   .max_examined = fields->is_before ? max : LIMIT_BULK_MESSAGES};
     range.is_backward = fields->is_before;
     if (reply->rows == NULL) {
         uint64_t all =
             is_dead ? queue_dead_letters(b->state, q) : q->counts.messages - q->counts.dead;
         reply->shape = REPLY_LIST;
         reply->is_detailed = fields->is_detailed;
+        reply->has_names = fields->has_names;
         if (max == 0 || all == 0)
             return 0;
         /* If the queue has paged-out messages, allocate a full page of rows, because

@@ -72,7 +72,7 @@ void audit_subscribe(struct broker *b, const struct subscription *sub, bool has_
  * EVENT_SUBSCRIPTION_DELETE before it is applied. */
 void audit_subscription(struct broker *b, const struct subscription *sub, enum event_action action);
 /* Adds the audit event for a purge or redrive of count messages. is_by_text is true if
- * they were selected by the failure reason that a consumer gave. The event omits that
+ * they were selected by their contents or by a consumer's failure reason. The event omits that
  * text, because not every reader of the audit log may see it. */
 void audit_bulk(struct broker *b,
                 const struct queue *q,

@@ -5,8 +5,8 @@
  * the record, because it must also update its count of delayed messages and its
  * consumer state for each message.
  *
- * The record cannot express some conditions: a request may select messages by the failure reason
- * that a consumer gave or only unforwarded ones, and a redrive skips messages with a corrupt
+ * The record cannot express some conditions: a request may select messages by their contents,
+ * by the failure reason that a consumer gave or only unforwarded ones, and a redrive skips messages with a corrupt
  * body or a job id that is taken. Each consecutive range of matching messages then gets its own
  * record, and all of these records are in one log entry.
  *
@@ -16,6 +16,7 @@
 
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
+#include "broker/admin/match.h"
 #include "broker/backlog/page_records.h"
 #include "broker/broker.h"
 #include "broker/delivery/dead_letters.h"
@@ -48,6 +49,7 @@ struct found {
     struct record_bulk fields;
     /* The filter on the consumer's failure reason, as in struct bulk. */
     const struct slice *text;
+    const struct message_match *match;
     bool is_unforwarded; /* As in struct bulk. */
     bool is_sync;
 };
@@ -56,12 +58,12 @@ struct found {
  * of them, because a body can become corrupt between the time when a record is logged
  * and the time when a node applies it after a restart. */
 static bool
-leader_selects(const struct found *found, const struct message *m)
+leader_selects(const struct broker *b, const struct found *found, const struct message *m)
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
            (!found->is_unforwarded || forward_is_stuck(found->lq, m)) &&
            (found->source == NULL || dead_letters_include(found->source, m)) &&
-           msg_history_has_text(m, found->text);
+           msg_history_has_text(m, found->text) && match_message(b, found->match, m);
 }
 
 /* The state of find_matches(). */
@@ -72,6 +74,8 @@ struct search {
     uint32_t examined;
     bool is_dry;
     struct broker *b;
+    bool has_budget; /* True if `budget` limits the scan. */
+    struct match_budget budget;
     struct addition redriven;
     unsigned code; /* The error with which the admission has stopped a redrive, or 0. */
 };
@@ -83,9 +87,10 @@ add_match_cb(void *ctx, struct message *m)
     struct found *found =
         &search->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
     if ((search->is_dry ? search->examined : search->result->count) == LIMIT_BULK_MESSAGES ||
-        search->result->count == search->max)
+        search->result->count == search->max ||
+        (search->has_budget && !match_budget_admits(&search->budget, m)))
         return SCAN_STOP;
-    bool is_match = bulk_matches(&found->fields, m) && leader_selects(found, m);
+    bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
     if (is_match && found->fields.is_redrive &&
         job_index_is_taken(search->found[IN_QUEUE].lq->queue, m)) {
         search->result->taken++;
@@ -122,8 +127,12 @@ find_matches(struct broker *b,
              struct found found[PLACES],
              struct bulk_result *result)
 {
-    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max,
-                            .is_dry = is_dry, .b = b};
+    struct search search = {found,
+                            result,
+                            bulk->max == 0 ? UINT64_MAX : bulk->max,
+                            .is_dry = is_dry,
+                            .b = b,
+                            .has_budget = message_match_is_set(&bulk->match)};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
     range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
@@ -149,6 +158,7 @@ find_matches(struct broker *b,
     struct uuid last = scan_copy_bound(&result->seen, true);
     range.last = &last;
     result->count = 0;
+    search.has_budget = false; /* The first scan has limited the range. */
     search.redriven = (struct addition){0};
     for (unsigned i = 0; i < PLACES; i++)
         found[i].count = found[i].fields.count = 0;
@@ -165,7 +175,7 @@ purges_all(const struct bulk *bulk)
 {
     return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_unforwarded && bulk->only == NULL &&
            bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 &&
-           bulk->text == NULL;
+           bulk->text == NULL && !message_match_is_set(&bulk->match);
 }
 
 /* Returns the number of messages that are in the given BULK_STATE states. */
@@ -254,9 +264,9 @@ check_bulk_record(const struct queue *q, const struct record_bulk *fields)
 }
 
 static bool
-may_change(const struct found *found, const struct message *m)
+may_change(const struct broker *b, const struct found *found, const struct message *m)
 {
-    return leader_selects(found, m) &&
+    return leader_selects(b, found, m) &&
            !(found->fields.is_redrive && job_index_is_taken(m->queue, m));
 }
 
@@ -280,7 +290,7 @@ decide(struct broker *b, struct leader_queue *lq, const struct found *found, boo
         init_bulk_record(lq->queue, &found->fields, &record);
         range->first = m->id;
         range->count = 0;
-        for (; m != NULL && may_change(found, m); m = bulk_next(&bulk)) {
+        for (; m != NULL && may_change(b, found, m); m = bulk_next(&bulk)) {
             uint64_t order = range->order + range->count;
             range->last = m->id;
             range->count += m->fields.durability > 0;
@@ -293,7 +303,7 @@ decide(struct broker *b, struct leader_queue *lq, const struct found *found, boo
         }
         if (range->count > 0)
             batch_add(b, lq, &record);
-        while (m != NULL && !may_change(found, m))
+        while (m != NULL && !may_change(b, found, m))
             m = bulk_next(&bulk);
     }
 }
@@ -318,7 +328,8 @@ apply_found(struct broker *b,
     if (count == 0)
         return;
     if (!bulk->is_expiry)
-        audit_bulk(b, q, &found->fields, found->text != NULL, count);
+        audit_bulk(b, q, &found->fields, found->text != NULL || message_match_is_set(found->match),
+                   count);
     if (bulk->is_redrive)
         q->totals.redriven += count;
     if ((found->fields.states & BULK_STATE_IN_FLIGHT) != 0)
@@ -344,6 +355,7 @@ run_step(struct broker *b,
                     .before_ms = bulk->before_ms,
                     .key = bulk->key},
          .text = bulk->text,
+         .match = &bulk->match,
          .is_unforwarded = bulk->is_unforwarded}};
     uint64_t dropped[PLACES] = {0};
     if (range->source != NULL) {

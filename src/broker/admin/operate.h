@@ -38,6 +38,7 @@ struct bulk {
      * the failure reason. The text may also match the reason's masked form
      * (base/text/mask.h). An empty text selects the messages without a reason. */
     const struct slice *text;
+    struct message_match match;
     uint32_t max; /* The maximum number of messages, or 0 for no limit. */
 };
 
@@ -59,7 +60,7 @@ struct bulk_result {
 };
 
 /* Runs one atomic step of a bulk redrive or purge, which examines at most
- * LIMIT_BULK_MESSAGES messages, and stores the outcome in *ret_result. If is_dry is
+ * LIMIT_BULK_MESSAGES messages, or fewer with bulk->match, and stores the outcome in *ret_result. If is_dry is
  * true, the matching messages are only counted. A purge without a filter or a maximum
  * also drops entire segments of paged-out messages, without reading them.
  *

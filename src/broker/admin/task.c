@@ -12,6 +12,7 @@
 #include "base/minmax.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
+#include "broker/admin/match.h"
 #include "broker/api/api.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
@@ -70,6 +71,7 @@ struct step {
     const struct queue_task *task;
     uint32_t max;
     uint32_t examined;
+    struct match_budget budget;
     /* The ids of the messages that this step will move, their count, and their size. */
     struct bytes chosen;
     uint32_t chosen_count;
@@ -86,6 +88,14 @@ struct step {
      * is full or a segment is unreadable, otherwise 0. */
     unsigned error;
 };
+
+/* Returns true for a redrive with a count. Its caller waits for the result, so it fails instead of
+ * waiting for space or searching for long. */
+static bool
+is_immediate(const struct queue_task *task)
+{
+    return task->kind == TASK_REDRIVE && task->max != 0;
+}
 
 static uint32_t
 step_messages(const struct queue_task *task)
@@ -337,7 +347,10 @@ static enum scan_action
 choose_cb(void *ctx, struct message *m)
 {
     struct step *step = ctx;
-    const struct queue *to = destination_of(step, m);
+    if (message_match_is_set(&step->task->match) && !match_budget_admits(&step->budget, m))
+        return SCAN_STOP;
+    bool is_match = match_message(step->b, &step->task->match, m);
+    const struct queue *to = is_match ? destination_of(step, m) : NULL;
     if (to != NULL) {
         /* The chosen messages may have other destinations, so only the first can give an error. */
         unsigned code = check_capacity(step, m, to, &step->chosen_size);
@@ -351,7 +364,7 @@ choose_cb(void *ctx, struct message *m)
         bytes_put(&step->chosen, &m->id, sizeof m->id);
         step->chosen_count++;
         step->has_paged_in = step->has_paged_in || !scan_is_resident(m);
-    } else if (uuid_compare(&m->id, &step->task_runner->last_remaining) > 0) {
+    } else if (is_match && uuid_compare(&m->id, &step->task_runner->last_remaining) > 0) {
         count_skipped(step, m);
     }
     step->examined++;
@@ -373,6 +386,8 @@ move_between(struct step *step,
         if (uuid_compare(&m->id, high) > 0)
             break;
         next = tree_next(next);
+        if (!match_message(step->b, &step->task->match, m))
+            continue;
         struct queue *to = destination_of(step, m);
         if (to == NULL) {
             /* An earlier message of this step can have taken the job id. */
@@ -537,7 +552,7 @@ replay_step(struct broker *b, struct task_runner *task_runner, const struct queu
 }
 
 /* Runs one step of a redrive or move, and then ends the task or schedules its next step.
- * Returns true if the task is still running and need not wait for the disk. */
+ * Returns true if the task is still running and can run its next step at once. */
 static bool
 move_step(struct broker *b, struct task_runner *task_runner)
 {
@@ -557,9 +572,9 @@ move_step(struct broker *b, struct task_runner *task_runner)
     unsigned failure = 0;
     if (is_done)
         failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE : 0;
-    else if (step.error == FAILURE_TARGET_EXPIRES || (task.max != 0 && step.error != 0))
+    else if (step.error == FAILURE_TARGET_EXPIRES || (is_immediate(&task) && step.error != 0))
         failure = step.error == FAILURE_TARGET_FULL ? FAILURE_QUEUE_FULL : step.error;
-    else if (task.max != 0 && task_runner->examined >= TASK_SCAN_MAX)
+    else if (is_immediate(&task) && task_runner->examined >= TASK_SCAN_MAX)
         failure = FAILURE_LONG_SEARCH;
     else if (b->clock.mono_ms >= task_runner->progress_ms + TASK_STALL_TIMEOUT_MS)
         failure = step.error;
@@ -572,7 +587,7 @@ move_step(struct broker *b, struct task_runner *task_runner)
         clamp_u64((b->clock.mono_ms - task_runner->progress_ms) / 2, 1, CAPACITY_RETRY_MS);
     timer_set(b, &task_runner->timer,
               now_ms + share_ms(&task, step.moved) + (step.error != 0 ? pause_ms : 0));
-    return !step.is_waiting;
+    return !step.is_waiting && !message_match_is_set(&task.match);
 }
 
 void
@@ -615,7 +630,7 @@ broker_prepare_redrive(struct broker *b, const struct queue *q)
     return scan_range(b, &range, stop_cb, NULL, &progress);
 }
 
-/* Runs a new task that has task_spec.max until it ends or must wait for the disk. */
+/* Runs a new redrive with a count until it ends or must wait. */
 static void
 move_some(struct broker *b, struct task_runner *task_runner, const struct message *only)
 {
@@ -751,6 +766,7 @@ static void
 copy_filters(const struct task_spec *spec, struct queue_task *task)
 {
     task->scope = (uint8_t)spec->scope;
+    task->match = spec->match;
     task->key_size = (uint8_t)spec->key.size;
     if (task->key_size > 0)
         memcpy(task->key, spec->key.data, task->key_size);
@@ -770,9 +786,8 @@ unsigned
 broker_start_task(struct broker *b, const struct queue *q, const struct task_spec *spec)
 {
     assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
-    assert(spec->text == NULL || task_has_max_and_text(spec->kind));
-    assert(spec->max == 0 ||
-           (task_has_max_and_text(spec->kind) && spec->max <= TASK_STEP_MESSAGES));
+    assert(!task_has_cursor(spec->kind) || (spec->text == NULL && spec->max == 0));
+    assert(spec->kind != TASK_REDRIVE || spec->max <= TASK_STEP_MESSAGES);
     struct queue_task task = {
         .kind = spec->kind,
         .state = TASK_RUNNING,
@@ -825,7 +840,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     if (limited != NULL)
         store_daily(b, limited, &counts);
     decide(b, leader_queue_of(q), &task);
-    audit_task(b, q, &task, spec->text != NULL);
+    audit_task(b, q, &task, spec->text != NULL || message_match_is_set(&task.match));
     task_runner_new(b, leader_queue_of(q), &task);
     if (task.kind == TASK_PROMOTE)
         catch_ups_hurry(b, leader_queue_of(q));
@@ -834,7 +849,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     bool is_atomic = spec->only != NULL || from->counts.paged + q->counts.paged_dead == 0;
     if (!is_atomic)
         batch_unpin(b);
-    if (spec->max != 0)
+    if (is_immediate(&task))
         move_some(b, leader_queue_of(q)->task_runners[task.kind], spec->only);
     if (is_atomic)
         batch_unpin(b);

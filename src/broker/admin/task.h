@@ -33,9 +33,9 @@ struct task_spec {
     enum promote_scope scope;
     uint64_t before_ms; /* The end of the time range, or 0 for now. */
     uint64_t from_ms;   /* Replays: the earliest acceptance time. */
-    /* For TASK_REDRIVE, the maximum number of dead letters to redrive, oldest first, or
-     * 0 for all. Must not exceed TASK_STEP_MESSAGES. A task with such a limit runs to
-     * completion within broker_start_task(), unless it must wait for the disk. */
+    /* The maximum number of messages to redrive or move, oldest first, or 0 for all. For a redrive,
+     * it must not exceed TASK_STEP_MESSAGES. Such a redrive runs to completion within
+     * broker_start_task(), unless it must wait for the disk or `match` needs several steps. */
     uint32_t max;
     /* If not NULL, the task redrives only this dead letter, which must be resident.
      * Used only if `max` is set. */
@@ -43,6 +43,7 @@ struct task_spec {
     /* If not NULL, selects only messages whose last failure reason from a consumer
      * equals this text. */
     const struct slice *text;
+    struct message_match match; /* Not for a replay. */
 };
 
 /* The next two functions are for the leader only. They return 0, or an error code

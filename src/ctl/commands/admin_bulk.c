@@ -137,7 +137,19 @@ run_bulk(struct bulk *b)
     return code;
 }
 
-/* Redrives one dead letter. With --dry-run, only checks that it exists. */
+/* Returns true if a reply to getdlqmsg describes a corrupt message. */
+static bool
+is_damaged(const struct json_object *fields)
+{
+    const struct json_member *msg = json_find(fields, "msg");
+    struct json_object inner;
+    json_object_init(&inner);
+    bool result = msg != NULL && reply_parse(msg->value, &inner) && reply_bool(&inner, "damaged");
+    json_object_fini(&inner);
+    return result;
+}
+
+/* Redrives one dead letter. With --dry-run, only checks that it exists and is intact. */
 static enum ctl_exit
 redrive_one(struct bulk *b, const char *id)
 {
@@ -157,6 +169,8 @@ redrive_one(struct bulk *b, const char *id)
     code = admin_begin(&a, b->o);
     if (code == CTL_DONE)
         code = admin_send_request(&a, slice_of(request.data, request.size));
+    if (code == CTL_DONE && is_damaged(&a.fields))
+        code = ctl_fail(b->o, CTL_REFUSED, "cannot redrive the message: its body is corrupt");
     b->count = 1;
     b->records = b->o->is_dry_run ? 0 : 1;
     if (code == CTL_DONE)

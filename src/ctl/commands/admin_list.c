@@ -18,6 +18,7 @@
 /* The length of "2026-", which is omitted so that a row fits in 80 columns. */
 #define YEAR_BYTES    5
 #define TYPE_COLUMN   4 /* The index of the body's type in MESSAGES and DEAD_LETTERS. */
+#define NAME_COLUMN   6 /* The index of the task's name or the message's type. */
 #define CELLS_MAX     GRID_COLUMNS_MAX
 
 /* Describes the columns of a CSV reply, with their JSON names and table headers. */
@@ -31,21 +32,22 @@ struct columns {
     const char *headers[CELLS_MAX]; /* NULL if a column appears only in JSON. */
 };
 
-static const struct columns MESSAGES = {"messages",
-                                        6,
-                                        1u << 0,
-                                        1u << 5,
-                                        1u << 2,
-                                        {"id", "len", "delay", "durability", "type", "recdat"},
-                                        {"id", "bytes", "delay", "dur", "type", "received (UTC)"}};
+static const struct columns MESSAGES = {
+    "messages",
+    7,
+    1u << 0 | 1u << NAME_COLUMN,
+    1u << 5,
+    1u << 2,
+    {"id", "len", "delay", "durability", "type", "recdat", "name"},
+    {"id", "bytes", "delay", "dur", "type", "received (UTC)"}};
 static const struct columns DEAD_LETTERS = {
     "messages",
-    9,
-    1u << 0 | 1u << 6 | 1u << 8,
-    1u << 5 | 1u << 7,
+    10,
+    1u << 0 | 1u << NAME_COLUMN | 1u << 7 | 1u << 9,
+    1u << 5 | 1u << 8,
     1u << 2,
-    {"id", "len", "delay", "durability", "type", "recdat", "reason", "dead_since", "text"},
-    {"id", "bytes", NULL, NULL, "type", NULL, "reason", "dead since (UTC)", NULL}};
+    {"id", "len", "delay", "durability", "type", "recdat", "name", "reason", "dead_since", "text"},
+    {"id", "bytes", NULL, NULL, "type", NULL, NULL, "reason", "dead since (UTC)", NULL}};
 static const struct columns COUNTERS = {
     "records",
     10,
@@ -117,6 +119,12 @@ listing_end(struct listing *l, const struct options *o, enum ctl_exit code)
     bytes_fini(&text);
 }
 
+static bool
+lists_messages(const struct listing *l)
+{
+    return l->columns == &MESSAGES || l->columns == &DEAD_LETTERS;
+}
+
 static void
 put_cell(struct listing *l, size_t column, struct slice cell)
 {
@@ -134,16 +142,17 @@ put_cell(struct listing *l, size_t column, struct slice cell)
         grid_put_text(&l->grid, text);
         return;
     }
-    bool is_message = l->columns == &MESSAGES || l->columns == &DEAD_LETTERS;
-    grid_put(&l->grid, is_message && column == TYPE_COLUMN ? admin_type_name(cell) : cell);
+    grid_put(&l->grid, lists_messages(l) && column == TYPE_COLUMN ? admin_type_name(cell) : cell);
 }
 
-/* Adds one CSV line. Missing cells are empty, and the last cell may contain commas. */
+/* Adds one CSV line. Missing cells are empty, and the last cell may contain commas. A message's
+ * name and failure text appear below its row. */
 static void
 listing_put(struct listing *l, struct slice line)
 {
     const uint8_t *at = line.data;
     const uint8_t *end = slice_end(line);
+    struct bytes remark = {0};
     json_object_begin(&l->w, NULL);
     for (size_t i = 0; i < l->columns->count; i++) {
         bool is_last = at == end || i + 1 == l->columns->count;
@@ -152,16 +161,21 @@ listing_put(struct listing *l, struct slice line)
         struct slice cell = slice_of(at, (size_t)(stop - at));
         bool is_number = cell.size > 0 && json_number_size(cell) == cell.size &&
                          (l->columns->text_mask & 1u << i) == 0;
+        bool is_name = lists_messages(l) && i == NAME_COLUMN;
         if (is_number)
             json_put_raw(&l->w, l->columns->names[i], cell);
-        else
+        else if (!is_name || cell.size > 0)
             json_put_text(&l->w, l->columns->names[i], cell);
         if (l->columns->headers[i] != NULL)
             put_cell(l, i, cell);
-        if (l->columns == &DEAD_LETTERS && is_last && cell.size > 0)
-            grid_put_remark(&l->grid, cell);
+        if ((is_name || (l->columns == &DEAD_LETTERS && is_last)) && cell.size > 0)
+            bytes_printf(&remark, "%s%.*s", remark.size > 0 ? ": " : "", (int)cell.size,
+                         (const char *)cell.data);
         at = comma != NULL ? comma + 1 : end;
     }
+    if (remark.size > 0)
+        grid_put_remark(&l->grid, slice_of(remark.data, remark.size));
+    bytes_fini(&remark);
     json_object_end(&l->w);
 }
 
@@ -178,10 +192,9 @@ is_selected(const struct listing *l, struct slice line)
     return mask_matches(slice_from_text(l->text), slice_of(line.data + at, line.size - at));
 }
 
-/* Adds up to `max` of the CSV lines of a reply and returns their number. Copies the last line's
- * message id to ret_last unless that is NULL. */
+/* Adds up to `max` of the CSV lines of a reply and returns their number. */
 static size_t
-add_csv_rows(struct listing *l, const struct json_object *fields, uint64_t max, char *ret_last)
+add_csv_rows(struct listing *l, const struct json_object *fields, uint64_t max)
 {
     const struct json_member *csv = json_find(fields, "csv");
     struct bytes text = {0};
@@ -194,10 +207,6 @@ add_csv_rows(struct listing *l, const struct json_object *fields, uint64_t max, 
         if (is_selected(l, slice_of(text.data + at, size))) {
             listing_put(l, slice_of(text.data + at, size));
             count++;
-        }
-        if (ret_last != NULL && size > ID_BYTES) {
-            memcpy(ret_last, text.data + at, ID_BYTES);
-            ret_last[ID_BYTES] = '\0';
         }
         at += size + 1;
     }
@@ -228,6 +237,7 @@ request_page(struct admin *a, const struct page_cursor *p, uint64_t count)
     json_put_string(&w, "cmd", p->cmd);
     json_put_string(&w, p->is_before ? "before" : "after", p->edge);
     json_put_u64(&w, "count", count);
+    json_put_bool(&w, "names", true);
     if (p->is_dead)
         json_put_bool(&w, "details", true);
     bytes_put_slice(&request, slice_of(p->filter.data, p->filter.size));
@@ -237,20 +247,12 @@ request_page(struct admin *a, const struct page_cursor *p, uint64_t count)
     return code;
 }
 
-/* Advances the cursor p and returns true if another page follows. `wanted` is the
- * number of messages requested for the current page, and `got` is the number
- * received. */
+/* Advances the cursor p and returns true if another page follows. */
 static bool
-next_page(struct page_cursor *p, const struct admin *a, uint64_t got, uint64_t wanted)
+next_page(struct page_cursor *p, const struct admin *a)
 {
     struct slice seen = reply_text(&a->fields, "last");
-    if (p->is_before)
-        return false;
-    /* Only a reply with dead-letter details has the member "more". For any other reply,
-     * add_csv_rows() has already advanced the cursor. */
-    if (json_find(&a->fields, "more") == NULL)
-        return got == wanted;
-    if (seen.size != ID_BYTES)
+    if (p->is_before || seen.size != ID_BYTES)
         return false;
     /* Advance even if no message matched the filter. */
     memcpy(p->edge, seen.data, ID_BYTES);
@@ -272,9 +274,9 @@ fetch_pages(struct listing *l, struct page_cursor *p, struct admin *a, uint64_t 
             return ctl_fail(a->options, CTL_REFUSED,
                             "the leader's version cannot filter a list of dead "
                             "letters: omit --filter");
-        uint64_t got = add_csv_rows(l, &a->fields, left, p->edge);
+        uint64_t got = add_csv_rows(l, &a->fields, left);
         admin_read_left(a, &l->left_behind);
-        has_more = next_page(p, a, got, wanted);
+        has_more = next_page(p, a);
         left -= got;
     }
     return code;
@@ -418,7 +420,7 @@ run_day(const struct options *o,
         code = admin_send_request(&a, slice_of(request.data, request.size));
     listing_begin(&l, columns);
     if (code == CTL_DONE)
-        (void)add_csv_rows(&l, &a.fields, UINT64_MAX, NULL);
+        (void)add_csv_rows(&l, &a.fields, UINT64_MAX);
     listing_end(&l, o, code);
     admin_end(&a);
     bytes_fini(&request);

@@ -2,6 +2,7 @@
 #include "ctl/commands/filter.h"
 
 #include "base/json/json.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
@@ -39,13 +40,36 @@ put_reason(const struct options *o, struct slice value, struct bytes *out)
 }
 
 static enum ctl_exit
-put_key(const struct options *o, struct slice value, struct bytes *out)
+put_string(const char *member, struct slice value, struct bytes *out)
 {
-    (void)o;
-    bytes_put_text(out, ",\"publisherkey\":\"");
+    bytes_printf(out, ",\"%s\":\"", member);
     json_escape(out, value);
     bytes_put_u8(out, '"');
     return CTL_DONE;
+}
+
+static enum ctl_exit
+put_key(const struct options *o, struct slice value, struct bytes *out)
+{
+    (void)o;
+    return put_string("publisherkey", value, out);
+}
+
+static enum ctl_exit
+put_match(const struct options *o, struct slice value, struct bytes *out)
+{
+    if (value.size > LIMIT_MATCH_BYTES)
+        return ctl_fail(o, CTL_USAGE, "--filter match= takes at most %d bytes", LIMIT_MATCH_BYTES);
+    return put_string("match", value, out);
+}
+
+static enum ctl_exit
+put_attribute(const struct options *o, struct slice value, struct bytes *out)
+{
+    if (value.size > LIMIT_MATCH_BYTES || memchr(value.data + 1, '=', value.size - 1) == NULL)
+        return ctl_fail(o, CTL_USAGE, "--filter attribute=%.*s: use NAME=VALUE of at most %d bytes",
+                        (int)value.size, (const char *)value.data, LIMIT_MATCH_BYTES);
+    return put_string("attribute", value, out);
 }
 
 static const struct {
@@ -53,9 +77,8 @@ static const struct {
     bool is_of_dead; /* True if the term applies only to dead letters. */
     enum ctl_exit (*put)(const struct options *o, struct slice value, struct bytes *out);
 } NAMES[] = {
-    {"older", true, put_older},
-    {"reason", true, put_reason},
-    {"key", false, put_key},
+    {"older", true, put_older},  {"reason", true, put_reason},        {"key", false, put_key},
+    {"match", false, put_match}, {"attribute", false, put_attribute},
 };
 
 /* Converts one NAME=VALUE term. seen has a bit for each name, to detect duplicates. */
@@ -74,14 +97,13 @@ put_pair(
         *seen |= 1u << i;
         return NAMES[i].put(o, slice_of(equals + 1, pair.size - size - 1), out);
     }
-    return ctl_fail(o, CTL_USAGE,
-                    is_dead
-                        ? "--filter %.*s: filter dead letters with a comma-separated list of "
-                          "reason=nack|moved|damaged|attempts|expired|maxlen, older=DURATION, "
-                          "key=PUBLISHERKEY and "
-                          "text=TEXT"
-                        : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
-                    (int)pair.size, (const char *)pair.data);
+    return ctl_fail(
+        o, CTL_USAGE,
+        is_dead ? "--filter %.*s: filter dead letters with a comma-separated list of "
+                  "reason=nack|moved|damaged|attempts|expired|maxlen, "
+                  "older=DURATION, " FILTER_COMMON_TERMS " and text=TEXT"
+                : "--filter %.*s: these messages can be filtered only by " FILTER_COMMON_TERMS,
+        (int)pair.size, (const char *)pair.data);
 }
 
 enum ctl_exit

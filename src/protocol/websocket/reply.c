@@ -136,6 +136,10 @@ put_list(const struct reply *reply, struct bytes *out)
         at = put_column(at, is_amqp ? BODY_AMQP : body_public_type(view->fields.type));
         at = put_column(at, view->fields.received_ms / 1000);
         out->size = (size_t)(at - out->data);
+        if (reply->has_names)
+            bytes_put_u8(out, ',');
+        if (reply->has_names && view->name != NULL)
+            json_escape(out, blob_slice(view->name));
         if (reply->is_detailed)
             put_dead_letter(view, out);
         bytes_put_text(out, "\\n");
@@ -366,7 +370,7 @@ reply_format(const struct request *request, const struct reply_names *names, str
         break;
     case REPLY_LIST:
         put_list(reply, out);
-        if (reply->is_detailed)
+        if (reply->is_detailed || reply->has_names)
             put_rest(request, out);
         break;
     case REPLY_MESSAGE:

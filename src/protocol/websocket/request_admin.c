@@ -93,6 +93,7 @@ read_page(struct request_parser *p, struct request *r, uint16_t *code)
         code_add(code, FAILURE_COUNT);
         r->reply.number = count != NULL && count->type == JSON_NUMBER;
     }
+    (void)field_bool(json_find(&p->object, "names"), &f->has_names);
     if (f->command == ADMIN_GETDLQMSGS)
         request_read_details(p, r, code);
     return true;

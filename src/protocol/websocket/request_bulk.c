@@ -3,7 +3,7 @@
  *
  * A redrive selects either one message by "id" or up to "count" messages. A purge
  * always takes a count. With a count, messages can be filtered by state, dead-letter reason,
- * age and message key. */
+ * age, message key and contents. */
 #include "base/limits.h"
 #include "protocol/websocket/fields.h"
 
@@ -37,6 +37,30 @@ read_reason(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
         code_add(code, FAILURE_FILTER);
 }
 
+/* Copies an optional text field of 1 to LIMIT_MATCH_BYTES. Returns false if it is invalid. */
+static bool
+read_condition(struct request_parser *p, const char *name, uint8_t *out, uint16_t *ret_size)
+{
+    const struct json_member *m = json_find(&p->object, name);
+    struct slice text;
+    if (m == NULL)
+        return true;
+    if (!field_text(p, m, LIMIT_MATCH_BYTES, &text) || text.size == 0)
+        return false;
+    memcpy(out, text.data, text.size);
+    *ret_size = (uint16_t)text.size;
+    return true;
+}
+
+static bool
+read_match(struct request_parser *p, struct message_match *match)
+{
+    return read_condition(p, "match", match->text, &match->text_size) &&
+           read_condition(p, "attribute", match->attribute, &match->attribute_size) &&
+           (match->attribute_size == 0 ||
+            memchr(match->attribute + 1, '=', match->attribute_size - 1u) != NULL);
+}
+
 static void
 read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
 {
@@ -53,6 +77,8 @@ read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
             code_add(code, FAILURE_FILTER);
         }
     }
+    if (!read_match(p, &bulk->match))
+        code_add(code, FAILURE_FILTER);
     if (older != NULL && !field_integer(older, 1, OLDER_MAX_SECS, &bulk->older_secs))
         code_add(code, FAILURE_FILTER);
     if (dry != NULL && !field_bool(dry, &bulk->is_dry))
@@ -64,7 +90,8 @@ read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
 static bool
 has_filter(const struct admin_bulk *bulk)
 {
-    return bulk->reasons != 0 || bulk->key_size != 0 || bulk->older_secs != 0;
+    return bulk->reasons != 0 || bulk->key_size != 0 || bulk->older_secs != 0 ||
+           message_match_is_set(&bulk->match);
 }
 
 static void

@@ -38,8 +38,10 @@ expected_reply(const struct stream *s, const struct request *r)
     switch (r->admin->command) {
     case ADMIN_GETMSGS:
     case ADMIN_GETDLQMSGS:
-        return REPLY_SMALL + r->admin->count * ((uint32_t)sizeof(struct message_view) +
-                                                (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
+        return REPLY_SMALL +
+               r->admin->count * ((uint32_t)sizeof(struct message_view) +
+                                  (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u) +
+                                  (r->admin->has_names ? LIMIT_MESSAGE_NAME_BYTES : 0u));
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
         /* The message can exceed the current size limit if it was published with

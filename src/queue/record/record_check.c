@@ -126,6 +126,8 @@ record_task_is_valid(const struct queue_task *task)
            task->merged <= task->moved && is_number(task->total) &&
            task->reasons < 1u << DEAD_REASONS && task->key_size <= sizeof task->key &&
            task->text_size <= sizeof task->text && task->scope < PROMOTE_SCOPES &&
+           task->match.text_size <= LIMIT_MATCH_BYTES &&
+           task->match.attribute_size <= LIMIT_MATCH_BYTES &&
            memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
            (!task_has_cursor(task->kind) || is_cursor(task->cursor));
 }

@@ -342,6 +342,22 @@ enum task_remainder {
     REMAINING_KINDS
 };
 
+/* The conditions on a message's contents, which only the leader evaluates (broker/admin/match.h).
+ * A size of 0 disables a condition. */
+struct message_match {
+    uint16_t text_size;
+    uint16_t attribute_size;
+    uint8_t text[LIMIT_MATCH_BYTES];      /* A text that occurs in the message. */
+    uint8_t attribute[LIMIT_MATCH_BYTES]; /* An exact attribute, as NAME=VALUE. */
+};
+
+/* Returns true if there is a condition. */
+static inline bool
+message_match_is_set(const struct message_match *match)
+{
+    return match->text_size > 0 || match->attribute_size > 0;
+}
+
 /* A task, which is a background redrive, move or replay (queue/task.h). Log records,
  * the replicated state and replies to clients all use this struct. */
 struct queue_task {
@@ -390,8 +406,9 @@ struct queue_task {
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
     uint8_t scope; /* For TASK_PROMOTE, an enum promote_scope. */
-    /* For a redrive or promotion, the maximum number of messages, or 0 for no limit. */
+    /* For a redrive or move, the maximum number of messages, or 0 for no limit. */
     uint32_t max;
+    struct message_match match;
     /* If has_text is set, the task selects only messages whose last failure reason
      * from a consumer is `text`, which may be empty. */
     bool has_text;

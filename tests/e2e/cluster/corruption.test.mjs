@@ -475,6 +475,8 @@ describe("a single node", () => {
     const reply = await admin.ask({ cmd: "getdlqmsg", id: ids[3] });
     assert.deepEqual(reply.msg, { id: ids[3], damaged: true, file: Buffer.from("Body 3, in full").toString("base64") });
     assert.equal((await admin.ask({ cmd: "getdlqmsg", id: ids[0] })).code, 301);
+    const dry = ctl("dlq", "redrive", ids[3], "--dry-run", "--queue", "demo", "--socket", cluster.info.nodes[0].socket);
+    assert.match(dry.stderr, /its body is corrupt/);
     const subscriber = await cluster.subscriber(20);
     const got = [];
     for (let i = 0; i < 8; i++) got.push((await subscriber.message()).body);

@@ -45,6 +45,40 @@ test("the msg commands find, list, search and purge paged-out messages", async (
   assert.deepEqual(await listed("dlq list --queue deep"), [ids[43]]);
 });
 
+test("lists, searches and filters know the attributes of paged-out messages", async () => {
+  for (const name of ["tasks", "aside"]) await t.json(`queue create ${name}`);
+  const publish = (task, count) => t.ctl(`pub tasks x --count ${count} --attribute task=${task}`);
+  await publish("shop.pay_all", COUNT - 20);
+  await publish("shop.pay", 20);
+  await pagedOut("tasks");
+  const { messages } = await t.json("msg list --queue tasks");
+  assert.deepEqual([messages[0].name, messages.at(-1).name], ["shop.pay_all", "shop.pay"]);
+  const found = await t.ask("msg search --queue tasks --count 100 --match pay_all");
+  assert.deepEqual([found.messages.length, found.messages[0].name], [COUNT - 20, "shop.pay_all"]);
+
+  const exact = "--filter attribute=task=shop.pay";
+  assert.equal((await t.json(`msg move --queue tasks --to aside --count 7 ${exact}`)).moved, 7);
+  assert.deepEqual(
+    await listed("msg list --queue aside"),
+    messages.slice(-20, -13).map((m) => m.id),
+  );
+  for (const { id } of [messages[0], messages.at(-1)]) await t.json(`dlq move ${id} --queue tasks`);
+  assert.match((await t.ctl("dlq list --queue tasks")).out, /\n {2}shop\.pay_all\n/);
+  assert.deepEqual(await listed(`dlq list --queue tasks ${exact}`), [messages.at(-1).id]);
+  assert.equal((await t.json("dlq redrive --queue tasks --all --filter match=pay_all")).redriven, 1);
+  assert.equal((await t.json(`msg purge --queue tasks --yes ${exact}`)).purged, 12);
+  await t.refused(2, /use NAME=VALUE/, "msg purge --queue tasks --yes --filter attribute=task");
+  await t.refused(7, /key-mode=auto/, "queue set tasks key-mode=fair");
+});
+
+test("a list with names continues after a page that has read enough", async () => {
+  await t.json("queue create large");
+  await t.ctl(`pub large ${"x".repeat(60000)} --count 25 --attribute type=big`);
+  const { messages } = await t.json("msg list --queue large");
+  assert.deepEqual([messages.length, messages.at(-1).name], [25, "big"]);
+  assert.equal((await t.json("msg purge --queue large --yes --filter match=big")).purged, 25);
+});
+
 test("the dlq commands find and redrive a subscription's paged-out dead letters", async () => {
   const ids = await t.publish(await t.pair("cms"), numbered(COUNT));
   await t.consume("cms", COUNT, { ack: 0, reason: "page 7 is missing" });

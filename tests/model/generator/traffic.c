@@ -464,16 +464,27 @@ close_consumers(void)
 
 /* --- Operators --- */
 
-/* Selects one message, the oldest few, those of one key, or all. */
+static void
+add_filter(void)
+{
+    if (chance(MESSAGE_KEYS, 22))
+        add("--filter key=a");
+    else if (chance(COLORS, 25))
+        add("--filter %s", one_of("attribute=color=red match=blue"));
+}
+
+/* Selects one message, the oldest few, those that pass a filter, or all. */
 static void
 add_selection(const struct copy *c, bool may_count, const char *all)
 {
-    if (c != NULL && below(3) == 0)
+    if (c != NULL && below(3) == 0) {
         add("#%u", c->content.m->serial);
-    else if (may_count && below(4) == 0)
+    } else if (may_count && below(4) == 0) {
         add("--count %u", 1 + below(draw.burst));
-    else
-        add("%s%s", all, chance(MESSAGE_KEYS, 25) ? " --filter key=a" : "");
+    } else {
+        add("%s", all);
+        add_filter();
+    }
 }
 
 /* A rate spreads the deadlines of a task's messages over the slot of a comparison. */
@@ -509,8 +520,10 @@ run_task(void)
             play_new_line("sqs cancel %s", q->name);
         return;
     } else if (kind < 8) {
-        add("ctl msg move%s%s", has_rate() ? " --rate 2" : "",
-            chance(MESSAGE_KEYS, 20) ? " --filter key=a" : "");
+        add("ctl msg move%s", has_rate() ? " --rate 2" : "");
+        add_filter();
+        if (below(5) == 0)
+            add("--count %u", 1 + below(draw.burst));
         if (below(4) != 0)
             add("--to %s", chance(DEDICATED, 20) ? "s1" : some_destination(q->name));
     } else if (kind < 10 && draw.has[TOPICS]) {

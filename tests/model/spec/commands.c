@@ -2,6 +2,7 @@
  * promises to handle or to report those of them that it has to. */
 #include "tests/model/spec/state.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,10 +15,20 @@ queue_of(const struct line *l)
     return object_named(name != NULL ? name : "");
 }
 
-static char
-key_filter_of(const struct line *l)
+static const char *
+filter_of(const struct line *l)
 {
-    return line_has(l, "--filter") ? line_text(l, "--filter")[strlen("key=")] : '\0';
+    return line_has(l, "--filter") ? line_text(l, "--filter") : "";
+}
+
+/* A filter is empty, key=KEY, attribute=color=COLOR or match=COLOR. */
+static bool
+filter_selects(const char *filter, const struct copy *c)
+{
+    if (filter[0] == '\0')
+        return true;
+    const char *value = strrchr(filter, '=') + 1;
+    return filter[0] == 'k' ? value[0] == c->content.m->key : !strcmp(value, c->content.m->color);
 }
 
 /* Returns true if the command's id, job id or filter selects the message. */
@@ -29,7 +40,7 @@ is_selected(const struct line *l, const struct copy *c)
                c->source == NULL;
     if (l->words[2][0] == '#')
         return c->content.m->serial == strtoul(l->words[2] + 1, NULL, 10);
-    return key_filter_of(l) == '\0' || key_filter_of(l) == c->content.m->key;
+    return filter_selects(filter_of(l), c);
 }
 
 /* Returns true if the line redrives dead letters itself, possibly beside a running task. */
@@ -80,8 +91,12 @@ mark_dead(const struct line *l, const struct object *q, enum mark mark)
 static void
 start_task(struct object *q, enum task_type type, const char *other)
 {
-    q->tasks[type] = (struct task){true, other != NULL ? object_named(other) : NULL,
-                                   .started_ms = UNLIMITED, .key = key_filter_of(model.line)};
+    q->tasks[type] =
+        (struct task){true, other != NULL ? object_named(other) : NULL, .started_ms = UNLIMITED};
+    (void)snprintf(q->tasks[type].filter, sizeof q->tasks[type].filter, "%s",
+                   filter_of(model.line));
+    if (line_has(model.line, "--count"))
+        q->tasks[type].count_max = strtoull(line_text(model.line, "--count"), NULL, 10);
 }
 
 static void
@@ -135,8 +150,7 @@ commands_mark_waiting(const struct copy *c)
 {
     const struct task *move = &c->queue->tasks[DO_MOVE];
     uint64_t at_ms = c->entry != NULL ? c->entry->at_ms : model.now_ms;
-    return move->is_running && at_ms <= move->started_ms &&
-                   (move->key == '\0' || move->key == c->content.m->key)
+    return move->is_running && at_ms <= move->started_ms && filter_selects(move->filter, c)
                ? TO_MOVE
                : 0;
 }

@@ -655,13 +655,17 @@ static void
 pass_on(struct copy *c, const struct observation *o)
 {
     struct object *q = c->queue, *target = target_of(c, TO_REDRIVE);
-    if (target == NULL || strcmp(target->name, o->target) != 0)
+    bool is_move = target == NULL || strcmp(target->name, o->target) != 0;
+    if (is_move)
         target = target_of(c, TO_MOVE);
     if (c->state == DEAD) {
         REQUIRE(c->is_forwarded && may_forward(c), "Owed",
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c, o->forwarding);
     } else if (target != NULL && o->death == DIED_OTHERWISE) {
+        struct task *move = &q->tasks[DO_MOVE];
+        REQUIRE(!is_move || move->count_max == 0 || ++move->count <= move->count_max, "Permitted",
+                "a move from %s has exceeded its count", q->name);
         owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;
     } else {
         REQUIRE(q->dead_letter_queue != NULL &&

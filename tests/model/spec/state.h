@@ -149,10 +149,11 @@ struct copy {
 struct task {
     bool is_running;
     struct object *other; /* The target of a move, or the topic of a replay. */
-    uint64_t count;       /* The messages that a replay has delivered. */
+    uint64_t count;       /* The messages that a replay or move has passed on. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
     uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
-    char key;            /* The key that a move selects, or 0 for all messages. */
+    uint64_t count_max;  /* The --count of a move, or 0. */
+    char filter[2 * NAME_BYTES]; /* The --filter of a move, or empty. */
 };
 
 /* The times until which a deduplication id is certainly known, and until which it may be. */

@@ -22,6 +22,7 @@ main(void)
     srunner_add_suite(runner, suite_login());
     srunner_add_suite(runner, suite_bounds());
     srunner_add_suite(runner, suite_bulk());
+    srunner_add_suite(runner, suite_description());
     srunner_add_suite(runner, suite_paging());
     srunner_add_suite(runner, suite_paging_keys());
     srunner_add_suite(runner, suite_corrupt());

@@ -10,6 +10,7 @@ Suite *suite_audit(void);
 Suite *suite_batch(void);
 Suite *suite_bounds(void);
 Suite *suite_bulk(void);
+Suite *suite_description(void);
 Suite *suite_api(void);
 Suite *suite_clock(void);
 Suite *suite_corrupt(void);

@@ -679,8 +679,8 @@ END_TEST
 
 START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
 {
-    struct search search = {
-        .queue = world_queue(&w), .match = slice_from_text("needle"), .count = 10};
+    const struct bulk filter = {.match = {.text = "needle", .text_size = 6}};
+    struct search search = {.queue = world_queue(&w), .filter = &filter, .count = 10};
     struct uuid after;
     send_many(&w, (SEARCH_SCANNED_MAX / API_ENTRIES + 1) * API_ENTRIES);
     send_text(&w, "a needle", 0);

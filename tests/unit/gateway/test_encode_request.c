@@ -241,11 +241,12 @@ START_TEST(an_admin_request_round_trips)
         .is_before = true,
         .is_open = true,
         .is_detailed = true,
+        .has_names = true,
         .has_id = true,
         .id = ID(2),
         .count = 1000,
         .settings = {2, {{SETTING_MAX_PRIORITY, UINT64_MAX}, {SETTING_MAX_TASKS, 5}}},
-        .bulk = {BULK_DLQ, true, true, true, 0xff, 3, "key", 60, ID(3)},
+        .bulk = {BULK_DLQ, true, true, true, 0xff, 3, "key", 60, {4, 3, "text", "a=b"}, ID(3)},
         .events = {EVENTS_NOTIFICATIONS, 7, UINT64_MAX, 8, 9, 4, "name"},
     };
     struct request *r = request_of(RPC_ADMIN);

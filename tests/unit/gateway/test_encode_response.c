@@ -193,7 +193,8 @@ START_TEST(a_message_and_a_list_round_trip)
         v->body = blob_get(body);
         memcpy(&v->dead_letter, &dead_letter, sizeof dead_letter);
     } else if (_i == 1) {
-        r->reply.is_detailed = r->reply.has_more = true;
+        r->reply.is_detailed = r->reply.has_names = r->reply.has_more = true;
+        v->name = blob_get(body);
         v->dead_reason = "nack";
         v->dead_text = blob_get(body);
         v->dead_ms = 19;
@@ -203,6 +204,8 @@ START_TEST(a_message_and_a_list_round_trip)
     same_name(&decoded->reply.rows->dead_reason, v->dead_reason);
     if (_i < 2)
         same_blob(_i == 0 ? &decoded->reply.rows->body : &decoded->reply.rows->dead_text, body);
+    if (_i == 1)
+        same_blob(&decoded->reply.rows->name, body);
     ck_assert_mem_eq(decoded->reply.rows, v, sizeof *v);
     expect_reply(decoded, r);
 }

@@ -55,7 +55,19 @@ read_older(struct bulk *bulk, const char *value, uint64_t now_ms)
     return true;
 }
 
-/* Parses one NAME=VALUE term of --filter. Only `key=` applies to every operation. */
+/* Stores a condition of struct message_match. Returns false if it is too long or already set. */
+static bool
+read_condition(uint8_t out[LIMIT_MATCH_BYTES], uint16_t *size, const char *value)
+{
+    const struct slice text = slice_from_text(value);
+    if (*size > 0 || text.size > LIMIT_MATCH_BYTES)
+        return false;
+    memcpy(out, text.data, text.size);
+    *size = (uint16_t)text.size;
+    return true;
+}
+
+/* Parses one NAME=VALUE term of --filter. */
 static bool
 read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 {
@@ -68,6 +80,11 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
         bulk->key = slice_from_text(value);
         return bulk->key.size <= LIMIT_KEY_BYTES;
     }
+    if (strcmp(pair, "match") == 0)
+        return read_condition(bulk->match.text, &bulk->match.text_size, value);
+    if (strcmp(pair, "attribute") == 0)
+        return strchr(value + 1, '=') != NULL &&
+               read_condition(bulk->match.attribute, &bulk->match.attribute_size, value);
     if (bulk->is_promotion && strcmp(pair, "state") == 0) {
         bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
         return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
@@ -103,17 +120,23 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
 {
     const char *filter = command->options.filter;
     uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    const char *match = command->options.match;
+    if (match != NULL && !read_condition(bulk->match.text, &bulk->match.text_size, match)) {
+        command_fail(command, EXIT_USAGE, "--match takes at most %d bytes", LIMIT_MATCH_BYTES);
+        return false;
+    }
     if (filter == NULL || read_filters(bulk, storage, filter, now_ms))
         return true;
     command_fail(command, EXIT_USAGE,
-                 bulk->states == BULK_STATE_DEAD
-                     ? "--filter takes a comma-separated list of "
-                       "reason=nack|moved|damaged|attempts|expired|maxlen, key=PUBLISHERKEY, "
-                       "older=DURATION and text=TEXT, where text= must be last"
-                 : bulk->is_promotion
-                     ? "--filter takes a comma-separated list of state=delayed|retrying, "
-                       "key=PUBLISHERKEY and text=TEXT, where text= must be last"
-                     : "--filter takes key=PUBLISHERKEY");
+                 "--filter takes a comma-separated list of %s. match= and attribute= may each "
+                 "occur once, with up to %d bytes",
+                 bulk->states == BULK_STATE_DEAD ? "reason=nack|moved|damaged|attempts|expired|"
+                                                   "maxlen, older=DURATION, " FILTER_COMMON_TERMS
+                                                   " and text=TEXT, where text= must be last"
+                 : bulk->is_promotion ? "state=delayed|retrying, " FILTER_COMMON_TERMS
+                                        " and text=TEXT, where text= must be last"
+                                      : FILTER_COMMON_TERMS,
+                 LIMIT_MATCH_BYTES);
     return false;
 }
 
@@ -272,6 +295,7 @@ command_bulk_task(struct command *command, enum task_kind kind)
         .before_ms = context->bulk.before_ms,
         .max = (uint32_t)o->count,
         .text = context->bulk.text,
+        .match = context->bulk.match,
     };
     /* A command that had to read from the disk counts against max-admin-operations. The new
      * task counts too, so release the command's charge first. */

@@ -9,11 +9,11 @@
 /* Storage for a parsed --filter. The message key and the failure text in struct bulk
  * point into it. */
 struct filter_storage {
-    char terms[128 + 2 * LIMIT_KEY_BYTES + LIMIT_REASON_BYTES];
+    char terms[128 + 2 * LIMIT_KEY_BYTES + LIMIT_REASON_BYTES + 4 * LIMIT_MATCH_BYTES];
     struct slice text;
 };
 
-/* Parses the command's --filter option, if it has one, and stores the conditions in
+/* Parses the command's options --filter and --match, if it has them, and stores the conditions in
  * `bulk`. The caller must set bulk->states first. If the filter is invalid, sends an
  * error reply, frees the command and returns false. */
 bool command_read_bulk_filter(struct command *command,

@@ -49,13 +49,31 @@ redrive_one_as_task(struct command *command, const struct queue *q, struct messa
     /* Both a command that has read from the disk and a new task count against
      * max-admin-operations, so the command releases its charge first. */
     admin_op_end(b, &command->charge);
-    if (m->state != MESSAGE_WAITING)
+    command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+}
+
+/* Checks that the dead letter m can return to q. On failure, releases m, sends an error reply,
+ * frees the command and returns false. */
+static bool
+admit_one(struct command *command, const struct queue *q, struct message *m)
+{
+    const struct queue *holder = m->queue;
+    bool is_damaged = m->is_damaged;
+    bool is_in_flight = holder != q && m->state != MESSAGE_WAITING;
+    unsigned code = job_index_is_taken(q, m) ? FAILURE_JOB_TAKEN : trim_check_keeps(q->settings, q);
+    if (code == 0 && !is_damaged && !is_in_flight)
+        return true;
+    scan_release(replica_broker(command->node->replica), m);
+    if (code != 0)
+        command_fail_code(command, code);
+    else if (is_damaged)
+        command_fail(command, EXIT_REFUSED, "cannot redrive the message: its body is corrupt");
+    else
         command_fail(command, EXIT_REFUSED,
                      "the message is not waiting in %s: check its state with 'msg "
                      "history' on that queue",
-                     m->queue->name);
-    else
-        command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+                     holder->name);
+    return false;
 }
 
 static void
@@ -76,14 +94,8 @@ redrive_one(struct command *command, const struct queue *q)
     if (!command_has_scanned(command, st, command_run))
         return;
     bool is_there = st == ST_OK;
-    unsigned code = !is_there                  ? 0
-                    : job_index_is_taken(q, m) ? FAILURE_JOB_TAKEN
-                                               : trim_check_keeps(q->settings, q);
-    if (code != 0) {
-        scan_release(b, m);
-        command_fail_code(command, code);
+    if (is_there && !admit_one(command, q, m))
         return;
-    }
     if (is_there && m->queue != q && !o->is_dry_run) {
         redrive_one_as_task(command, q, m);
         return;
@@ -97,10 +109,6 @@ redrive_one(struct command *command, const struct queue *q)
         command_refuse(command, FAILURE_LENGTH_LIMIT,
                        "cannot redrive the message: the queue has no space within max-length or "
                        "max-length-bytes");
-        return;
-    }
-    if (st == ST_CORRUPT) {
-        command_fail(command, EXIT_REFUSED, "cannot redrive the message: its body is corrupt");
         return;
     }
     if (st != ST_OK) {

@@ -7,6 +7,7 @@
 
 #include "base/crc32c.h"
 #include "broker/admin/operate.h"
+#include "broker/admin/task.h"
 #include "broker/internal.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -287,6 +288,42 @@ START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
 }
 END_TEST
 
+/* Every body matches if _i is 1, and none if it is 0. */
+START_TEST(a_filter_on_contents_reads_a_limited_size_in_each_step)
+{
+    struct bulk bulk = {.states = BULK_STATE_DEAD,
+                        .match = {.text = {_i == 1 ? 'x' : 'y'}, .text_size = 1}};
+    struct bulk_result result = run(&bulk, false);
+    struct uuid limit = id_of(LIMIT_BULK_MESSAGES - 1);
+    ck_assert(result.has_more && uuid_compare(&result.seen, &limit) < 0);
+    while (result.has_more) {
+        advance(&bulk, &result);
+        result = run(&bulk, false);
+    }
+    world_commit(&w);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, _i == 1 ? 0 : MESSAGES);
+}
+END_TEST
+
+START_TEST(a_task_keeps_its_filter_on_contents_after_a_failover)
+{
+    const struct uuid id = id_of(MESSAGES - 1);
+    struct task_spec spec = {.kind = TASK_REDRIVE, .max = 5, .match.text_size = UUID_TEXT_SIZE};
+    uuid_format(&id, (char *)spec.match.text);
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    world_commit(&w);
+    ck_assert_ptr_nonnull(task_running(world_queue(&w), TASK_REDRIVE));
+    world_fail_over(&w);
+    for (unsigned i = 0; i < 100 && task_running(world_queue(&w), TASK_REDRIVE) != NULL; i++) {
+        world_tick(&w, 10);
+        world_commit(&w);
+    }
+    ck_assert_int_eq(task_by_age(world_queue(&w), 0)->state, TASK_FINISHED);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, MESSAGES - 1);
+    ck_assert_int_eq(queue_message(world_queue(&w), &id)->state, MESSAGE_WAITING);
+}
+END_TEST
+
 Suite *
 suite_bulk(void)
 {
@@ -302,6 +339,8 @@ suite_bulk(void)
     tcase_add_test(tc, dead_letters_expire_behind_many_newer_dead_letters);
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
     tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower, 0, 2);
+    tcase_add_loop_test(tc, a_filter_on_contents_reads_a_limited_size_in_each_step, 0, 2);
+    tcase_add_test(tc, a_task_keeps_its_filter_on_contents_after_a_failover);
     suite_add_tcase(suite, tc);
     return suite;
 }

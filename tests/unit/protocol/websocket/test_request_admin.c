@@ -395,6 +395,9 @@ START_TEST(redrive_of_one_message_rejects_filters)
         {REDRIVE_ONE "\"count\":1,\"dryrun\":true}", "418"},
         {REDRIVE_ONE "\"reason\":\"nack\"}", "418"},
         {REDRIVE_ONE "\"older\":60}", "418"},
+        {REDRIVE_ONE "\"match\":\"a\"}", "418"},
+        {"{\"cmd\":\"redrive\",\"count\":1,\"match\":\"\"}", "418"},
+        {"{\"cmd\":\"redrive\",\"count\":1,\"attribute\":\"=a\"}", "418"},
         {REDRIVE_ONE "\"publisherkey\":\"k-1\"}", "418"},
         {REDRIVE_ONE "\"after\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}", "418"},
     };

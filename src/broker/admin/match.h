@@ -1,0 +1,35 @@
+/* Selects messages by their contents, for every search, list, redrive, move, promotion and purge.
+ *
+ * Only the leader evaluates these conditions, and log records name the selected messages in another
+ * way. The cost depends on the size of each message, so a scan reads about MATCH_STEP_BYTES in one
+ * step. Core thread only. */
+#ifndef HF_BROKER_MATCH_H
+#define HF_BROKER_MATCH_H
+
+#include "queue/state.h"
+
+#define MATCH_STEP_BYTES (512u << 10)
+
+struct broker;
+struct description;
+
+/* What one step of a scan has read. Starts zeroed. */
+struct match_budget {
+    uint64_t read_bytes;
+    struct uuid last; /* The id of the last message that was counted. */
+};
+
+/* Initializes *ret as the description of m (protocol/content/description.h), and charges the work.
+ * A corrupt message gets an empty one. The caller must call description_fini(). */
+void match_describe(const struct broker *b, const struct message *m, struct description *ret);
+
+/* Returns true if m meets the conditions, and charges the work. Without conditions, returns true
+ * at no cost. */
+bool
+match_message(const struct broker *b, const struct message_match *match, const struct message *m);
+
+/* Counts m as read and returns true, or returns false if the step must end before m. A step always
+ * reads its first message, and never ends between two copies with the same id. */
+bool match_budget_admits(struct match_budget *budget, const struct message *m);
+
+#endif

@@ -1,0 +1,46 @@
+/* Describes a stored message for an operator, who searches it or sees it in a list.
+ *
+ * A description has more attributes than a consumer of another protocol receives. It adds the
+ * remaining properties of both versions of AMQP, the labels of a topic message, the attributes
+ * inside an SNS notification, and the headers that Celery stores in the body of an SQS message.
+ * The time to build it is linear in the size of the message. Any thread. */
+#ifndef HF_PROTOCOL_CONTENT_DESCRIPTION_H
+#define HF_PROTOCOL_CONTENT_DESCRIPTION_H
+
+#include "protocol/content/content.h"
+
+/* The slices point into the stored message or into the description, which must not be copied. */
+struct description {
+    struct slice body; /* Without an encoding. */
+    bool is_text;
+    /* A name occurs twice if a header has the name of a property. The header then comes first. */
+    const struct attribute *attributes;
+    size_t attribute_count;
+    size_t label_count; /* How many of the last attributes are the labels of a topic message. */
+    /* The name of the task or the type of the message, or empty. It is UTF-8 of at most
+     * LIMIT_MESSAGE_NAME_BYTES, without commas and control characters. */
+    struct slice name;
+
+    /* The remaining fields are private. */
+    struct content content;
+    struct content published; /* The message inside a notification. */
+    struct bytes all;         /* The storage of `attributes`. */
+    struct bytes envelope;    /* The body after base64 decoding, if that is a JSON object. */
+    struct bytes unescaped;
+    char message_id[UUID_TEXT_SIZE + 1];
+};
+
+/* Initializes d from a message's id, blob and fields, as stored in struct message. */
+void description_init(struct description *d,
+                      const struct uuid *id,
+                      const struct blob *message,
+                      const struct message_fields *fields);
+/* Frees the memory of a description. Accepts a zeroed one. */
+void description_fini(struct description *d);
+
+/* Returns true if the body or the value of an attribute contains the text, which is not empty. */
+bool description_contains(const struct description *d, struct slice text);
+/* Returns true if an attribute has exactly this name and value. */
+bool description_has(const struct description *d, struct slice name, struct slice value);
+
+#endif

@@ -1,0 +1,141 @@
+/* Tests the attributes and the name that an operator sees for a message of each encoding. */
+#include "tests/unit/broker/suites.h"
+
+#include "base/text/text.h"
+#include "encoding/amqp091_block.h"
+#include "protocol/content/description.h"
+
+#include <string.h>
+
+#define CELERY                                                                                     \
+    "{\"body\": \"W10=\", \"headers\": {\"task\": \"shop.\\u0070ay\", \"retries\": 2, "            \
+    "\"timelimit\": [null]}, \"properties\": {\"delivery_info\": {}, \"reply_to\": \"r1\"}}"
+
+static struct blob *blob;
+static struct description d;
+
+static void
+teardown(void)
+{
+    description_fini(&d);
+    blob_put(blob);
+}
+
+static void
+describe(enum body_type type, struct slice body, enum attributes_kind kind, struct slice block)
+{
+    const struct uuid id = {{1}};
+    struct message_fields fields = message_fields_default();
+    struct bytes all = {0};
+    fields.type = type;
+    fields.attributes_kind = kind;
+    fields.body_size = (uint32_t)body.size;
+    fields.attributes_size = (uint32_t)block.size;
+    bytes_put_slice(&all, body);
+    bytes_put_slice(&all, block);
+    blob = blob_copy(slice_of(all.data, all.size));
+    bytes_fini(&all);
+    description_init(&d, &id, blob, &fields);
+}
+
+static bool
+has(const char *name, const char *value)
+{
+    return description_has(&d, slice_from_text(name), slice_from_text(value));
+}
+
+static bool
+contains(const char *text)
+{
+    return description_contains(&d, slice_from_text(text));
+}
+
+START_TEST(amqp091_headers_and_properties_are_attributes)
+{
+    struct bytes headers = {0}, block = {0};
+    struct amqp091_properties p = {0};
+    amqp091_put_string(&headers, "type", slice_from_text("App\\Mail"));
+    amqp091_put_integer(&headers, "retries", 42);
+    size_t nested = amqp091_begin_table(&headers, "trace");
+    amqp091_put_string(&headers, "span", slice_from_text("deep"));
+    amqp091_end_nested(&headers, nested);
+    p.values[AMQP091_PROPERTY_HEADERS] = slice_of(headers.data, headers.size);
+    p.values[AMQP091_PROPERTY_CORRELATION_ID] = slice_from_text("c7");
+    p.values[AMQP091_PROPERTY_TYPE] = slice_from_text("mail");
+    p.values[AMQP091_PROPERTY_APP_ID] = slice_from_text("shop");
+    amqp091_block_put(&block, &(struct amqp091_block){.is_forwarded = false});
+    amqp091_properties_put(&block, &p, slice_of(NULL, 0));
+    describe(BODY_RAW_TEXT, slice_from_text("a\"b"), ATTRIBUTES_AMQP091,
+             slice_of(block.data, block.size));
+    ck_assert(has("type", "App\\Mail") && has("type", "mail") && has("retries", "42"));
+    ck_assert(has("correlation-id", "c7") && has("app-id", "shop") && !has("app-id", "sho"));
+    ck_assert(contains("deep") && contains("a\"b") && !contains("retries"));
+    ck_assert(slice_equal_text(d.name, "App\\Mail"));
+    bytes_fini(&headers);
+    bytes_fini(&block);
+}
+END_TEST
+
+START_TEST(amqp10_properties_are_attributes)
+{
+    /* The message-id 77, the subject "paid", the application property k=v, and the body "b". */
+    static const char message[] = "\x00\x53\x73\xc0\x0b\x04\x53\x4d\x40\x40\xa1\x04paid"
+                                  "\x00\x53\x74\xc1\x07\x02\xa1\x01k\xa1\x01v"
+                                  "\x00\x53\x77\xa1\x01\x62";
+    describe(BODY_AMQP, slice_of(message, sizeof message - 1), ATTRIBUTES_NONE, slice_of(NULL, 0));
+    ck_assert(has("message-id", "77") && has("k", "v") && slice_equal_text(d.body, "b"));
+    ck_assert(slice_equal_text(d.name, "paid"));
+}
+END_TEST
+
+/* The envelope is in base64 if _i is 1. */
+START_TEST(the_headers_in_a_celery_envelope_are_attributes)
+{
+    struct slice body = slice_from_text(CELERY);
+    struct bytes encoded = {0};
+    base64_encode(body, bytes_extend(&encoded, base64_encoded_size(body.size)));
+    describe(BODY_RAW_TEXT, _i == 1 ? slice_of(encoded.data, encoded.size) : body, ATTRIBUTES_NONE,
+             slice_of(NULL, 0));
+    ck_assert(has("retries", "2") && has("reply_to", "r1") && contains("shop.pay"));
+    ck_assert(slice_equal_text(d.name, "shop.pay"));
+    bytes_fini(&encoded);
+}
+END_TEST
+
+START_TEST(other_json_bodies_have_no_attributes)
+{
+    static const char *const bodies[] = {
+        "{\"headers\":{\"task\":\"a\"},\"properties\":{}}",
+        "{\"body\":1,\"properties\":{\"task\":\"a\"}}",
+        "{\"body\":1,\"properties\":{},\"headers\":{\"task\":\"a\"}",
+    };
+    describe(BODY_RAW_TEXT, slice_from_text(bodies[_i]), ATTRIBUTES_NONE, slice_of(NULL, 0));
+    ck_assert(d.attribute_count == 0 && d.name.size == 0);
+}
+END_TEST
+
+START_TEST(a_name_ends_before_a_separator)
+{
+    static const char *const attributes[] = {
+        "{\"type\":\"x\",\"NServiceBus.EnclosedMessageTypes\":\"Shop.Paid, Shop, Version=1\"}",
+        "{\"task\":\"Shop.Paid\\nsecond row\"}",
+    };
+    describe(BODY_TEXT, slice_from_text("x"), ATTRIBUTES_JSON, slice_from_text(attributes[_i]));
+    ck_assert(slice_equal_text(d.name, "Shop.Paid"));
+}
+END_TEST
+
+Suite *
+suite_description(void)
+{
+    Suite *suite = suite_create("description");
+    TCase *tc = tcase_create("description");
+    tcase_add_checked_fixture(tc, NULL, teardown);
+    tcase_add_test(tc, amqp091_headers_and_properties_are_attributes);
+    tcase_add_test(tc, amqp10_properties_are_attributes);
+    tcase_add_loop_test(tc, the_headers_in_a_celery_envelope_are_attributes, 0, 2);
+    tcase_add_loop_test(tc, other_json_bodies_have_no_attributes, 0, 3);
+    tcase_add_loop_test(tc, a_name_ends_before_a_separator, 0, 2);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
