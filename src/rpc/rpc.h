@@ -744,9 +744,9 @@ void rpc_free(struct rpc_msg *rpc);
 void rpc_list_free(struct mail_list *chain);
 /* Appends all messages of `more` to `to`, and leaves `more` empty. O(1). */
 void rpc_list_move(struct mail_list *to, struct mail_list *more);
-
-/* Returns how long the sender of a completed request must wait before it publishes again. The
- * result is 0 unless a publish with may_overdraw has exhausted a rate quota. */
+/* Returns how long the sender of a completed request must wait before it publishes again.
+ *
+ * The result is 0 unless a publish with may_overdraw has exhausted a rate quota. */
 static inline uint64_t
 request_rate_wait_ms(const struct request *r)
 {
