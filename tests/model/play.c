@@ -372,6 +372,16 @@ may_lag(const struct object *q)
     return false;
 }
 
+/* Returns the number of copies that the topics may still deliver. */
+static unsigned
+count_unread(void)
+{
+    unsigned count = 0;
+    EACH_ARCHIVED (a)
+        count += a->topic != NULL ? (unsigned)__builtin_popcount(a->allowed) : 0;
+    return count;
+}
+
 /* Returns the time until which the queue's messages have to wait, or 0 if it is empty. */
 static uint64_t
 drain(const struct object *q, unsigned round)
@@ -413,7 +423,8 @@ drain(const struct object *q, unsigned round)
     return end_ms;
 }
 
-/* Healthy consumers and redrives must be able to empty every queue. */
+/* Healthy consumers and redrives must be able to empty every queue. A queue with little space reads
+ * its lag in many rounds, so a round that shortens a lag does not count. */
 static void
 finish(void)
 {
@@ -427,17 +438,19 @@ finish(void)
     for (unsigned round = 0, busy_rounds = 0;
          busy_rounds < DRAIN_ROUNDS && round < 20 * DRAIN_ROUNDS; round++) {
         uint64_t end_ms = 0;
+        unsigned unread = count_unread();
         EACH_OBJECT (q) {
             uint64_t queue_ms = q->exists && !script_is_topic(q->name) ? drain(q, round) : 0;
             end_ms = MAX_OF(end_ms, queue_ms);
         }
         if (end_ms == 0)
             break;
-        busy_rounds += end_ms <= model.now_ms;
+        bool is_due = end_ms <= model.now_ms;
         play_extra("wait %u",
                    round == 0
                        ? 60
                        : 160 + (unsigned)((MAX_OF(end_ms, model.now_ms) - model.now_ms) / 1000));
+        busy_rounds += is_due && count_unread() >= unread;
     }
     model_check_empty();
     world_check();
