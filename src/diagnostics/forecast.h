@@ -9,24 +9,30 @@
  *    median ignores a single large step, such as a copied file. The mean cancels growth that
  *    is regularly deleted again.
  *
- * A steady loss is therefore detected after about five minutes, and its end is detected
- * equally late. */
+ * A few busy minutes say nothing about the next day, so a forecast reaches at most
+ * FORECAST_REACH times as far as the readings on which it is based. If the rate of the last ten
+ * minutes does not fill the disk within that reach, the last hour and then the last day are added.
+ * The lowest of their rates applies, so the end of a loss is always detected after about five
+ * minutes. */
 #ifndef HF_DIAGNOSTICS_FORECAST_H
 #define HF_DIAGNOSTICS_FORECAST_H
 
 #include <stdint.h>
 
-#define FORECAST_MINUTES 10
+#define FORECAST_MINUTES (24 * 60)
+/* An hour of readings must reach the time at which the warning "disk-filling" ends. */
+#define FORECAST_REACH   36
 #define FORECAST_MAX_MS  (UINT64_C(365) * 86400 * 1000)
 
 /* A zeroed struct has no readings. */
 struct forecast {
     /* The highest reading of each recent complete minute, oldest first. */
-    uint64_t peaks[FORECAST_MINUTES];
+    uint64_t peaks[FORECAST_MINUTES + 1];
     uint32_t peak_count;
     uint64_t minute_end_ms; /* The end of the current minute, or 0 before any reading. */
     uint64_t minute_peak;
-    /* The result, in bytes per minute. It is 0 if free space is not shrinking. */
+    /* The result, in bytes per minute. It is 0 if the disk will not be full within the reach of
+     * the readings. */
     uint64_t loss_bytes;
 };
 

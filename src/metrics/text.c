@@ -763,9 +763,8 @@ put_disk(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_disk_free_bytes", PROM_GAUGE,
                 "Free space on the data directory's file system at the last check.", d->free_bytes);
     prom_single(p, "holdfast_disk_time_to_full_seconds", PROM_GAUGE,
-                "Estimated time until the disk is full, from the last ten minutes. The "
-                "value is "
-                "one year if the disk will last longer.",
+                "Estimated time until the disk is full. The value is one year if there is no "
+                "estimate.",
                 min_u64(m->disk_full_in_ms, FORECAST_MAX_MS) / 1000);
     prom_single(p, "holdfast_disk_reserve_bytes", PROM_GAUGE,
                 "Space reserved for the log to use on a full disk.", d->reserve_bytes);

@@ -363,11 +363,41 @@ START_TEST(the_forecast_ignores_compaction_snapshots_and_single_steps)
 }
 END_TEST
 
+/* The growth would fill the disk in 14 hours. The node has just started, or has been idle. */
+START_TEST(the_forecast_does_not_extend_a_few_minutes_to_a_day)
+{
+    struct noisy_disk d = {.second = 1};
+    grow(&d, 120 * (uint64_t)_i, 0);
+    ck_assert_uint_eq(grow(&d, 15, 2 * MIB), 0);
+    ck_assert_uint_eq(grow(&d, 60, 0), 0);
+}
+END_TEST
+
+/* The growth fills the disk in less than two hours. */
+START_TEST(the_forecast_reports_fast_growth_within_minutes)
+{
+    struct noisy_disk d = {.second = 1};
+    grow(&d, 120 * (uint64_t)_i, 0);
+    ck_assert_uint_ge(grow(&d, 8, 20 * MIB), 10 * 60 * MIB);
+}
+END_TEST
+
+/* The growth fills the disk in 12 days. */
+START_TEST(the_forecast_of_slow_growth_needs_many_hours)
+{
+    struct noisy_disk d = {.second = 1};
+    ck_assert_uint_eq(grow(&d, 6 * 60, MIB / 10), 0);
+    grow(&d, 20 * 60, MIB / 10);
+    ck_assert_uint_ge(d.forecast.loss_bytes, 5 * MIB);
+    ck_assert_uint_le(d.forecast.loss_bytes, 7 * MIB);
+}
+END_TEST
+
 START_TEST(the_forecast_follows_steady_growth)
 {
     struct noisy_disk d = {.second = 1};
-    ck_assert_uint_eq(grow(&d, 3, MIB), 0);
-    grow(&d, 7, MIB);
+    ck_assert_uint_eq(grow(&d, 30, MIB), 0);
+    grow(&d, 30, MIB);
     for (int minute = 0; minute < 60; minute++) {
         grow(&d, 1, MIB);
         ck_assert_uint_ge(d.forecast.loss_bytes, 50 * MIB);
@@ -449,6 +479,9 @@ suite_problems(void)
     tcase_add_test(tc, a_backup_is_overdue_only_while_backups_are_expected);
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
     tcase_add_test(tc, the_forecast_ignores_compaction_snapshots_and_single_steps);
+    tcase_add_loop_test(tc, the_forecast_does_not_extend_a_few_minutes_to_a_day, 0, 2);
+    tcase_add_loop_test(tc, the_forecast_reports_fast_growth_within_minutes, 0, 2);
+    tcase_add_test(tc, the_forecast_of_slow_growth_needs_many_hours);
     tcase_add_test(tc, the_forecast_follows_steady_growth);
     tcase_add_loop_test(tc, the_advice_for_a_full_queue_depends_on_its_contents, 0,
                         ROWS(FULL_QUEUES));
