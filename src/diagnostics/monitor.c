@@ -262,12 +262,12 @@ scan_queue(struct monitor *v,
     if (sq->sample.lag == 0)
         sq->sample.caught_up_ms = max_u64(sq->sample.caught_up_ms, v->at_ms);
     sample_read_queue(&sq->sample, s, b, q, now_ms);
-    if (sq->has_move_advanced || sq->sample.move_phase != move_phase ||
+    if (sq->sample.has_move_advanced || sq->sample.move_phase != move_phase ||
         sq->sample.import_bytes != import_bytes)
         sq->sample.advanced_ms = now_ms;
     else if (may_await_other_imports(q))
         sq->sample.advanced_ms = max_u64(sq->sample.advanced_ms, v->imports_ms);
-    sq->has_move_advanced = false;
+    sq->sample.has_move_advanced = false;
     if (!uuid_is_zero(&sq->sample.import_task))
         v->imports_ms = max_u64(v->imports_ms, sq->sample.advanced_ms);
     if (broker_is_leading(b)) {
@@ -410,7 +410,7 @@ void
 monitor_move_advanced(struct monitor *v, const struct queue *q)
 {
     if (monitor_find(v, q) != NULL)
-        make_due(v, q)->has_move_advanced = true;
+        make_due(v, q)->sample.has_move_advanced = true;
 }
 
 const struct monitored_queue *

@@ -37,8 +37,7 @@ struct monitored_queue {
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
-    bool has_move_advanced; /* True if monitor_move_advanced() was called since the last scan. */
-    uint64_t delivered;     /* The queue's delivery total at the last scan. */
+    uint64_t delivered; /* The queue's delivery total at the last scan. */
     /* The number of the last consumer session that was checked for being slow. The next
      * scan continues after it. */
     uint64_t last_session;

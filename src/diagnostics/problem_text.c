@@ -109,6 +109,39 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+two_voters(struct problem_text *s, const struct problem_subject *of)
+{
+    (void)of;
+    bytes_put_text(&s->text, "The cluster has two voters, so it stops if either of them fails.");
+    bytes_put_text(&s->cause, "A quorum of two voters is both of them.");
+    bytes_put_text(&s->next, "Add a third voter with 'holdfastctl cluster add', or finish an "
+                             "interrupted 'holdfastctl cluster replace' by running it again.");
+}
+
+static void
+logins_failing(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct node_sample *latest = NULL;
+    for (uint32_t i = 0; i < of->cluster->node_count; i++) {
+        const struct node_sample *n = &of->cluster->nodes[i];
+        if (n->health[HEALTH_FAILED_LOGINS] > 0 &&
+            (latest == NULL ||
+             n->health[HEALTH_FAILED_LOGIN_AGE_MS] < latest->health[HEALTH_FAILED_LOGIN_AGE_MS]))
+            latest = n;
+    }
+    bytes_printf(&s->text, "%s logins have failed",
+                 phrase_number(problems_count_failed_logins(of->cluster)).text);
+    if (latest != NULL)
+        bytes_printf(&s->text, ", the latest %s ago on node %" PRIu64,
+                     phrase_duration(latest->health[HEALTH_FAILED_LOGIN_AGE_MS]).text, latest->id);
+    bytes_put_u8(&s->text, '.');
+    bytes_put_text(&s->cause, "A client's key or password was rotated, was deleted or has expired, "
+                              "or somebody is guessing credentials.");
+    bytes_put_text(&s->next, "Find the key and the client's address in that node's log event "
+                             "auth.failed, and give the client its current secret.");
+}
+
+static void
 backup_overdue(struct problem_text *s, const struct problem_subject *of)
 {
     const struct backup_status *b = &of->cluster->backup;
@@ -433,6 +466,8 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_NO_DISK_SPACE] = no_disk_space,
         [PROBLEM_TIME_SKEW] = time_skew,
         [PROBLEM_BACKUP] = backup_overdue,
+        [PROBLEM_TWO_VOTERS] = two_voters,
+        [PROBLEM_LOGINS] = logins_failing,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_EMPTY] = node_empty,
         [PROBLEM_NODE_BEHIND] = node_behind,

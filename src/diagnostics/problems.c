@@ -1,5 +1,5 @@
-/* Evaluates the problem rules. If a Prometheus alert in deploy/ covers the same
- * condition, both use the same threshold. */
+/* Evaluates the problem rules. If a Prometheus alert in deploy/ covers the same condition, both
+ * use the same threshold. Only the alert for failed logins needs more than the problem does. */
 #include "diagnostics/problems.h"
 
 #include "diagnostics/forecast.h"
@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #define DAY_MS                     (24 * HOUR_MS)
+#define FAILED_LOGINS              3
 #define NODE_LAG_MS                5000
 #define DISK_LOW_PERCENT           10
 #define FILLING_WARN_MS            DAY_MS
@@ -80,6 +81,15 @@ backup_severity(const struct cluster_sample *f, uint64_t now_ms)
     return critical_if(age_ms > 2 * b->max_age_ms, warn_if(age_ms > b->max_age_ms));
 }
 
+uint64_t
+problems_count_failed_logins(const struct cluster_sample *f)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < f->node_count; i++)
+        count += f->nodes[i].health[HEALTH_FAILED_LOGINS];
+    return count;
+}
+
 void
 problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint64_t now_ms)
 {
@@ -90,6 +100,8 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
         now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
     set(p, PROBLEM_BACKUP, backup_severity(f, now_ms), now_ms);
+    set(p, PROBLEM_TWO_VOTERS, warn_if(f->is_serving && f->voters == 2), now_ms);
+    set(p, PROBLEM_LOGINS, warn_if(problems_count_failed_logins(f) >= FAILED_LOGINS), now_ms);
 }
 
 enum health

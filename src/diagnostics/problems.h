@@ -10,6 +10,8 @@
 
 #define PROBLEM_CERTIFICATE_DAYS 14
 #define PROBLEM_KEY_EXPIRY_MS    (UINT64_C(14) * 24 * 3600 * 1000)
+/* A series of failed logins ends after this time without a failure. */
+#define PROBLEM_LOGINS_MS        (UINT64_C(5) * 60 * 1000)
 #define PROBLEM_SKEW_MS          2000
 #define PROBLEM_STUCK_MS         (UINT64_C(15) * 60 * 1000)
 
@@ -20,6 +22,8 @@
     X(PROBLEM_NO_DISK_SPACE, "no-disk-space") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_BACKUP, "backup-overdue") \
+    X(PROBLEM_TWO_VOTERS, "two-voters") \
+    X(PROBLEM_LOGINS, "logins-failing") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
@@ -71,11 +75,12 @@ enum severity {
     SEVERITY_COUNT
 };
 
-/* The kinds from PROBLEM_UNREADABLE onwards concern a queue. Nothing has problems from both parts
- * of the list, so they share their storage. */
-#define PROBLEM_QUEUE_KINDS (PROBLEM_KIND_COUNT - PROBLEM_UNREADABLE)
-#define PROBLEM_SLOTS                                                                              \
-    (PROBLEM_QUEUE_KINDS > PROBLEM_UNREADABLE ? PROBLEM_QUEUE_KINDS : PROBLEM_UNREADABLE)
+/* The kinds of a queue begin with PROBLEM_UNREADABLE, those of a node begin with PROBLEM_NODE_DOWN,
+ * and those of the cluster end with PROBLEM_KEY_EXPIRY. The three groups share their storage. */
+#define PROBLEM_SLOTS (PROBLEM_KIND_COUNT - PROBLEM_UNREADABLE)
+_Static_assert(PROBLEM_KEY_EXPIRY < PROBLEM_SLOTS &&
+                   PROBLEM_UNREADABLE - PROBLEM_NODE_DOWN <= PROBLEM_SLOTS,
+               "the kinds of one group must have different slots");
 
 /* The problems of the cluster, one node or one queue. A zeroed struct has no
  * problems. */
@@ -84,7 +89,7 @@ struct problems {
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
-_Static_assert(sizeof(struct problems) <= 200, "every idle queue has this struct");
+_Static_assert(sizeof(struct problems) <= 208, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */
@@ -111,6 +116,9 @@ uint64_t problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms);
 uint32_t problems_count_expiring_keys(const struct state *s,
                                       uint64_t wall_ms,
                                       const struct record_access **ret_nearest);
+
+/* Returns the number of failed logins in the current series of all nodes together. */
+uint64_t problems_count_failed_logins(const struct cluster_sample *f);
 
 /* Returns the index in f->health of the node's certificate that expires first. */
 enum health problems_first_certificate(const struct node_sample *f);

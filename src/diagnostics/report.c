@@ -142,8 +142,11 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
     const struct monitor *v = r->monitor;
     *ranking = r->survey->problems;
     struct problems of_cluster = v->cluster_problems;
-    if (!r->can_see_nodes) /* A tenant must not learn the ids of other keys. */
+    if (!r->can_see_nodes) { /* A tenant must learn nothing about other keys or the members. */
         of_cluster.severity[PROBLEM_KEY_EXPIRY] = SEVERITY_NONE;
+        of_cluster.severity[PROBLEM_LOGINS] = SEVERITY_NONE;
+        of_cluster.severity[PROBLEM_TWO_VOTERS] = SEVERITY_NONE;
+    }
     offer_problems(ranking, &of_cluster, 0, 0);
     for (uint32_t i = 0; r->can_see_nodes && i < v->cluster.node_count; i++)
         offer_problems(ranking, &v->node_problems[i], 0, i + 1);

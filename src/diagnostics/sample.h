@@ -87,6 +87,7 @@ struct queue_sample {
     uint64_t missed_ms; /* When a subscription last missed messages. */
     bool is_paused;
     bool has_failing_schedule;
+    bool has_move_advanced; /* True if monitor_move_advanced() was called since the last scan. */
     /* For a topic, the number of its subscriptions whose queue does not exist. */
     uint32_t missing_queues;
 
@@ -149,6 +150,8 @@ enum health {
     HEALTH_WAIT_PEER, /* The member that HEALTH_WAIT refers to, or 0. */
     /* 1 if the node could not apply its definitions file at startup, otherwise 0. */
     HEALTH_DEFINITIONS_FAILED,
+    HEALTH_FAILED_LOGINS,       /* The length of the current series (PROBLEM_LOGINS_MS), or 0. */
+    HEALTH_FAILED_LOGIN_AGE_MS, /* The time since the latest failure of that series. */
     HEALTH_COUNT
 };
 

@@ -3,6 +3,7 @@
  * Every node scans its queues, so a new leader already has their counts and depth history. */
 #include "node/diagnostics.h"
 
+#include "auth/auth.h"
 #include "base/text/text.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"
@@ -51,6 +52,8 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_WAIT] = "wait",
     [HEALTH_WAIT_PEER] = "wait_peer",
     [HEALTH_DEFINITIONS_FAILED] = "definitions_failed",
+    [HEALTH_FAILED_LOGINS] = "failed_logins",
+    [HEALTH_FAILED_LOGIN_AGE_MS] = "failed_login_age_ms",
 };
 
 static uint64_t
@@ -105,6 +108,11 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_QUOTA_OTHERS] = report->others;
     health[HEALTH_WAIT] = node_bootstrap_wait(n, &health[HEALTH_WAIT_PEER]);
     health[HEALTH_DEFINITIONS_FAILED] = n->definitions.has_failed;
+    health[HEALTH_FAILED_LOGINS] = n->diagnostics.failed_logins.series;
+    health[HEALTH_FAILED_LOGIN_AGE_MS] =
+        health[HEALTH_FAILED_LOGINS] > 0
+            ? sample_age_ms(n->diagnostics.failed_logins.latest_ms, node_now_ms())
+            : 0;
 }
 
 void
@@ -307,6 +315,23 @@ measure_disk(struct node *n, uint64_t now_ms)
         forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
 }
 
+static void
+count_failed_logins(struct node *n, uint64_t now_ms)
+{
+    struct diagnostics *r = &n->diagnostics;
+    struct net_counts counts;
+    uint64_t total = auth_failure_count(n->auth);
+    net_get_counts(n->net, &counts);
+    for (enum auth_protocol protocol = 0; protocol < AUTH_PROTOCOLS; protocol++)
+        total += counts.auth_failures_total[protocol];
+    if (now_ms >= r->failed_logins.latest_ms + PROBLEM_LOGINS_MS)
+        r->failed_logins.series = 0;
+    if (total > r->failed_logins.total)
+        r->failed_logins.latest_ms = now_ms;
+    r->failed_logins.series += total - r->failed_logins.total;
+    r->failed_logins.total = total;
+}
+
 bool
 diagnostics_is_scanning(const struct diagnostics *r)
 {
@@ -325,6 +350,7 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
         return false;
     r->due_ms = now_ms + MONITOR_SCAN_MS;
     measure_disk(n, now_ms);
+    count_failed_logins(n, now_ms);
     replica_get_status(n->replica, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
         monitor_clear_cluster(&r->monitor);

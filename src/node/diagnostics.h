@@ -37,6 +37,11 @@ struct diagnostics {
     struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;
     struct forecast forecast; /* Every node measures its own disk, in any role. */
+    struct {
+        uint64_t total;  /* The failures since the node started. */
+        uint64_t series; /* The value of HEALTH_FAILED_LOGINS. */
+        uint64_t latest_ms;
+    } failed_logins;
 };
 
 /* Initializes the diagnostics state with an empty monitor. */

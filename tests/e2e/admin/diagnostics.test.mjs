@@ -204,6 +204,18 @@ test("a topic shows its hourly counts and subscriptions, and a paused subscripti
   assert.equal((await ask("overview show")).tasks[0].task, task);
 });
 
+test("logins that fail on a follower after a key rotation are a problem, which a tenant does not see", async () => {
+  const tenant = await keyWith("bystander", "own*:monitor");
+  const rotated = await keyWith("rotated", "own*:monitor");
+  const failures = async () => (await ask("node health")).failed_logins;
+  await t.json("key rotate rotated --yes");
+  await until(async () => (await rotated("key/self")).status === 401);
+  for (let i = 0; i < 3; i++) await rotated("key/self");
+  await until(async () => (await failures()) >= 4);
+  await until(async () => /logins have failed, the latest .* ago on node/.test((await t.ctl("status")).out));
+  assert.deepEqual((await tenant("problem/list")).problems, []);
+});
+
 test("msg inspect searches more queues than fit in one turn", async (context) => {
   const one = await Topics.up(1);
   context.after(() => one.cluster.down());

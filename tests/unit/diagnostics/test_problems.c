@@ -23,7 +23,7 @@ expect(const struct problems *p, struct problem_subject of, const char *expected
 {
     struct bytes all = {0};
     of.now_ms = NOW;
-    of.cluster = &TWO_OF_THREE;
+    of.cluster = of.cluster != NULL ? of.cluster : &TWO_OF_THREE;
     for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
         struct problem_text s;
         if (p->severity[kind] == SEVERITY_NONE)
@@ -284,6 +284,41 @@ START_TEST(problem_keeps_its_start_time_until_it_ends)
 }
 END_TEST
 
+START_TEST(only_a_cluster_of_two_voters_is_reported)
+{
+    const struct cluster_sample c = {
+        .is_serving = true, .has_disk_space = true, .voters = (uint32_t)_i};
+    struct problems p = {0};
+    problems_check_cluster(&p, &c, NOW);
+    expect(
+        &p, (struct problem_subject){.cluster = &c},
+        _i != 2
+            ? ""
+            : "warn two-voters: The cluster has two voters, so it stops if either of them fails.");
+}
+END_TEST
+
+START_TEST(the_failed_logins_of_all_nodes_count_together)
+{
+    const struct cluster_sample c = {
+        .is_serving = true,
+        .has_disk_space = true,
+        .node_count = 3,
+        .nodes = {
+            {.id = 1},
+            {.id = 2, .health = {[HEALTH_FAILED_LOGINS] = 1, [HEALTH_FAILED_LOGIN_AGE_MS] = 9000}},
+            {.id = 3,
+             .health = {
+                 [HEALTH_FAILED_LOGINS] = (uint64_t)_i, [HEALTH_FAILED_LOGIN_AGE_MS] = 4000}}}};
+    struct problems p = {0};
+    problems_check_cluster(&p, &c, NOW);
+    expect(&p, (struct problem_subject){.cluster = &c},
+           _i < 2
+               ? ""
+               : "warn logins-failing: 3 logins have failed, the latest 4 seconds ago on node 3.");
+}
+END_TEST
+
 START_TEST(a_backup_is_overdue_only_while_backups_are_expected)
 {
     const struct {
@@ -476,6 +511,8 @@ suite_problems(void)
     tcase_add_loop_test(tc, a_problem_text_agrees_with_its_count, 0, ROWS(NUMBERS));
     tcase_add_test(tc, the_advice_for_a_lagging_node_covers_one_that_never_catches_up);
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
+    tcase_add_loop_test(tc, only_a_cluster_of_two_voters_is_reported, 1, 6);
+    tcase_add_loop_test(tc, the_failed_logins_of_all_nodes_count_together, 0, 3);
     tcase_add_test(tc, a_backup_is_overdue_only_while_backups_are_expected);
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
     tcase_add_test(tc, the_forecast_ignores_compaction_snapshots_and_single_steps);

@@ -96,14 +96,15 @@ has_text(const struct json_object *o, const char *key, const char *text)
 
 /* --- Health --- */
 
-/* Returns false for the problems of queues and tenants, and for warnings about the future. */
+/* Returns false for the problems of queues and clients, and for warnings about the future. */
 static bool
 is_risk(const struct json_object *problem)
 {
     bool is_forecast = has_text(problem, "kind", "certificate") ||
                        has_text(problem, "kind", "disk-low") ||
                        has_text(problem, "kind", "disk-filling");
-    if (json_find(problem, "queue") != NULL || has_text(problem, "kind", "quota-exceeded"))
+    if (json_find(problem, "queue") != NULL || has_text(problem, "kind", "quota-exceeded") ||
+        has_text(problem, "kind", "logins-failing") || has_text(problem, "kind", "two-voters"))
         return false;
     return !is_forecast || has_text(problem, "severity", "critical");
 }
