@@ -29,8 +29,8 @@ print_environment(const struct options *o, const struct environment_source *sour
     explicit_bzero(&e, sizeof e);
 }
 
-enum ctl_exit
-ctl_env(const struct options *o, int argc, char **argv)
+static enum ctl_exit
+find_and_print(const struct options *o)
 {
     const struct https_target *https = o->state->https;
     char websocket[DIAL_URLS_MAX];
@@ -38,12 +38,6 @@ ctl_env(const struct options *o, int argc, char **argv)
     char sqs[DIAL_URLS_MAX];
     char ca[PATH_MAX] = "";
     char key[sizeof https->key];
-    (void)argc;
-    (void)argv;
-    if (https == NULL)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "env requires an admin port and an access key: see holdfastctl help connection");
     if (https->ca != NULL && realpath(https->ca, ca) == NULL)
         return ctl_fail_file(o, https->ca);
     enum ctl_exit code = listeners_find(o, "websocket-listen", "wss", websocket);
@@ -77,4 +71,23 @@ ctl_env(const struct options *o, int argc, char **argv)
     print_environment(o, &source);
     explicit_bzero(key, sizeof key);
     return CTL_DONE;
+}
+
+enum ctl_exit
+ctl_env(const struct options *o, int argc, char **argv)
+{
+    struct https_target *https = o->state->https;
+    char urls[DIAL_URLS_MAX];
+    (void)argc;
+    (void)argv;
+    if (https == NULL)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "env requires an admin port and an access key: see holdfastctl help connection");
+    const char *all = https->urls;
+    listeners_select_nodes(o, urls);
+    https->urls = urls;
+    enum ctl_exit code = find_and_print(o);
+    https->urls = all;
+    return code;
 }

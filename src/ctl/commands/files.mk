@@ -32,6 +32,7 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/events.c \
 	src/ctl/commands/filter.c src/ctl/commands/filter.h \
 	src/ctl/commands/import.c src/ctl/commands/import.h \
+	src/ctl/commands/key.c \
 	src/ctl/commands/lists.c \
 	src/ctl/commands/move.c src/ctl/commands/move.h \
 	src/ctl/commands/move_keys.c \

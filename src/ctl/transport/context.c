@@ -340,6 +340,34 @@ list_names(struct bytes *out)
     return count;
 }
 
+enum ctl_exit
+context_replace_key(const struct options *o,
+                    const struct admin_key *old_key,
+                    const struct admin_key *new_key)
+{
+    struct bytes names = {0};
+    enum ctl_exit code = CTL_DONE;
+    size_t count = list_names(&names);
+    for (size_t i = 0; i < count && code == CTL_DONE; i++) {
+        struct context c;
+        ctl_silence(o, true);
+        enum ctl_exit loaded =
+            context_load(o, (const char *)names.data + i * (NAME_MAX_BYTES + 1), &c);
+        ctl_silence(o, false);
+        if (loaded != CTL_DONE)
+            continue;
+        if (strcmp(c.key.id, old_key->id) == 0 && strcmp(c.key.secret, old_key->secret) == 0) {
+            c.key = *new_key;
+            code = context_save(o, &c);
+            if (code == CTL_DONE)
+                ctl_note(o, "the context '%s' now has the new secret", c.name);
+        }
+        context_fini(&c);
+    }
+    bytes_fini(&names);
+    return code;
+}
+
 static void
 list_one(const struct options *o,
          const char *name,

@@ -32,6 +32,12 @@ enum ctl_exit context_save(const struct options *o, const struct context *c) MUS
  * returns the exit code. */
 enum ctl_exit context_select(const struct options *o, const char *name) MUST_USE;
 
+/* Stores new_key in every saved context that has the id and the secret of old_key, and prints a
+ * note for each. If one cannot be saved, prints an error and returns the exit code. */
+enum ctl_exit context_replace_key(const struct options *o,
+                                  const struct admin_key *old_key,
+                                  const struct admin_key *new_key) MUST_USE;
+
 /* Returns true if name is a valid name for a context. */
 bool context_is_name(const char *name);
 /* Returns true if a context with this name is saved. */

@@ -10,8 +10,12 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <strings.h>
 
 #define PORT_BYTES 24
+#define PROBE_SECS 3
+
+enum membership { MEMBER_CONNECTED, MEMBER_DISCONNECTED, MEMBER_NONE };
 
 static bool
 next_address(const char **at, struct dial_address *ret_address)
@@ -61,6 +65,7 @@ request_port(const struct options *o, const char *group, const char *key, char r
     struct slice element;
     memset(plain.given, 0, sizeof plain.given);
     https->urls = group;
+    https->next_address = 0;
     enum ctl_exit code = control_request(&plain, 2, words, &reply);
     https->urls = all;
     https->next_address = 0;
@@ -104,4 +109,83 @@ listeners_find(const struct options *o,
     }
     ctl_silence(o, false);
     return has_reply ? CTL_DONE : ctl_fail(o, code, "%s", o->state->silenced);
+}
+
+/* `members` is the array from "cluster members". Several members can have the same host. */
+static enum membership
+find_membership(struct slice members, const char *host)
+{
+    enum membership found = MEMBER_NONE;
+    struct json_object member;
+    struct slice element;
+    json_object_init(&member);
+    while (found != MEMBER_CONNECTED && reply_next(&members, &element)) {
+        char url[DIAL_URLS_MAX];
+        struct dial_address a;
+        (void)reply_parse(element, &member);
+        struct slice address = reply_text(&member, "address");
+        (void)snprintf(url, sizeof url, "https://%.*s", (int)address.size,
+                       (const char *)address.data);
+        if (dial_parse(slice_from_text(url), &a) == NULL && strcasecmp(a.host, host) == 0)
+            found = reply_bool(&member, "connected") ? MEMBER_CONNECTED : MEMBER_DISCONNECTED;
+    }
+    json_object_fini(&member);
+    return found;
+}
+
+/* A host that is no member can be a load balancer, or another name of a member. */
+static bool
+is_answering(const struct options *o, const struct dial_address *a)
+{
+    char url[DIAL_URLS_MAX] = "";
+    char port[PORT_BYTES] = "";
+    struct options brief = *o;
+    brief.timeout_secs = PROBE_SECS;
+    append_url(url, "https", a->host, a->port);
+    ctl_silence(o, true);
+    enum ctl_exit code = request_port(&brief, url, "admin-listen", port);
+    ctl_silence(o, false);
+    return code == CTL_DONE;
+}
+
+static void
+select_nodes(const struct options *o, struct slice members, char ret_urls[DIAL_URLS_MAX])
+{
+    char omitted[DIAL_URLS_MAX] = "";
+    struct dial_address a;
+    for (enum membership wanted = MEMBER_CONNECTED; wanted <= MEMBER_NONE; wanted++)
+        for (const char *at = o->state->https->urls; next_address(&at, &a);)
+            if (find_membership(members, a.host) == wanted)
+                append_url(wanted != MEMBER_NONE || is_answering(o, &a) ? ret_urls : omitted,
+                           "https", a.host, a.port);
+    if (omitted[0] != '\0' && ret_urls[0] != '\0')
+        ctl_note(o,
+                 "omitting %s, because no member has that host and it does not answer: list the "
+                 "current nodes with 'holdfastctl context set NAME --url URL,...'",
+                 omitted);
+}
+
+void
+listeners_select_nodes(const struct options *o, char ret_urls[DIAL_URLS_MAX])
+{
+    static const char *const words[] = {"cluster", "members"};
+    const char *all = o->state->https->urls;
+    struct options plain = *o;
+    struct control_reply reply = {.exit = CTL_FAILED};
+    struct json_object object;
+    memset(plain.given, 0, sizeof plain.given);
+    json_object_init(&object);
+    ret_urls[0] = '\0';
+    ctl_silence(o, true);
+    bool has_reply =
+        strchr(all, ',') != NULL && control_request(&plain, 2, words, &reply) == CTL_DONE;
+    ctl_silence(o, false);
+    if (has_reply && reply.exit == CTL_DONE &&
+        reply_parse(slice_of(reply.json.data, reply.json.size), &object))
+        select_nodes(o, reply_array(&object, "members"), ret_urls);
+    if (ret_urls[0] == '\0')
+        (void)snprintf(ret_urls, DIAL_URLS_MAX, "%s", all);
+    o->state->https->next_address = 0;
+    json_object_fini(&object);
+    control_reply_fini(&reply);
 }

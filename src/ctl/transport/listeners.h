@@ -12,4 +12,9 @@ enum ctl_exit listeners_find(const struct options *o,
                              const char *scheme,
                              char ret_urls[DIAL_URLS_MAX]) MUST_USE;
 
+/* Writes the URLs of o->state->https that clients should get, with those of connected members first.
+ * Omits each URL that does not answer and whose host is no member, and prints a note about it. If
+ * the access key may not list the members, the URLs are unchanged. */
+void listeners_select_nodes(const struct options *o, char ret_urls[DIAL_URLS_MAX]);
+
 #endif

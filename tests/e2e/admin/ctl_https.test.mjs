@@ -340,6 +340,33 @@ test("env prints variables that a shell and holdfastctl accept", async () => {
   );
 });
 
+test("env omits a dead host that is no member, and keeps another name of a member", async () => {
+  const { port } = new URL(follower.admin);
+  const [dead, alias, member] = ["127.0.0.9", "localhost", "127.0.0.1"].map((host) => `https://${host}:${port}`);
+  const args = `env --json ${at([dead, alias, member].join())}`.split(" ");
+  const options = { cwd: cluster.dir, env: environment() };
+  await until(async () => {
+    const { stdout, stderr } = await promisify(execFile)(program("ctl", "holdfastctl"), args, options);
+    assert.equal(JSON.parse(stdout).env.HOLDFAST_ADMIN_URL, `${member},${alias}`);
+    assert.doesNotMatch(stdout, /127\.0\.0\.9/);
+    return /omitting https:\/\/127\.0\.0\.9/.test(stderr);
+  });
+});
+
+test("key rotate updates the contexts that have the secret with which it runs", async () => {
+  const env = { XDG_CONFIG_HOME: path("rotation") };
+  const saved = (name) => JSON.parse(readFileSync(path(`rotation/holdfast/contexts/${name}.json`))).key.secret;
+  writeFileSync(path("own.key"), await good(`key create own --allow *:admin ${remote}`));
+  writeFileSync(path("foreign.key"), "own:secret-of-another-cluster");
+  for (const name of ["own", "foreign"]) await good(`context set ${name} ${at(follower.admin, `${name}.key`)}`, env);
+  await until(() => good("key list --context own", env));
+  const { stdout, stderr } = await ctl("key rotate own --yes --json --context own", env);
+  assert.match(stderr, /the context 'own' now has the new secret\n.*admin\.key/);
+  assert.deepEqual([saved("own"), saved("foreign")], [JSON.parse(stdout).secret, "secret-of-another-cluster"]);
+  await until(() => good("key list --context own", env));
+  assert.match((await ctl(`key rotate own --yes --socket ${follower.socket}`, env)).stderr, /context set NAME/);
+});
+
 test("a wss context runs a command on the named queue, and never on the queue of its address", async () => {
   const env = { XDG_CONFIG_HOME: path("wss-context") };
   const { origin } = new URL(follower.url);

@@ -162,6 +162,7 @@ test("setup restore refuses a running cluster, and a truncated or partial backup
   writeFileSync(join(home, "keys.json"), JSON.stringify({ keys: Object.fromEntries(keys) }));
   for (const line of ["definitions apply keys.json", "backup full"])
     must(`holdfastctl --socket ${data(old)}/control.sock ${line}`);
+  must("holdfastctl context set holdfast-cluster --key-file first.key");
   rejects("holdfastctl setup restore early", /still runs/, "holdfast-cluster");
   must("holdfastctl context set holdfast-cluster --key-file rotated.key");
   rejects("holdfastctl setup restore early", /still runs/, "holdfast-cluster");
