@@ -14,9 +14,11 @@ import { program, root } from "../lib/harness.mjs";
 
 const DEFAULT_PORT = 9443;
 
+const readPage = (page) => readFileSync(join(root, page), "utf8");
+
 /** Returns the runnable code blocks of a Markdown page. */
 function blocksOf(page) {
-  const text = readFileSync(join(root, page), "utf8");
+  const text = readPage(page);
   return [...text.matchAll(/^```(sh|js|python)\n(.*?)^```$/gms)].map(([, language, code]) => ({ language, code }));
 }
 
@@ -26,6 +28,24 @@ function commandFor({ language, code }, home, name = "program") {
   const file = join(home, language === "js" ? `${name}.mjs` : `${name}.py`);
   writeFileSync(file, code);
   return `${language === "js" ? process.execPath : "/usr/bin/python3"} ${file}\n`;
+}
+
+/** Runs a shell script in `home` against a new development node, and returns its output. */
+function runWithDevNode(script, home) {
+  const env = {
+    ...process.env,
+    HOME: home,
+    PATH: `${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
+    PYTHONPATH: join(root, "src/client/python"),
+    PYTHONDONTWRITEBYTECODE: "1",
+  };
+  const { status, stdout, stderr } = spawnSync(
+    program("server", "holdfastd"),
+    ["--dev", "--base-port", "0", "--", "timeout", "120", "sh", "-exc", script],
+    { cwd: home, env, encoding: "utf8" },
+  );
+  assert.equal(status, 0, stdout + stderr);
+  return stdout;
 }
 
 const isPortFree = (port) =>
@@ -93,22 +113,22 @@ test("every command and program of the tutorial works", async (t) => {
   );
 });
 
+test("the application key of the installation guide runs the README's program", (t) => {
+  const home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
+  t.after(() => rmSync(home, { recursive: true, force: true }));
+  cpSync(join(root, "src/client/js"), join(home, "node_modules/holdfast"), { recursive: true });
+  symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(home, "node_modules/ws"));
+  const [, createKey] = /^\$ (holdfastctl key create .*)$/m.exec(readPage("docs/operations/install.md"));
+  const [, code] = /^```javascript\n(.*?)^```$/ms.exec(readPage("README.md"));
+  const exitAtOutput = "console.log = (job) => process.stdout.write(job.to, () => process.exit());\n";
+  const run = commandFor({ language: "js", code: exitAtOutput + code }, home);
+  assert.match(runWithDevNode(`export "$(${createKey} | tail -n 1)"\n${run}`, home), /ada@example\.org/);
+});
+
 test("every command and program of the jobs guide works", (t) => {
   const home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
   t.after(() => rmSync(home, { recursive: true, force: true }));
   const commands = blocksOf("docs/guides/jobs.md").map((block, i) => commandFor(block, home, `block${i + 1}`));
   assert.ok(commands.length > 0);
-  const env = {
-    ...process.env,
-    HOME: home,
-    PATH: `${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
-    PYTHONPATH: join(root, "src/client/python"),
-    PYTHONDONTWRITEBYTECODE: "1",
-  };
-  const { status, stdout, stderr } = spawnSync(
-    program("server", "holdfastd"),
-    ["--dev", "--base-port", "0", "--", "timeout", "120", "sh", "-exc", commands.join("")],
-    { cwd: home, env, encoding: "utf8" },
-  );
-  assert.equal(status, 0, stdout + stderr);
+  runWithDevNode(commands.join(""), home);
 });
