@@ -220,6 +220,9 @@ add_item(enum cron_field index, struct slice item, uint64_t *set)
         *set |= UINT64_C(1) << bit;
         return NULL;
     }
+    if (index == CRON_DAY && item.size > 0 && ascii_to_lower(item.data[item.size - 1]) == 'w')
+        return "W for the nearest working day is not supported, so give a fixed day, L for the "
+               "last day, or a day of week such as MON#1";
     struct slice rest = {0};
     uint32_t first = field->min;
     uint32_t last = field->max;

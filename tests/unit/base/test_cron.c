@@ -226,6 +226,8 @@ START_TEST(errors_name_the_value_and_the_rule)
         {"0 9 ? * 7", "\"SAT\" if it is from Quartz or EventBridge, or \"SUN\" if"},
         {"0 0 9 * * 1-5/2", "or \"MON-FRI/2\" if it is from Spring"},
         {"0 0 9 * * */2", "list the days"},
+        {"0 0 9 15W * ?", "W for the nearest working day is not supported"},
+        {"0 0 9 LW * ?", "W for the nearest working day is not supported"},
         {"0 0 9 1-7 * MON", "restricts both day fields"},
         {"0 9 * * ? 2030", "restricts the year"},
         {"cron(0 9 * * ? 2030)", "restricts the year"},
