@@ -236,16 +236,28 @@ throttle_is_open(const struct throttle *t)
     return !t->is_throttled && !t->is_pool_full;
 }
 
+/* The previous leader may have used up the burst, so the bucket of a queue that it knew starts with
+ * one token and those of this leadership. */
+static void
+begin_throttle(const struct broker *b, struct leader_queue *lq)
+{
+    struct throttle *t = lq->throttle = mem_calloc(1, sizeof *t);
+    map_init(&t->by_key);
+    tree_init(&t->throttled, compare_buckets);
+    tree_init(&t->refilling, compare_buckets);
+    update_meters(b, lq);
+    const struct meter *m = &t->queue_meter;
+    reading earned = (reading)excess_u64(b->clock.time_ms, b->queues.lead_ms) * m->per_ms;
+    if (lq->queue->created_ms < b->queues.lead_ms && earned < m->spare)
+        t->next = m->issued - earned;
+}
+
 void
 throttle_take(struct broker *b, struct leader_queue *lq, struct slice key)
 {
+    if (lq->throttle == NULL)
+        begin_throttle(b, lq);
     struct throttle *t = lq->throttle;
-    if (t == NULL) {
-        t = lq->throttle = mem_calloc(1, sizeof *t);
-        map_init(&t->by_key);
-        tree_init(&t->throttled, compare_buckets);
-        tree_init(&t->refilling, compare_buckets);
-    }
     work_charge(b, WORK_DECISION_STEPS);
     update_meters(b, lq);
     if (t->queue_meter.per_ms != 0)

@@ -8,8 +8,8 @@
  * A full bucket is freed. The buckets of keys are charged to the pool ACCOUNT_THROTTLES. If that
  * has no space for another one, the whole queue waits, because it could otherwise exceed a rate.
  *
- * Nothing is replicated, so a new leader starts with full buckets. Leader only, core thread
- * only. */
+ * Nothing is replicated, so a new leader starts with one token for a queue, and with a full bucket
+ * for each key. Leader only, core thread only. */
 #ifndef HF_BROKER_THROTTLE_H
 #define HF_BROKER_THROTTLE_H
 

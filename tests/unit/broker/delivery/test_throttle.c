@@ -118,7 +118,7 @@ START_TEST(a_rate_above_the_resolution_of_timers_is_reached)
 }
 END_TEST
 
-START_TEST(a_quiet_period_or_a_failover_gives_one_burst)
+START_TEST(a_quiet_period_gives_one_burst_and_a_failover_only_to_keys)
 {
     begin(BUDGET, SEGMENT, KEY_MODE_ORDERED);
     set_rate(_i == 0 ? SETTING_DELIVERY_RATE : SETTING_KEY_DELIVERY_RATE, "1/m");
@@ -135,9 +135,14 @@ START_TEST(a_quiet_period_or_a_failover_gives_one_burst)
     ck_assert_uint_eq(consume(10).count, 3);
     for (unsigned i = 0; i < 2; i++) {
         fail_over();
-        ck_assert_uint_eq(consume(10).count, 3);
+        ck_assert_uint_eq(consume(10).count, _i == 0 ? 1 : 3);
         ck_assert_uint_eq(consume(10).count, 0);
     }
+    fail_over();
+    run_for(61000, 1000);
+    ck_assert_uint_eq(consume(10).count, _i == 0 ? 2 : 3);
+    run_for(600000, 10000);
+    ck_assert_uint_eq(consume(10).count, 3);
 }
 END_TEST
 
@@ -159,7 +164,7 @@ START_TEST(long_periods_space_deliveries_and_allow_the_largest_burst)
     run_for(120000, 1000);
     ck_assert_uint_eq(consume(10).count, 0);
     fail_over();
-    ck_assert_uint_eq(consume(10).count, 10);
+    ck_assert_uint_eq(consume(10).count, _i == 0 ? 1 : 10);
 }
 END_TEST
 
@@ -347,7 +352,7 @@ suite_throttle(void)
     tcase_add_loop_test(c, short_polls_get_evenly_spaced_messages_from_a_backlog_on_disk, 0, 2);
     tcase_add_test(c, a_rate_above_the_resolution_of_timers_is_reached);
     tcase_add_test(c, an_unresponsive_consumer_takes_no_token_and_excuses_no_backlog);
-    tcase_add_loop_test(c, a_quiet_period_or_a_failover_gives_one_burst, 0, 2);
+    tcase_add_loop_test(c, a_quiet_period_gives_one_burst_and_a_failover_only_to_keys, 0, 2);
     tcase_add_loop_test(c, long_periods_space_deliveries_and_allow_the_largest_burst, 0, 2);
     tcase_add_loop_test(c, a_new_rate_applies_at_once_and_gives_no_extra_token, 0, 2);
     tcase_add_loop_test(c, a_key_stays_limited_without_messages_and_messages_without_a_key_are_not,
