@@ -204,6 +204,18 @@ describe("the console", () => {
     await tab.sees("The message is in flight");
   });
 
+  it("names a task, finds it by a header and redrives only the matches", async () => {
+    const tasks = newQueue("payments");
+    await tasks.addDeadLetters(2, "declined");
+    await tasks.addDeadLetters(1, "declined", () => ({ body: "[]", attributes: { task: "shop.pay", id: "7,f3" } }));
+    await tab.visit("queue/payments", "shop.pay");
+    await tab.fill({ "Id, key": "7,f3" });
+    await tab.click("Redrive the matches");
+    await tab.sees("Redrive 1 dead letter of payments?");
+    await tab.answer("Redrive 1");
+    await tab.sees("Waiting 1 In flight 0 Retrying 0 Delayed 0 Dead 2");
+  });
+
   for (const kind of isFull ? ["queue", "subscription"] : ["queue"]) {
     it(`shows the count before it retries or deletes the dead letters with one reason in a ${kind}`, async () => {
       const source = kind === "queue" ? newQueue("webhooks") : new Queue(cluster, "topic", "events");
