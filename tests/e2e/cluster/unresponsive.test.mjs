@@ -46,18 +46,20 @@ const sqsPoll = async (node, queue) =>
   JSON.parse((await HttpConnection.once(node.sqs, receiveRequest(queue))).text).Messages?.[0];
 
 /**
- * Polls until it gets a body. A follower that continues may first echo an old heartbeat. The leader then resumes it
- * and pauses it again, which can empty the reply to a long poll. No poll may fail.
+ * Polls until it gets a body, and returns it with the number of empty replies before it. No poll may fail.
+ *
+ * A follower that continues may first echo an old heartbeat. The leader then resumes it and pauses it again, which can
+ * empty the reply to a long poll.
  */
 async function receiveBody(node, queue, usesSqs) {
-  for (let attempt = 0; attempt < 3; attempt++) {
+  for (let emptyReplies = 0; emptyReplies < 3; emptyReplies++) {
     const request = usesSqs
       ? receiveRequest(queue)
       : smqRequest(key, "GET", `/queues/${queue}/messages?waitseconds=20`);
     const reply = await HttpConnection.once(node.sqs, request);
     assert.match(outcome(reply), /^(200|404 MessageNotExist)$/, reply.text);
     const body = usesSqs ? JSON.parse(reply.text).Messages?.[0]?.Body : elements(reply.text, "MessageBody")[0];
-    if (body !== undefined) return body;
+    if (body !== undefined) return { body, emptyReplies };
   }
   assert.fail(`node ${node.id} has delivered nothing`);
 }
@@ -79,9 +81,13 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
     const queue = name.replace(" ", "-");
     await sqs(leader, "CreateQueue", { QueueName: queue });
     const got = { [leader.id]: [], [follower.id]: [], [other.id]: [] };
+    const earlierPauses = countEvents("gateway.paused");
+    let maxEmptyReplies = 0;
     const workers = Array.from({ length: 30 }, async (_, i) => {
       const node = cluster.info.nodes[i % 3];
-      got[node.id].push(await receiveBody(node, queue, i % 2 === 1));
+      const { body, emptyReplies } = await receiveBody(node, queue, i % 2 === 1);
+      got[node.id].push(body);
+      if (node.id === follower.id) maxEmptyReplies = Math.max(maxEmptyReplies, emptyReplies);
     });
     await until(async () => (await gauge("holdfast_queue_long_polls", queue)) === 30);
     try {
@@ -98,6 +104,8 @@ for (const [name, [fault, heal]] of Object.entries(FAULTS)) {
     }
     await Promise.all(workers);
     assert.equal(new Set(Object.values(got).flat()).size, 30);
+    // The first pause must leave the polls waiting, so each empty reply needs another pause.
+    await until(() => countEvents("gateway.paused") > earlierPauses + maxEmptyReplies);
   });
 }
 
