@@ -76,6 +76,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/expiry.c src/broker/delivery/expiry.h \
 	src/broker/delivery/failures.c src/broker/delivery/failures.h \
 	src/broker/delivery/forward.c src/broker/delivery/forward.h \
+	src/broker/delivery/forwarded.c src/broker/delivery/forwarded.h \
 	src/broker/delivery/isolation.c src/broker/delivery/isolation.h \
 	src/broker/delivery/lease.c src/broker/delivery/lease.h \
 	src/broker/delivery/requeue.c src/broker/delivery/requeue.h \

@@ -43,11 +43,14 @@ check_arguments(const struct options *o, const struct command_def *c, int argc, 
 }
 
 /* Validates --filter first, so that the error message is the same for every
- * transport. If a command has no WebSocket form, only the node parses its filter. */
+ * transport. Only the node parses the filter of a command that has no WebSocket form, and one that
+ * selects forwarded dead letters. */
 static enum ctl_exit
 check_filter(const struct options *o, const struct command_def *c)
 {
-    if ((command_transports(c) & ON_WSS) == 0)
+    bool takes_origin = strcmp(c->verb != NULL ? c->verb : "", "redrive") == 0 ||
+                        strcmp(c->verb != NULL ? c->verb : "", "search") == 0;
+    if ((command_transports(c) & ON_WSS) == 0 || (takes_origin && filter_has_origin(o)))
         return CTL_DONE;
     struct bytes members = {0};
     bool is_dead = strcmp(c->noun, "dlq") == 0 ||

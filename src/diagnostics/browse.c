@@ -9,11 +9,11 @@
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
-#include "encoding/amqp091_block.h"
 #include "protocol/content/description.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/origin.h"
 #include "queue/topic/envelope.h"
 
 #include <string.h>
@@ -112,7 +112,10 @@ put_fields(struct json_writer *w,
         json_put_u64(w, "ready_ms", m->ready_ms);
     if (state == BROWSE_IN_FLIGHT && m->state == MESSAGE_UNACKED)
         json_put_u64(w, "session", m->consumer->number);
-    if (state == BROWSE_DEAD || m->delivery.source_queue != 0) {
+    struct slice origin = origin_of(m).name;
+    if (origin.size > 0)
+        json_put_text(w, "origin", utf8_prefix(origin, origin.size));
+    if (state == BROWSE_DEAD || m->delivery.source_queue != 0 || origin.size > 0) {
         uint64_t dead_ms = 0;
         json_put_string(w, "reason",
                         msg_history_dead_reason_name(msg_history_dead_reason(m, &dead_ms)));
@@ -133,6 +136,8 @@ passes_filter(const struct broker *b, const struct bulk *filter, const struct me
                                      .reasons = filter->reasons,
                                      .before_ms = filter->before_ms,
                                      .key = filter->key};
+    if (filter->is_forwarded && !origin_matches(m, filter->origin))
+        return false;
     return bulk_matches(&rule, m) && msg_history_has_text(m, filter->text) &&
            match_message(b, &filter->match, m);
 }
@@ -355,7 +360,7 @@ browse_put_message(struct json_writer *w,
     put_attributes(w, &o.description);
     description_fini(&o.description);
     if (m->fields.attributes_kind == ATTRIBUTES_AMQP091) {
-        struct amqp091_block block = amqp091_block_read(message_attributes(m));
+        struct amqp091_block block = origin_visible_block(m);
         json_put_text(w, "exchange", utf8_prefix(block.exchange, AMQP091_SHORT_BYTES));
         json_put_text(w, "routing_key", utf8_prefix(block.routing_key, AMQP091_SHORT_BYTES));
     }

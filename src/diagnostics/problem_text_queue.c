@@ -170,6 +170,9 @@ explain_dead(struct problem_text *s, const struct problem_subject *of)
            f->is_subscription_dlq
                ? "Run 'holdfastctl dlq redrive --all' or 'holdfastctl dlq purge' with "
                  "--queue and the name of the subscription."
+           : f->forwarded_ms != 0
+               ? "Return them with 'holdfastctl dlq redrive --queue NAME --all', or delete them "
+                 "with 'holdfastctl msg purge --queue NAME'."
                : "Return them with 'holdfastctl msg move --queue NAME', or delete them "
                  "with 'holdfastctl msg purge --queue NAME'.");
 }
@@ -376,6 +379,16 @@ put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
 static void
 dead_letters(struct problem_text *s, const struct problem_subject *of)
 {
+    if (of->queue->dead == 0 && of->queue->forwarded_ms != 0) {
+        bytes_printf(&s->text, "%s from a dead-letter exchange.",
+                     phrase_counted(of->queue->waiting, "message").text);
+        bytes_put_text(&s->cause,
+                       "They have failed in other queues, and wait here for an operator.");
+        advise(s, of,
+               "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
+               "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive the rest.");
+        return;
+    }
     if (of->queue->dead == 0) {
         bool is_one = of->queue->dead_elsewhere == 1;
         const char *pronoun = is_one ? "it" : "them";

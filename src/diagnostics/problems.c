@@ -273,6 +273,10 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 static enum severity
 dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
 {
+    /* A queue with a consumer or a time to live takes care of the dead letters that it receives. */
+    if (f->dead == 0 && is_recent(f->forwarded_ms, now_ms) && f->consumers + f->polls == 0 &&
+        !f->is_delay_queue)
+        return SEVERITY_WARN;
     if (f->dead + f->dead_elsewhere == 0 || f->is_forwarding ||
         !is_recent(f->dead_lettered_ms, now_ms))
         return SEVERITY_NONE;
@@ -313,7 +317,8 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
     set(p, PROBLEM_QUEUE_MISSING, warn_if(f->missing_queues > 0), now_ms);
-    set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
+    set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms),
+        max_u64(f->dead_lettered_ms, f->forwarded_ms));
     set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= PROBLEM_STUCK_MS),
         now_ms - f->slowest_age_ms);
     set(p, PROBLEM_BEHIND, warn_if(is_behind && !is_paused), f->caught_up_ms);
@@ -339,6 +344,7 @@ problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
         f->high_share_ms + FAILING_MS,
         f->failing_since_ms + FAILING_MS,
         f->dead_lettered_ms + RECENT_MS,
+        f->forwarded_ms + RECENT_MS,
         f->missed_ms + RECENT_MS,
         f->task_failed_ms + RECENT_MS,
     };

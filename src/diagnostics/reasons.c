@@ -8,6 +8,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "diagnostics/walk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/origin.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -20,15 +21,16 @@ copy_text(uint8_t *to, uint16_t *ret_size, struct slice text)
     *ret_size = (uint16_t)text.size;
 }
 
-/* Returns the group with this reason and masked text, and creates it if necessary. Returns NULL
+/* Returns the group with this origin, reason and masked text, and creates it if necessary. Returns NULL
  * if the table is full. */
 static struct reason_group *
-find_group(struct reasons *reasons, uint8_t reason, struct slice text)
+find_group(struct reasons *reasons, struct slice origin, uint8_t reason, struct slice text)
 {
-    uint64_t hash = map_hash(text.data, text.size);
+    struct slice hashed = origin.size > 0 ? origin : text;
+    uint64_t hash = map_hash(hashed.data, hashed.size);
     struct reason_group *g = reasons->groups;
     for (; g < reasons->groups + reasons->count; g++)
-        if (g->hash == hash && g->reason == reason &&
+        if (g->hash == hash && g->reason == reason && slice_equal_text(origin, g->origin) &&
             slice_equal(slice_of(g->text, g->text_size), text))
             return g;
     if (reasons->count == REASONS_MAX)
@@ -36,6 +38,8 @@ find_group(struct reasons *reasons, uint8_t reason, struct slice text)
     reasons->count++;
     *g = (struct reason_group){.hash = hash, .reason = reason, .first_ms = UINT64_MAX};
     copy_text(g->text, &g->text_size, text);
+    if (origin.size > 0)
+        memcpy(g->origin, origin.data, origin.size);
     return g;
 }
 
@@ -55,14 +59,17 @@ reasons_add(struct reasons *reasons, const struct message *m)
     uint8_t buffer[LIMIT_REASON_BYTES];
     uint64_t dead_ms = 0;
     uint64_t redriven_ms = last_redrive_ms(m);
-    struct slice text = msg_history_text(m);
+    struct slice origin = origin_of(m).name;
+    struct slice text = origin.size > 0 ? slice_from_text("") : msg_history_text(m);
     struct reason_group *g =
-        find_group(reasons, msg_history_dead_reason(m, &dead_ms), mask_text(text, buffer));
+        find_group(reasons, origin, msg_history_dead_reason(m, &dead_ms), mask_text(text, buffer));
     reasons->scanned++;
     if (g == NULL) {
         reasons->ungrouped++;
         return;
     }
+    if (g->count == 0 && origin.size > 0)
+        g->is_origin_gone = origin_queue(m) == NULL;
     if (g->count++ == 0 || dead_ms > g->last_ms) {
         g->last_ms = dead_ms;
         copy_text(g->example, &g->example_size, text);
@@ -101,6 +108,22 @@ reasons_new(const struct state *s, const struct queue *q, uint32_t max)
     return reasons;
 }
 
+struct reasons *
+reasons_of_forwarded(const struct queue *q, uint32_t max)
+{
+    struct reasons *reasons = mem_calloc(1, sizeof *reasons);
+    struct walk walk = {.next = {tree_last(&q->messages)}, .is_backward = true};
+    const struct message *m;
+    reasons->total = q->counts.messages - q->counts.dead;
+    for (uint32_t i = 0; i < max && (m = walk_next(&walk)) != NULL; i++)
+        if (origin_of(m).name.size > 0)
+            reasons_add(reasons, m);
+        else
+            reasons->total--;
+    reasons_sort(reasons);
+    return reasons;
+}
+
 /* Writes the value of --filter that selects exactly this group. */
 static void
 put_filter(struct json_writer *w, const struct reason_group *g)
@@ -108,7 +131,11 @@ put_filter(struct json_writer *w, const struct reason_group *g)
     struct bytes filter = {0};
     if (g->reason == 0)
         return;
-    bytes_printf(&filter, "reason=%s,text=", msg_history_dead_reason_name(g->reason));
+    if (g->origin[0] != '\0')
+        bytes_printf(&filter, "origin=%s,reason=%s", g->origin,
+                     msg_history_dead_reason_name(g->reason));
+    else
+        bytes_printf(&filter, "reason=%s,text=", msg_history_dead_reason_name(g->reason));
     bytes_put(&filter, g->text, g->text_size);
     json_put_text(w, "filter", slice_of(filter.data, filter.size));
     bytes_fini(&filter);
@@ -119,6 +146,10 @@ put_group(struct json_writer *w, const struct reason_group *g)
 {
     json_object_begin(w, NULL);
     json_put_string(w, "reason", msg_history_dead_reason_name(g->reason));
+    if (g->origin[0] != '\0') {
+        json_put_string(w, "origin", g->origin);
+        json_put_bool(w, "origin_gone", g->is_origin_gone);
+    }
     if (g->text_size > 0) {
         json_put_text(w, "text", slice_of(g->text, g->text_size));
         json_put_text(w, "example", slice_of(g->example, g->example_size));

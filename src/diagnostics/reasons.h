@@ -1,5 +1,5 @@
 /* Groups dead letters by their reason and by their failure text with the ids and numbers masked
- * (base/text/mask.h).
+ * (base/text/mask.h). Forwarded dead letters have no text, and are grouped by their origin instead.
  *
  * The groups are computed on demand from a bounded number of dead letters. A struct reasons
  * contains no pointers, so a scan can fill it in several steps while the queue changes. */
@@ -20,6 +20,9 @@ struct reason_group {
     /* How many of the group's messages were dead-lettered again after a redrive. */
     uint32_t retried;
     uint64_t retried_ms; /* The time of the latest such redrive. */
+    /* For forwarded dead letters, their origin (queue/message/origin.h). Otherwise it is empty. */
+    char origin[LIMIT_QUEUE_NAME_BYTES + 1];
+    bool is_origin_gone;
     uint16_t text_size;
     uint16_t example_size;
     uint8_t text[LIMIT_REASON_BYTES];    /* The masked failure text. */
@@ -47,6 +50,9 @@ void reasons_sort(struct reasons *reasons);
 /* Returns the sorted groups of up to `max` of the newest resident dead letters of q. The caller
  * frees the result with mem_free(). */
 struct reasons *reasons_new(const struct state *s, const struct queue *q, uint32_t max);
+
+/* Works like reasons_new() for the forwarded dead letters among q's newest resident messages. */
+struct reasons *reasons_of_forwarded(const struct queue *q, uint32_t max);
 
 /* Writes the first `max` groups and the counters as members of the open JSON object. */
 void reasons_put(struct json_writer *w, const struct reasons *reasons, uint32_t max);

@@ -21,10 +21,11 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define SPARKLINE_STEPS  (15 * MINUTE_MS / DEPTHS_STEP_MS)
-#define SESSIONS_LISTED  100
-#define GROUPED_MESSAGES 5000
-#define TOPIC_HOURS      168
+#define SPARKLINE_STEPS      (15 * MINUTE_MS / DEPTHS_STEP_MS)
+#define SESSIONS_LISTED      100
+#define GROUPED_MESSAGES     5000
+#define FORWARDED_GROUPS_MAX 50
+#define TOPIC_HOURS          168
 
 const struct queue *
 report_visible_queue(const struct report *r, uint64_t number)
@@ -568,6 +569,13 @@ report_queue(struct report *r, const struct queue *q)
     json_object_begin(&r->w, "reasons");
     reasons_put(&r->w, reasons, GROUPS_MAX);
     json_object_end(&r->w);
+    mem_free(reasons);
+    reasons = reasons_of_forwarded(q, GROUPED_MESSAGES);
+    if (reasons->scanned > 0) {
+        json_object_begin(&r->w, "forwarded");
+        reasons_put(&r->w, reasons, FORWARDED_GROUPS_MAX);
+        json_object_end(&r->w);
+    }
     mem_free(reasons);
 }
 

@@ -6,6 +6,7 @@
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/forward.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/memory.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/rates.h"
@@ -95,6 +96,20 @@ read_subscriptions(struct queue_sample *f, const struct state *s, const struct q
     f->missing_queues = q->topic != NULL ? topic_missing_queues(q->topic) : 0;
 }
 
+static void
+read_foreign_dead_letters(struct queue_sample *f, const struct state *s, const struct queue *q)
+{
+    const struct message *first = waiting_first(q);
+    const struct tree_node *last = tree_last(&q->messages);
+    const struct message *newest = last != NULL ? CONTAINER_OF(last, struct message, in_ids) : NULL;
+    bool is_forwarded =
+        f->waiting > 0 && newest != NULL && forwarded_is_failure(first != NULL ? first : newest);
+    f->forwarded_ms = is_forwarded ? newest->fields.received_ms : 0;
+    f->has_foreign_dead_letter =
+        is_forwarded || (first != NULL ? first->delivery.source_queue != 0
+                                       : f->waiting > 0 && queue_is_dead_target(s, q));
+}
+
 void
 sample_read_queue(struct queue_sample *f,
                   const struct state *s,
@@ -102,7 +117,6 @@ sample_read_queue(struct queue_sample *f,
                   const struct queue *q,
                   uint64_t now_ms)
 {
-    const struct message *first = waiting_first(q);
     uint64_t key_mode = q->settings[SETTING_KEY_MODE];
     struct queue_live live;
     broker_queue_live(b, q, &live);
@@ -121,8 +135,7 @@ sample_read_queue(struct queue_sample *f,
     f->rate_limited_until_ms = live.rate_limited_until_ms;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent = 100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    f->has_foreign_dead_letter = first != NULL ? first->delivery.source_queue != 0
-                                               : f->waiting > 0 && queue_is_dead_target(s, q);
+    read_foreign_dead_letters(f, s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
     f->is_subscription = queue_is_topic_controlled(q);
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;

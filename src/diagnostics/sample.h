@@ -38,6 +38,9 @@ struct queue_sample {
     bool is_look_ahead_full;
     /* True if the next waiting message is a dead letter from another queue. */
     bool has_foreign_dead_letter;
+    /* If a dead-letter exchange has forwarded that message, the arrival of the newest message in
+     * memory. Otherwise 0. */
+    uint64_t forwarded_ms;
     /* True if the queue's key-mode can make a message wait for other messages with the
      * same key. */
     bool has_key_limit;

@@ -104,6 +104,10 @@ amqp091_block_read(struct slice stored)
                                   .trail_count = (uint8_t)(mark - (mark != 0))};
     block.exchange = amqp091_read_sized(&r, 1);
     block.routing_key = amqp091_read_sized(&r, 1);
+    if (block.is_forwarded) {
+        block.reason = read_u8(&r);
+        block.origin = amqp091_read_sized(&r, 1);
+    }
     if (first & HAS_COPIES) {
         block.cc = amqp091_read_sized(&r, 4);
         block.bcc = amqp091_read_sized(&r, 4);
@@ -132,6 +136,7 @@ size_t
 amqp091_block_size(const struct amqp091_block *block)
 {
     return 3 + block->exchange.size + block->routing_key.size + block->properties.size +
+           (block->is_forwarded ? 2 + block->origin.size : 0) +
            (amqp091_block_has_copies(block) ? 8 + block->cc.size + block->bcc.size : 0);
 }
 
@@ -152,13 +157,19 @@ void
 amqp091_block_write(uint8_t *out, const struct amqp091_block *block)
 {
     assert(block->exchange.size <= AMQP091_SHORT_BYTES &&
-           block->routing_key.size <= AMQP091_SHORT_BYTES);
+           block->routing_key.size <= AMQP091_SHORT_BYTES &&
+           block->origin.size <= AMQP091_SHORT_BYTES);
     bool has_copies = amqp091_block_has_copies(block);
     *out++ = (uint8_t)((has_copies ? HAS_COPIES : 0) + block->is_forwarded + block->trail_count);
     *out++ = (uint8_t)block->exchange.size;
     out = copy(out, block->exchange);
     *out++ = (uint8_t)block->routing_key.size;
     out = copy(out, block->routing_key);
+    if (block->is_forwarded) {
+        *out++ = block->reason;
+        *out++ = (uint8_t)block->origin.size;
+        out = copy(out, block->origin);
+    }
     if (has_copies)
         out = copy_keys(copy_keys(out, block->cc), block->bcc);
     (void)copy(out, block->properties);

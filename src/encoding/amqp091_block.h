@@ -7,6 +7,7 @@
  *             128 is added if the message has further routing keys.
  *   u8        size of the exchange's name as the client knows it, followed by the name
  *   u8        size of the routing key, followed by the key
+ *   u8, u8    only if forwarded: `reason`, and the size of `origin`, followed by that name
  *   u32, u32  only with further routing keys: the sizes of `cc` and `bcc`, each followed by its keys
  *   the rest  the property flags and the properties, as in a content header frame
  *
@@ -55,6 +56,10 @@ struct amqp091_block {
     bool is_forwarded;
     /* How many tables at the start of x-death are the trail (protocol/content/forwarding.h). */
     uint8_t trail_count;
+    /* With is_forwarded, the stored name of the queue that has forwarded the message, and the enum
+     * dead_reason for which it did (queue/message/origin.h). */
+    struct slice origin;
+    uint8_t reason;
 };
 
 /* Splits encoded properties in constant time, without inspecting the headers. Returns false, with

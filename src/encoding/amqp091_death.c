@@ -9,6 +9,15 @@ member(struct slice table, const char *name)
     return field.data;
 }
 
+/* Returns the tables of x-death, or nothing if the broker has not written them. */
+static struct slice
+deaths_of(const struct amqp091_block *message, struct amqp091_properties *ret_properties)
+{
+    if (!amqp091_properties_read(message->properties, ret_properties) || !message->is_forwarded)
+        return (struct slice){0};
+    return member(ret_properties->values[AMQP091_PROPERTY_HEADERS], "x-death");
+}
+
 static bool
 is_repeated(struct slice table, const struct amqp091_death *death)
 {
@@ -81,9 +90,7 @@ amqp091_put_death(struct bytes *out,
 {
     struct amqp091_properties p;
     struct amqp091_field old;
-    struct slice deaths = {0};
-    if (amqp091_properties_read(message->properties, &p) && message->is_forwarded)
-        deaths = member(p.values[AMQP091_PROPERTY_HEADERS], "x-death");
+    struct slice deaths = deaths_of(message, &p);
     if (!read_trail(deaths, message->trail_count, death, ret_trail))
         return false;
     size_t array = amqp091_begin_array(out, "x-death");
@@ -107,4 +114,22 @@ amqp091_put_death(struct bytes *out,
     amqp091_put_string(out, "x-last-death-queue", death->queue);
     amqp091_put_string(out, "x-last-death-reason", death->reason);
     return true;
+}
+
+void
+amqp091_restore_address(struct amqp091_block *message)
+{
+    struct amqp091_properties p;
+    struct amqp091_field newest;
+    struct amqp091_field key;
+    struct slice deaths = deaths_of(message, &p);
+    if (!amqp091_array_next(&deaths, &newest))
+        return;
+    struct slice exchange = member(newest.data, "exchange");
+    struct slice keys = member(newest.data, "routing-keys");
+    if (!amqp091_array_next(&keys, &key) || exchange.size > AMQP091_SHORT_BYTES ||
+        key.data.size > AMQP091_SHORT_BYTES)
+        return;
+    message->exchange = exchange;
+    message->routing_key = key.data;
 }

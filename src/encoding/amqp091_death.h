@@ -30,4 +30,8 @@ bool amqp091_put_death(struct bytes *out,
                        const struct amqp091_death *death,
                        struct amqp091_trail *ret_trail) MUST_USE;
 
+/* Replaces the exchange and the routing key of a forwarded message with those in the newest table
+ * of x-death. Changes nothing if a publisher wrote that header. */
+void amqp091_restore_address(struct amqp091_block *message);
+
 #endif

@@ -47,6 +47,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/message/message_fields.c src/queue/message/message_fields.h src/queue/message/message_source.h \
 	src/queue/message/message_history.c src/queue/message/message_history.h \
 	src/queue/message/move.c src/queue/message/move.h \
+	src/queue/message/origin.c src/queue/message/origin.h \
 	src/queue/message/outcomes.c src/queue/message/outcomes.h \
 	src/queue/message/pool.c \
 	src/queue/message/producer.c src/queue/message/producer.h \

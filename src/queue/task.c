@@ -6,6 +6,7 @@
 #include "queue/index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/origin.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
@@ -91,6 +92,10 @@ task_selects(const struct queue_task *task, const struct message *m)
     uint64_t since_ms = task->kind == TASK_MOVE      ? msg_history_arrival_ms(m)
                         : task->kind == TASK_PROMOTE ? changed_ms(m)
                                                      : 0;
+    if (task_returns_forwarded(task) &&
+        !origin_matches(m,
+                        slice_from_text(task->target == m->queue->number ? "" : task->target_name)))
+        return false;
     if (task->scope != PROMOTE_ANY &&
         (task->scope == PROMOTE_RETRYING) != (message_own_deliveries(m) > 0))
         return false;
@@ -136,6 +141,8 @@ task_destination(const struct state *s, const struct queue_task *task, const str
 {
     if (m->state == MESSAGE_DEAD || task->kind == TASK_PROMOTE)
         return m->queue;
+    if (task_returns_forwarded(task))
+        return origin_queue(m);
     return state_queue(s, task->target != 0 ? task->target : m->delivery.source_queue);
 }
 
@@ -209,7 +216,7 @@ task_step(struct state *s, struct queue *q, const struct record_task_step *step,
     for (; reader_left(&moves) > 0; moved++) {
         struct uuid id;
         read_copy(&moves, id.b, UUID_SIZE);
-        struct message *m = task_message(s, q, task->kind, &id);
+        struct message *m = task_message(s, q, task_scan_kind(task), &id);
         struct queue *to = m == NULL ? NULL : task_destination(s, task, m);
         assert(to != NULL && "the task step refers to an unknown message or queue");
         merged += to != m->queue && !queue_id_is_free(to, &id);

@@ -55,6 +55,22 @@ task_has_cursor(enum task_kind kind)
     return task_is_replay(kind) || kind == TASK_IMPORT;
 }
 
+/* Returns true for a redrive of the forwarded dead letters that wait in the task's own queue
+ * (queue/message/origin.h). It returns those whose origin is its target, or all if the target is
+ * the task's own queue. */
+static inline bool
+task_returns_forwarded(const struct queue_task *task)
+{
+    return task->kind == TASK_REDRIVE && task->target != 0;
+}
+
+/* Returns the kind that determines where the task finds its messages. */
+static inline enum task_kind
+task_scan_kind(const struct queue_task *task)
+{
+    return task_returns_forwarded(task) ? TASK_MOVE : task->kind;
+}
+
 /* Returns the queue from which a task of q moves waiting messages. This is the dead-letter
  * queue for a redrive if q has one, and q otherwise. A redrive also takes q's own dead letters. */
 const struct queue *task_source(const struct state *s, const struct queue *q, enum task_kind kind);

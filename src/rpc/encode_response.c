@@ -393,7 +393,13 @@ code_delivery(struct codec *c, struct delivery *d)
     CODE(c, d->deliveries);
     if (CODE(c, d->was_acquired))
         CODE(c, d->shows_count);
-    if (CODE(c, d->is_browsed))
+    unsigned rare_flags = (unsigned)d->is_browsed | (unsigned)d->is_returned << 1;
+    CODE_UP_TO(c, rare_flags, 3);
+    if (codec_reads(c)) {
+        d->is_browsed = (rare_flags & 1) != 0;
+        d->is_returned = (rare_flags & 2) != 0;
+    }
+    if (d->is_browsed)
         CODE_ID(c, d->position);
     if (d->has_dead_letter)
         code_dead_letter(c, &((struct dead_delivery *)(void *)d)->dead_letter);

@@ -656,10 +656,11 @@ struct delivery {
      * consumer's policy defines it (broker/delivery/consumer_policy.h). */
     bool was_acquired;
     bool shows_count; /* If was_acquired, true unless max-deliveries is auto. */
-    /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h).
+    /* is_browsed marks a copy for an AMQP queue browser (broker/delivery/browser.h).
      * is_presettled is then also set, although the message stays in its queue. `position` records
-     * how far the browser has read. */
-    bool is_browsed;
+     * how far the browser has read. is_returned is true if the receiver must call
+     * amqp091_restore_address(), because an operator has returned the message to its origin. */
+    bool is_browsed, is_returned;
     struct uuid position;
     /* An owned reference to the body, message key, attributes and envelope, in that
      * order. */

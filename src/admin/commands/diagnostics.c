@@ -8,6 +8,7 @@
  * the log. */
 #include "admin/authz.h"
 #include "admin/commands/messages/bulk.h"
+#include "admin/commands/messages/forwarded.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
@@ -377,6 +378,7 @@ handle_queue_inspect(struct command *command)
     put_source(&r);
     report_queue(&r, q);
     dead_route_report(&r.w, NULL, q);
+    command_put_holders(command, &r.w, NULL, q);
     command_put_metadata(&r.w, q);
     rank_tasks(&tasks, q, 0);
     put_tasks(command, &r.w, &tasks);
@@ -494,7 +496,8 @@ handle_msg_search(struct command *command)
         return;
     }
     struct bulk filter = {.states =
-                              search.state == BROWSE_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING};
+                              search.state == BROWSE_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING,
+                          .is_forwarded = command_filters_origin(command)};
     struct filter_storage storage;
     if (!command_read_bulk_filter(command, &filter, &storage))
         return;

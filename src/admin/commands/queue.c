@@ -1,6 +1,7 @@
 /* Implements queue list, pause and resume, and the show and delete commands for queues, topics and
  * subscriptions. */
 #include "admin/authz.h"
+#include "admin/commands/messages/forwarded.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
@@ -224,6 +225,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
         command_show_topic(command, &w, q);
     } else {
         describe_counts(command, q);
+        command_put_holders(command, &w, &command->text, q);
         dead_route_report(&w, &command->text, q);
     }
     if (queue_is_topic_controlled(q) || q->subscription_count > 0)

@@ -9,6 +9,7 @@
 #include "admin/page.h"
 #include "base/text/plural.h"
 #include "broker/delivery/dead_letters.h"
+#include "queue/senders.h"
 
 #include <string.h>
 
@@ -83,11 +84,32 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
         json_put_u64(w, kinds[i].member, task->remaining[i]);
         bytes_printf(text, "%s %llu %s", sum == 0 ? "; remaining:" : ",",
                      (unsigned long long)task->remaining[i], kinds[i].label);
-        if (i == REMAINING_DEAD && task->kind == TASK_REDRIVE)
+        if (i == REMAINING_DEAD && task_returns_forwarded(task))
+            bytes_put_text(
+                text,
+                " (their origin is gone, the key may not publish to it, or they are corrupt)");
+        else if (i == REMAINING_DEAD && task->kind == TASK_REDRIVE)
             bytes_put_text(text, " (corrupt, duplicated, or with the job id of a pending job)");
         sum += task->remaining[i];
     }
     json_put_u64(w, "remaining", sum);
+}
+
+/* Names the dead letters that a finished redrive has not covered. */
+static void
+put_redrive_note(struct command *command,
+                 struct json_writer *w,
+                 const struct queue *q,
+                 const struct queue_task *task)
+{
+    const struct state *s = replica_state(command->node->replica);
+    if (task_returns_forwarded(task) || dead_letters_report_left(s, q, w, "; ", &command->text))
+        return;
+    if (task->total == 0 && q->counts.messages > 0 && senders_have_dead_letters_for(s, q))
+        bytes_put_text(&command->text,
+                       "; '--filter origin=*' also returns messages that have passed through a "
+                       "delay queue. A header x-death that a publisher wrote is ignored: move such "
+                       "messages with 'msg move --to'");
 }
 
 void
@@ -114,11 +136,14 @@ command_put_task(struct command *command,
      * field. */
     if (task->kind == TASK_REDRIVE)
         json_put_u64(w, "redriven", task->moved);
+    if (task_returns_forwarded(task))
+        json_put_bool(w, "forwarded", true);
     if (task->kind == TASK_PROMOTE)
         json_put_u64(w, "promoted", task->moved);
     if (task->rate != 0)
         json_put_u64(w, "rate", task->rate);
-    if (task->target != 0)
+    bool has_target = task->target != 0 && task->target != q->number;
+    if (has_target)
         json_put_string(w, "to", task->target_name);
     if (task->state == TASK_FAILED)
         json_put_string(w, "failure", failure_text(task->failure));
@@ -135,18 +160,11 @@ command_put_task(struct command *command,
                      task->kind == TASK_REDRIVE   ? "redriven"
                      : task->kind == TASK_PROMOTE ? "promoted"
                                                   : "moved",
-                     task->target != 0 ? " to " : "", task->target_name);
+                     has_target ? " to " : "", has_target ? task->target_name : "");
     if (!task_has_cursor(task->kind))
         put_outcome(text, w, task);
-    if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0)) {
-        dead_letters_report_left(replica_state(command->node->replica), q, w, "; ", text);
-        if (task->total == 0 && queue_forwards(q))
-            bytes_printf(text,
-                         "; the queue forwards its dead letters to a dead-letter exchange: return "
-                         "them from their destination with 'msg move --queue DESTINATION --to %s', "
-                         "which also moves the messages from other sources",
-                         q->name);
-    }
+    if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0))
+        put_redrive_note(command, w, q, task);
     const char *waits_for = broker_task_waits_for(replica_broker(command->node->replica), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);
@@ -162,10 +180,11 @@ static void
 put_orphan_hint(struct command *command, const struct queue *q, const struct queue_task *task)
 {
     if (task->failure == FAILURE_NO_SOURCE_QUEUE)
-        bytes_printf(&command->text,
-                     " A restored queue counts as a new one. Move them with 'msg move "
-                     "--queue %s --to QUEUE'.",
-                     q->name);
+        bytes_printf(
+            &command->text,
+            " A restored queue counts as a new one. Move them with 'msg move "
+            "--queue %s --to QUEUE', or return forwarded ones with 'dlq redrive %s --all'.",
+            q->name, q->name);
 }
 
 static void
@@ -190,6 +209,10 @@ command_reply_start(struct command *command,
         command_refuse(command, code, "a %s of queue %s is already running: see 'task list'",
                        spec->kind == TASK_PROMOTE ? "promotion" : task_kind_name(spec->kind),
                        q->name);
+    else if (code == FAILURE_NO_TARGET && spec->kind == TASK_REDRIVE)
+        command_refuse(command, code,
+                       "origin=: there is no queue '%.*s', so its dead letters stay in %s",
+                       (int)spec->target.size, (const char *)spec->target.data, q->name);
     else if (code == FAILURE_NO_TARGET)
         command_refuse(command, code, "--to: there is no other queue '%.*s'",
                        (int)spec->target.size, (const char *)spec->target.data);

@@ -23,12 +23,14 @@
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forward.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/admission.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/origin.h"
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 
@@ -78,6 +80,7 @@ struct search {
     struct match_budget budget;
     struct addition redriven;
     unsigned code; /* The error with which the admission has stopped a redrive, or 0. */
+    const struct bulk *bulk;
 };
 
 static enum scan_action
@@ -91,6 +94,9 @@ add_match_cb(void *ctx, struct message *m)
         (search->has_budget && !match_budget_admits(&search->budget, m)))
         return SCAN_STOP;
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
+    if (is_match && search->bulk->is_forwarded)
+        is_match = origin_matches(m, search->bulk->origin) && !m->is_damaged &&
+                   forwarded_may_return(search->b, search->bulk->credential, m);
     if (is_match && found->fields.is_redrive &&
         job_index_is_taken(search->found[IN_QUEUE].lq->queue, m)) {
         search->result->taken++;
@@ -132,7 +138,8 @@ find_matches(struct broker *b,
                             bulk->max == 0 ? UINT64_MAX : bulk->max,
                             .is_dry = is_dry,
                             .b = b,
-                            .has_budget = message_match_is_set(&bulk->match)};
+                            .has_budget = message_match_is_set(&bulk->match),
+                            .bulk = bulk};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
     range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
@@ -173,9 +180,9 @@ find_matches(struct broker *b,
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_unforwarded && bulk->only == NULL &&
-           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 &&
-           bulk->text == NULL && !message_match_is_set(&bulk->match);
+    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_unforwarded && !bulk->is_forwarded &&
+           bulk->only == NULL && bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
+           bulk->key.size == 0 && bulk->text == NULL && !message_match_is_set(&bulk->match);
 }
 
 /* Returns the number of messages that are in the given BULK_STATE states. */
@@ -422,6 +429,7 @@ bulk_execute(struct broker *b,
              struct bulk_result *ret_result)
 {
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
+    assert(!bulk->is_forwarded || is_dry);
     struct scan_range range = {.queue = lq->queue, .is_dead = bulk->states == BULK_STATE_DEAD};
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
     if (range.is_dead && !bulk->is_expiry && !bulk->is_unforwarded && (is_dry || !bulk->is_redrive))

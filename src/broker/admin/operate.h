@@ -26,6 +26,12 @@ struct bulk {
     /* If set, a purge of dead letters selects only those that wait in the queue itself for its
      * dead-letter exchange (broker/delivery/forward.h). */
     bool is_unforwarded;
+    /* If set, only forwarded dead letters match (queue/message/origin.h), and only those of `origin`
+     * unless that is empty. broker_bulk() supports this only in a dry run, which counts the messages
+     * that a redrive with `credential` would return. */
+    bool is_forwarded;
+    struct slice origin;
+    struct credential credential;
     bool has_after;
     bool has_last;
     struct uuid after;

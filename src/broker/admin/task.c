@@ -17,6 +17,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_ops.h"
@@ -122,7 +123,7 @@ task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_ta
     task_runner->timer.tenant = lq->queue->tenant;
     task_runner->lq = lq;
     task_runner->kind = task->kind;
-    task_runner->source = task_source(b->state, lq->queue, task->kind)->number;
+    task_runner->source = task_source(b->state, lq->queue, task_scan_kind(task))->number;
     admin_op_begin(b, &task_runner->op, admin_op_task_tenant(b, lq->queue, task->credential));
     task_runner->backfill = (struct backfill){.lq = lq,
                                               .topic = task->topic,
@@ -199,7 +200,7 @@ end(struct broker *b, struct task_runner *task_runner, enum task_state state, un
     task.total = max_u64(task.total, task.moved);
     /* The initial total of these tasks includes messages that they do not select. */
     bool is_estimate =
-        task.kind == TASK_PROMOTE || task_is_replay(task.kind) ||
+        task.kind == TASK_PROMOTE || task_is_replay(task.kind) || task_returns_forwarded(&task) ||
         (task.kind == TASK_REDRIVE && dead_letters_shared_queue(b->state, q) != NULL);
     if (state == TASK_FINISHED && is_estimate)
         task.total = task.moved + task_runner->remaining[REMAINING_ARCHIVED];
@@ -314,12 +315,15 @@ static struct queue *
 destination_of(const struct step *step, const struct message *m)
 {
     const struct queue *q = step->task_runner->lq->queue;
-    bool is_from_dead = step->task->kind == TASK_REDRIVE && m->queue == q;
+    bool is_from_dead = task_scan_kind(step->task) == TASK_REDRIVE && m->queue == q;
     if ((m->state == MESSAGE_DEAD) != is_from_dead || !task_matches(step->task, m) ||
         message_is_expired(m, step->b->clock.time_ms) ||
         (m->queue != q && m->delivery.source_queue != q->number))
         return NULL;
     if (step->task->kind == TASK_PROMOTE && m->ready_ms <= step->b->clock.time_ms)
+        return NULL;
+    if (task_returns_forwarded(step->task) &&
+        !forwarded_may_return(step->b, step->task->credential, m))
         return NULL;
     struct queue *to = task_destination(step->b->state, step->task, m);
     if (to == NULL)
@@ -396,7 +400,7 @@ move_between(struct step *step,
             continue;
         }
         /* The step's record cannot name m if q retains a dead letter with the same id. */
-        if (task_message(step->b->state, q, step->task->kind, &m->id) != m) {
+        if (task_message(step->b->state, q, task_scan_kind(step->task), &m->id) != m) {
             step->task_runner->remaining[REMAINING_DEAD]++;
             continue;
         }
@@ -428,7 +432,8 @@ move_chosen(struct step *step, const struct scan_range *range)
     for (uint32_t i = 0; i < step->chosen_count; i++) {
         struct uuid low = step->has_paged_in ? scan_copy_bound(&ids[i], false) : ids[i];
         struct uuid high = step->has_paged_in ? scan_copy_bound(&ids[i], true) : ids[i];
-        if ((step->task->kind == TASK_REDRIVE && !move_between(step, &q->dead, &low, &high)) ||
+        if ((task_scan_kind(step->task) == TASK_REDRIVE &&
+             !move_between(step, &q->dead, &low, &high)) ||
             (!range->is_dead && !move_between(step, &range->queue->messages, &low, &high))) {
             step->task_runner->seen = low;
             (void)scan_step_id(&step->task_runner->seen, true);
@@ -471,7 +476,7 @@ walk(struct step *step)
 {
     struct broker *b = step->b;
     struct task_runner *task_runner = step->task_runner;
-    struct scan_range range = source_range(b, task_runner->lq->queue, task_runner->kind);
+    struct scan_range range = source_range(b, task_runner->lq->queue, task_scan_kind(step->task));
     struct scan_progress progress;
     if (uuid_is_zero(&task_runner->last)) {
         task_runner->last = scan_last_id(&range);
@@ -522,7 +527,7 @@ add_step(struct broker *b,
     if (task->kind != TASK_PROMOTE)
         q->totals.redriven += step->moved;
     /* Moving a message away may let the next message with its key be delivered. */
-    dispatch_soon(b, leader_queue_of(task_source(b->state, q, task->kind)));
+    dispatch_soon(b, leader_queue_of(task_source(b->state, q, task_scan_kind(task))));
 }
 
 const char *
@@ -601,7 +606,7 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
         timer_set(b, &task_runner->timer, b->clock.time_ms + COMMIT_RETRY_MS);
     else if (task->target != 0 && state_queue(b->state, task->target) == NULL)
         end(b, task_runner, TASK_FAILED, FAILURE_NO_TARGET);
-    else if (task_source(b->state, task_runner->lq->queue, task->kind)->number !=
+    else if (task_source(b->state, task_runner->lq->queue, task_scan_kind(task))->number !=
              task_runner->source)
         /* The permissions were checked for another dead-letter queue. */
         end(b, task_runner, TASK_CANCELLED, 0);
@@ -623,9 +628,9 @@ stop_cb(void *ctx, struct message *m)
 }
 
 enum status
-broker_prepare_redrive(struct broker *b, const struct queue *q)
+broker_prepare_redrive(struct broker *b, const struct queue *q, bool is_forwarded)
 {
-    struct scan_range range = source_range(b, q, TASK_REDRIVE);
+    struct scan_range range = source_range(b, q, is_forwarded ? TASK_MOVE : TASK_REDRIVE);
     struct scan_progress progress;
     return scan_range(b, &range, stop_cb, NULL, &progress);
 }
@@ -743,19 +748,20 @@ plan_move(const struct broker *b,
           const struct task_spec *spec,
           struct queue_task *task)
 {
-    const struct queue *from = task_source(b->state, q, spec->kind);
-    if (spec->kind == TASK_REDRIVE)
+    enum task_kind kind = spec->target.size > 0 ? TASK_MOVE : spec->kind;
+    const struct queue *from = task_source(b->state, q, kind);
+    if (kind == TASK_REDRIVE)
         task->total = q->counts.dead;
     if (spec->kind == TASK_PROMOTE)
         task->total = delays_count(b, leader_queue_of(q)) + queue_lag(b->state, q);
-    if (spec->kind == TASK_MOVE || from != q)
+    if (kind == TASK_MOVE || from != q)
         task->total += from->counts.messages - from->counts.dead - from->counts.in_flight;
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;
     if (spec->target.size == 0)
         return 0;
     const struct queue *target = state_queue_by_name(b->state, spec->target);
-    if (target == NULL || target == q || target->topic != NULL)
+    if (target == NULL || (target == q && spec->kind == TASK_MOVE) || target->topic != NULL)
         return FAILURE_NO_TARGET;
     task->target = target->number;
     memcpy(task->target_name, target->name, strnlen(target->name, sizeof task->target_name - 1));
@@ -809,7 +815,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         task_is_replay(task.kind) ? plan_replay(b, q, spec, &task) : plan_move(b, q, spec, &task);
     if (code != 0)
         return code;
-    const struct queue *from = task_source(b->state, q, task.kind);
+    const struct queue *from = task_source(b->state, q, task_scan_kind(&task));
     if (queue_is_frozen(q) || queue_is_frozen(from) || fence_blocks_name(b->state, spec->target))
         return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)

@@ -23,7 +23,7 @@ struct task_spec {
     struct credential credential; /* The task is cancelled if this is revoked. */
     uint32_t rate;                /* The maximum number of messages per second. */
     /* For TASK_MOVE, the name of the target queue. If it is empty, each message returns
-     * to the queue that it came from. */
+     * to the queue that it came from. For TASK_REDRIVE, see task_returns_forwarded(). */
     struct slice target;
     /* For a replay, the topic. It may be NULL if the queue has exactly one subscription. */
     const struct queue *topic;
@@ -63,8 +63,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
 /* Reads the first paged-out dead letters of q into the scan cache. A redrive that sets
  * task_spec.max can then move them within broker_start_task(), without waiting for the
  * disk. Returns ST_AGAIN until the read is complete, and has the other errors of
- * scan_range(). */
-enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST_USE;
+ * scan_range(). With is_forwarded, reads the waiting messages of q instead. */
+enum status
+broker_prepare_redrive(struct broker *b, const struct queue *q, bool is_forwarded) MUST_USE;
 /* Cancels a running task. Messages that were already moved are not moved back. Returns
  * FAILURE_NO_TASK if no such task is running, or if the task is an import, which only deleting its
  * queue cancels. */

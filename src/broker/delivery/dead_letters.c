@@ -4,6 +4,7 @@
 #include "base/json/json.h"
 #include "broker/admin/metadata.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/internal.h"
 #include "queue/backlog/backlog.h"
 
@@ -32,7 +33,8 @@ dead_letters_include(const struct queue *q, const struct message *m)
 bool
 dead_letters_are_foreign(const struct state *s, const struct queue *q)
 {
-    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 && queue_is_dead_target(s, q);
+    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 && queue_is_dead_target(s, q) &&
+           !forwarded_is_holder(s, q);
 }
 
 uint64_t
@@ -135,6 +137,25 @@ dead_letters_leave(struct broker *b, const struct queue *q, const struct queue *
     bytes_fini(&list);
 }
 
+/* Appends a note if an exchange has forwarded dead letters from q or to q. The note names no other
+ * queue, because its reader may have no permission for that. */
+static void
+put_forwarded_note(struct bytes *note, const struct state *s, const struct queue *q)
+{
+    const struct forwarded_holders holders = forwarded_find_holders(s, q);
+    if (holders.count > 0 && holders.all[0].count > 0)
+        bytes_printf(note,
+                     "a dead-letter exchange has forwarded dead letters of '%s' to another "
+                     "queue, where they are ordinary messages. 'queue show %s' names that queue",
+                     q->name, q->name);
+    else if (forwarded_is_holder(s, q))
+        bytes_printf(
+            note,
+            "the dead letters that an exchange has forwarded to '%s' are ordinary "
+            "messages. 'msg search %s' lists them, and 'dlq redrive %s --all%s' returns them",
+            q->name, q->name, q->name, queue_dead_letters(s, q) > 0 ? " --filter origin=*" : "");
+}
+
 bool
 dead_letters_report_left(const struct state *s,
                          const struct queue *q,
@@ -145,19 +166,23 @@ dead_letters_report_left(const struct state *s,
     struct slice list = metadata_attribute(metadata_slice(q->metadata), METADATA_LEFT_IN);
     struct leftover left;
     struct bytes note = {0};
-    if (!next_leftover(s, q, &list, &left))
+    const char *name = next_leftover(s, q, &list, &left) ? left.dlq->name : NULL;
+    if (name == NULL)
+        put_forwarded_note(&note, s, q);
+    else
+        bytes_printf(
+            &note,
+            "the queue '%s' may hold dead letters from before '%s' changed its "
+            "dead-letter-queue, or was deleted and restored. 'msg move --queue %s' returns "
+            "messages to their sources, and 'msg move --queue %s --to %s' moves those of "
+            "all sources here",
+            name, q->name, name, name, q->name);
+    if (note.size == 0)
         return false;
-    const char *name = left.dlq->name;
-    bytes_printf(&note,
-                 "the queue '%s' may hold dead letters from before '%s' changed its "
-                 "dead-letter-queue, or was deleted and restored. 'msg move --queue %s' returns "
-                 "messages to their sources, and 'msg move --queue %s --to %s' moves those of "
-                 "all sources here",
-                 name, q->name, name, name, q->name);
-    if (w != NULL) {
+    if (w != NULL && name != NULL)
         json_put_string(w, "left_in", name);
+    if (w != NULL)
         json_put_text(w, "note", slice_of(note.data, note.size));
-    }
     if (text != NULL)
         bytes_printf(text, "%s%.*s", prefix, (int)note.size, (const char *)note.data);
     bytes_fini(&note);

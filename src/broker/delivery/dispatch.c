@@ -20,6 +20,7 @@
 #include "broker/outbox.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
+#include "queue/message/origin.h"
 #include "queue/message/waiting.h"
 #include "queue/topic/subscription.h"
 
@@ -96,6 +97,8 @@ struct delivery *
 delivery_of(const struct client *c, const struct message *m)
 {
     struct delivery *d = delivery_new(c, m->body, &m->fields);
+    /* The first condition spares an ordinary message the call. */
+    d->is_returned = m->delivery.renewed_secs != 0 && origin_is_returned(m);
     d->id = m->id;
     d->has_id = true;
     if (!c->policy->is_basic || (m->deliveries > 1 && counts_deliveries(m)))

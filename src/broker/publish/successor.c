@@ -10,6 +10,7 @@
 #include "broker/topic/spool.h"
 #include "protocol/content/forwarding.h"
 #include "queue/forward_fields.h"
+#include "queue/message/origin.h"
 #include "queue/snapshot/digest.h"
 
 /* A destination with fewer messages than this may be waiting for the successor. */
@@ -221,7 +222,9 @@ successor_admit(struct broker *b,
                                     m->dead_reason,
                                     m->dead_ms,
                                     .was_moved = m->delivery.renewed_secs != 0,
-                                    .has_new_key = target.has_key};
+                                    .has_new_key = target.has_key,
+                                    .origin = slice_from_text(q->name),
+                                    .is_returned = origin_is_returned(m)};
     bool is_repeated = forwarding_is_repeated(&forwarding);
     bool is_by_names = target.exchange.size == 0 && forwarding_has_copies(&forwarding);
     if (!target.has_key)

@@ -162,14 +162,23 @@ authz_allow(struct broker *b, const struct client *c, enum admin_command command
 }
 
 bool
+authz_allow_other(struct broker *b,
+                  struct credential credential,
+                  const struct queue *other,
+                  uint8_t needed)
+{
+    bool is_password = credential.key == KEY_NONE && credential_pack(credential) != 0;
+    return !is_password && permits(b, credential, other->name, ROLE_ADMIN, needed);
+}
+
+bool
 authz_allow_shared(struct broker *b,
                    struct credential credential,
                    const struct queue *q,
                    uint8_t needed)
 {
     const struct queue *dlq = dead_letters_shared_queue(b->state, q);
-    bool is_password = credential.key == KEY_NONE && credential_pack(credential) != 0;
-    return dlq == NULL || (!is_password && permits(b, credential, dlq->name, ROLE_ADMIN, needed));
+    return dlq == NULL || authz_allow_other(b, credential, dlq, needed);
 }
 
 bool
@@ -270,8 +279,11 @@ enforce_clients(struct broker *b, struct leader_queue *lq)
 static bool
 permits_task(struct broker *b, const struct queue *q, const struct queue_task *task)
 {
-    return permits(b, task->credential, q->name, ROLE_ADMIN, ACCESS_MANAGE) &&
-           (task->kind != TASK_REDRIVE ||
+    if (!permits(b, task->credential, q->name, ROLE_ADMIN, ACCESS_MANAGE))
+        return false;
+    if (task_returns_forwarded(task))
+        return true; /* Each step checks the permissions on the origins. */
+    return (task->kind != TASK_REDRIVE ||
             authz_allow_shared(b, task->credential, q, ACCESS_MANAGE)) &&
            (task->credential.key < KEY_FIRST ||
             may_move_to(access_key_of(keys_of(b), task->credential),

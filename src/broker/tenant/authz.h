@@ -42,6 +42,12 @@ uint8_t authz_needed_for(enum admin_command command);
 bool authz_allow_parked(struct broker *b, const struct queue *q, const struct admin_fields *fields);
 /* Returns true if the client may run the command on the queue that it logged in to. */
 bool authz_allow(struct broker *b, const struct client *c, enum admin_command command);
+/* Returns true if the credential has one of the `needed` permissions on another queue than the one
+ * at which it was presented. A queue password has none. */
+bool authz_allow_other(struct broker *b,
+                       struct credential credential,
+                       const struct queue *other,
+                       uint8_t needed);
 /* Returns true if q has no shared dead-letter queue (broker/delivery/dead_letters.h), or if the
  * credential has any of the `needed` permissions on that queue. A password of q has none. */
 bool authz_allow_shared(struct broker *b,

@@ -378,17 +378,19 @@ ctl_dlq_delete(const struct options *o, int argc, char **argv)
 void
 admin_read_left(const struct admin *a, struct left_behind *ret_left)
 {
-    if (!reply_copy_text(&a->fields, "left_in", ret_left->queue, sizeof ret_left->queue) ||
-        !reply_copy_text(&a->fields, "note", ret_left->note, sizeof ret_left->note))
+    if (!reply_copy_text(&a->fields, "left_in", ret_left->queue, sizeof ret_left->queue))
         ret_left->queue[0] = '\0';
+    if (!reply_copy_text(&a->fields, "note", ret_left->note, sizeof ret_left->note))
+        ret_left->note[0] = '\0';
 }
 
 void
 admin_report_left(const struct options *o, const struct left_behind *left, struct json_writer *w)
 {
-    if (left->queue[0] == '\0')
+    if (left->note[0] == '\0')
         return;
-    json_put_string(w, "left_in", left->queue);
+    if (left->queue[0] != '\0')
+        json_put_string(w, "left_in", left->queue);
     json_put_string(w, "note", left->note);
     ctl_note(o, "%s", left->note);
 }

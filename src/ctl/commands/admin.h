@@ -62,8 +62,8 @@ admin_command(const struct options *o, const char *cmd, const char *id, const ch
 
 /* A reply's report of dead letters that the request could not reach. */
 struct left_behind {
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* Empty if there are none. */
-    char note[1024];
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* Empty if the report names no queue. */
+    char note[1024];                        /* Empty if there is no report. */
 };
 
 /* Copies that report from the last reply. */

@@ -4,11 +4,13 @@
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
 #include "ctl/commands/admin.h"
 #include "ctl/commands/filter.h"
 #include "ctl/transport/login.h"
 #include "ctl/transport/socket.h"
+#include "rpc/error.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -128,10 +130,23 @@ count_bulk(struct bulk *b)
     return code;
 }
 
+/* Makes run.c repeat the command in the form of the control socket, which also covers the dead
+ * letters behind an exchange. */
+static enum ctl_exit
+pass_to_node(const struct options *o)
+{
+    o->state->request_cb = admin_request_remote;
+    return CTL_REFUSED;
+}
+
 static enum ctl_exit
 run_bulk(struct bulk *b)
 {
     enum ctl_exit code = count_bulk(b);
+    /* A note that names no queue is about forwarded dead letters. */
+    bool has_forwarded = b->left_behind.note[0] != '\0' && b->left_behind.queue[0] == '\0';
+    if (code == CTL_DONE && b->target == NULL && b->count == 0 && has_forwarded)
+        return pass_to_node(b->o);
     if (code == CTL_DONE)
         reply(b);
     return code;
@@ -168,8 +183,13 @@ redrive_one(struct bulk *b, const char *id)
     json_object_end(&w);
     code = admin_begin(&a, b->o);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_of(request.data, request.size));
-    if (code == CTL_DONE && is_damaged(&a.fields))
+        code = admin_exchange(&a, slice_of(request.data, request.size));
+    unsigned failure = code == CTL_DONE ? reply_code(&a.fields) : 0;
+    if (failure == FAILURE_NO_MESSAGE || failure == FAILURE_NEEDS_TASK)
+        code = pass_to_node(b->o);
+    else if (failure != 0)
+        code = ctl_fail_refused(b->o, &a.fields);
+    else if (code == CTL_DONE && is_damaged(&a.fields))
         code = ctl_fail(b->o, CTL_REFUSED, "cannot redrive the message: its body is corrupt");
     b->count = 1;
     b->records = b->o->is_dry_run ? 0 : 1;
@@ -189,6 +209,8 @@ ctl_dlq_redrive(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE,
                         "specify exactly one of ID, --all and --count; --filter "
                         "requires --all or --count");
+    if (filter_has_origin(o))
+        return pass_to_node(o);
     return argc == 0 ? run_bulk(&b) : redrive_one(&b, argv[0]);
 }
 

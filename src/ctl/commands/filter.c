@@ -123,3 +123,10 @@ filter_put(const struct options *o, bool is_dead, struct bytes *out)
     }
     return code;
 }
+
+bool
+filter_has_origin(const struct options *o)
+{
+    const char *filter = o->filter != NULL ? o->filter : "";
+    return strncmp(filter, "origin=", strlen("origin=")) == 0 || strstr(filter, ",origin=") != NULL;
+}

@@ -10,5 +10,7 @@
  * for text=, so that term is skipped if is_dead is true. Prints an error and returns
  * CTL_USAGE if the filter is invalid. */
 enum ctl_exit filter_put(const struct options *o, bool is_dead, struct bytes *out) MUST_USE;
+/* Returns true if --filter has the term origin=, which no WebSocket request can express. */
+bool filter_has_origin(const struct options *o);
 
 #endif

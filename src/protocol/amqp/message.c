@@ -5,7 +5,7 @@
 #include "base/json/json.h"
 #include "base/text/text.h"
 #include "base/text/virtual_host.h"
-#include "encoding/amqp091_block.h"
+#include "encoding/amqp091_death.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
@@ -327,6 +327,8 @@ put_annotations(struct bytes *out, const struct delivery *d, const struct amqp_v
     if (d->fields.attributes_kind == ATTRIBUTES_AMQP091) {
         /* RabbitMQ uses the same two names. */
         struct amqp091_block block = amqp091_block_read(content_amqp091_block(d->body, &d->fields));
+        if (d->is_returned)
+            amqp091_restore_address(&block);
         amqp_put_symbol(out, "x-exchange");
         put_id(out, block.exchange, false);
         amqp_put_symbol(out, "x-routing-key");

@@ -2,6 +2,7 @@
 #include "protocol/amqp091/message.h"
 
 #include "base/text/text.h"
+#include "encoding/amqp091_death.h"
 #include "filter/bindings.h"
 #include "protocol/content/to_amqp091.h"
 
@@ -79,6 +80,8 @@ amqp091_message_init(struct amqp091_message *m,
     m->body = slice_of(d->body->data, f->body_size);
     if (f->attributes_kind == ATTRIBUTES_AMQP091) {
         m->block = amqp091_block_read(content_amqp091_block(d->body, f));
+        if (d->is_returned)
+            amqp091_restore_address(&m->block);
         if (new_headers.size == 0 && body_is_raw(f->type) && f->form != FORM_SNS)
             return;
     } else {

@@ -27,7 +27,10 @@ block_of(const struct forwarding *f)
 {
     if (f->fields->attributes_kind != ATTRIBUTES_AMQP091)
         return (struct amqp091_block){.routing_key = f->queue};
-    return amqp091_block_read(slice_of(slice_end(key_of(f)), f->fields->attributes_size));
+    struct amqp091_block block = amqp091_block_read(content_amqp091_block(f->message, f->fields));
+    if (f->is_returned)
+        amqp091_restore_address(&block);
+    return block;
 }
 
 struct slice
@@ -117,8 +120,12 @@ forwarding_build(struct forwarding *f,
     /* An ordinary topic cannot leave out a queue, so a cycle through one ends here. */
     if (amqp091_put_death(&headers, &old, &death, &f->trail) &&
         !is_on_trail(&f->trail, 1, f->queue)) {
-        struct amqp091_block address = {exchange, key, .is_forwarded = true,
-                                        .trail_count = (uint8_t)f->trail.count};
+        struct amqp091_block address = {exchange,
+                                        key,
+                                        .is_forwarded = true,
+                                        .trail_count = (uint8_t)f->trail.count,
+                                        .origin = f->origin,
+                                        .reason = (uint8_t)f->reason};
         if (!f->has_new_key) {
             address.cc = old.cc;
             address.bcc = old.bcc;

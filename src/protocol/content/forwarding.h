@@ -18,8 +18,10 @@ struct forwarding {
     struct slice queue; /* The original name of the queue. */
     enum dead_reason reason;
     uint64_t dead_ms;
-    bool was_moved;   /* True after a move, redrive or replay, and in a dead-letter-queue. */
-    bool has_new_key; /* If set, the new message loses the further routing keys. */
+    bool was_moved;      /* True after a move, redrive or replay, and in a dead-letter-queue. */
+    bool has_new_key;    /* If set, the new message loses the further routing keys. */
+    struct slice origin; /* The stored name of the queue. */
+    bool is_returned;    /* See queue/message/origin.h. */
     /* The results of forwarding_build(). */
     struct amqp091_trail trail;
     size_t history_bytes; /* The size of the headers that forwarding has added. */

@@ -5,6 +5,7 @@
 
 #include "queue/message/dedup.h"
 #include "queue/message/move.h"
+#include "queue/message/origin.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -200,7 +201,8 @@ message_redrive(
         message_remove(s, m, REMOVED_MERGED);
         return;
     }
-    bool is_transfer = to != m->queue && to->number != m->delivery.source_queue;
+    bool is_transfer = to != m->queue && to->number != m->delivery.source_queue &&
+                       !origin_matches(m, slice_from_text(to->name));
     uint64_t ready_ms = is_transfer && m->ready_ms > now_ms ? m->ready_ms : now_ms;
     struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries = position.delivery.deliveries_before = 0;

@@ -5,6 +5,7 @@
 #include "base/text/mask.h"
 #include "base/text/text.h"
 #include "queue/message/handle_index.h"
+#include "queue/message/origin.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -258,6 +259,11 @@ msg_history_undo(struct message *m, const struct msg_history_event *lost)
 uint8_t
 msg_history_dead_reason(const struct message *m, uint64_t *ret_ms)
 {
+    const struct dead_origin origin = origin_of(m);
+    if (origin.name.size > 0) {
+        *ret_ms = m->fields.received_ms;
+        return origin.reason;
+    }
     *ret_ms = m->state == MESSAGE_DEAD ? m->dead_ms : m->ready_ms;
     if (m->state == MESSAGE_DEAD || m->history == NULL)
         return m->dead_reason;

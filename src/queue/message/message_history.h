@@ -87,7 +87,7 @@ bool msg_history_is_return(uint8_t kind);
 /* Returns the event kind that records a dead letter with this reason. */
 uint8_t msg_history_kind_of_reason(enum dead_reason reason);
 /* Returns the enum dead_reason of a dead letter and stores the time of dead-lettering
- * in ret_ms. Also works for a message that waits in a dead-letter queue. If the history
+ * in ret_ms. Also works for a message that waits in a dead-letter queue or was forwarded. If the history
  * has no such event, returns 0 and stores the time after its evicted events, or else the ready time. */
 uint8_t msg_history_dead_reason(const struct message *m, uint64_t *ret_ms);
 /* Returns the time at which an in-flight message was delivered, or 0 if it is unknown. */

@@ -418,7 +418,7 @@ struct queue_task {
         struct task_import import; /* For TASK_IMPORT. */
     };
     /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
-     * the queue that dead-lettered it. */
+     * the queue that dead-lettered it. For TASK_REDRIVE, see task_returns_forwarded(). */
     uint64_t target;
     /* The target's name for display, even after the queue is deleted. */
     char target_name[LIMIT_QUEUE_NAME_BYTES + 1];

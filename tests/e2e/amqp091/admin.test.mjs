@@ -10,7 +10,7 @@ import { after, afterEach, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
 import { readLog } from "../lib/monitoring.mjs";
-import { closeAll, connect, consume, openChannel, publish } from "./support.mjs";
+import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
 
 let cluster, initial;
 const channel = async (vhost) =>
@@ -673,19 +673,110 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   assert.match(onFailure("both"), /a rejection, a message goes to the exchange x\. An expired or dropped message goes/);
 });
 
-for (const [command, hint] of [
-  ["msg move --queue dead", /failed: 0 of 1 .*forwarded by a dead-letter exchange.*--queue dead --to QUEUE/],
-  ["dlq redrive w --all", /finished: 0 of 0 .*dead-letter exchange.*--to w'.*other sources/],
-])
-  test(`${command} explains how to return forwarded dead letters`, async () => {
-    const ch = await channel("/");
-    await ch.assertQueue("dead");
-    await ch.assertQueue("w", { deadLetterExchange: "", deadLetterRoutingKey: "dead" });
-    await publish(ch, "", "w", "a");
-    ch.reject(await ch.get("w"), false);
-    await until(async () => (await ch.checkQueue("dead")).messageCount === 1);
-    const { stdout, stderr } = run(...command.split(" "));
-    ok("msg", "move", "--queue", "dead", "--to", "w");
-    assert.equal(String((await ch.get("w", { noAck: true })).content), "a");
-    assert.match(stdout + stderr, hint);
-  });
+const lengthOf = (queue) => ctl("queue", "show", queue).messages;
+
+/** Declares queues that are bound to the exchange "jobs" by their names, and dead-letter to the queue "dead". */
+async function declareOrigins(vhost, ...names) {
+  const ch = await channel(vhost);
+  await ch.assertExchange("jobs", "topic");
+  await ch.assertExchange("dlx", "direct");
+  await ch.assertQueue("dead");
+  await ch.bindQueue("dead", "dlx", "failed");
+  for (const name of names) {
+    await ch.assertQueue(name, { deadLetterExchange: "dlx", deadLetterRoutingKey: "failed" });
+    await ch.bindQueue(name, "jobs", `${name}.#`);
+  }
+  return ch;
+}
+
+/** Publishes and rejects a message, and waits until the queue "dead" has it. */
+async function fail(ch, queue, body, options) {
+  const { messageCount } = await ch.checkQueue("dead");
+  await publish(ch, "jobs", `${queue}.run`, body, options);
+  ch.reject(await get(ch, queue, { noAck: false }), false);
+  await until(async () => (await ch.checkQueue("dead")).messageCount > messageCount);
+}
+
+const addressOf = ({ content, fields }) => `${content} ${fields.exchange} ${fields.routingKey}`;
+
+test("forwarded dead letters are grouped, and return to their origin alone with their original address", async () => {
+  const ch = await declareOrigins("/", "w", "v", "gone");
+  for (const body of "abcde") await fail(ch, "w", body);
+  for (const queue of ["v", "gone"]) await fail(ch, queue, queue);
+  await ch.deleteQueue("gone");
+  await ch.assertQueue("audit");
+  await ch.bindQueue("audit", "jobs", "#");
+
+  assert.deepEqual(ctl("queue", "show", "w").dead_letters_in, [{ queue: "dead", count: 5, exact: true }]);
+  assert.match(ok("dlq", "groups", "dead"), /5 +nack +w\n(?=.*1 +nack +v\n)(?=.*1 +nack +gone \(no such queue\))/s);
+  assert.deepEqual(
+    ctl("dlq", "groups", "w").top.map((group) => group.filter),
+    ["origin=w,reason=nack"],
+  );
+  assert.match(run("dlq", "list", "dead").stderr, /'msg search dead' lists them/);
+  await until(() => (assert.match(run("problems").stdout, /dlq groups --queue dead/), true));
+  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--dry-run").redriven, 6);
+  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "reason=expired").redriven, 0);
+  assert.equal(run("dlq", "purge", "dead", "--filter", "origin=w", "--yes").status, 2);
+
+  const { messages } = ctl("msg", "search", "dead", "--filter", "origin=w,reason=nack");
+  const overWebSocket = using("operator", "*:manage").with(1, cluster.info.nodes[0].url);
+  ok("dlq", "redrive", messages[4].id, "--queue", "w", ...overWebSocket);
+  assert.match(ok("dlq", "redrive", "w", "--count", "2", ...overWebSocket), /2 of 2 .* redriven to w/);
+  for (const body of "eab") assert.equal(addressOf(await get(ch, "w")), `${body} jobs w.run`);
+  assert.match(ok("dlq", "redrive", "dead", "--all"), /3 of 3 .*remaining: 1 dead \(their origin is gone/);
+  assert.deepEqual(["w", "v", "dead", "audit"].map(lengthOf), [2, 1, 1, 0]);
+  assert.equal(run("dlq", "redrive", "dead", "--all").status, 1);
+
+  ch.reject(await get(ch, "v", { noAck: false }), false);
+  await until(() => lengthOf("dead") === 2);
+  assert.match(run("msg", "move", "dead").stderr, /--queue dead --to QUEUE.*dlq redrive dead --all/);
+  ok("msg", "move", "dead", "--to", "v");
+  assert.equal(addressOf(await get(ch, "v")), "gone dlx failed");
+  const again = await get(ch, "v");
+  assert.equal(addressOf(again), "v jobs v.run");
+  assert.deepEqual(
+    [again.properties.headers["x-death"][0].count, again.properties.headers["x-last-death-exchange"]],
+    [2, "jobs"],
+  );
+  await ch.purgeQueue("w");
+});
+
+test("a forged x-death, another virtual host or a narrow key returns no message to a foreign queue", async () => {
+  const [home, other] = [await declareOrigins("home", "w", "victim"), await declareOrigins("other", "w")];
+  const forged = {
+    headers: {
+      "x-death": [{ queue: "victim", reason: "rejected", exchange: "secret", "routing-keys": ["k"], count: 1 }],
+    },
+  };
+  await publish(home, "dlx", "failed", "direct", forged);
+  assert.match(ok("dlq", "redrive", "home.dead", "--all"), /0 of 0 .*x-death that a publisher wrote is ignored/);
+  await fail(home, "w", "rejected", forged);
+  await fail(other, "w", "foreign");
+  ok("msg", "move", "other.dead", "--to", "home.dead");
+
+  const redriveWith = (name, allow, ...words) => run("dlq", "redrive", ...words, ...using(name, allow));
+  assert.match(redriveWith("reader", "home.dead:manage", "home.dead", "--all").stderr, /0 of 0 .*remaining: 2 dead/);
+  assert.match(redriveWith("owner", "home.w:manage", "home.w", "--all").stderr, /needs the same permission/);
+  assert.match(redriveWith("host", "home.*:manage", "home.dead", "--all").stdout, /1 of 1 .*remaining: 1 dead/);
+  assert.equal(addressOf(await get(home, "w")), "rejected jobs w.run");
+  ok("dlq", "redrive", "home.dead", "--all");
+  assert.deepEqual(["home.w", "home.victim", "other.w", "home.dead"].map(lengthOf), [0, 0, 1, 1]);
+  await Promise.all([home.purgeQueue("dead"), other.purgeQueue("w")]);
+});
+
+test("a redrive does not choose among copies, and leaves the messages that a delay queue has passed on", async () => {
+  const ch = await declareOrigins("/", "w");
+  await ch.assertQueue("copies");
+  await ch.bindQueue("copies", "dlx", "failed");
+  await fail(ch, "w", "a");
+  assert.match(run("dlq", "redrive", "w", "--all").stderr, /leads to several queues.*(dead, copies|copies, dead)/);
+
+  await ch.assertQueue("later", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "w" });
+  for (const queue of ["dead", "copies"]) await ch.purgeQueue(queue);
+  await publish(ch, "", "later", "due");
+  await until(() => lengthOf("w") === 1);
+  for (const queue of ["w", "later"]) assert.equal(ctl("dlq", "redrive", queue, "--all").redriven, 0);
+  assert.equal(ctl("dlq", "redrive", "w", "--all", "--filter", "origin=later").redriven, 1);
+  assert.equal(addressOf(await get(ch, "w")), "due  w");
+});

@@ -339,7 +339,8 @@ fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
     fit_id(&id);
     fit_id(&step->id);
     const struct queue_task *task = task_by_id(q, &step->id);
-    const struct message *m = task == NULL ? NULL : task_message(fit->state, q, task->kind, &id);
+    const struct message *m =
+        task == NULL ? NULL : task_message(fit->state, q, task_scan_kind(task), &id);
     if (task == NULL || task->state != TASK_RUNNING || m == NULL || !task_matches(task, m))
         return false;
     const struct queue *to = task_destination(fit->state, task, m);

@@ -32,6 +32,7 @@ struct bulk_context {
     bool is_all;
     bool is_dry;
     char queue[STORED_NAME_BYTES + 1];
+    char origin[STORED_NAME_BYTES + 1]; /* bulk.origin may point to it. */
     struct filter_storage storage;
 };
 
@@ -72,7 +73,7 @@ static bool
 read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 {
     char *value = strchr(pair, '=');
-    bool is_dead = bulk->states == BULK_STATE_DEAD;
+    bool is_dead = bulk->states == BULK_STATE_DEAD || bulk->is_forwarded;
     if (value == NULL || value[1] == '\0')
         return false;
     *value++ = '\0';
@@ -88,6 +89,10 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
     if (bulk->is_promotion && strcmp(pair, "state") == 0) {
         bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
         return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
+    }
+    if (bulk->is_forwarded && strcmp(pair, "origin") == 0) {
+        bulk->origin = slice_from_text(strcmp(value, "*") == 0 ? "" : value);
+        return true;
     }
     if (is_dead && strcmp(pair, "reason") == 0)
         return read_reason(bulk, value);
@@ -116,6 +121,15 @@ read_filters(struct bulk *bulk, struct filter_storage *storage, const char *filt
 }
 
 bool
+command_filters_origin(const struct command *command)
+{
+    struct bulk bulk = {.states = BULK_STATE_WAITING, .is_forwarded = true};
+    struct filter_storage storage;
+    const char *filter = command->options.filter;
+    return filter != NULL && read_filters(&bulk, &storage, filter, 0) && bulk.origin.data != NULL;
+}
+
+bool
 command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filter_storage *storage)
 {
     const char *filter = command->options.filter;
@@ -133,6 +147,8 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
                  bulk->states == BULK_STATE_DEAD ? "reason=nack|moved|damaged|attempts|expired|"
                                                    "maxlen, older=DURATION, " FILTER_COMMON_TERMS
                                                    " and text=TEXT, where text= must be last"
+                 : bulk->is_forwarded ? "origin=QUEUE, reason=nack|attempts|expired|maxlen, "
+                                        "older=DURATION, " FILTER_COMMON_TERMS
                  : bulk->is_promotion ? "state=delayed|retrying, " FILTER_COMMON_TERMS
                                         " and text=TEXT, where text= must be last"
                                       : FILTER_COMMON_TERMS,
@@ -143,7 +159,8 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
 static void
 reply(struct command *command, const struct bulk_context *context)
 {
-    const char *verb = context->bulk.is_redrive ? "redriven" : "purged";
+    const char *verb =
+        context->bulk.is_redrive || context->bulk.is_forwarded ? "redriven" : "purged";
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
@@ -151,6 +168,8 @@ reply(struct command *command, const struct bulk_context *context)
     json_put_u64(&w, verb, context->done);
     json_put_u64(&w, "records", context->records);
     json_put_bool(&w, "dry_run", context->is_dry);
+    if (context->bulk.is_forwarded)
+        json_put_bool(&w, "forwarded", true);
     bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
                  context->is_dry ? "would be " : "", verb, (unsigned long long)context->done,
                  context->done == 1 ? "" : "s", context->queue);
@@ -249,6 +268,8 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     struct bulk_context *context = mem_calloc(1, sizeof *context);
     command->context = context; /* The command frees the context. */
     context->bulk = bulk;
+    if (bulk.origin.size > 0)
+        context->bulk.origin.data = memcpy(context->origin, bulk.origin.data, bulk.origin.size);
     context->is_all = o->count == 0;
     context->left = (uint32_t)o->count;
     context->is_dry = o->is_dry_run;
@@ -268,20 +289,15 @@ command_bulk(struct command *command, bool is_redrive, uint8_t states)
     step(command);
 }
 
-void
-command_bulk_task(struct command *command, enum task_kind kind)
+static void
+start_task(struct command *command, const struct queue *q, enum task_kind kind, struct bulk bulk)
 {
     const struct options *o = &command->options;
     struct broker *b = replica_broker(command->node->replica);
-    uint8_t states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING;
-    const struct queue *q = command_find_queue(command);
-    if (q == NULL)
-        return;
     if (kind == TASK_REDRIVE && o->count > 0 &&
-        !command_has_scanned(command, broker_prepare_redrive(b, q), command_run))
+        !command_has_scanned(command, broker_prepare_redrive(b, q, bulk.is_forwarded), command_run))
         return;
-    const struct bulk_context *context = context_new(
-        command, q, (struct bulk){.states = states, .is_promotion = kind == TASK_PROMOTE});
+    const struct bulk_context *context = context_new(command, q, bulk);
     if (context == NULL)
         return;
     struct task_spec spec = {
@@ -297,8 +313,34 @@ command_bulk_task(struct command *command, enum task_kind kind)
         .text = context->bulk.text,
         .match = context->bulk.match,
     };
+    if (bulk.is_forwarded)
+        spec.target =
+            context->bulk.origin.size > 0 ? context->bulk.origin : slice_from_text(q->name);
     /* A command that had to read from the disk counts against max-admin-operations. The new
      * task counts too, so release the command's charge first. */
     admin_op_end(b, &command->charge);
     command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
+}
+
+void
+command_bulk_task(struct command *command, enum task_kind kind)
+{
+    const struct bulk bulk = {.states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING,
+                              .is_promotion = kind == TASK_PROMOTE};
+    const struct queue *q = command_find_queue(command);
+    if (q != NULL)
+        start_task(command, q, kind, bulk);
+}
+
+void
+command_bulk_forwarded(struct command *command, const struct queue *holder, const char *origin)
+{
+    const struct bulk bulk = {.states = BULK_STATE_WAITING,
+                              .is_forwarded = true,
+                              .origin = slice_from_text(origin),
+                              .credential = command->grant.credential};
+    if (!command->options.is_dry_run)
+        start_task(command, holder, TASK_REDRIVE, bulk);
+    else if (context_new(command, holder, bulk) != NULL && command_begin_op(command))
+        step(command);
 }

@@ -19,6 +19,9 @@ struct filter_storage {
 bool command_read_bulk_filter(struct command *command,
                               struct bulk *bulk,
                               struct filter_storage *storage) MUST_USE;
+/* Returns true if --filter is valid for a redrive and has the term origin=. That term is accepted
+ * only if the caller of command_read_bulk_filter() has set bulk->is_forwarded. */
+bool command_filters_origin(const struct command *command);
 /* Redrives or purges the messages that match the options. Takes ownership of the
  * command. Each record is committed before the next is proposed, and other work runs in
  * between. The reply follows the last record. states is a mask of the BULK_STATE_
@@ -27,5 +30,9 @@ void command_bulk(struct command *command, bool is_redrive, uint8_t states);
 /* Starts a redrive, move or promotion as a background task, using --queue, --filter, --count,
  * --rate and --to. Takes ownership of the command and replies with the new task. */
 void command_bulk_task(struct command *command, enum task_kind kind);
+/* Starts or, with --dry-run, counts a redrive of forwarded dead letters. Takes ownership of the
+ * command. `origin` is empty for all origins, and the filter origin= replaces it. */
+void
+command_bulk_forwarded(struct command *command, const struct queue *holder, const char *origin);
 
 #endif

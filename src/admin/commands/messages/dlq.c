@@ -1,6 +1,7 @@
 /* Implements the dlq commands, which group, redrive or purge dead letters. */
 #include "admin/authz.h"
 #include "admin/commands/messages/bulk.h"
+#include "admin/commands/messages/forwarded.h"
 #include "admin/commands/table.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -13,6 +14,9 @@
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/origin.h"
+
+#include <stdio.h>
 
 /* `dlq groups` stops after this many dead letters or after this time. */
 #define GROUPS_SCANNED_MAX   100000
@@ -93,17 +97,20 @@ redrive_one(struct command *command, const struct queue *q)
         scan_find(b, q, &id, FIND_DEAD | FIND_SHARED | (o->is_dry_run ? 0 : FIND_PAGE_IN), &m);
     if (!command_has_scanned(command, st, command_run))
         return;
-    bool is_there = st == ST_OK;
-    if (is_there && !admit_one(command, q, m))
+    if (st == ST_NOTFOUND) {
+        command_redrive_forwarded(command, q, &id);
         return;
-    if (is_there && m->queue != q && !o->is_dry_run) {
+    }
+    if (!admit_one(command, q, m))
+        return;
+    if (m->queue != q && !o->is_dry_run) {
         redrive_one_as_task(command, q, m);
         return;
     }
     scan_release(b, m);
-    if (is_there && o->is_dry_run)
+    if (o->is_dry_run)
         batch = broker_barrier(b);
-    else if (is_there)
+    else
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
     if (st == ST_RANGE) {
         command_refuse(command, FAILURE_LENGTH_LIMIT,
@@ -127,6 +134,30 @@ redrive_one(struct command *command, const struct queue *q)
     command_wait_batch(command, batch);
 }
 
+static void
+redrive_many(struct command *command, const struct queue *q)
+{
+    const struct options *o = &command->options;
+    struct forwarded_scope scope;
+    if (!command_find_forwarded(command, q, ACCESS_MANAGE, &scope))
+        return;
+    bool is_task =
+        scope.holder != NULL || queue_dead_target(replica_state(command->node->replica), q) != NULL;
+    if (is_task && o->count > TASK_STEP_MESSAGES)
+        command_fail(command, EXIT_USAGE,
+                     "--count must be at most %d for dead letters in another queue: use --all "
+                     "for more",
+                     TASK_STEP_MESSAGES);
+    else if (scope.holder != NULL)
+        command_bulk_forwarded(command, scope.holder, scope.origin);
+    else if (!admit(command, q, ACCESS_MANAGE))
+        return;
+    else if ((o->is_all || is_task) && !o->is_dry_run)
+        command_bulk_task(command, TASK_REDRIVE);
+    else
+        command_bulk(command, true, BULK_STATE_DEAD);
+}
+
 void
 handle_dlq_redrive(struct command *command)
 {
@@ -142,7 +173,6 @@ handle_dlq_redrive(struct command *command)
     if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
     bool needs_task = o->rate != 0 || o->has_no_wait;
-    bool has_dlq = queue_dead_target(replica_state(command->node->replica), q) != NULL;
     if (needs_task && !o->is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait require --all");
     else if (q->topic != NULL)
@@ -152,19 +182,10 @@ handle_dlq_redrive(struct command *command)
                      "%s is the dead-letter queue of a subscription: specify the "
                      "subscription instead",
                      q->name);
-    else if (has_dlq && o->count > TASK_STEP_MESSAGES)
-        command_fail(command, EXIT_USAGE,
-                     "--count must be at most %d for a queue with a dead-letter queue: "
-                     "use --all for more",
-                     TASK_STEP_MESSAGES);
-    else if (!admit(command, q, ACCESS_MANAGE))
-        return;
-    else if (command->args[0] != NULL)
+    else if (command->args[0] == NULL)
+        redrive_many(command, q);
+    else if (admit(command, q, ACCESS_MANAGE))
         redrive_one(command, q);
-    else if ((o->is_all || has_dlq) && !o->is_dry_run)
-        command_bulk_task(command, TASK_REDRIVE);
-    else
-        command_bulk(command, true, BULK_STATE_DEAD);
 }
 
 void
@@ -180,9 +201,11 @@ handle_dlq_purge(struct command *command)
 struct groups_context {
     uint64_t queue;    /* The queue's number. */
     uint64_t until_ms; /* When the scan stops, on the node's monotonic clock. */
-    /* The current call of groups_step() ends when reasons.scanned reaches this
-     * value. */
-    uint32_t step_end;
+    /* If set, the scan covers the forwarded dead letters in the queue, as in struct forwarded_scope. */
+    bool is_forwarded;
+    char origin[STORED_NAME_BYTES + 1];
+    uint32_t examined;
+    uint32_t step_end; /* The current call of groups_step() ends when `examined` reaches this. */
     bool has_seen;
     struct uuid seen; /* The last id that an earlier step has visited. */
     struct reasons reasons;
@@ -192,44 +215,60 @@ static enum scan_action
 add_to_group_cb(void *ctx, struct message *m)
 {
     struct groups_context *context = ctx;
-    if (context->reasons.scanned == context->step_end)
+    if (context->examined == context->step_end)
         return SCAN_STOP;
-    reasons_add(&context->reasons, m);
+    context->examined++;
+    if (!context->is_forwarded || origin_matches(m, slice_from_text(context->origin)))
+        reasons_add(&context->reasons, m);
+    else if (context->reasons.total > 0)
+        context->reasons.total--;
     return SCAN_CONTINUE;
 }
 
 static void
-print_groups(struct bytes *out, const struct queue *q, const struct reasons *reasons)
+print_groups(struct bytes *out, const struct queue *q, const struct groups_context *context)
 {
+    const struct reasons *reasons = &context->reasons;
     uint32_t listed = 0;
     if (reasons->total == 0) {
         bytes_put_text(out, "there are no dead letters");
         return;
     }
-    bytes_put_text(out, "  count  reason    text\n");
+    bytes_printf(out, "  count  reason    %s\n", context->is_forwarded ? "origin" : "text");
     for (uint32_t i = 0; i < reasons->count && i < GROUPS_LISTED; i++) {
         const struct reason_group *g = &reasons->groups[i];
         bytes_printf(out, "%7u  %-8s  ", g->count, msg_history_dead_reason_name(g->reason));
-        printable_put_inline(out, slice_of(g->text, g->text_size));
-        bytes_put_u8(out, '\n');
+        printable_put_inline(out, context->is_forwarded ? slice_from_text(g->origin)
+                                                        : slice_of(g->text, g->text_size));
+        bytes_put_text(out, g->is_origin_gone ? " (no such queue)\n" : "\n");
         listed += g->count;
     }
     if (listed < reasons->scanned)
-        bytes_printf(out, "%7u  with other texts\n", reasons->scanned - listed);
+        bytes_printf(out, "%7u  with other %s\n", reasons->scanned - listed,
+                     context->is_forwarded ? "origins" : "texts");
     if (reasons->scanned < reasons->total)
         bytes_printf(out,
                      "the counts are partial: they cover the newest %u of up to %llu "
                      "dead letters\n",
                      reasons->scanned, (unsigned long long)reasons->total);
-    bytes_printf(out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
-                 q->name);
+    if (context->is_forwarded)
+        bytes_printf(
+            out,
+            "a dead-letter exchange has forwarded them to the queue %s\n"
+            "list a group with: holdfastctl msg search %s --filter origin=ORIGIN,reason=REASON\n"
+            "return it with: holdfastctl dlq redrive %s --all --filter origin=ORIGIN,reason=REASON",
+            q->name, q->name, q->name);
+    else
+        bytes_printf(out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
+                     q->name);
 }
 
 /* Replies with the groups. is_complete is true if the scan has reached the oldest dead letter. */
 static void
 reply_groups(struct command *command, const struct queue *q, bool is_complete)
 {
-    struct reasons *reasons = &((struct groups_context *)command->context)->reasons;
+    struct groups_context *context = command->context;
+    struct reasons *reasons = &context->reasons;
     struct json_writer w;
     /* Dead letters can come and go during the scan. */
     if (is_complete || reasons->total < reasons->scanned)
@@ -239,8 +278,12 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
     reasons_put(&w, reasons, GROUPS_LISTED);
-    print_groups(&command->text, q, reasons);
-    dead_letters_report_left(replica_state(command->node->replica), q, &w, "\n", &command->text);
+    print_groups(&command->text, q, context);
+    if (context->is_forwarded)
+        json_put_bool(&w, "forwarded", true);
+    else
+        dead_letters_report_left(replica_state(command->node->replica), q, &w, "\n",
+                                 &command->text);
     json_object_end(&w);
     command->then_cb = NULL;
     command_reply_query(command);
@@ -260,18 +303,19 @@ groups_step(struct command *command)
         command_fail_status(command, ST_NOTFOUND, "the queue no longer exists");
         return;
     }
-    if (node_now_ms() >= context->until_ms || context->reasons.scanned >= GROUPS_SCANNED_MAX ||
+    if (node_now_ms() >= context->until_ms || context->examined >= GROUPS_SCANNED_MAX ||
         command_is_abandoned(command)) {
         reply_groups(command, q, false);
         return;
     }
-    if (!caller_require_shared(command, ACCESS_TO_READ, q))
+    if (!context->is_forwarded && !caller_require_shared(command, ACCESS_TO_READ, q))
         return;
-    struct scan_range range = scan_range_of_all_dead(s, q);
+    struct scan_range range =
+        context->is_forwarded ? scan_range_of(s, q, false) : scan_range_of_all_dead(s, q);
     range.is_backward = true;
     range.after = context->has_seen ? &context->seen : NULL;
     context->step_end =
-        (uint32_t)min_u64(context->reasons.scanned + GROUPS_STEP_MESSAGES, GROUPS_SCANNED_MAX);
+        (uint32_t)min_u64(context->examined + GROUPS_STEP_MESSAGES, GROUPS_SCANNED_MAX);
     enum status st = scan_range(b, &range, add_to_group_cb, context, &progress);
     if (st == ST_TIMEOUT || (st == ST_OK && progress.is_end)) {
         reply_groups(command, q, st == ST_OK);
@@ -289,12 +333,19 @@ void
 handle_dlq_groups(struct command *command)
 {
     const struct queue *q = command_find_queue(command);
-    if (q == NULL || !admit(command, q, ACCESS_TO_READ) || !command_begin_op(command))
+    struct forwarded_scope scope;
+    if (q == NULL || !command_find_forwarded(command, q, ACCESS_TO_READ, &scope) ||
+        (scope.holder == NULL && !admit(command, q, ACCESS_TO_READ)) || !command_begin_op(command))
         return;
     struct groups_context *context = mem_calloc(1, sizeof *context);
     command->context = context; /* The command frees the context. */
+    context->is_forwarded = scope.holder != NULL;
+    (void)snprintf(context->origin, sizeof context->origin, "%s", scope.origin);
+    q = context->is_forwarded ? scope.holder : q;
     context->queue = q->number;
     context->until_ms = node_now_ms() + GROUPS_SCAN_MS;
-    context->reasons.total = queue_dead_letters(replica_state(command->node->replica), q);
+    context->reasons.total = context->is_forwarded
+                                 ? q->counts.messages - q->counts.dead
+                                 : queue_dead_letters(replica_state(command->node->replica), q);
     groups_step(command);
 }

@@ -1,0 +1,58 @@
+/* Reads the origin from a message's block, and restores the address of a returned message. */
+#include "queue/message/origin.h"
+
+#include "encoding/amqp091_death.h"
+
+static struct dead_origin
+stored_origin(const struct message *m)
+{
+    if (m->fields.attributes_kind != ATTRIBUTES_AMQP091)
+        return (struct dead_origin){.reason = 0};
+    const struct amqp091_block block = amqp091_block_read(message_attributes(m));
+    /* The bytes of an imported message are not validated. */
+    bool is_valid = block.origin.size <= LIMIT_QUEUE_NAME_BYTES && block.reason < DEAD_REASONS;
+    return is_valid ? (struct dead_origin){block.origin, block.reason}
+                    : (struct dead_origin){.reason = 0};
+}
+
+struct dead_origin
+origin_of(const struct message *m)
+{
+    const struct dead_origin origin = stored_origin(m);
+    if (origin.name.size == 0 || m->state == MESSAGE_DEAD || m->delivery.source_queue != 0 ||
+        slice_equal_text(origin.name, m->queue->name))
+        return (struct dead_origin){.reason = 0};
+    return origin;
+}
+
+bool
+origin_matches(const struct message *m, struct slice name)
+{
+    const struct dead_origin origin = origin_of(m);
+    return origin.name.size > 0 && (name.size == 0 || slice_equal(origin.name, name));
+}
+
+struct queue *
+origin_queue(const struct message *m)
+{
+    const struct dead_origin origin = origin_of(m);
+    struct queue *q =
+        origin.name.size == 0 ? NULL : state_queue_by_name(m->queue->state, origin.name);
+    return q == NULL || q->topic != NULL || q->fence.phase == FENCE_MOVED ? NULL : q;
+}
+
+/* A message that a dead-letter exchange has routed to its own origin was never renewed. */
+bool
+origin_is_returned(const struct message *m)
+{
+    return m->delivery.renewed_secs != 0 && slice_equal_text(stored_origin(m).name, m->queue->name);
+}
+
+struct amqp091_block
+origin_visible_block(const struct message *m)
+{
+    struct amqp091_block block = amqp091_block_read(message_attributes(m));
+    if (origin_is_returned(m))
+        amqp091_restore_address(&block);
+    return block;
+}

@@ -1,0 +1,33 @@
+/* Reads where a forwarded dead letter came from (decision 217).
+ *
+ * A dead-letter exchange publishes a new message, whose block (encoding/amqp091_block.h) names its
+ * origin, which is the queue that has forwarded it. No client can write that part of the block, so
+ * a forged header x-death has no origin. The origin is a stored name, which includes the virtual
+ * host and survives a restore.
+ *
+ * A message that an operator has brought back to its origin is "returned". Its stored bytes do not
+ * change, but it is delivered and forwarded with the exchange and routing key from x-death. */
+#ifndef HF_QUEUE_MESSAGE_ORIGIN_H
+#define HF_QUEUE_MESSAGE_ORIGIN_H
+
+#include "encoding/amqp091_block.h"
+#include "queue/state.h"
+
+struct dead_origin {
+    struct slice name; /* Borrowed from the message. It is empty if there is no origin. */
+    uint8_t reason;    /* An enum dead_reason. */
+};
+
+/* Returns the origin of a forwarded dead letter. A message has none while it is in its origin, and
+ * after a later queue has dead-lettered it. O(1). */
+struct dead_origin origin_of(const struct message *m);
+/* Returns true if m has an origin, and `name` is that origin or is empty. */
+bool origin_matches(const struct message *m, struct slice name);
+/* Returns the queue that origin_of() names, or NULL if it does not exist in this cluster. */
+struct queue *origin_queue(const struct message *m);
+/* Returns true if m is a returned message. */
+bool origin_is_returned(const struct message *m);
+/* Returns the block of an AMQP 0-9-1 message as a consumer must see it. It borrows from m. */
+struct amqp091_block origin_visible_block(const struct message *m);
+
+#endif
