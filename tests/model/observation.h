@@ -63,7 +63,7 @@ enum settlement {
     SETTLE_EXTEND
 };
 
-enum task_type { DO_REDRIVE, DO_MOVE, DO_PROMOTE, DO_REPLAY, TASK_TYPES };
+enum task_type { DO_REDRIVE, DO_MOVE, DO_PROMOTE, DO_REPLAY, DO_RETURN, TASK_TYPES };
 
 struct observation {
     enum observation_type type;
@@ -85,6 +85,7 @@ struct observation {
     uint64_t count, remaining;
     char unbound[NAME_BYTES]; /* The destination of a binding that was deleted, or empty. */
     char color[NAME_BYTES];   /* "?" if the client's protocol shows no attributes. */
+    char route[NAME_BYTES];   /* The routing key of an AMQP 0-9-1 delivery, or empty. */
     enum removal removal;
     enum death death;
     enum settlement settlement;
@@ -108,7 +109,9 @@ struct result {
     /* The messages that the reply reports as purged, redriven, promoted, restored or received. NEVER
      * if it has no such number. */
     uint64_t count;
-    uint64_t lag;   /* The lag that the reply reports as skipped or discarded. */
+    uint64_t lag; /* The lag that the reply reports as skipped or discarded. */
+    /* The queue from which a redrive returns forwarded dead letters, or empty for any other reply. */
+    char holder[NAME_BYTES];
     char text[256]; /* The start of the reply or error, for people. */
 };
 

@@ -98,6 +98,8 @@ on_method(struct amqp091_client *a, uint16_t channel, const struct amqp091_metho
     if (m->id == AMQP091_BASIC_DELIVER || m->id == AMQP091_BASIC_GET_OK) {
         a->is_pushed = m->id == AMQP091_BASIC_DELIVER;
         a->delivery.tag = m->delivery_tag;
+        (void)snprintf(a->delivery.route, NAME_BYTES, "%.*s", (int)m->routing_key.size,
+                       (const char *)m->routing_key.data);
         a->delivery.id = connection_take_delivery_id(&a->connection);
     } else if (m->id == AMQP091_BASIC_ACK || m->id == AMQP091_BASIC_NACK) {
         on_confirm(a, channel, m);
@@ -290,6 +292,20 @@ put_key(struct bytes *headers, const char *name, const char *key)
     amqp091_end_nested(headers, begin);
 }
 
+/* Writes the headers with which RabbitMQ says that `queue` has dead-lettered the message. */
+static void
+put_forged_death(struct bytes *headers, const char *queue)
+{
+    size_t deaths = amqp091_begin_array(headers, "x-death");
+    size_t table = amqp091_begin_table(headers, NULL);
+    amqp091_put_string(headers, "queue", slice_from_text(queue));
+    amqp091_put_string(headers, "reason", slice_from_text("rejected"));
+    amqp091_put_string(headers, "exchange", slice_from_text(""));
+    put_key(headers, "routing-keys", "forged");
+    amqp091_end_nested(headers, table);
+    amqp091_end_nested(headers, deaths);
+}
+
 static void
 send_message(struct amqp091_client *a, const struct line *l, const struct script_message *m)
 {
@@ -302,6 +318,8 @@ send_message(struct amqp091_client *a, const struct line *l, const struct script
         amqp091_put_string(&headers, "color", slice_from_text(m->color));
     put_key(&headers, "CC", m->cc);
     put_key(&headers, "BCC", m->bcc);
+    if (line_has(l, "x-death"))
+        put_forged_death(&headers, line_text(l, "x-death"));
     if (m->delay_ms != NEVER)
         amqp091_put_integer(&headers, "x-delay", (int64_t)m->delay_ms);
     if (m->has_priority)
@@ -548,7 +566,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish",
      " first count size route color x-delay expiration priority durability transaction ack"
-     " rollback unconfirmed cc bcc ",
+     " rollback unconfirmed cc bcc x-death ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack transaction ", consume},
     {"credit", " prefetch ", change_prefetch},

@@ -13,8 +13,9 @@ struct held {
     uint64_t id;
     unsigned serial;
     char queue[NAME_BYTES];
-    uint64_t tag;      /* The delivery tag of AMQP 0-9-1, or the delivery id of AMQP 1.0. */
-    uint64_t lease_ms; /* What an SQS receive has asked for, or NEVER. */
+    char route[NAME_BYTES]; /* The routing key of AMQP 0-9-1. */
+    uint64_t tag;           /* The delivery tag of AMQP 0-9-1, or the delivery id of AMQP 1.0. */
+    uint64_t lease_ms;      /* What an SQS receive has asked for, or NEVER. */
     char receipt[RECEIPT_BYTES]; /* The message id of WebSocket, or the receipt handle of SQS. */
 };
 

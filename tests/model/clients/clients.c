@@ -174,6 +174,7 @@ client_receive(
     if (delivery->serial == 0 && c->type != &amqp10_client)
         delivery->serial = serial_of_sequence(body);
     struct observation o = observation_of(c, SAW_DELIVERY, delivery);
+    memcpy(o.route, delivery->route, sizeof o.route);
     o.is_polled = !is_pushed;
     o.is_leased = c->type == &sqs_client;
     o.delay_ms = delivery->lease_ms;

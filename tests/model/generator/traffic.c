@@ -191,6 +191,8 @@ publish_messages(void)
     if (by == BY_AMQP091 && target[0] != 't' && chance(FORWARDING, 30))
         add("%s=%s", one_of("cc bcc"),
             below(3) < (target[0] == 'x' ? 2u : 1u) ? some_route() : some_plain_queue());
+    if (by == BY_AMQP091 && chance(FORWARDING, 10))
+        add("x-death=%s", some_plain_queue());
     if (chance(COLORS, 80))
         add("color=%s", one_of("red blue"));
     if (by != BY_SQS && chance(PRIORITIES, 50))
@@ -494,9 +496,41 @@ has_rate(void)
     return below(4) == 0 && !compare_is_on();
 }
 
+/* Returns forwarded dead letters. Returns false, and plays nothing, if no queue has any. */
+static bool
+return_forwarded(void)
+{
+    const struct copy *chosen = NULL;
+    unsigned seen = 0;
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            if (origin_of_copy(c) != NULL && below(++seen) == 0)
+                chosen = c;
+    if (chosen == NULL)
+        return false;
+    /* Without origin=, the server chooses the queue by the messages that it has in memory. */
+    bool has_filter = compare_is_on() || below(2) == 0;
+    const char *origin = origin_of_copy(chosen)->name;
+    unsigned amount = below(4);
+    add("ctl%s dlq redrive", some_key());
+    if (amount == 0)
+        add("#%u", chosen->content.m->serial);
+    else if (amount == 1 && !compare_is_on())
+        add("--count %u", 1 + below(draw.burst));
+    else
+        add("--all%s", has_rate() ? " --rate 2" : "");
+    if (amount != 0 && has_filter)
+        add("--filter origin=%s", below(3) == 0 ? "*" : origin);
+    add("--queue %s", amount == 0 || has_filter || below(2) == 0 ? chosen->queue->name : origin);
+    emit();
+    return true;
+}
+
 void
 run_task(void)
 {
+    if (chance(FORWARDING, 50) && return_forwarded())
+        return;
     const struct object *q = object_named(some_queue());
     unsigned kind = pick("task", 12);
     if ((kind == 0 || count_in(q, DEAD) > 0) && chance(ALWAYS, 40)) {

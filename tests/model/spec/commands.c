@@ -21,13 +21,16 @@ filter_of(const struct line *l)
     return line_has(l, "--filter") ? line_text(l, "--filter") : "";
 }
 
-/* A filter is empty, key=KEY, attribute=color=COLOR or match=COLOR. */
+/* A filter is empty, key=KEY, attribute=color=COLOR, match=COLOR or origin=QUEUE. */
 static bool
 filter_selects(const char *filter, const struct copy *c)
 {
     if (filter[0] == '\0')
         return true;
     const char *value = strrchr(filter, '=') + 1;
+    if (filter[0] == 'o')
+        return origin_of_copy(c) != NULL &&
+               (value[0] == '*' || strcmp(value, origin_of_copy(c)->name) == 0);
     return filter[0] == 'k' ? value[0] == c->content.m->key : !strcmp(value, c->content.m->color);
 }
 
@@ -47,7 +50,8 @@ is_selected(const struct line *l, const struct copy *c)
 static bool
 redrives_without_task(const struct line *l)
 {
-    return (line_is(l, "dlq redrive") || line_is(l, "redrive")) && model.result->count != NEVER;
+    return (line_is(l, "dlq redrive") || line_is(l, "redrive")) && model.result->count != NEVER &&
+           model.result->holder[0] == '\0';
 }
 
 static void
@@ -109,6 +113,40 @@ start_replay(const struct line *l, struct object *q)
             EACH_ARCHIVED (a)
                 task->count_min += a->topic == b->from && a->is_certain &&
                                    binding_selects(b, &a->content, a->subject);
+}
+
+/* Returns true if the key may put a returned message into q. */
+static bool
+accepts_returns(const struct object *q, const struct key *k)
+{
+    return key_has_permission(k, q, MAY_PUBLISH | MAY_MANAGE);
+}
+
+bool
+commands_may_return(const struct copy *c)
+{
+    const struct task *task = &c->queue->tasks[DO_RETURN];
+    const struct object *origin = origin_of_copy(c);
+    return task->is_running && origin != NULL && (task->other == NULL || task->other == origin) &&
+           filter_selects(task->filter, c) &&
+           (task->serial == 0 || task->serial == c->content.m->serial) &&
+           ((task->permitted & origin->bit) || accepts_returns(origin, task->caller));
+}
+
+/* Follows a redrive of forwarded dead letters, which names their origin or the queue that has them. */
+static void
+start_return(const struct line *l, struct object *holder)
+{
+    struct task *task = &holder->tasks[DO_RETURN];
+    require_permission(holder, MAY_MANAGE);
+    start_task(holder, DO_RETURN, queue_of(l) != holder ? queue_of(l)->name : NULL);
+    task->serial = l->words[2][0] == '#' ? (unsigned)strtoul(l->words[2] + 1, NULL, 10) : 0;
+    task->caller = key_named(l->key);
+    EACH_OBJECT (q)
+        task->permitted |= accepts_returns(q, task->caller) ? q->bit : 0;
+    EACH_COPY (c, holder)
+        if (line_has(l, "--all") && commands_may_return(c))
+            c->promises |= TO_RETURN;
 }
 
 bool
@@ -261,7 +299,11 @@ commands_begin(const struct line *l)
         purge(l, q);
     } else if (line_is(l, "dlq move")) {
         mark_pending(l, q, TO_KILL, true);
+    } else if (model.result->holder[0] != '\0') {
+        start_return(l, object_named(model.result->holder));
     } else if (line_is(l, "dlq redrive") || line_is(l, "redrive")) {
+        REQUIRE(model.result->status != RESULT_DONE || filter_of(l)[0] != 'o', "Honest",
+                "a redrive has ignored the filter origin=");
         if (model.result->status == RESULT_DONE)
             require_permission(q, MAY_MANAGE);
         mark_dead(l, q, TO_REDRIVE);
@@ -328,7 +370,8 @@ commands_end(const struct line *l)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
     if (line_is(l, "dlq redrive") && line_has(l, "--count") && count == 0 &&
-        model.result->status == RESULT_DONE && !line_has(l, "--filter"))
+        model.result->status == RESULT_DONE && !line_has(l, "--filter") &&
+        model.result->holder[0] == '\0')
         EACH_COPY (c, queue_of(l))
             REQUIRE(c->state != DEAD || c->content.job != 0 || c->since_ms >= model.line_ms ||
                         c->queue->dead_letter_queue != NULL,
@@ -364,9 +407,10 @@ void
 commands_see_task_end(struct object *q, const struct observation *o)
 {
     struct task *task = &q->tasks[o->task];
-    unsigned left = o->task == DO_REDRIVE ? end_redrive(q)
-                    : o->task == DO_MOVE  ? clear_marks(q, NULL, TO_MOVE)
-                                          : 0;
+    unsigned left = o->task == DO_REDRIVE  ? end_redrive(q)
+                    : o->task == DO_MOVE   ? clear_marks(q, NULL, TO_MOVE)
+                    : o->task == DO_RETURN ? clear_marks(q, NULL, TO_RETURN)
+                                           : 0;
     REQUIRE(!o->is_finished || left <= o->remaining, "Honest",
             "a task of %s has left %u messages and reports fewer", q->name, left);
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",

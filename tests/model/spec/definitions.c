@@ -65,7 +65,12 @@ key_named(const char *name)
 bool
 has_permission(const struct object *o, unsigned permissions)
 {
-    const struct key *k = key_named(model.line->key);
+    return key_has_permission(key_named(model.line->key), o, permissions);
+}
+
+bool
+key_has_permission(const struct key *k, const struct object *o, unsigned permissions)
+{
     unsigned inherited = k != NULL && o->owner != NULL ? k->on[o->owner - model.objects] : 0;
     return k == NULL ||
            (k->exists && ((k->on_all | k->on[o - model.objects] | inherited) & permissions));

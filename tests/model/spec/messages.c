@@ -106,7 +106,7 @@ restart(struct copy *c, uint64_t due_ms)
     c->ttl_end_ms = c->due_ms + c->content.ttl_ms;
     c->is_expiration_stopped = false;
     c->content.died_in = c->attempts_min = c->attempts_max = c->losses = 0;
-    c->is_operator_work = true;
+    c->is_operator_work = c->content.is_renewed = true;
 }
 
 static void
@@ -345,6 +345,10 @@ see_delivery(struct copy *c, const struct observation *o)
     REQUIRE(o->serial == SERIAL(c) &&
                 (o->color[0] == '?' || strcmp(o->color, c->content.m->color) == 0),
             "Faithful", "message %u of %s was changed", SERIAL(c), c->queue->name);
+    REQUIRE(o->route[0] == '\0' || c->content.last_step == NULL ||
+                strcmp(o->route, route_of(c)) == 0,
+            "Faithful", "message %u of %s has the routing key %s instead of %s", SERIAL(c),
+            c->queue->name, o->route, route_of(c));
     REQUIRE(is_on_its_way(c, o->client), "Faithful", "message %u of %s was delivered twice",
             SERIAL(c), c->queue->name);
     REQUIRE(is_polled || consumer->color[0] == '\0' ||
@@ -615,6 +619,7 @@ see_death(struct copy *c, const struct observation *o)
     c->is_forwarded = o->death == DIED_REJECTED ||
                       (o->death != DIED_BY_OPERATOR && !(c->content.died_in & q->bit));
     c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
+    c->death = o->death;
     c->is_killed = o->death == DIED_BY_OPERATOR;
     c->was_stuck = may_be_stuck(c);
     c->marks = commands_mark_dead_letter(q);
@@ -645,6 +650,8 @@ see_revival(struct copy *c, const struct observation *o)
 static struct object *
 target_of(const struct copy *c, enum mark mark)
 {
+    if (mark == TO_RETURN)
+        return c->state == WAITING && commands_may_return(c) ? origin_of_copy(c) : NULL;
     struct object *other = mark == TO_MOVE ? c->queue->tasks[DO_MOVE].other : NULL;
     if (c->state != WAITING || !(c->marks & mark))
         return NULL;
@@ -655,6 +662,8 @@ static void
 pass_on(struct copy *c, const struct observation *o)
 {
     struct object *q = c->queue, *target = target_of(c, TO_REDRIVE);
+    if (target == NULL || strcmp(target->name, o->target) != 0)
+        target = target_of(c, TO_RETURN);
     bool is_move = target == NULL || strcmp(target->name, o->target) != 0;
     if (is_move)
         target = target_of(c, TO_MOVE);
@@ -666,7 +675,8 @@ pass_on(struct copy *c, const struct observation *o)
         struct task *move = &q->tasks[DO_MOVE];
         REQUIRE(!is_move || move->count_max == 0 || ++move->count <= move->count_max, "Permitted",
                 "a move from %s has exceeded its count", q->name);
-        owe(target, &c->content, MOVED)->due_ms = target == c->source ? 0 : c->ready_ms;
+        owe(target, &c->content, MOVED)->due_ms =
+            target == c->source || target == origin_of_copy(c) ? 0 : c->ready_ms;
     } else {
         REQUIRE(q->dead_letter_queue != NULL &&
                     ((c->marks & TO_KILL) || fate_of(c) == SENT_TO_QUEUE),
@@ -772,8 +782,8 @@ see_departure(struct copy *c, const struct observation *o)
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
         is_excused = has_twin(q, c) || has_twin(target_of(c, TO_REDRIVE), c) ||
-                     has_twin(target_of(c, TO_MOVE), c) || has_twin(q->dead_letter_queue, c) ||
-                     await_replacement(c);
+                     has_twin(target_of(c, TO_MOVE), c) || has_twin(target_of(c, TO_RETURN), c) ||
+                     has_twin(q->dead_letter_queue, c) || await_replacement(c);
     else
         is_excused = c->content.is_volatile && model.leader_ms >= model.line_ms;
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",

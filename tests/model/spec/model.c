@@ -103,7 +103,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     REQUIRE(!line_has(l, "--from") || strstr(r->text, "Cannot publish") == NULL, "Honest",
             "a start in the past was rejected like a publish to a full queue");
     if (r->status == RESULT_DONE && line_is(l, "dlq redrive") && line_has(l, "--dry-run"))
-        REQUIRE(l->words[2][0] != '#' ||
+        REQUIRE(l->words[2][0] != '#' || r->holder[0] != '\0' ||
                     keeps_waiting_messages(object_named(line_text(l, "--queue"))),
                 "Honest", "a dry run has promised a redrive into a queue that keeps no message");
     if (l->by == BY_AMQP091 && line_is(l, "create"))

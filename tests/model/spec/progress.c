@@ -370,6 +370,13 @@ check_queue(const struct object *q)
                 consumer_count(q) > 0 || model.has_shortage,
             "Honest", "%s stays beyond its length limit", q->name);
     check_forwarding(q);
+    bool may_wait = has_quotas();
+    EACH_COPY (c, q)
+        may_wait = may_wait || (commands_may_return(c) &&
+                                (!has_space(origin_of_copy(c), false) ||
+                                 origin_of_copy(c)->settings[MAX_LENGTH] != UNLIMITED));
+    REQUIRE(!q->tasks[DO_RETURN].is_running || may_wait, "Live", "a redrive from %s does not end",
+            q->name);
     for (enum task_type type = DO_REDRIVE; type <= DO_MOVE; type++) {
         const struct object *target = type == DO_MOVE ? q->tasks[type].other : q;
         REQUIRE(!q->tasks[type].is_running || target == NULL || !has_space(target, false) ||

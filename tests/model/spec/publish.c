@@ -135,12 +135,14 @@ distribute(struct object *target,
 
 /* --- Dead-letter exchanges --- */
 
+#define STEPS_MAX 200000
+
 static const char *
 forward_route(const struct copy *c)
 {
     if (c->queue->dead_letter_key[0] != '\0')
         return object_named(c->queue->dead_letter_key)->name;
-    return c->content.route != NULL ? c->content.route : c->queue->name;
+    return route_of(c);
 }
 
 static struct content
@@ -213,8 +215,20 @@ may_be_stuck(const struct copy *c)
 void
 publish_successor(const struct copy *c, uint64_t forwarding)
 {
+    static struct forwarding_step steps[STEPS_MAX];
+    static unsigned step_count;
+    REQUIRE(step_count < STEPS_MAX, "Script", "too many messages were forwarded");
+    struct forwarding_step *step = &steps[step_count++];
+    *step = (struct forwarding_step){c->content.last_step, c->queue, c->death, route_of(c)};
+    for (const struct forwarding_step *s = step->earlier; s != NULL; s = s->earlier) {
+        if (s->origin == step->origin && s->death == step->death) {
+            step->route = s->route;
+            break;
+        }
+    }
     struct content successor = successor_of(c);
     successor.forwarding = forwarding;
+    successor.last_step = step;
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
 }
 

@@ -71,6 +71,14 @@ struct key {
     uint64_t max_stored_bytes;
 };
 
+/* One forwarding of a message by a dead-letter exchange. */
+struct forwarding_step {
+    const struct forwarding_step *earlier;
+    struct object *origin;
+    enum death death;
+    const char *route; /* The routing key at the first such death in that queue, as in x-death. */
+};
+
 /* What a message takes along from one queue to the next. */
 struct content {
     const struct script_message *m;
@@ -81,6 +89,8 @@ struct content {
     bool is_volatile;    /* It has durability 0. */
     uint64_t forwarding; /* See observation.forwarding. */
     bool has_new_route;  /* A dead-letter routing key has replaced the keys m->cc and m->bcc. */
+    const struct forwarding_step *last_step; /* NULL unless the message was forwarded. */
+    bool is_renewed;                         /* Its clocks have restarted since then. */
 };
 
 enum copy_state { OWED, WAITING, IN_FLIGHT, DEAD, GONE };
@@ -95,7 +105,8 @@ enum mark {
     TO_REDRIVE = 4,
     TO_MOVE = 8,
     TO_RESCHEDULE = 16,
-    TO_PURGE = 32
+    TO_PURGE = 32,
+    TO_RETURN = 64
 };
 
 /* One message in one queue, or the obligation to put it there. */
@@ -139,6 +150,7 @@ struct copy {
     unsigned marks;    /* What running commands may do to it. */
     unsigned promises; /* The marks that a command must act on or report. */
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
+    enum death death;  /* As a dead letter, the reason. */
     bool is_killed;    /* An operator has dead-lettered it. */
     bool was_stuck;    /* As a dead letter, it may have lacked a destination with space. */
     bool is_operator_work;
@@ -148,12 +160,15 @@ struct copy {
 
 struct task {
     bool is_running;
-    struct object *other; /* The target of a move, or the topic of a replay. */
+    struct object *other; /* The target of a move or return, or the topic of a replay. */
     uint64_t count;       /* The messages that a replay or move has passed on. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
     uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
     uint64_t count_max;  /* The --count of a move, or 0. */
-    char filter[2 * NAME_BYTES]; /* The --filter of a move, or empty. */
+    char filter[2 * NAME_BYTES]; /* The --filter of a move or return, or empty. */
+    unsigned serial;             /* The only message that a return selects, or 0. */
+    const struct key *caller;    /* The key that has started a return, or NULL. */
+    uint32_t permitted;          /* The origins to which that key could then return messages. */
 };
 
 /* The times until which a deduplication id is certainly known, and until which it may be. */
@@ -302,6 +317,24 @@ extern struct model {
 /* Fails the run with the property and the message unless the condition holds. */
 #define REQUIRE(condition, ...) ((condition) ? (void)0 : fail_run(__VA_ARGS__))
 
+/* Returns the queue to which a redrive returns the forwarded dead letter c, or NULL. */
+static inline struct object *
+origin_of_copy(const struct copy *c)
+{
+    struct object *origin = c->content.last_step != NULL ? c->content.last_step->origin : NULL;
+    return origin != c->queue && c->source == NULL && c->state != DEAD ? origin : NULL;
+}
+
+/* Returns the routing key of c, which is the earlier one if an operator has returned it. */
+static inline const char *
+route_of(const struct copy *c)
+{
+    const struct forwarding_step *step = c->content.last_step;
+    if (step != NULL && step->origin == c->queue && c->content.is_renewed)
+        return step->route;
+    return c->content.route != NULL ? c->content.route : c->queue->name;
+}
+
 /* --- definitions.c --- */
 
 /* Returns the object with this name, which need not exist. */
@@ -311,6 +344,8 @@ struct key *key_named(const char *name);
 /* Fails the run unless the current line's key has one of the permissions on the object. */
 void require_permission(const struct object *o, unsigned permissions);
 bool has_permission(const struct object *o, unsigned permissions);
+/* Works like has_permission() for any key. NULL stands for the operator. */
+bool key_has_permission(const struct key *k, const struct object *o, unsigned permissions);
 /* Applies a successful line that changes objects, bindings, keys or schedules. */
 void definitions_apply(const struct line *l);
 /* Checks the result of an AMQP 0-9-1 declaration of a queue that was created in another way. */
@@ -380,6 +415,8 @@ void messages_observe(struct object *q, const struct observation *o);
 
 /* --- commands.c --- */
 
+/* Returns true if a running redrive selects the forwarded dead letter c, and may return it. */
+bool commands_may_return(const struct copy *c);
 void commands_begin(const struct line *l);
 /* Returns true if a purge of an earlier line may still be running. */
 bool may_be_purging(const struct object *q);

@@ -270,7 +270,8 @@ __wrap_subscription_delete(struct state *s, struct subscription *sub)
 void
 __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
-    enum task_type type = task->kind == TASK_REDRIVE   ? DO_REDRIVE
+    enum task_type type = task_returns_forwarded(task) ? DO_RETURN
+                          : task->kind == TASK_REDRIVE ? DO_REDRIVE
                           : task->kind == TASK_MOVE    ? DO_MOVE
                           : task->kind == TASK_PROMOTE ? DO_PROMOTE
                           : task->kind == TASK_REPLAY  ? DO_REPLAY

@@ -223,7 +223,11 @@ run_command(const struct line *l, struct result *ret_result)
     if (!parse(l, &x, ret_result))
         return;
     put_command(l, &x);
-    read_counts(l, node_command(l->key, x.argv, ret_result), ret_result);
+    const struct json_object *reply = node_command(l->key, x.argv, ret_result);
+    read_counts(l, reply, ret_result);
+    if (line_is(l, "dlq redrive") && json_find(reply, "forwarded") != NULL)
+        script_name_of(state_queue_by_name(world->leader, json_find(reply, "queue")->value),
+                       ret_result->holder);
     if (line_is(l, "key"))
         quotas_check();
 }
