@@ -1,6 +1,7 @@
 // The table of dead letters by reason, and the dialogs that confirm a redrive or a deletion. A group consists of the dead
 // letters whose reasons are the same after the server has masked ids and numbers, as reported by "queue inspect". An
-// undefined group means all dead letters.
+// undefined group means all dead letters. A group with an `origin` consists of forwarded dead letters, which an
+// exchange has brought from that queue. The origin "*" stands for all queues.
 import { runCommand, may } from "./api.js";
 import { bar } from "./charts.js";
 import { h } from "./dom.js";
@@ -17,6 +18,8 @@ const REASONS = {
   attempts: "Delivery or failure limit reached",
   moved: "Moved here by an administrator",
   damaged: "Corrupt on disk",
+  expired: "Expired",
+  maxlen: "Dropped by a length limit",
 };
 
 export const describeReason = (reason) => REASONS[reason] ?? "Unknown reason";
@@ -24,7 +27,17 @@ export const describeReason = (reason) => REASONS[reason] ?? "Unknown reason";
 /** Returns the reason text that the consumer gave for a group or message, or a generic description if it gave none. */
 export const reasonText = ({ reason, text }) => text || describeReason(reason);
 
-const groupKey = ({ reason, text }) => `${reason} ${text ?? ""}`;
+const groupKey = ({ reason, text, origin }) => `${reason} ${text ?? origin ?? ""}`;
+
+/** Returns the group of all forwarded dead letters from one origin. */
+const allFrom = (origin) => ({ origin, filter: `origin=${origin}` });
+
+const ORIGIN_COLUMN = {
+  title: "Origin",
+  kind: "name",
+  cell: ({ origin, origin_gone }) =>
+    origin_gone ? [origin, h("small", "This queue does not exist.")] : queueLink(origin),
+};
 
 function groupNote({ reason, text, example, retried, retried_ms }) {
   const retries =
@@ -35,10 +48,52 @@ function groupNote({ reason, text, example, retried, retried_ms }) {
   ];
 }
 
+/** Returns the list items that say where redriven messages go, and when they are delivered. */
+function destinationItems(queue, group, total, isTask) {
+  const subject = count(total, "message goes", "messages go");
+  const later = isTask && " Messages that are dead-lettered before you start are included.";
+  if (group?.origin)
+    return [
+      h("li", `${subject} back to ${group.origin === "*" ? "the queue of origin" : group.origin}.`, later),
+      h("li", "The original exchange and routing key are restored. No other queue gets a copy."),
+    ];
+  const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
+  return [
+    h(
+      "li",
+      `${subject} back to the queue`,
+      queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are waiting`,
+      ".",
+      later,
+    ),
+    h(
+      "li",
+      hasConsumers
+        ? "Consumers receive them as capacity becomes available."
+        : "No consumer is connected, so they will wait.",
+    ),
+  ];
+}
+
+function selectedReasons(queue, group, total) {
+  const isWholeOrigin = group?.origin && !group.reason && !group.text;
+  const ofOrigin = (row) => [row.origin, "*"].includes(group.origin) && !row.origin_gone;
+  const note = (row) => row.reason && !row.origin && groupNote(row);
+  return table({
+    label: "Reasons",
+    columns: [
+      { title: "Reason", kind: "name", cell: (row) => [reasonText(row), note(row)] },
+      isWholeOrigin && { title: "Origin", cell: (row) => row.origin },
+      { title: "Count", kind: "n", cell: (row) => number(row === group ? total : row.count) },
+    ],
+    rows: isWholeOrigin ? (queue.forwarded?.top.filter(ofOrigin) ?? []) : group ? [group] : queue.reasons.top,
+    key: groupKey,
+  });
+}
+
 function redriveDialog(queue, group, total) {
   // A large redrive runs as a task, which can be stopped.
   const isTask = total > MAX_REDRIVE_COUNT;
-  const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
   const redrive = (howMany) =>
     action(async () => {
       const reply = await runCommand("dlq/redrive", { queue: queue.queue, filter: group?.filter, ...howMany });
@@ -46,37 +101,17 @@ function redriveDialog(queue, group, total) {
       showToast(
         reply.state === "running"
           ? "The redrive has started. You can stop it at any time."
-          : `${count(reply.redriven, "message is", "messages are")} back in the queue.`,
+          : `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? ""}`.trim(),
       );
     });
   const view = () => [
     h("p", "No messages have been moved yet. If you continue:"),
     h(
       "ul",
-      h(
-        "li",
-        `${count(total, "message goes", "messages go")} back to the queue`,
-        queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are waiting`,
-        ".",
-        isTask && " Messages that are dead-lettered before you start are included.",
-      ),
-      h(
-        "li",
-        hasConsumers
-          ? "Consumers receive them as capacity becomes available."
-          : "No consumer is connected, so they will wait.",
-      ),
+      destinationItems(queue, group, total, isTask),
       h("li", "Delivery counts are reset. Messages that fail again are dead-lettered again."),
     ),
-    table({
-      label: "Reasons",
-      columns: [
-        { title: "Reason", kind: "name", cell: (row) => [reasonText(row), row.reason && groupNote(row)] },
-        { title: "Count", kind: "n", cell: (row) => number(group ? total : row.count) },
-      ],
-      rows: group ? [group] : queue.reasons.top,
-      key: groupKey,
-    }),
+    selectedReasons(queue, group, total),
     !group && sampleNote(queue.reasons),
     buttonRow(
       mainButton(`Redrive ${number(total)}`, redrive(isTask ? { all: true } : { count: total })),
@@ -84,7 +119,7 @@ function redriveDialog(queue, group, total) {
       closeButton("Cancel", { autofocus: true }),
     ),
   ];
-  return { title: `Redrive ${count(total, "dead letter")} of ${queue.queue}?`, view };
+  return { title: `Redrive ${count(total, "dead letter")} ${group?.origin ? "from" : "of"} ${queue.queue}?`, view };
 }
 
 /** Returns a click handler that counts the dead letters with a dry run and then opens the redrive dialog. */
@@ -123,11 +158,15 @@ function deleteHandler(queue, group) {
 /** Returns the buttons that act on the dead letters which contain the search text. group is optional. */
 export function matchButtons(queue, match, group) {
   const filter = [`match=${match.replaceAll(",", ",,")}`, group?.filter].filter(Boolean).join(",");
-  const matches = { filter, text: `${group ? reasonText(group) : "Any"}, if the message contains "${match}"` };
+  const matches = {
+    filter,
+    origin: group?.origin,
+    text: `${group?.reason ? reasonText(group) : "Any"}, if the message contains "${match}"`,
+  };
   return h(
     "p.quick",
     button("Redrive the matches", redriveHandler(queue, matches)),
-    button("Delete the matches", deleteHandler(queue, matches)),
+    !group?.origin && button("Delete the matches", deleteHandler(queue, matches)),
   );
 }
 
@@ -194,6 +233,61 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
     ],
     reasonTable(queue, reasons, mayAct, showMessages),
     note && [note, button("Show more reasons", showAllReasons)],
+  );
+}
+
+/** Returns the group within which the matches among the waiting messages can be redriven, or null. */
+export const forwardedGroup = (queue, group) => (queue.forwarded ? (group ?? allFrom("*")) : null);
+
+/** Returns the section for the dead letters that an exchange has forwarded to this queue. */
+export function heldDeadLetters({ queue, forwarded, tasks }, showMessages) {
+  const mayAct = may(queue, "manage") && !isRedriving(tasks, queue);
+  const mayReturn = (group) => !group.origin_gone && may(group.origin, "publish", "manage");
+  const redrive = (group) =>
+    mayReturn(group) &&
+    button("Redrive", redriveHandler(queue, group), {
+      "aria-label": `Redrive to ${group.origin}: ${reasonText(group)}`,
+    });
+  const reason = (group) => h("button.link", { type: "button", onclick: () => showMessages(group) }, reasonText(group));
+  return section(
+    "Dead letters of other queues",
+    mayAct && forwarded.top.some(mayReturn) && mainButton("Redrive all", redriveHandler(queue, allFrom("*"))),
+    h("p.intro", "A dead-letter exchange has forwarded these messages. A redrive returns each one to its origin."),
+    table({
+      label: "Dead letters by origin and reason",
+      columns: [
+        ORIGIN_COLUMN,
+        { title: "Reason", kind: "name", cell: reason },
+        { title: "Count", kind: "n", cell: (group) => number(group.count) },
+        { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
+        mayAct && { kind: "do", cell: redrive },
+      ],
+      rows: forwarded.top,
+      key: groupKey,
+    }),
+    sampleNote(forwarded),
+  );
+}
+
+/** Returns the section that leads from a queue to the dead letters that its exchange has forwarded. */
+export function forwardedDeadLetters({ queue, dead_letters_in: holders }) {
+  const redrive = (holder) =>
+    may(holder.queue, "manage") &&
+    may(queue, "publish", "manage") &&
+    button("Redrive", redriveHandler(holder.queue, allFrom(queue)), { "aria-label": `Redrive from ${holder.queue}` });
+  return section(
+    "Forwarded dead letters",
+    null,
+    table({
+      label: "Queues with dead letters of this queue",
+      columns: [
+        { title: "Waiting in", kind: "name", cell: (holder) => queueLink(holder.queue) },
+        { title: "Count", kind: "n", cell: (holder) => `${holder.exact ? "" : "at least "}${number(holder.count)}` },
+        { kind: "do", cell: redrive },
+      ],
+      rows: holders,
+      key: (holder) => holder.queue,
+    }),
   );
 }
 

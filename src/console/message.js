@@ -109,6 +109,13 @@ export function describeState(message) {
       if (message.outcome) return `The message has left the queue: ${outcomeLabel(message.outcome).toLowerCase()}.`;
       return "The message has left the queue. It was acknowledged, deleted or moved, or it expired.";
     default:
+      if (message.origin)
+        return [
+          mark("critical"),
+          " The message was dead-lettered in ",
+          queueLink(message.origin),
+          `: ${describeReason(message.reason)}.`,
+        ];
       return message.events.at(-1).event === "dead"
         ? [mark("critical"), ` The message was dead-lettered and is waiting in ${message.queue}.`]
         : "The message is waiting for a consumer.";
@@ -153,8 +160,8 @@ function attributes(message) {
         ["Key", message.key],
         ["Exchange", message.exchange === "" ? "(default)" : message.exchange],
         ["Routing key", message.routing_key],
-        ["Kind", message.kind],
-        ["Subject", message.path],
+        ["Kind", message.kind || null],
+        ["Subject", message.path || null],
         ["Sequence number", message.sequence],
         ["Priority", message.priority],
         ["Durability", DURABILITIES[message.durability]],
@@ -167,10 +174,10 @@ function attributes(message) {
   ];
 }
 
-function buttons({ id, queue, state, reason }) {
+function buttons({ id, queue, state, reason, origin }) {
   const redrive = action(async () => {
-    await runCommand("dlq/redrive", { queue, id });
-    showToast("The message is back in the queue.");
+    const { failure } = await runCommand("dlq/redrive", { queue, id });
+    showToast(failure ?? `The message is back in ${origin ?? "the queue"}.`);
   });
   const promote = action(async () => {
     await runCommand("msg/promote", { queue, id });
@@ -193,7 +200,9 @@ function buttons({ id, queue, state, reason }) {
   };
   const mayAct = may(queue, "manage") && state !== "gone";
   return [
-    mayAct && state === "dead" && reason !== "damaged" && mainButton("Redrive 1", redrive),
+    mayAct &&
+      (origin ? state !== "in_flight" : state === "dead" && reason !== "damaged") &&
+      mainButton("Redrive 1", redrive),
     mayAct && state in PROMOTE_VERBS && mainButton(PROMOTE_VERBS[state], promote),
     mayAct && button("Delete 1", () => confirmAction(confirmation)),
   ];

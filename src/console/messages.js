@@ -1,6 +1,6 @@
 // The paged list of a queue's messages, filtered by state and text.
 import { may, runCommand } from "./api.js";
-import { matchButtons, reasonText } from "./dead-letters.js";
+import { forwardedGroup, matchButtons, reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
 import { DAY, ago, clock, date, now, number, route, size } from "./format.js";
 import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
@@ -26,6 +26,9 @@ const STATES = {
   delayed: { label: "Delayed", title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
   dead: { label: "Dead", title: "Reason", kind: "failure", cell: reasonText },
 };
+
+/** Replaces the column of the waiting messages in a queue that has forwarded dead letters. */
+const ORIGIN = { title: "Origin", cell: ({ origin }) => origin ?? amount(null) };
 
 /** The most recently listed messages. The message screen uses them for its Previous and Next links. */
 export let lastListed = [];
@@ -91,7 +94,7 @@ export function messageList(name) {
   }
 
   function showDead(group) {
-    change({ state: "dead", match: "", group: group.filter && group });
+    change({ state: group.origin ? "waiting" : "dead", match: "", group: group.filter && group });
     byId("messages").focus();
   }
 
@@ -101,8 +104,12 @@ export function messageList(name) {
         class: null,
         "aria-pressed": String(which === state),
       });
+    const held = state === "waiting" ? forwardedGroup(queue, group) : null;
+    const column = held ? ORIGIN : STATES[state];
     const condition = match || group ? "match" : `are ${STATES[state].label.toLowerCase()}`;
-    const none = `${starts.length > 0 ? "No more messages" : "No messages"} ${condition}.`;
+    const holders = state === "dead" ? queue.dead_letters_in?.map((holder) => holder.queue).join(", ") : null;
+    const elsewhere = holders ? ` The forwarded dead letters are in ${holders}.` : "";
+    const none = `${starts.length > 0 ? "No more messages" : "No messages"} ${condition}.${elsewhere}`;
     return h(
       "section",
       { id: "messages", tabindex: -1 },
@@ -118,11 +125,11 @@ export function messageList(name) {
         filterField("Id, key, header or text", query.match, (text) => change({ match: text })),
         button("Find a job", () => openFindJobDialog(name)),
       ),
-      state === "dead" && match && may(name, "manage") && matchButtons(name, match, group),
+      match && may(name, "manage") && (state === "dead" || held) && matchButtons(name, match, held ?? group),
       group &&
         h(
           "p.soft.quick",
-          `Only the reason "${reasonText(group)}".`,
+          `Only the reason "${reasonText(group)}"${group.origin ? ` in ${group.origin}` : ""}.`,
           button("Show all reasons", () => change({ group: null }), { class: "link accent" }),
         ),
       table({
@@ -130,9 +137,9 @@ export function messageList(name) {
         columns: [
           { title: "Published", kind: "time", cell: published },
           {
-            title: STATES[state].title,
-            kind: `cut mid ${STATES[state].kind ?? ""}`,
-            cell: (message) => STATES[state].cell(message, queue),
+            title: column.title,
+            kind: `cut mid ${column.kind ?? ""}`,
+            cell: (message) => column.cell(message, queue),
           },
           { title: "Body", kind: "cut body", cell: preview },
           { title: "Deliveries", kind: "n", cell: (message) => amount(message.deliveries) },

@@ -4,10 +4,10 @@ import { bar, queueCharts } from "./charts.js";
 import { connectionCode, loadPorts, openConnectDialog } from "./connect.js";
 import { consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
-import { deadLetterQueue, deadLetters } from "./dead-letters.js";
+import { deadLetterQueue, deadLetters, forwardedDeadLetters, heldDeadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { bindToExchangeButton } from "./exchanges.js";
-import { capitalize, count, number, topicName } from "./format.js";
+import { capitalize, count, number, route, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
 import { amount, confirmAction, button, head, localButton, mainButton, mark, section, shownName } from "./parts.js";
@@ -91,6 +91,14 @@ const REMOVALS = {
   lost: "Lost",
 };
 
+/** Includes the forwarded dead letters. Several queues can hold copies, so the fullest one counts. */
+function deadCount({ dead, severity, dead_letters_in: holders }) {
+  if (!holders) return amount(dead, severity);
+  const fullest = holders.reduce((a, b) => (b.count > a.count ? b : a));
+  const isMinimum = holders.length > 1 || !fullest.exact;
+  return h("a", { href: route("queue", fullest.queue) }, number(dead + fullest.count), isMinimum && "+");
+}
+
 function summary(queue) {
   const figure = (name, value) => h("div", h("dt", name), h("dd", value));
   const problem = (found) =>
@@ -103,7 +111,7 @@ function summary(queue) {
       figure("In flight", amount(queue.in_flight)),
       figure("Retrying", amount(queue.retrying, "warn")),
       figure("Delayed", amount(queue.delayed)),
-      figure("Dead", amount(queue.dead, queue.severity)),
+      figure("Dead", deadCount(queue)),
       figure("Oldest", oldest(queue)),
       figure("In memory", bytes(queue.resident_bytes)),
       figure("On disk", bytes(queue.disk_bytes)),
@@ -163,6 +171,8 @@ export function queueScreen(name) {
           consumerTable(queue),
           tasks.length > 0 && section("Tasks", null, taskList(tasks)),
           queue.reasons?.total > 0 && deadLetters(queue, messages.showDead),
+          queue.dead_letters_in && forwardedDeadLetters(queue),
+          queue.forwarded && heldDeadLetters(queue, messages.showDead),
           targetName && deadLetterQueue(targetName, target),
           page
             ? messages.view(queue, page)

@@ -1,0 +1,111 @@
+// Tests the console with an unmodified Celery worker, whose tasks fail into a dead-letter exchange. The environment
+// variable CELERY is the path of the program `celery`.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { after, before, test } from "node:test";
+import { closeAll, connect, openChannel } from "../e2e/amqp091/support.mjs";
+import { Cluster, root, until } from "../e2e/lib/harness.mjs";
+import { Tab, launch } from "./browser.mjs";
+
+const TASK_COUNT = 13; // One task is returned alone, ten as a trial, and at least two as the rest.
+const WAIT_MS = 120000;
+
+let cluster, browser, tab, worker;
+let output = "";
+
+const ctl = (...words) => cluster.ctl(1, ...words);
+const lengthOf = (queue) => ctl("queue", "show", queue).messages;
+const fixedPath = () => `${cluster.dir}/fixed`;
+
+/** Returns the ids of the tasks that have printed this word. */
+const idsOf = (word) => [...output.matchAll(new RegExp(`${word} ([0-9a-f-]{36})$`, "gm"))].map(([, id]) => id);
+
+const waitForRetries = (count) => until(() => (assert.equal(idsOf("retried").length, count, output), true), WAIT_MS);
+
+function startWorker({ amqp }) {
+  const env = {
+    ...process.env,
+    BROKER_URL: amqp.replace("//", "//guest:guest@"),
+    FIXED_PATH: fixedPath(),
+    PYTHONDONTWRITEBYTECODE: "1",
+  };
+  const options = { cwd: `${root}/tests/console`, env, stdio: ["ignore", "pipe", "pipe"], detached: true };
+  worker = spawn(process.env.CELERY, ["--app", "celery_app", "worker", "--concurrency=1"], options);
+  for (const stream of [worker.stdout, worker.stderr]) stream.on("data", (data) => (output += data));
+  return until(() => ctl("queue", "show", "celery"), WAIT_MS);
+}
+
+/** Lets a schedule start tasks until enough have failed, and returns their number. */
+async function failTasks() {
+  const attributes = ["content-type=application/json", "task=tasks.report", "id={{occurrence_id}}"];
+  const message = [...attributes.flatMap((pair) => ["--attribute", pair]), "--body", '[["sales"], {}, {}]'];
+  ctl("schedule", "declare", "sales-report", "--queue", "celery", "--every", "1s", ...message);
+  await until(() => idsOf("failed").length >= TASK_COUNT, WAIT_MS);
+  ctl("schedule", "delete", "sales-report");
+  await until(() => lengthOf("celery") === 0 && lengthOf("failed") === idsOf("failed").length, WAIT_MS);
+  return lengthOf("failed");
+}
+
+before(async () => {
+  cluster = await Cluster.up({ nodes: 1 });
+  const [node] = cluster.info.nodes;
+  ctl("queue", "delete", cluster.info.queue, "--yes");
+  const channel = await openChannel(await connect(node.amqp));
+  await channel.assertExchange("dlx", "fanout");
+  await channel.assertQueue("failed");
+  await channel.bindQueue("failed", "dlx", "");
+  await closeAll();
+  await startWorker(node);
+  browser = await launch();
+  tab = await Tab.open(browser, node.admin);
+});
+
+after(async () => {
+  if (worker?.pid && worker.exitCode === null) process.kill(-worker.pid, "SIGKILL");
+  await browser?.close();
+  cluster?.down();
+});
+
+test("an operator finds a failed Celery task by its id, returns it, then ten and then all, and their retries run", async () => {
+  const total = await failTasks();
+  await tab.signIn(cluster.info.access_key);
+  await tab.sees(`${total} messages from a dead-letter exchange`);
+  await tab.examine("celery-overview");
+  await tab.visit("queue/celery", new RegExp(`Dead ${total} .* Forwarded dead letters .* failed ${total}`));
+  await tab.examine("celery-origin");
+  await tab.link("failed").click();
+  await tab.sees(`celery Rejected by a consumer ${total}`);
+  await tab.examine("celery-destination");
+  writeFileSync(fixedPath(), "");
+
+  const wanted = idsOf("failed").at(-1);
+  await tab.fill({ "Id, key, header or text": wanted });
+  const rows = tab.page.getByRole("table", { name: "Messages" }).locator("a.row");
+  await until(async () => (await rows.count()) === 1, WAIT_MS);
+  await tab.examine("celery-search");
+  await rows.click();
+  await tab.sees(new RegExp(`dead-lettered in celery: Rejected by a consumer.* ${wanted}`));
+  await tab.examine("celery-task");
+  await tab.click("Redrive 1");
+  await waitForRetries(1);
+  assert.deepEqual(idsOf("retried"), [wanted]);
+
+  await tab.visit("queue/failed", `celery Rejected by a consumer ${total - 1}`);
+  await tab.click("Redrive to celery: Rejected by a consumer");
+  await tab.sees(`${total - 1} messages go back to celery.`);
+  await tab.examine("celery-redrive");
+  await tab.answer("Try 10 first");
+  await waitForRetries(11);
+
+  await tab.visit("queue/celery", new RegExp(`Forwarded dead letters .* failed ${total - 11}`));
+  await tab.click("Redrive from failed");
+  await tab.sees(`${total - 11} messages go back to celery.`);
+  await tab.examine("celery-redrive-rest");
+  await tab.answer(`Redrive ${total - 11}`);
+  await waitForRetries(total);
+  assert.deepEqual(idsOf("retried").sort(), idsOf("failed").sort());
+  await until(() => lengthOf("celery") + lengthOf("failed") === 0, WAIT_MS);
+  await tab.sees(/Dead 0 /);
+  assert.deepEqual(tab.errors, []);
+});
