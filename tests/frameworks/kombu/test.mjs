@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { runOne } from "../../e2e/lib/control.mjs";
 import { program, root, until } from "../../e2e/lib/harness.mjs";
 import { Fixture } from "../support.mjs";
 
@@ -46,23 +47,32 @@ test("a Celery worker connects over HTTPS if botocore's own CA bundle contains t
   await worker.stop();
 });
 
-/** Runs the commands in a section of docs/guides/celery-beat.md. */
-function runRecipe(title) {
-  const sections = readFileSync(`${root}/docs/guides/celery-beat.md`, "utf8").split(/^## /m);
-  const [, commands] = /^```sh\n(.*?)^```$/ms.exec(sections.find((text) => text.startsWith(`${title}\n`)));
-  const tool = `holdfastctl() { "${program("ctl", "holdfastctl")}" --socket "${fixture.node.socket}" "$@"; }`;
-  fixture.run(["sh", "-ec", `${tool}\n${commands}`]);
+/** Returns the code blocks in one language that directly follow a heading of a guide. */
+function codeOf(guide, title, language) {
+  const sections = readFileSync(`${root}/docs/guides/${guide}.md`, "utf8").split(/^##+ /m);
+  const section = sections.find((text) => text.startsWith(`${title}\n`));
+  return [...section.matchAll(/^```(\w+)\n(.*?)^```$/gms)]
+    .flatMap(([, name, code]) => (name === language ? code : []))
+    .join("");
 }
 
+function runRecipe(guide, title) {
+  const tool = `holdfastctl() { "${program("ctl", "holdfastctl")}" --socket "${fixture.node.socket}" "$@"; }`;
+  fixture.run(["sh", "-ec", `${tool}\n${codeOf(guide, title, "sh")}`]);
+}
+
+const sqsUrl = ({ sqs }) => sqs.replace("http:", "sqs:");
+const amqpUrl = ({ amqp }) => amqp.replace("//", "//guest:guest@");
+
 for (const [title, brokerUrl] of [
-  ["Over SQS", ({ sqs }) => sqs.replace("http:", "sqs:")],
-  ["Over AMQP 0-9-1", ({ amqp }) => amqp.replace("//", "//guest:guest@")],
+  ["Over SQS", sqsUrl],
+  ["Over AMQP 0-9-1", amqpUrl],
 ])
   test(`${title}, a schedule replaces Celery beat, and each task has its own id and can be retried`, async (t) => {
     const env = { BROKER_URL: brokerUrl(fixture.node) };
     const worker = fixture.start(t, ["venv/bin/celery", "--app", "beat", "worker", "--concurrency=1"], env);
     await until(() => fixture.ctl("queue", "show", "celery"), 60000);
-    runRecipe(title);
+    runRecipe("celery-beat", title);
     fixture.ctl("schedule", "set", "sales-report", "--every", "1s");
     const ids = () =>
       new Set(worker.lines().flatMap((line) => /report sales 8 ([0-9a-f-]{36})$/.exec(line)?.[1] ?? []));
@@ -70,4 +80,66 @@ for (const [title, brokerUrl] of [
     fixture.ctl("schedule", "delete", "sales-report");
     await worker.stop();
     fixture.ctl("queue", "delete", "celery", "--yes");
+  });
+
+const TASKS = 12;
+const outcomes = () =>
+  fixture.ctl("msg", "outcomes", "celery", "--count", "100").outcomes.map(({ outcome }) => outcome);
+const inspect = () => runOne(fixture.node.socket, ["queue", "inspect", "celery"]);
+const hasFailureRate = async () => (await inspect()).history.failed_percent.some(Boolean);
+
+/** Starts a worker of failing.py, and waits for its queue. The result can also send the tasks, and end their failures. */
+async function startFailingWorker(t, brokerUrl, settings) {
+  const env = { BROKER_URL: brokerUrl(fixture.node), SETTINGS: settings, FIXED: `${fixture.cluster.dir}/fixed` };
+  const worker = fixture.start(
+    t,
+    ["venv/bin/celery", "--app", "failing", "worker", "--concurrency=1", "--loglevel=info"],
+    env,
+  );
+  t.after(() => {
+    rmSync(env.FIXED, { force: true });
+    for (const { queue } of fixture.ctl("queue", "list", "--prefix", "celery").queues)
+      fixture.ctl("queue", "delete", queue, "--yes");
+  });
+  await worker.waitFor(" ready.");
+  return {
+    ...worker,
+    send: () => fixture.run(["venv/bin/python", "failing.py"], env),
+    fix: () => writeFileSync(env.FIXED, ""),
+  };
+}
+
+for (const [name, settings] of [
+  ["the default settings", ""],
+  ["only task_acks_late", "app.conf.task_acks_late = True"],
+])
+  test(`with ${name}, failed tasks and their retries count as successes`, async (t) => {
+    const worker = await startFailingWorker(t, amqpUrl, settings);
+    runRecipe("celery", "In the queue, over AMQP 0-9-1");
+    worker.send();
+    await until(() => worker.lines().filter((line) => line.includes("raised unexpected")).length === TASKS, 60000);
+    await fixture.waitUntilEmpty("celery");
+    assert.deepEqual(outcomes(), Array(2 * TASKS).fill("acked"));
+    assert.equal(await hasFailureRate(), false);
+    await worker.stop();
+  });
+
+for (const [title, brokerUrl, holder] of [
+  ["In the queue, over AMQP 0-9-1", amqpUrl, "celery"],
+  ["In a dead-letter queue, over SQS", sqsUrl, "celery-failed"],
+  ["Behind a dead-letter exchange, over AMQP 0-9-1", amqpUrl, "celery-failed"],
+])
+  test(`${title}, failed tasks are counted and kept, and run again after a redrive`, async (t) => {
+    const settings = codeOf("celery", "Keep failed tasks", "python") + codeOf("celery", title, "python");
+    const worker = await startFailingWorker(t, brokerUrl, settings);
+    runRecipe("celery", title);
+    worker.send();
+    await until(() => outcomes().filter((outcome) => outcome !== "acked").length >= TASKS, 120000);
+    await until(() => fixture.ctl("queue", "show", holder).messages >= TASKS);
+    await until(hasFailureRate);
+    worker.fix();
+    runRecipe("celery", "Run failed tasks again");
+    for (let number = 0; number < TASKS; number++) await worker.waitFor(`charged ${number}\n`);
+    await fixture.waitUntilEmpty("celery", holder);
+    await worker.stop();
   });
