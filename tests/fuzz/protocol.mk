@@ -41,6 +41,11 @@ tests_fuzz_fuzz_methods_SOURCES = tests/fuzz/fuzz_methods.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_methods_LDADD = $(FUZZ_LIBS) $(AMQP091_LIBS)
 tests_fuzz_fuzz_methods_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
+check_PROGRAMS += tests/fuzz/fuzz-description
+tests_fuzz_fuzz_description_SOURCES = tests/fuzz/fuzz_description.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_description_LDADD = $(FUZZ_LIBS) $(AMQP_LIBS)
+tests_fuzz_fuzz_description_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+
 check_PROGRAMS += tests/fuzz/fuzz-amqp
 tests_fuzz_fuzz_amqp_SOURCES = tests/fuzz/fuzz_amqp.c tests/fuzz/fuzz.h $(AMQP_RIG)
 tests_fuzz_fuzz_amqp_LDADD = $(FUZZ_LIBS) src/broker/libbroker.a $(AMQP_LIBS)

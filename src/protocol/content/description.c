@@ -33,7 +33,7 @@ add(struct description *d, struct slice name, struct slice value)
 {
     const struct attribute a = {name, value,
                                 .type = utf8_is_valid(value) ? ATTRIBUTE_TEXT : ATTRIBUTE_BINARY};
-    if (name.size > 0 && value.size > 0)
+    if (name.size > 0 && value.size > 0 && utf8_is_valid(name))
         bytes_put(&d->all, &a, sizeof a);
 }
 

@@ -114,6 +114,14 @@ START_TEST(other_json_bodies_have_no_attributes)
 }
 END_TEST
 
+START_TEST(a_header_whose_name_is_not_utf8_is_omitted)
+{
+    const char *body = "{\"body\":1,\"properties\":{},\"headers\":{\"\\ud800\":\"a\",\"b\":\"c\"}}";
+    describe(BODY_RAW_TEXT, slice_from_text(body), ATTRIBUTES_NONE, slice_of(NULL, 0));
+    ck_assert(d.attribute_count == 1 && has("b", "c"));
+}
+END_TEST
+
 START_TEST(a_name_ends_before_a_separator)
 {
     static const char *const attributes[] = {
@@ -135,6 +143,7 @@ suite_description(void)
     tcase_add_test(tc, amqp10_properties_are_attributes);
     tcase_add_loop_test(tc, the_headers_in_a_celery_envelope_are_attributes, 0, 2);
     tcase_add_loop_test(tc, other_json_bodies_have_no_attributes, 0, 3);
+    tcase_add_test(tc, a_header_whose_name_is_not_utf8_is_omitted);
     tcase_add_loop_test(tc, a_name_ends_before_a_separator, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
