@@ -324,7 +324,12 @@ read_command(struct broker *b, struct client *c, struct request *r)
         return r->code;
     if (command == ADMIN_AUDIT || command == ADMIN_NOTIFICATIONS)
         return events_reply(b, c, r);
-    return command == ADMIN_GETCFG ? admin_read_config(lq, r) : admin_read_list(b, lq, r);
+    if (command == ADMIN_GETCFG)
+        return admin_read_config(lq, r);
+    unsigned code = admin_read_list(b, lq, r);
+    if (code == 0 && message_match_is_set(&r->admin->bulk.match))
+        broker_audit_read(b, lq->queue);
+    return code;
 }
 
 /* Passes a holdfastctl command from an admin client to the server, which runs it

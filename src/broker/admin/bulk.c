@@ -445,6 +445,8 @@ bulk_execute(struct broker *b,
     if (status != ST_OK)
         return status;
     count_lag(b, lq->queue, bulk, &result);
+    if (is_dry && message_match_is_set(&bulk->match))
+        broker_audit_read(b, lq->queue);
     /* Most of a subscription's backlog is in the archive. Skip that part too, because
      * it would refill the subscription. */
     if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))

@@ -71,6 +71,19 @@ test("lists, searches and filters know the attributes of paged-out messages", as
   await t.refused(7, /key-mode=auto/, "queue set tasks key-mode=fair");
 });
 
+test("a list or dry run that filters by contents is audited as a read", async () => {
+  const lines = ["dlq list", "dlq purge --dry-run", "dlq redrive --all --dry-run", "msg purge --dry-run"];
+  for (const [i, line] of lines.entries()) {
+    const queue = `secret${i}`;
+    const isAudited = async () => (await t.ctl(`audit ${queue}`)).out.includes("msg.read");
+    await t.json(`queue create ${queue}`);
+    await t.json(`${line} --queue ${queue} --filter key=k`);
+    assert.ok(!(await isAudited()), line);
+    await t.json(`${line} --queue ${queue} --filter match=password`);
+    assert.ok(await isAudited(), line);
+  }
+});
+
 test("a list with names continues after a page that has read enough", async () => {
   await t.json("queue create large");
   await t.ctl(`pub large ${"x".repeat(60000)} --count 25 --attribute type=big`);
