@@ -291,16 +291,6 @@ browse_put_page(struct json_writer *w,
 
 /* --- One message --- */
 
-/* Returns true if an earlier attribute has the same name. */
-static bool
-is_hidden(const struct description *d, size_t index)
-{
-    for (size_t i = 0; i < index; i++)
-        if (slice_equal(d->attributes[i].name, d->attributes[index].name))
-            return true;
-    return false;
-}
-
 static void
 put_attributes(struct json_writer *w, const struct description *d)
 {
@@ -310,7 +300,7 @@ put_attributes(struct json_writer *w, const struct description *d)
     json_object_begin(w, "attributes");
     for (size_t i = 0; i < d->attribute_count - d->label_count; i++) {
         const struct attribute *a = &d->attributes[i];
-        if (is_hidden(d, i))
+        if (description_is_hidden(d, i))
             continue;
         if (a->name.size + a->value.size > remaining_bytes ||
             memchr(a->name.data, 0, a->name.size) != NULL) {

@@ -187,6 +187,9 @@ put_message(const struct json_object *fields, struct bytes *out, struct bytes *b
         }
         has_reason = json_find(&inner, "dead_reason") != NULL;
     }
+    const struct json_member *properties = json_find(fields, "properties");
+    if (properties != NULL)
+        put_message_field(properties->key, properties->value, out);
     json_object_fini(&inner);
     return has_reason;
 }

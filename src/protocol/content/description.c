@@ -187,6 +187,7 @@ description_init(struct description *d,
     }
     if (source->attribute_count > 0)
         bytes_put(&d->all, source->attributes, source->attribute_count * sizeof *d->attributes);
+    d->delivered_count = source->attribute_count;
     if (fields->type == BODY_AMQP)
         add_amqp_properties(d, slice_of(message->data, fields->body_size));
     else if (fields->attributes_kind == ATTRIBUTES_AMQP091)
@@ -208,6 +209,16 @@ description_fini(struct description *d)
     bytes_fini(&d->all);
     bytes_fini(&d->envelope);
     bytes_fini(&d->unescaped);
+}
+
+bool
+description_is_hidden(const struct description *d, size_t index)
+{
+    /* The delivered attributes have distinct names. */
+    for (size_t i = 0; index >= d->delivered_count && i < index; i++)
+        if (slice_equal(d->attributes[i].name, d->attributes[index].name))
+            return true;
+    return false;
 }
 
 bool

@@ -16,7 +16,8 @@ struct description {
     /* A name occurs twice if a header has the name of a property. The header then comes first. */
     const struct attribute *attributes;
     size_t attribute_count;
-    size_t label_count; /* How many of the last attributes are the labels of a topic message. */
+    size_t delivered_count; /* How many of the first attributes any consumer receives. */
+    size_t label_count;     /* How many of the last attributes are the labels of a topic message. */
     /* The name of the task or the type of the message, or empty. It is UTF-8 of at most
      * LIMIT_MESSAGE_NAME_BYTES, without commas and control characters. */
     struct slice name;
@@ -38,6 +39,8 @@ void description_init(struct description *d,
 /* Frees the memory of a description. Accepts a zeroed one. */
 void description_fini(struct description *d);
 
+/* Returns true if an attribute before the one at this index has the same name. */
+bool description_is_hidden(const struct description *d, size_t index);
 /* Returns true if the body or the value of an attribute contains the text, which is not empty. */
 bool description_contains(const struct description *d, struct slice text);
 /* Returns true if an attribute has exactly this name and value. */

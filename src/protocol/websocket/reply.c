@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/text/text.h"
+#include "protocol/content/description.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reason.h"
 #include "rpc/transaction.h"
@@ -162,6 +163,31 @@ put_damaged(const struct message_view *view, struct bytes *out)
     bytes_put_u8(out, '}');
 }
 
+/* Writes the attributes that an operator can search for but that a delivery omits, if any. */
+static void
+put_properties(const struct message_view *view, struct bytes *out)
+{
+    struct description d;
+    size_t begin = out->size;
+    description_init(&d, &view->id, view->body, &view->fields);
+    for (size_t i = d.delivered_count; i < d.attribute_count - d.label_count; i++) {
+        const struct attribute *a = &d.attributes[i];
+        if (description_is_hidden(&d, i))
+            continue;
+        bytes_put_text(out, out->size == begin ? ",\"properties\":{\"" : ",\"");
+        json_escape(out, a->name);
+        bytes_put_text(out, "\":\"");
+        if (a->type == ATTRIBUTE_BINARY)
+            base64_encode(a->value, bytes_extend(out, base64_encoded_size(a->value.size)));
+        else
+            json_escape(out, a->value);
+        bytes_put_u8(out, '"');
+    }
+    if (out->size > begin)
+        bytes_put_u8(out, '}');
+    description_fini(&d);
+}
+
 static void
 put_message(const struct reply *reply, struct bytes *out)
 {
@@ -177,6 +203,7 @@ put_message(const struct reply *reply, struct bytes *out)
                                    .fields = view->fields},
                                   view->dead_letter};
         delivery_format(&d.delivery, out);
+        put_properties(view, out);
     }
     put_number_field(out, ",\"len\":", message_frame_size(view));
     put_number_field(out, ",\"delay\":", view->fields.delay_secs);

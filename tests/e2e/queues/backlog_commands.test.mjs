@@ -84,6 +84,14 @@ test("a list or dry run that filters by contents is audited as a read", async ()
   }
 });
 
+test("msg get shows the headers inside a Celery body", async () => {
+  await t.json("queue create celery");
+  const body = btoa(JSON.stringify({ body: "", headers: { task: "shop.pay" }, properties: { task: "hidden" } }));
+  await t.ctl("pub celery", body);
+  const [id] = await listed("msg list --queue celery");
+  assert.match((await t.ctl(`msg get ${id} --queue celery`)).out, /^properties +\{"task":"shop.pay"\}$/m);
+});
+
 test("a list with names continues after a page that has read enough", async () => {
   await t.json("queue create large");
   await t.ctl(`pub large ${"x".repeat(60000)} --count 25 --attribute type=big`);

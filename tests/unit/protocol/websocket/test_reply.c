@@ -178,6 +178,19 @@ START_TEST(message_reply_matches_the_base_protocol)
 }
 END_TEST
 
+START_TEST(a_message_shows_the_properties_that_a_delivery_omits)
+{
+    /* The exchange "x", the routing key "k", and the properties type and app-id of AMQP 0-9-1. */
+    static const char stored[] = "hello\0\1x\1k\0\x28\4mail\4shop";
+    struct message_view view = example_view();
+    view.fields.attributes_kind = ATTRIBUTES_AMQP091;
+    view.fields.attributes_size = (uint32_t)sizeof stored - 1 - view.fields.body_size;
+    view.body = blob_copy(slice_of(stored, sizeof stored - 1));
+    ck_assert_ptr_nonnull(strstr(format_message(view, NULL),
+                                 "},\"properties\":{\"type\":\"mail\",\"app-id\":\"shop\"},"));
+}
+END_TEST
+
 START_TEST(a_damaged_message_shows_its_file)
 {
     struct message_view view = example_view();
@@ -298,6 +311,7 @@ suite_reply(void)
         detailed_list_includes_reason_time_and_continuation,
         the_longest_list_fits,
         message_reply_matches_the_base_protocol,
+        a_message_shows_the_properties_that_a_delivery_omits,
         a_damaged_message_shows_its_file,
         the_configuration_has_every_setting,
         history_has_a_line_for_each_record,
