@@ -92,6 +92,12 @@ test("msg get shows the headers inside a Celery body", async () => {
   assert.match((await t.ctl(`msg get ${id} --queue celery`)).out, /^properties +\{"task":"shop.pay"\}$/m);
 });
 
+test("archive find shows the name of a task", async () => {
+  await t.json("topic create jobs");
+  await t.ctl("pub jobs x --attribute task=shop.pay");
+  await until(async () => (await t.json("archive find jobs")).messages[0]?.name === "shop.pay");
+});
+
 test("a list with names continues after a page that has read enough", async () => {
   await t.json("queue create large");
   await t.ctl(`pub large ${"x".repeat(60000)} --count 25 --attribute type=big`);

@@ -10,8 +10,10 @@
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "broker/time_offset.h"
+#include "protocol/content/description.h"
 #include "queue/import.h"
 #include "queue/topic/envelope.h"
+#include "queue/topic/shared.h"
 #include "queue/topic/topic.h"
 #include "replica/storage.h"
 
@@ -398,6 +400,19 @@ put_field(struct draft *d, const char *name, struct slice value)
     bytes_put_u8(&d->text, '"');
 }
 
+/* Adds the name of the message's task or type, unless it only repeats the kind. */
+static void
+put_name(struct draft *d, const struct record_publish *p, struct slice kind)
+{
+    struct blob *blob = message_blob_new(p, false);
+    struct description description;
+    description_init(&description, &p->id, blob, &p->fields);
+    if (!slice_equal(description.name, kind))
+        put_field(d, "name", description.name);
+    description_fini(&description);
+    blob_put(blob);
+}
+
 static void
 put_message(struct draft *d, const struct record_publish *p)
 {
@@ -413,6 +428,7 @@ put_message(struct draft *d, const struct record_publish *p)
     json_put_u64(&d->w, "body_bytes", p->body.size);
     bytes_printf(&d->text, "%s %s sequence=%" PRIu64 " bytes=%zu", time, id, envelope.sequence,
                  p->body.size);
+    put_name(d, p, envelope.labels.kind);
     put_field(d, "key", p->key);
     put_field(d, "kind", envelope.labels.kind);
     put_field(d, "topic", envelope.labels.subject);
