@@ -20,6 +20,8 @@ start_consumer(const struct line *l)
     consumer->queue->has_been_used = true;
     EACH_COPY (c, consumer->queue)
         c->resumed_by = line_has(l, "resume") && c->holder == l->client ? l->client : 0;
+    for (struct copy *c = model.gone; c != NULL; c = c->next)
+        c->resumed_by = 0;
 }
 
 /* A WebSocket consumer that disappears keeps its messages while its session is saved. */
