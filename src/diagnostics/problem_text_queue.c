@@ -227,7 +227,7 @@ nearly_full(struct problem_text *s, const struct problem_subject *of)
         setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)->name;
     explain_contents(s, of);
     if (f->resident_percent > f->memory_percent && f->resident_percent > f->messages_percent) {
-        bytes_printf(&s->text, "%" PRIu64 "%% of the memory that one queue may use is full.",
+        bytes_printf(&s->text, "%" PRIu32 "%% of the memory that one queue may use is full.",
                      f->resident_percent);
         bytes_put_text(&s->cause, " The messages have durability 0, are in flight, or are not "
                                   "paged out because resident-bytes is 0. At 100%, the queue "

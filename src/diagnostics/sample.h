@@ -27,20 +27,17 @@ struct queue_sample {
     uint64_t memory_percent;        /* The percentage of max-messages-memory in use. */
     /* The size of the queue's resident messages, as a percentage of their limit
      * (memory_queue_max_bytes()). */
-    uint64_t resident_percent;
+    uint32_t resident_percent;
+    /* The segments that the leader cannot read, and the messages that remain in them. */
+    uint32_t unreadable_segments;
+    uint64_t unreadable_messages;
     /* The size of the queue's backlog segments, or of a topic's archive. */
     uint64_t disk_bytes;
-    /* The segments that the leader cannot read, and the messages that remain in them. */
-    uint64_t unreadable_segments;
-    uint64_t unreadable_messages;
     /* True if a consumer is idle because the leader has no memory to read further ahead for
      * a message key that is not blocked. */
     bool is_look_ahead_full;
     /* True if the next waiting message is a dead letter from another queue. */
     bool has_foreign_dead_letter;
-    /* If a dead-letter exchange has forwarded that message, the arrival of the newest message in
-     * memory. Otherwise 0. */
-    uint64_t forwarded_ms;
     /* True if the queue's key-mode can make a message wait for other messages with the
      * same key. */
     bool has_key_limit;
@@ -51,6 +48,9 @@ struct queue_sample {
     /* An enum consumer_limit: the limit that one of the last checked sessions was at. The health
      * monitor sets it. */
     uint8_t consumer_limit;
+    /* If a dead-letter exchange has forwarded the next waiting message, the arrival of the newest
+     * message in memory. Otherwise 0. */
+    uint64_t forwarded_ms;
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
     /* The following fields describe the recent failed deliveries
