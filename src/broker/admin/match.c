@@ -9,6 +9,8 @@
 #include <string.h>
 
 #define OVERHEAD_BYTES 64 /* The fixed cost of describing a message, as a size. */
+/* A shorter text, such as "add", occurs in many ids by chance. */
+#define ID_PART_MIN    8
 
 static uint64_t
 cost_bytes(const struct message *m)
@@ -31,7 +33,8 @@ has_text(const struct message *m, const struct description *d, struct slice text
 {
     char id[UUID_TEXT_SIZE + 1] = "";
     uuid_format(&m->id, id);
-    return slice_contains(slice_from_text(id), text) || slice_contains(message_key(m), text) ||
+    return (text.size >= ID_PART_MIN && slice_contains(slice_from_text(id), text)) ||
+           slice_contains(message_key(m), text) ||
            (m->fields.job_size > 0 && slice_contains(job_id_text(message_job_id(m)), text)) ||
            slice_contains(msg_history_text(m), text) || description_contains(d, text);
 }

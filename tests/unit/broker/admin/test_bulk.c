@@ -305,6 +305,18 @@ START_TEST(a_filter_on_contents_reads_a_limited_size_in_each_step)
 }
 END_TEST
 
+/* The text is the last 7 + _i characters of an id. */
+START_TEST(a_short_text_selects_no_message_by_its_id)
+{
+    const struct uuid id = id_of(0);
+    char text[UUID_TEXT_SIZE + 1];
+    struct bulk bulk = {.states = BULK_STATE_DEAD, .match.text_size = (uint16_t)(7 + _i)};
+    uuid_format(&id, text);
+    memcpy(bulk.match.text, text + UUID_TEXT_SIZE - bulk.match.text_size, bulk.match.text_size);
+    ck_assert_int_eq(run(&bulk, true).count > 0, _i == 1);
+}
+END_TEST
+
 START_TEST(a_task_keeps_its_filter_on_contents_after_a_failover)
 {
     const struct uuid id = id_of(MESSAGES - 1);
@@ -340,6 +352,7 @@ suite_bulk(void)
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
     tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower, 0, 2);
     tcase_add_loop_test(tc, a_filter_on_contents_reads_a_limited_size_in_each_step, 0, 2);
+    tcase_add_loop_test(tc, a_short_text_selects_no_message_by_its_id, 0, 2);
     tcase_add_test(tc, a_task_keeps_its_filter_on_contents_after_a_failover);
     suite_add_tcase(suite, tc);
     return suite;
