@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/admin/operate.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/publish/rejections.h"
 #include "broker/work.h"
 #include "diagnostics/consumers.h"
@@ -570,6 +571,8 @@ report_queue(struct report *r, const struct queue *q)
     reasons_put(&r->w, reasons, GROUPS_MAX);
     json_object_end(&r->w);
     mem_free(reasons);
+    if (!forwarded_is_holder(r->state, q))
+        return;
     reasons = reasons_of_forwarded(q, GROUPED_MESSAGES);
     if (reasons->scanned > 0) {
         json_object_begin(&r->w, "forwarded");

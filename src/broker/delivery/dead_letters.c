@@ -154,6 +154,12 @@ put_forwarded_note(struct bytes *note, const struct state *s, const struct queue
             "the dead letters that an exchange has forwarded to '%s' are ordinary "
             "messages. 'msg search %s' lists them, and 'dlq redrive %s --all%s' returns them",
             q->name, q->name, q->name, queue_dead_letters(s, q) > 0 ? " --filter origin=*" : "");
+    else if (holders.has_delayed)
+        bytes_printf(note,
+                     "'%s' has never had an ack, so the messages that have expired in it count "
+                     "as delayed and not as dead. 'dlq redrive DESTINATION --all --filter "
+                     "origin=%s' returns them from a destination of its dead-letter exchange",
+                     q->name, q->name);
 }
 
 bool

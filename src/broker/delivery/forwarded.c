@@ -96,10 +96,20 @@ find_reach(struct reach *r, const struct queue *q)
     filter_view_fini(&r->view);
 }
 
+/* Returns true if the messages that expire in `from` seem to be work for `to`. A delay queue never
+ * gets an ack. Its destination does, or continues a retry loop. `from` is NULL if it was deleted,
+ * which frameworks do with an idle delay queue. */
+static bool
+is_delay_route(const struct queue *from, const struct queue *to)
+{
+    return (from == NULL || ledger_removed(from, REMOVED_ACKED) == 0) &&
+           (ledger_removed(to, REMOVED_ACKED) > 0 || queue_forwards(to));
+}
+
 /* Counts the dead letters of `origin` among the newest messages of q. Examines at most *left
- * messages, and subtracts their number from it. */
+ * messages, and subtracts their number from it. Sets *has_delayed if it leaves some out. */
 static struct forwarded_holder
-sample_holder(const struct queue *q, const struct queue *origin, uint64_t *left)
+sample_holder(const struct queue *q, const struct queue *origin, uint64_t *left, bool *has_delayed)
 {
     struct forwarded_holder holder = {.queue = q};
     const struct slice name = slice_from_text(origin->name);
@@ -107,9 +117,18 @@ sample_holder(const struct queue *q, const struct queue *origin, uint64_t *left)
     for (const struct tree_node *n = tree_last(&q->messages);
          n != NULL && examined < min_u64(*left, QUEUE_SAMPLE_MAX); n = tree_prev(n), examined++) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        holder.count += origin_matches(m, name) && forwarded_is_failure(m);
+        if (!origin_matches(m, name))
+            continue;
+        if (forwarded_is_failure(m))
+            holder.count++;
+        else
+            *has_delayed = true;
     }
     holder.is_exact = examined == q->counts.messages - q->counts.dead;
+    /* Only a queue that has delivered messages can have failures among the unexamined ones. */
+    if (!holder.is_exact && holder.count == 0 && origin->totals.delivered == 0 &&
+        is_delay_route(origin, q))
+        holder.is_exact = *has_delayed = true;
     q->state->work_steps += WORK_VISIT_STEPS * examined;
     *left -= examined;
     return holder;
@@ -126,7 +145,8 @@ forwarded_find_holders(const struct state *s, const struct queue *q)
     for (uint32_t i = 0; i < reach.count; i++) {
         if (reach.all[i]->topic != NULL || reach.all[i] == q)
             continue;
-        const struct forwarded_holder holder = sample_holder(reach.all[i], q, &left);
+        const struct forwarded_holder holder =
+            sample_holder(reach.all[i], q, &left, &possible.has_delayed);
         struct forwarded_holders *list = holder.count > 0 ? &certain : &possible;
         if ((holder.count > 0 || !holder.is_exact) && list->count < FORWARDED_HOLDERS_MAX)
             list->all[list->count++] = holder;
@@ -134,15 +154,12 @@ forwarded_find_holders(const struct state *s, const struct queue *q)
     return certain.count > 0 ? certain : possible;
 }
 
-/* A delay queue never gets an ack. Its destination does, or continues a retry loop. */
 bool
 forwarded_is_failure(const struct message *m)
 {
     const struct dead_origin origin = origin_of(m);
-    const struct queue *from = origin.reason == DEAD_EXPIRED ? origin_queue(m) : NULL;
-    bool was_delayed = from != NULL && ledger_removed(from, REMOVED_ACKED) == 0 &&
-                       (ledger_removed(m->queue, REMOVED_ACKED) > 0 || queue_forwards(m->queue));
-    return origin.name.size > 0 && !was_delayed;
+    return origin.name.size > 0 &&
+           (origin.reason != DEAD_EXPIRED || !is_delay_route(origin_queue(m), m->queue));
 }
 
 bool

@@ -19,6 +19,7 @@ struct forwarded_holder {
 };
 
 struct forwarded_holders {
+    bool has_delayed; /* True if messages were left out because they seem to be merely delayed. */
     unsigned count;
     struct forwarded_holder all[FORWARDED_HOLDERS_MAX];
 };

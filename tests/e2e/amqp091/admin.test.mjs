@@ -780,3 +780,29 @@ test("a redrive does not choose among copies, and leaves the messages that a del
   assert.equal(ctl("dlq", "redrive", "w", "--all", "--filter", "origin=later").redriven, 1);
   assert.equal(addressOf(await get(ch, "w")), "due  w");
 });
+
+/** Adds more messages to a queue than a search for forwarded dead letters examines. */
+async function bury(ch, queue) {
+  const length = lengthOf(queue) + 5000;
+  for (let i = 0; i < 5000; i++) ch.sendToQueue(queue, Buffer.from("x"));
+  await until(() => lengthOf(queue) === length);
+}
+
+test("work that has passed through a delay queue is no dead letter, in a long queue or after a deletion", async () => {
+  const ch = await declareOrigins("/", "w");
+  await ch.assertQueue("later", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "w" });
+  await publish(ch, "", "later", "due");
+  await until(() => lengthOf("w") === 1);
+  assert.match(ctl("dlq", "redrive", "later", "--all").note, /count as delayed.*--filter origin=later/);
+  assert.equal((await new Api(cluster, 1).ok("queue/inspect", { name: "w" })).forwarded, undefined);
+
+  await ch.deleteQueue("later");
+  assert.equal(ctl("dlq", "groups", "w").total, 0);
+
+  await ch.assertQueue("later", { messageTtl: 60000, deadLetterExchange: "", deadLetterRoutingKey: "w" });
+  await bury(ch, "w");
+  assert.equal(ctl("queue", "show", "later").dead_letters_in, undefined);
+  assert.match(ctl("dlq", "redrive", "later", "--all").note, /count as delayed/);
+  assert.equal(lengthOf("later"), 0);
+  await ch.purgeQueue("w");
+});
