@@ -138,7 +138,7 @@ struct forwarded_holders
 forwarded_find_holders(const struct state *s, const struct queue *q)
 {
     struct reach reach = {.state = s};
-    struct forwarded_holders certain = {.count = 0};
+    struct forwarded_holders found = {.count = 0};
     struct forwarded_holders possible = {.count = 0};
     uint64_t left = SEARCH_SAMPLE_MAX;
     find_reach(&reach, q);
@@ -146,12 +146,14 @@ forwarded_find_holders(const struct state *s, const struct queue *q)
         if (reach.all[i]->topic != NULL || reach.all[i] == q)
             continue;
         const struct forwarded_holder holder =
-            sample_holder(reach.all[i], q, &left, &possible.has_delayed);
-        struct forwarded_holders *list = holder.count > 0 ? &certain : &possible;
+            sample_holder(reach.all[i], q, &left, &found.has_delayed);
+        struct forwarded_holders *list = holder.count > 0 ? &found : &possible;
         if ((holder.count > 0 || !holder.is_exact) && list->count < FORWARDED_HOLDERS_MAX)
             list->all[list->count++] = holder;
     }
-    return certain.count > 0 ? certain : possible;
+    for (unsigned i = 0; i < possible.count && found.count < FORWARDED_HOLDERS_MAX; i++)
+        found.all[found.count++] = possible.all[i];
+    return found;
 }
 
 bool

@@ -24,8 +24,8 @@ struct forwarded_holders {
     struct forwarded_holder all[FORWARDED_HOLDERS_MAX];
 };
 
-/* Returns the destinations of q's dead-letter exchange in which failed messages of q were found. If
- * there are none, returns the destinations that were too large to examine completely. */
+/* Returns the destinations of q's dead-letter exchange in which failed messages of q were found,
+ * followed by those that were too large to examine completely. */
 struct forwarded_holders forwarded_find_holders(const struct state *s, const struct queue *q);
 
 /* Returns true if m has an origin, and has not merely passed through a delay queue. */

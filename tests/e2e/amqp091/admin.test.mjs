@@ -806,3 +806,15 @@ test("work that has passed through a delay queue is no dead letter, in a long qu
   assert.equal(lengthOf("later"), 0);
   await ch.purgeQueue("w");
 });
+
+test("a redrive does not pass over a destination that is too long to examine", async () => {
+  const ch = await declareOrigins("/", "w");
+  await ch.assertQueue("long");
+  await ch.bindQueue("long", "dlx", "failed");
+  await fail(ch, "w", "a");
+  await bury(ch, "long");
+  assert.match(run("dlq", "redrive", "w", "--all").stderr, /leads to several queues.*dead, long/);
+  await ch.purgeQueue("dead");
+  assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 1);
+  for (const queue of ["w", "long"]) await ch.purgeQueue(queue);
+});

@@ -54,15 +54,15 @@ command_find_forwarded(struct command *command,
         ret->holder = q;
         return true;
     }
-    if (holders.count > 1) {
-        fail_ambiguous(command, q, &holders);
-        return false;
-    }
-    if (holders.count == 0 && is_certain) {
+    if (is_certain && (holders.count == 0 || holders.all[0].count == 0)) {
         command_refuse(command, FAILURE_DENIED,
                        "the dead letters of %s are in a destination of its dead-letter exchange: "
                        "the command needs the same permission on that queue",
                        q->name);
+        return false;
+    }
+    if (holders.count > 1) {
+        fail_ambiguous(command, q, &holders);
         return false;
     }
     if (holders.count == 0)
