@@ -92,8 +92,9 @@ const REMOVALS = {
 };
 
 /** Includes the forwarded dead letters. Several queues can hold copies, so the fullest one counts. */
-function deadCount({ dead, severity, dead_letters_in: holders }) {
-  if (!holders) return amount(dead, severity);
+function deadCount({ dead, severity, dead_letters_in = [] }) {
+  const holders = dead_letters_in.filter((holder) => !holder.delay_queue);
+  if (holders.length === 0) return amount(dead, severity);
   const fullest = holders.reduce((a, b) => (b.count > a.count ? b : a));
   const isMinimum = holders.length > 1 || !fullest.exact;
   return h("a", { href: route("queue", fullest.queue) }, number(dead + fullest.count), isMinimum && "+");

@@ -27,6 +27,12 @@ export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_
 export const bytes = (value) => (value > 0 ? size(value) : amount(null));
 const perSecond = (value) => (value > 0 ? rate(value) : amount(value));
 
+/** Returns the number of dead letters in a row of a list, including the forwarded ones. */
+function deadCell(row, own) {
+  const cell = amount(own + (row.dead_forwarded ?? 0), row.severity);
+  return row.dead_forwarded_exact === false ? [cell, "+"] : cell;
+}
+
 /** Returns true if a queue delivers nothing, or if a subscription takes no messages from its topic. */
 const isPaused = ({ paused, state }) => paused || state === "paused";
 
@@ -60,7 +66,7 @@ const COLUMNS = [
   { title: "In flight", field: "in_flight", kind: "n mid", cell: (queue) => amount(queue.in_flight) },
   { title: "Retrying", field: "retrying", kind: "n", cell: (queue) => amount(queue.retrying, "warn") },
   { title: "Delayed", field: "delayed", kind: "n mid", cell: (queue) => amount(queue.delayed) },
-  { title: "Dead", field: "dead", kind: "n", cell: (queue) => amount(queue.dead, queue.severity) },
+  { title: "Dead", field: "dead", kind: "n", cell: (queue) => deadCell(queue, queue.dead) },
   { title: "Consumers", field: "consumers", kind: "n mid", cell: consumerCount },
   { title: "Oldest", field: "oldest_age_ms", kind: "n mid", cell: oldest },
   { title: "Recent depth", kind: "flow wide", cell: (queue) => sparkline(queue.depth_history) },
@@ -103,7 +109,8 @@ export function queueTable({ isBrief = false } = {}) {
   function compare(a, b) {
     const { field } = sortedBy;
     const name = (row) => row.original_name ?? row.queue;
-    return field === "queue" ? name(a).localeCompare(name(b)) : (b[field] ?? 0) - (a[field] ?? 0);
+    const value = (row) => (row[field] ?? 0) + (field === "dead" ? (row.dead_forwarded ?? 0) : 0);
+    return field === "queue" ? name(a).localeCompare(name(b)) : value(b) - value(a);
   }
 
   function view({ queues, rest }, isFiltered = false) {
@@ -154,7 +161,7 @@ function allQueuesScreen() {
         { title: "Messages", kind: "n", cell: (row) => amount(row.messages) },
         { title: "In flight", kind: "n mid", cell: (row) => amount(row.unacknowledged) },
         { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },
-        { title: "Dead", kind: "n", cell: (row) => amount(row.dead_letter) },
+        { title: "Dead", kind: "n", cell: (row) => deadCell(row, row.dead_letter) },
         { title: "Consumers", kind: "n mid", cell: (row) => amount(row.subscribers + row.polls) },
         { title: "On disk", kind: "n wide", cell: (row) => bytes(row.disk_bytes) },
       ],

@@ -27,6 +27,8 @@
 #define GROUPED_MESSAGES     5000
 #define FORWARDED_GROUPS_MAX 50
 #define TOPIC_HOURS          168
+/* After this much work, a list of queues stops counting their forwarded dead letters. */
+#define FORWARDED_STEPS      (WORK_TURN_STEPS / 2)
 
 const struct queue *
 report_visible_queue(const struct report *r, uint64_t number)
@@ -356,6 +358,29 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
     put_counters(r, q, sq);
 }
 
+void
+report_forwarded(struct json_writer *w, const struct forwarded_holder *sum)
+{
+    if (sum->count == 0 && sum->is_exact)
+        return;
+    json_put_u64(w, "dead_forwarded", sum->count);
+    json_put_bool(w, "dead_forwarded_exact", sum->is_exact);
+}
+
+/* Writes a row of a list, at whose start state->work_steps was first_step. */
+static void
+put_listed_row(struct report *r,
+               const struct queue *q,
+               const struct monitored_queue *sq,
+               uint64_t first_step)
+{
+    struct forwarded_holder sum = {.is_exact = !forwarded_may_exist(q)};
+    if (r->state->work_steps - first_step < FORWARDED_STEPS)
+        sum = forwarded_count(r->state, q);
+    put_row(r, q, sq);
+    report_forwarded(&r->w, &sum);
+}
+
 /* Returns a queue's sort score. The criteria are, in order, the severity and the kind of
  * its worst problem, the presence of dead letters, backlog age in steps of ten seconds,
  * and whether the queue is in use. Finer steps would reorder healthy queues every
@@ -455,6 +480,7 @@ report_survey(struct report *r, const char *match)
 static void
 put_busiest(struct report *r, const struct ranking *busiest)
 {
+    uint64_t first_step = r->state->work_steps;
     json_array_begin(&r->w, "busiest");
     for (uint32_t i = 0; i < busiest->count; i++) {
         struct monitored_queue sq;
@@ -462,7 +488,7 @@ put_busiest(struct report *r, const struct ranking *busiest)
         if (q == NULL)
             continue;
         json_object_begin(&r->w, NULL);
-        put_row(r, q, &sq);
+        put_listed_row(r, q, &sq, first_step);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
@@ -473,6 +499,7 @@ report_queues(struct report *r)
 {
     struct report_sum all = r->survey->total;
     struct report_sum listed = {0};
+    uint64_t first_step = r->state->work_steps;
     json_array_begin(&r->w, "queues");
     for (uint32_t i = 0; i < r->survey->worst.count; i++) {
         struct monitored_queue sq;
@@ -481,7 +508,7 @@ report_queues(struct report *r)
             continue;
         sum_add(&listed, &sq);
         json_object_begin(&r->w, NULL);
-        put_row(r, q, &sq);
+        put_listed_row(r, q, &sq, first_step);
         depths_put_history(&r->w, &r->monitor->depths, &sq.depths, SPARKLINE_STEPS, r->now_ms);
         json_object_end(&r->w);
     }

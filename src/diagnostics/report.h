@@ -70,6 +70,11 @@ void report_problems(struct report *r, const struct queue *only, struct bytes *t
  * false. */
 void report_nodes(struct report *r);
 
+struct forwarded_holder;
+
+/* Writes the result of forwarded_count() to a queue's row, unless it is exactly 0. */
+void report_forwarded(struct json_writer *w, const struct forwarded_holder *sum);
+
 #define REPORT_BUSIEST_MAX 8
 
 /* Writes up to RANKING_MAX matching queues of the survey, starting with

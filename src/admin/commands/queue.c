@@ -9,6 +9,7 @@
 #include "admin/commands/topic.h"
 #include "admin/page.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/forwarded.h"
 #include "diagnostics/dead_route.h"
 #include "diagnostics/declared.h"
 #include "diagnostics/report.h"
@@ -83,17 +84,20 @@ list_queue(struct page *p, const struct name_entry *e)
     const struct state *s = replica_state(command->node->replica);
     if (!caller_may_see(command, q) || !page_add(p, e->part))
         return;
+    const struct forwarded_holder forwarded = forwarded_count(s, q);
     json_object_begin(&p->w, NULL);
     put_queue(&p->w, command, q);
+    report_forwarded(&p->w, &forwarded);
     if (s->queue_count <= SETTINGS_LISTED_MAX) {
         report_ledger(&p->w, q);
         put_settings(&p->w, command, q);
     }
     json_object_end(&p->w);
-    bytes_printf(&command->text, "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
+    bytes_printf(&command->text, "%s%-24s %10llu messages %8llu in flight %8llu%s dead%s",
                  command->text.size > 0 ? "\n" : "", q->name,
                  (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
-                 (unsigned long long)dead_letters_count(s, q), q->is_paused ? ", paused" : "");
+                 (unsigned long long)(dead_letters_count(s, q) + forwarded.count),
+                 forwarded.is_exact ? "" : "+", q->is_paused ? ", paused" : "");
     if (q->fence.phase != FENCE_NONE)
         bytes_put_text(&command->text, q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
     const char *purpose = reserved_name_purpose(slice_from_text(q->name));

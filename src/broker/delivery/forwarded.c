@@ -1,6 +1,7 @@
 /* Walks from a queue's dead-letter exchange to its destinations, and samples their messages. */
 #include "broker/delivery/forwarded.h"
 
+#include "broker/delivery/forward.h"
 #include "broker/tenant/authz.h"
 #include "queue/forward_fields.h"
 #include "queue/message/ledger.h"
@@ -154,6 +155,28 @@ forwarded_find_holders(const struct state *s, const struct queue *q)
     for (unsigned i = 0; i < possible.count && found.count < FORWARDED_HOLDERS_MAX; i++)
         found.all[found.count++] = possible.all[i];
     return found;
+}
+
+bool
+forwarded_may_exist(const struct queue *q)
+{
+    return queue_forwards(q) && ledger_removed(q, REMOVED_MOVED) > 0;
+}
+
+struct forwarded_holder
+forwarded_count(const struct state *s, const struct queue *q)
+{
+    struct forwarded_holder sum = {.is_exact = true};
+    if (!forwarded_may_exist(q))
+        return sum;
+    const struct forwarded_holders holders = forwarded_find_holders(s, q);
+    for (const struct forwarded_holder *h = holders.all; h < holders.all + holders.count; h++) {
+        if (forward_is_delay_queue(h->queue))
+            continue;
+        sum.is_exact = sum.is_exact && h->is_exact && sum.count == 0;
+        sum.count = max_u64(sum.count, h->count);
+    }
+    return sum;
 }
 
 bool

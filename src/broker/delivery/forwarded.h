@@ -28,6 +28,13 @@ struct forwarded_holders {
  * followed by those that were too large to examine completely. */
 struct forwarded_holders forwarded_find_holders(const struct state *s, const struct queue *q);
 
+/* Returns true if q has a dead-letter exchange, and has passed on a message. O(1). */
+bool forwarded_may_exist(const struct queue *q);
+
+/* Returns the number of q's dead letters in the fullest holder, because the others can have copies.
+ * Omits delay queues, in which a message only waits for its retry. The result names no queue. */
+struct forwarded_holder forwarded_count(const struct state *s, const struct queue *q);
+
 /* Returns true if m has an origin, and has not merely passed through a delay queue. */
 bool forwarded_is_failure(const struct message *m);
 

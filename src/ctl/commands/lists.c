@@ -19,6 +19,7 @@ enum cell {
     CELL_KIND,     /* The kind of a queue, or "exchange". */
     CELL_NAME,     /* A text or another JSON value that comes from a client. */
     CELL_NUMBER,   /* Shown as "-" if it is missing. */
+    CELL_DEAD,     /* A queue's dead letters, including the forwarded ones. */
     CELL_OPTIONAL, /* A text that is shown as "-" if it is missing. */
     CELL_DURATION, /* Milliseconds, or "-" if missing. */
     /* A boolean that is shown as "yes" or "NO". False is unusual, so it stands out. */
@@ -55,7 +56,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"messages", "messages", CELL_NUMBER},
                                     {"in flight", "unacknowledged", CELL_NUMBER},
                                     {"retrying", "retrying", CELL_NUMBER},
-                                    {"dead", "dead_letter", CELL_NUMBER},
+                                    {"dead", "dead_letter", CELL_DEAD},
                                     {"publishers", "publishers", CELL_NUMBER},
                                     {"consumers", "subscribers", CELL_NUMBER},
                                     {"resident", "resident_bytes", CELL_NUMBER},
@@ -214,7 +215,7 @@ static const struct list STATUS_QUEUES = {{"overview", "show"},
                                            {"in flight", "in_flight", CELL_NUMBER},
                                            {"retrying", "retrying", CELL_RARE_NUMBER},
                                            {"delayed", "delayed", CELL_RARE_NUMBER},
-                                           {"dead", "dead", CELL_NUMBER},
+                                           {"dead", "dead", CELL_DEAD},
                                            {"in/s", "in", CELL_RATE},
                                            {"acked/s", "out", CELL_RATE},
                                            {"consumers", "consumers", CELL_NUMBER},
@@ -255,6 +256,20 @@ put_details_below(struct grid *g, const struct json_object *row, const struct li
 }
 
 static void
+put_dead(struct grid *g, const struct json_object *row, uint64_t own)
+{
+    uint64_t count = own + reply_u64(row, "dead_forwarded");
+    if (json_find(row, "dead_forwarded") == NULL || reply_bool(row, "dead_forwarded_exact")) {
+        grid_put_u64(g, count);
+        return;
+    }
+    struct bytes text = {0};
+    bytes_printf(&text, "%" PRIu64 "+", count);
+    grid_put(g, slice_of(text.data, text.size));
+    bytes_fini(&text);
+}
+
+static void
 put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 {
     char time[TERMINAL_TIME_BYTES];
@@ -275,6 +290,9 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
             grid_put_u64(g, number);
         else
             grid_put_text(g, "-");
+        break;
+    case CELL_DEAD:
+        put_dead(g, row, number);
         break;
     case CELL_NAME:
     case CELL_DETAIL:

@@ -818,3 +818,24 @@ test("a redrive does not pass over a destination that is too long to examine", a
   assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 1);
   for (const queue of ["w", "long"]) await ch.purgeQueue(queue);
 });
+
+test("lists count forwarded dead letters at their origin, except those that wait for a retry", async () => {
+  const ch = await declareOrigins("/", "w", "v");
+  await ch.assertQueue("retry", { messageTtl: 600000, deadLetterExchange: "", deadLetterRoutingKey: "loop" });
+  await ch.assertQueue("loop", { deadLetterExchange: "", deadLetterRoutingKey: "retry" });
+  await publish(ch, "", "loop", "a");
+  ch.reject(await get(ch, "loop", { noAck: false }), false);
+  await until(() => lengthOf("retry") === 1);
+  for (const body of "ab") await fail(ch, "w", body);
+
+  const counts = ({ queues }) =>
+    ["w", "v", "loop"].map((name) => queues.find(({ queue }) => queue === name).dead_forwarded);
+  const api = new Api(cluster, 1);
+  assert.deepEqual(counts(await api.ok("queue/list")), [2, undefined, undefined]);
+  await until(async () => (assert.deepEqual(counts(await api.ok("overview/show")), [2, undefined, undefined]), true));
+  assert.equal((await api.ok("queue/show", { name: "loop" })).dead_letters_in[0].delay_queue, true);
+  assert.match(ok("queue", "list"), /^w +0 +0 +0 +2 /m);
+  await bury(ch, "dead");
+  assert.match(ok("queue", "list"), /^w +0 +0 +0 +0\+ /m);
+  for (const queue of ["dead", "retry"]) await ch.purgeQueue(queue);
+});

@@ -200,6 +200,8 @@ command_put_holders(const struct command *command,
         json_put_string(w, "queue", h->queue->name);
         json_put_u64(w, "count", h->count);
         json_put_bool(w, "exact", h->is_exact);
+        if (forward_is_delay_queue(h->queue))
+            json_put_bool(w, "delay_queue", true);
         json_object_end(w);
         if (text != NULL)
             bytes_printf(text, "\ndead letters in the queue %s: %s%llu; see 'dlq groups %s'",
