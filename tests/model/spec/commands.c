@@ -272,10 +272,27 @@ restore_messages(struct object *q, struct object *original)
     }
 }
 
+/* Returns the place of the redrive or move that the line has started as a task, or NULL. */
+static const struct task *
+task_started_by(const struct line *l)
+{
+    if (model.result->holder[0] != '\0')
+        return &object_named(model.result->holder)->tasks[DO_RETURN];
+    if (line_is(l, "move") || line_is(l, "msg move"))
+        return &queue_of(l)->tasks[DO_MOVE];
+    bool is_redrive = (line_is(l, "dlq redrive") || line_is(l, "redrive")) &&
+                      model.result->status == RESULT_DONE && !redrives_without_task(l);
+    return is_redrive ? &queue_of(l)->tasks[DO_REDRIVE] : NULL;
+}
+
 void
 commands_begin(const struct line *l)
 {
     struct object *q = queue_of(l);
+    const struct task *task = task_started_by(l);
+    model.awaited_task = task != NULL && task->is_running ? task : NULL;
+    if (model.awaited_task != NULL)
+        return;
     if (line_has(l, "pending")) {
         q->purges++;
         q->purged_ms = model.now_ms;
@@ -307,8 +324,7 @@ commands_begin(const struct line *l)
         if (model.result->status == RESULT_DONE)
             require_permission(q, MAY_MANAGE);
         mark_dead(l, q, TO_REDRIVE);
-        q->tasks[DO_REDRIVE].is_running |=
-            model.result->status == RESULT_DONE && model.result->count == NEVER;
+        q->tasks[DO_REDRIVE].is_running |= task != NULL;
     } else if (line_is(l, "move") || line_is(l, "msg move")) {
         start_task(q, DO_MOVE, line_text(l, l->by == BY_SQS ? "to" : "--to"));
         require_permission(q, MAY_MANAGE);
@@ -366,6 +382,7 @@ commands_end(const struct line *l)
 {
     bool is_purge = line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
     uint64_t count = model.result->count;
+    REQUIRE(model.awaited_task == NULL, "Honest", "a task has started beside one of the same kind");
     if (is_purge && count != NEVER)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
@@ -416,6 +433,8 @@ commands_see_task_end(struct object *q, const struct observation *o)
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
             "a replay to %s has skipped messages", q->name);
     *task = (struct task){0};
+    if (task == model.awaited_task)
+        commands_begin(model.line);
     if (redrives_without_task(model.line) && queue_of(model.line) == q)
         mark_dead(model.line, q, TO_REDRIVE);
 }

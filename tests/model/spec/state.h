@@ -274,6 +274,8 @@ extern struct model {
     uint64_t now_ms;
     const struct line *line;
     const struct result *result;
+    /* The earlier task that must end before the task of the current line starts, or NULL. */
+    const struct task *awaited_task;
     uint64_t line_ms;    /* The time at which the current line began. */
     uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
     unsigned receivable; /* A message that the current receive could get when it began, or 0. */
