@@ -41,11 +41,14 @@ origin_queue(const struct message *m)
     return q == NULL || q->topic != NULL || q->fence.phase == FENCE_MOVED ? NULL : q;
 }
 
-/* A message that a dead-letter exchange has routed to its own origin was never renewed. */
+/* A message can also reach its origin without an operator. If a dead-letter exchange has routed it
+ * there, it was never renewed. If the origin is the dead-letter queue of another queue, it has a
+ * source. */
 bool
 origin_is_returned(const struct message *m)
 {
-    return m->delivery.renewed_secs != 0 && slice_equal_text(stored_origin(m).name, m->queue->name);
+    return m->delivery.renewed_secs != 0 && m->delivery.source_queue == 0 &&
+           slice_equal_text(stored_origin(m).name, m->queue->name);
 }
 
 struct amqp091_block

@@ -332,7 +332,7 @@ static inline const char *
 route_of(const struct copy *c)
 {
     const struct forwarding_step *step = c->content.last_step;
-    if (step != NULL && step->origin == c->queue && c->content.is_renewed)
+    if (step != NULL && step->origin == c->queue && c->content.is_renewed && c->source == NULL)
         return step->route;
     return c->content.route != NULL ? c->content.route : c->queue->name;
 }
