@@ -23,7 +23,6 @@
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_BACKUP, "backup-overdue") \
     X(PROBLEM_TWO_VOTERS, "two-voters") \
-    X(PROBLEM_LOGINS, "logins-failing") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
@@ -35,6 +34,7 @@
     X(PROBLEM_MEMORY, "memory") \
     X(PROBLEM_QUOTA, "quota-exceeded") \
     X(PROBLEM_CERTIFICATE, "certificate") \
+    X(PROBLEM_LOGINS, "logins-failing") \
     X(PROBLEM_KEY_EXPIRY, "key-expiry") \
     X(PROBLEM_DEFINITIONS, "definitions-failed") \
     X(PROBLEM_ARCHIVE, "archive") \
