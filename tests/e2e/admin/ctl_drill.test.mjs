@@ -127,6 +127,8 @@ test("a problem of a node stops the drill before the next transfer, unlike a pro
   const problems = [
     { kind: "no-consumer", severity: "critical", queue: "demo" },
     { kind: "certificate", severity: "warn", node: 1 },
+    { kind: "logins-failing", severity: "warn" },
+    { kind: "two-voters", severity: "warn" },
   ];
   const socket = await edited(t, (command, json) => {
     if (command === "problem list") json.problems = problems;
