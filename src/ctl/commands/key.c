@@ -30,7 +30,7 @@ update_contexts(const struct options *o, struct slice reply)
     if (!admin_key_parse(reply, &key))
         return CTL_DONE;
     if (https != NULL && strcmp(https->key.id, key.id) == 0) {
-        code = context_replace_key(o, &https->key, &key);
+        code = context_replace_key(o, https->urls, &https->key, &key);
         ctl_note(o, "this command used the old secret: replace its other copies, such as "
                     "HOLDFAST_ACCESS_KEY, a --key-file, or admin.key in the setup directory");
     } else if (https == NULL && has_admin_permission(reply)) {

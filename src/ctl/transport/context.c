@@ -340,8 +340,20 @@ list_names(struct bytes *out)
     return count;
 }
 
+static bool
+have_common_url(const char *left, const char *right)
+{
+    struct slice a, b;
+    while (dial_next_url(&left, &a))
+        for (const char *at = right; dial_next_url(&at, &b);)
+            if (slice_equal(a, b))
+                return true;
+    return false;
+}
+
 enum ctl_exit
 context_replace_key(const struct options *o,
+                    const char *urls,
                     const struct admin_key *old_key,
                     const struct admin_key *new_key)
 {
@@ -356,7 +368,14 @@ context_replace_key(const struct options *o,
         ctl_silence(o, false);
         if (loaded != CTL_DONE)
             continue;
-        if (strcmp(c.key.id, old_key->id) == 0 && strcmp(c.key.secret, old_key->secret) == 0) {
+        bool has_old_key =
+            strcmp(c.key.id, old_key->id) == 0 && strcmp(c.key.secret, old_key->secret) == 0;
+        if (has_old_key && !have_common_url(c.url, urls)) {
+            ctl_note(o,
+                     "the context '%s' keeps the old secret, because it has other URLs: if it is "
+                     "for this cluster, run 'holdfastctl context set %s --key-file FILE'",
+                     c.name, c.name);
+        } else if (has_old_key) {
             c.key = *new_key;
             code = context_save(o, &c);
             if (code == CTL_DONE)

@@ -32,9 +32,11 @@ enum ctl_exit context_save(const struct options *o, const struct context *c) MUS
  * returns the exit code. */
 enum ctl_exit context_select(const struct options *o, const char *name) MUST_USE;
 
-/* Stores new_key in every saved context that has the id and the secret of old_key, and prints a
- * note for each. If one cannot be saved, prints an error and returns the exit code. */
+/* Stores new_key in every saved context that has old_key and one of these URLs. Other URLs can belong
+ * to another cluster with the same key, such as a restored copy. Prints a note for each context with
+ * old_key. If one cannot be saved, prints an error and returns the exit code. */
 enum ctl_exit context_replace_key(const struct options *o,
+                                  const char *urls,
                                   const struct admin_key *old_key,
                                   const struct admin_key *new_key) MUST_USE;
 

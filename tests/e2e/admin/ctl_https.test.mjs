@@ -353,16 +353,20 @@ test("env omits a dead host that is no member, and keeps another name of a membe
   });
 });
 
-test("key rotate updates the contexts that have the secret with which it runs", async () => {
+test("key rotate updates the contexts that have the secret and a URL with which it runs", async () => {
   const env = { XDG_CONFIG_HOME: path("rotation") };
   const saved = (name) => JSON.parse(readFileSync(path(`rotation/holdfast/contexts/${name}.json`))).key.secret;
   writeFileSync(path("own.key"), await good(`key create own --allow *:admin ${remote}`));
   writeFileSync(path("foreign.key"), "own:secret-of-another-cluster");
   for (const name of ["own", "foreign"]) await good(`context set ${name} ${at(follower.admin, `${name}.key`)}`, env);
+  await good(`context set copy ${at("https://127.0.0.9:1", "own.key")}`, env);
+  const oldSecret = saved("own");
   await until(() => good("key list --context own", env));
   const { stdout, stderr } = await ctl("key rotate own --yes --json --context own", env);
   assert.match(stderr, /the context 'own' now has the new secret\n.*admin\.key/);
   assert.deepEqual([saved("own"), saved("foreign")], [JSON.parse(stdout).secret, "secret-of-another-cluster"]);
+  assert.equal(saved("copy"), oldSecret);
+  assert.match(stderr, /the context 'copy' keeps the old secret/);
   await until(() => good("key list --context own", env));
   assert.match((await ctl(`key rotate own --yes --socket ${follower.socket}`, env)).stderr, /context set NAME/);
 });
