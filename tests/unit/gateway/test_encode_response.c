@@ -395,6 +395,7 @@ delivery_of(bool is_presettled)
                                    true,
                                    true,
                                    is_presettled,
+                                   !is_presettled,
                                    is_presettled ? id : (struct uuid){{0}},
                                    body,
                                    fields,
@@ -415,6 +416,7 @@ expect_delivery(struct dead_delivery sample)
               decoded->deliveries == 25);
     ck_assert(decoded->is_browsed == original->is_browsed &&
               uuid_compare(&decoded->position, &original->position) == 0);
+    ck_assert(decoded->is_returned == original->is_returned);
     ck_assert_uint_eq(decoded->charge_bytes, original->charge_bytes);
     ck_assert_mem_eq(&decoded->fields, &original->fields, sizeof fields);
     ck_assert(slice_equal(blob_slice(decoded->body), blob_slice(body)));
