@@ -9,6 +9,7 @@
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
+#include "encoding/amqp091_death.h"
 #include "protocol/content/description.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
@@ -350,7 +351,9 @@ browse_put_message(struct json_writer *w,
     put_attributes(w, &o.description);
     description_fini(&o.description);
     if (m->fields.attributes_kind == ATTRIBUTES_AMQP091) {
-        struct amqp091_block block = origin_visible_block(m);
+        struct amqp091_block block = amqp091_block_read(message_attributes(m));
+        if (origin_is_returned(m))
+            amqp091_restore_address(&block);
         json_put_text(w, "exchange", utf8_prefix(block.exchange, AMQP091_SHORT_BYTES));
         json_put_text(w, "routing_key", utf8_prefix(block.routing_key, AMQP091_SHORT_BYTES));
     }

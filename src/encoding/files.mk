@@ -6,6 +6,7 @@ src_encoding_libencoding_a_SOURCES = \
 	src/encoding/amqp091_table.c src/encoding/amqp091_table.h \
 	src/encoding/amqp_sections.c src/encoding/amqp_sections.h \
 	src/encoding/amqp_value.c src/encoding/amqp_value.h \
+	src/encoding/dead_origin.c src/encoding/dead_origin.h \
 	src/encoding/json_attributes.c src/encoding/json_attributes.h \
 	src/encoding/kinds.h src/encoding/label.h \
 	src/encoding/smq_block.c src/encoding/smq_block.h \

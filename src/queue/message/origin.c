@@ -1,18 +1,15 @@
-/* Reads the origin from a message's block, and restores the address of a returned message. */
+/* Decides whether the origin in a message's attributes still applies. */
 #include "queue/message/origin.h"
-
-#include "encoding/amqp091_death.h"
 
 static struct dead_origin
 stored_origin(const struct message *m)
 {
-    if (m->fields.attributes_kind != ATTRIBUTES_AMQP091)
+    if (!attributes_have_exchange(m->fields.attributes_kind))
         return (struct dead_origin){.reason = 0};
-    const struct amqp091_block block = amqp091_block_read(message_attributes(m));
+    const struct dead_origin origin = dead_origin_read(message_attributes(m));
     /* The bytes of an imported message are not validated. */
-    bool is_valid = block.origin.size <= LIMIT_QUEUE_NAME_BYTES && block.reason < DEAD_REASONS;
-    return is_valid ? (struct dead_origin){block.origin, block.reason}
-                    : (struct dead_origin){.reason = 0};
+    bool is_valid = origin.name.size <= LIMIT_QUEUE_NAME_BYTES && origin.reason < DEAD_REASONS;
+    return is_valid ? origin : (struct dead_origin){.reason = 0};
 }
 
 struct dead_origin
@@ -49,13 +46,4 @@ origin_is_returned(const struct message *m)
 {
     return m->delivery.renewed_secs != 0 && m->delivery.source_queue == 0 &&
            slice_equal_text(stored_origin(m).name, m->queue->name);
-}
-
-struct amqp091_block
-origin_visible_block(const struct message *m)
-{
-    struct amqp091_block block = amqp091_block_read(message_attributes(m));
-    if (origin_is_returned(m))
-        amqp091_restore_address(&block);
-    return block;
 }

@@ -1,6 +1,6 @@
 /* Reads where a forwarded dead letter came from (decision 217).
  *
- * A dead-letter exchange publishes a new message, whose block (encoding/amqp091_block.h) names its
+ * A dead-letter exchange publishes a new message, whose block (encoding/dead_origin.h) names its
  * origin, which is the queue that has forwarded it. No client can write that part of the block, so
  * a forged header x-death has no origin. The origin is a stored name, which includes the virtual
  * host and survives a restore.
@@ -10,13 +10,8 @@
 #ifndef HF_QUEUE_MESSAGE_ORIGIN_H
 #define HF_QUEUE_MESSAGE_ORIGIN_H
 
-#include "encoding/amqp091_block.h"
+#include "encoding/dead_origin.h"
 #include "queue/state.h"
-
-struct dead_origin {
-    struct slice name; /* Borrowed from the message. It is empty if there is no origin. */
-    uint8_t reason;    /* An enum dead_reason. */
-};
 
 /* Returns the origin of a forwarded dead letter. A message has none while it is in its origin, and
  * after a later queue has dead-lettered it. O(1). */
@@ -27,7 +22,5 @@ bool origin_matches(const struct message *m, struct slice name);
 struct queue *origin_queue(const struct message *m);
 /* Returns true if m is a returned message. */
 bool origin_is_returned(const struct message *m);
-/* Returns the block of an AMQP 0-9-1 message as a consumer must see it. It borrows from m. */
-struct amqp091_block origin_visible_block(const struct message *m);
 
 #endif
