@@ -2,10 +2,10 @@
 #include "diagnostics/dead_route.h"
 
 #include "base/limits.h"
-#include "base/text/printable.h"
 #include "queue/forward_fields.h"
 #include "queue/message/requeue.h"
 #include "queue/state.h"
+#include "queue/topic/routing_fields.h"
 
 #include <inttypes.h>
 
@@ -18,8 +18,24 @@ put_exchange(struct bytes *out, const struct queue *q)
         bytes_put_text(out, "goes to the queue that its routing key names");
         return;
     }
-    bytes_printf(out, "goes to the %s ", t.exchange.size > 0 ? "exchange" : "queue");
-    printable_put_inline(out, t.exchange.size > 0 ? t.exchange : t.key);
+    char name[STORED_NAME_BYTES + 1];
+    (void)forward_target_name(&t, name);
+    bytes_printf(out, "goes to the %s %s", t.exchange.size > 0 ? "exchange" : "queue",
+                 name_plain_text(name));
+}
+
+/* Appends a sentence if q forwards to a queue or exchange that does not exist. A standard exchange
+ * exists even before it is stored. */
+static void
+put_missing(struct bytes *out, const struct queue *q)
+{
+    struct forward_target t;
+    char name[STORED_NAME_BYTES + 1];
+    if (forward_target_get(metadata_slice(q->metadata), &t) && !forward_target_is_by_key(&t) &&
+        routing_standard_type(t.exchange) == ROUTING_NONE &&
+        state_queue_by_name(q->state, forward_target_name(&t, name)) == NULL)
+        bytes_printf(out, " The %s %s does not exist.", t.exchange.size > 0 ? "exchange" : "queue",
+                     name_plain_text(name));
 }
 
 static void
@@ -74,6 +90,7 @@ describe(struct bytes *out, const struct queue *q)
         put_exchange(out, q);
         bytes_put_u8(out, '.');
     }
+    put_missing(out, q);
 }
 
 void

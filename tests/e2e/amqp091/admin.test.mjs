@@ -673,6 +673,19 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   assert.match(onFailure("both"), /a rejection, a message goes to the exchange x\. An expired or dropped message goes/);
 });
 
+test("queue show gives the stored name of a dead-letter destination, and says if it is missing", async () => {
+  const shop = await channel("shop");
+  const onFailure = (name) => ctl("queue", "show", `shop.${name}`).on_failure;
+  await shop.assertQueue("a", { deadLetterExchange: "", deadLetterRoutingKey: "failed" });
+  await shop.assertQueue("b", { deadLetterExchange: "dlx" });
+  await shop.assertQueue("c", { deadLetterExchange: "amq.direct" });
+  assert.match(onFailure("a"), /goes to the queue shop\.failed\. The queue shop\.failed does not exist\.$/);
+  assert.match(onFailure("b"), /goes to the exchange shop\.dlx\. The exchange shop\.dlx does not exist\.$/);
+  await shop.assertQueue("failed");
+  await shop.assertExchange("dlx", "direct");
+  for (const name of "abc") assert.doesNotMatch(onFailure(name), /does not exist/);
+});
+
 const lengthOf = (queue) => ctl("queue", "show", queue).messages;
 
 /** Declares queues that are bound to the exchange "jobs" by their names, and dead-letter to the queue "dead". */
