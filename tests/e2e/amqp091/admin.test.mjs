@@ -519,6 +519,18 @@ test("exchange create and binding create make what a client's declarations make"
   assert.deepEqual(ctl("binding", "list", "--prefix=shop.").bindings, []);
 });
 
+test("a binding is listed in its virtual host, also if an operator has created one of its ends", async () => {
+  const shop = await channel("shop");
+  await shop.assertExchange("events", "topic");
+  await shop.assertQueue("a@b");
+  ok("queue", "declare", "shop.orders");
+  ok("topic", "declare", "shop.news");
+  ok("binding", "create", "events", "orders", "--vhost=shop");
+  ok("binding", "create", "news", "a@b", "--vhost=shop");
+  assert.match(ok("binding", "list", "--prefix=shop."), /^shop +events +orders .*\nshop +news +a@b /m);
+  assert.equal(apply(exported(), "--prune"), "no changes\n");
+});
+
 test("exchange create and binding create reject what AMQP rejects", async () => {
   const shop = await channel("shop");
   await shop.assertExchange("x", "headers");
