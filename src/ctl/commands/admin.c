@@ -287,10 +287,16 @@ fetch_history(struct admin *a, const char *id)
 static enum ctl_exit
 fail_not_found(struct admin *a, const char *id, bool wants_dead)
 {
-    if (!fetch_history(a, id) ||
+    const char *queue = a->options->queue;
+    bool is_known = fetch_history(a, id);
+    if (!is_known && wants_dead)
+        return ctl_fail(a->options, CTL_NOT_FOUND,
+                        "there is no such message: if a dead-letter exchange has forwarded it, use "
+                        "'msg get' on the queue that 'queue show %s' names",
+                        queue != NULL ? queue : "NAME");
+    if (!is_known ||
         slice_equal(reply_text(&a->fields, "state"), slice_from_text("dead")) == wants_dead)
         return ctl_fail(a->options, CTL_NOT_FOUND, "there is no such message");
-    const char *queue = a->options->queue;
     return ctl_fail(a->options, CTL_NOT_FOUND, "the message is %s dead letter: use '%s get %s%s%s'",
                     wants_dead ? "not a" : "a", wants_dead ? "msg" : "dlq",
                     queue != NULL ? queue : "", queue != NULL ? " " : "", id);

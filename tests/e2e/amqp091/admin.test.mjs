@@ -746,6 +746,8 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
 
   const { messages } = ctl("msg", "search", "dead", "--filter", "origin=w,reason=nack");
   const overWebSocket = using("operator", "*:manage").with(1, cluster.info.nodes[0].url);
+  assert.match(run("dlq", "get", "w", messages[4].id).stderr, /'msg get' on the queue that 'queue show w' names/);
+  assert.match(ok("msg", "get", "dead", messages[4].id), /\ne\n?$/);
   ok("dlq", "redrive", messages[4].id, "--queue", "w", ...overWebSocket);
   assert.match(ok("dlq", "redrive", "w", "--count", "2", ...overWebSocket), /2 of 2 .* redriven to w/);
   for (const body of "eab") assert.equal(addressOf(await get(ch, "w")), `${body} jobs w.run`);
