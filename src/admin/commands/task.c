@@ -5,6 +5,7 @@
 #include "admin/commands/task.h"
 
 #include "admin/authz.h"
+#include "admin/commands/messages/forwarded.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/text/plural.h"
@@ -85,9 +86,7 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
         bytes_printf(text, "%s %llu %s", sum == 0 ? "; remaining:" : ",",
                      (unsigned long long)task->remaining[i], kinds[i].label);
         if (i == REMAINING_DEAD && task_returns_forwarded(task))
-            bytes_put_text(
-                text,
-                " (their origin is gone, the key may not publish to it, or they are corrupt)");
+            bytes_put_text(text, " " UNRETURNED_TEXT);
         else if (i == REMAINING_DEAD && task->kind == TASK_REDRIVE)
             bytes_put_text(text, " (corrupt, duplicated, or with the job id of a pending job)");
         sum += task->remaining[i];

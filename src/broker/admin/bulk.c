@@ -94,9 +94,13 @@ add_match_cb(void *ctx, struct message *m)
         (search->has_budget && !match_budget_admits(&search->budget, m)))
         return SCAN_STOP;
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
-    if (is_match && search->bulk->is_forwarded)
-        is_match = origin_matches(m, search->bulk->origin) && !m->is_damaged &&
+    if (is_match && search->bulk->is_forwarded) {
+        bool is_selected = origin_matches(m, search->bulk->origin);
+        is_match = is_selected && !m->is_damaged &&
                    forwarded_may_return(search->b, search->bulk->credential, m);
+        /* These dead letters stay too. The reply states a different reason for them. */
+        search->result->taken += is_selected && !is_match;
+    }
     if (is_match && found->fields.is_redrive &&
         job_index_is_taken(search->found[IN_QUEUE].lq->queue, m)) {
         search->result->taken++;

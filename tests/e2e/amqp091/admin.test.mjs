@@ -741,6 +741,8 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
   assert.match(run("dlq", "list", "dead").stderr, /'msg search dead' lists them/);
   await until(() => (assert.match(run("problems").stdout, /dlq groups --queue dead/), true));
   assert.equal(ctl("dlq", "redrive", "dead", "--all", "--dry-run").redriven, 6);
+  assert.match(ok("dlq", "redrive", "dead", "--all", "--dry-run"), /remaining: 1 dead \(their origin.*msg move --to/);
+  assert.equal(ctl("dlq", "redrive", "w", "--all", "--dry-run").remaining, undefined);
   assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "reason=expired").redriven, 0);
   assert.equal(run("dlq", "purge", "dead", "--filter", "origin=w", "--yes").status, 2);
 

@@ -7,6 +7,7 @@
 #include "admin/commands/messages/bulk.h"
 
 #include "admin/authz.h"
+#include "admin/commands/messages/forwarded.h"
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
@@ -180,8 +181,9 @@ reply(struct command *command, const struct bulk_context *context)
     }
     if (context->taken > 0) {
         json_put_u64(&w, "remaining", context->taken);
-        bytes_printf(&command->text, "; remaining: %llu dead with the job id of a pending job",
-                     (unsigned long long)context->taken);
+        bytes_printf(
+            &command->text, "; remaining: %llu dead %s", (unsigned long long)context->taken,
+            context->bulk.is_forwarded ? UNRETURNED_TEXT : "with the job id of a pending job");
     }
     if (context->lag > 0) {
         json_put_u64(&w, "remaining_archived", context->lag);

@@ -5,6 +5,11 @@
 
 #include "admin/commands/task.h"
 
+/* Follows the number of forwarded dead letters that a redrive cannot return. */
+#define UNRETURNED_TEXT                                                                            \
+    "(their origin is gone, the key may not publish to it, or they are corrupt: create the "       \
+    "origin again, or use 'msg move --to QUEUE')"
+
 /* The forwarded dead letters that a command means. */
 struct forwarded_scope {
     const struct queue *holder; /* NULL if the command means the queue's own dead letters. */
