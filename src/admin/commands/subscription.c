@@ -391,8 +391,11 @@ show_tasks(struct command *command,
     uint32_t replays = is_today ? q->daily_tasks.replays : 0;
     uint32_t redrives = is_today ? q->daily_tasks.redrives : 0;
     json_put_u64(w, "replays_today", replays);
-    json_put_u64(w, "redrives_today", redrives);
-    bytes_printf(&command->text, "\ntoday (UTC): replays %u, redrives %u", replays, redrives);
+    bytes_printf(&command->text, "\ntoday (UTC): replays %u", replays);
+    if (queue_owns_dlq(q)) { /* The redrives of other queues have no limit, and are not counted. */
+        json_put_u64(w, "redrives_today", redrives);
+        bytes_printf(&command->text, ", redrives %u", redrives);
+    }
     show_latest(command, w, q, only, TASK_REPLAY);
     show_latest(command, w, q, only, TASK_REDRIVE);
 }

@@ -753,7 +753,8 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
   ok("dlq", "redrive", messages[4].id, "--queue", "w", ...overWebSocket);
   assert.match(ok("dlq", "redrive", "w", "--count", "2", ...overWebSocket), /2 of 2 .* redriven to w/);
   for (const body of "eab") assert.equal(addressOf(await get(ch, "w")), `${body} jobs w.run`);
-  assert.match(ok("dlq", "redrive", "dead", "--all"), /3 of 3 .*remaining: 1 dead \(their origin is gone/);
+  assert.match(ok("dlq", "redrive", "dead", "--all"), /3 of 3 .*remaining: 1 dead \(their origin is gone.*--to/);
+  assert.doesNotMatch(ok("queue", "show", "w"), /redrives 0/);
   assert.deepEqual(["w", "v", "dead", "audit"].map(lengthOf), [2, 1, 1, 0]);
   assert.equal(run("dlq", "redrive", "dead", "--all").status, 1);
 
