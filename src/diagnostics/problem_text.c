@@ -129,8 +129,9 @@ logins_failing(struct problem_text *s, const struct problem_subject *of)
              n->health[HEALTH_FAILED_LOGIN_AGE_MS] < latest->health[HEALTH_FAILED_LOGIN_AGE_MS]))
             latest = n;
     }
-    bytes_printf(&s->text, "%s logins have failed",
-                 phrase_number(problems_count_failed_logins(of->cluster)).text);
+    uint64_t count = problems_count_failed_logins(of->cluster);
+    bytes_printf(&s->text, "%s %s failed", phrase_counted(count, "login").text,
+                 count == 1 ? "has" : "have");
     if (latest != NULL)
         bytes_printf(&s->text, ", the latest %s ago on node %" PRIu64,
                      phrase_duration(latest->health[HEALTH_FAILED_LOGIN_AGE_MS]).text, latest->id);

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #define DAY_MS                     (24 * HOUR_MS)
-#define FAILED_LOGINS              3
 #define NODE_LAG_MS                5000
 #define DISK_LOW_PERCENT           10
 #define FILLING_WARN_MS            DAY_MS
@@ -101,7 +100,8 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
     set(p, PROBLEM_BACKUP, backup_severity(f, now_ms), now_ms);
     set(p, PROBLEM_TWO_VOTERS, warn_if(f->is_serving && f->voters == 2), now_ms);
-    set(p, PROBLEM_LOGINS, warn_if(problems_count_failed_logins(f) >= FAILED_LOGINS), now_ms);
+    /* One failure suffices, because a client such as a Celery worker exits after its first. */
+    set(p, PROBLEM_LOGINS, warn_if(problems_count_failed_logins(f) > 0), now_ms);
 }
 
 enum health

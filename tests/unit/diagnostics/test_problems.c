@@ -306,16 +306,17 @@ START_TEST(the_failed_logins_of_all_nodes_count_together)
         .node_count = 3,
         .nodes = {
             {.id = 1},
-            {.id = 2, .health = {[HEALTH_FAILED_LOGINS] = 1, [HEALTH_FAILED_LOGIN_AGE_MS] = 9000}},
+            {.id = 2,
+             .health = {[HEALTH_FAILED_LOGINS] = _i > 0, [HEALTH_FAILED_LOGIN_AGE_MS] = 9000}},
             {.id = 3,
              .health = {
-                 [HEALTH_FAILED_LOGINS] = (uint64_t)_i, [HEALTH_FAILED_LOGIN_AGE_MS] = 4000}}}};
+                 [HEALTH_FAILED_LOGINS] = _i > 1 ? 2 : 0, [HEALTH_FAILED_LOGIN_AGE_MS] = 4000}}}};
     struct problems p = {0};
     problems_check_cluster(&p, &c, NOW);
-    expect(&p, (struct problem_subject){.cluster = &c},
-           _i < 2
-               ? ""
-               : "warn logins-failing: 3 logins have failed, the latest 4 seconds ago on node 3.");
+    const char *const expected[] = {
+        "", "warn logins-failing: 1 login has failed, the latest 9 seconds ago on node 2.",
+        "warn logins-failing: 3 logins have failed, the latest 4 seconds ago on node 3."};
+    expect(&p, (struct problem_subject){.cluster = &c}, expected[_i]);
 }
 END_TEST
 
