@@ -365,7 +365,9 @@ describe("the console", () => {
     await tab.click(/^Show all/);
     await tab.click("Change on-reject, now auto");
     await tab.dialog.getByRole("combobox").selectOption("discard");
-    await tab.answer("Save");
+    await tab.click("Save");
+    await tab.sees("pending messages that a consumer rejects will be deleted");
+    await tab.answer("Change the setting");
     assert.equal(queue.show().settings["on-reject"], "discard");
     await tab.click("Change delivery-rate, now unlimited");
     await tab.dialog.getByRole("textbox").fill("90/m");
