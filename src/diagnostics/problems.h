@@ -68,6 +68,8 @@ enum problem_kind {
 };
 /* clang-format on */
 
+_Static_assert(PROBLEM_LOGINS > PROBLEM_CERTIFICATE, "failed logins must follow node problems");
+
 enum severity {
     SEVERITY_NONE,
     SEVERITY_WARN,     /* An operator should investigate. */

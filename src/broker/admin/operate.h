@@ -50,7 +50,9 @@ struct bulk {
 
 struct bulk_result {
     uint64_t count; /* The messages affected, or matched in a dry run. */
-    uint64_t taken; /* The dead letters that stay because pending jobs have their job ids. */
+    /* The dead letters that stay because pending jobs have their job ids or, if they were
+     * forwarded, because they cannot return to their origin. */
+    uint64_t taken;
     /* For a purge of waiting messages, the parts of the queue's lag (queue/topic/subscription.h)
      * that the step has skipped and that remain. */
     uint64_t skipped;

@@ -303,12 +303,6 @@ test("a new leader keeps the depth history but restarts the rates, and an isolat
   await t.cluster.command("kill", String(first.leader));
   await until(() => problem("dead-letters", "jobs"));
   assert.match((await problem("node-down", first.leader)).cause, /will lose its quorum if another voter fails/);
-  // Anybody can cause failed logins, so they must not displace the problem of a node.
-  const guesser = await keyWith("guesser", "own*:monitor");
-  await t.json("key delete guesser --yes");
-  await until(async () => (await guesser("key/self"), problem("logins-failing")));
-  const kinds = (await ask("problem list")).problems.map(({ kind }) => kind);
-  assert.ok(kinds.indexOf("node-down") < kinds.indexOf("logins-failing"), String(kinds));
   const second = await ask("queue inspect jobs");
   assert.ok(second.measured_since_ms > first.measured_since_ms);
   assert.equal(sum(second.history.in), 0);
