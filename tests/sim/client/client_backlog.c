@@ -194,7 +194,9 @@ replace_job(struct sim *s, struct sim_node *n)
     struct deep *d = s->deep;
     struct broker *b = replica_broker(n->replica);
     uint32_t job = d->messages[sim_range(s, d->count / 2, d->count)].job;
-    if (job == 0 || d->count == DEEP_MESSAGES)
+    /* The publisher's SEND assumes that its job id is free, because no protocol can give a SEND a job
+     * id. It must therefore have arrived before the id is used again. */
+    if (job == 0 || d->messages[job].confirmed_us == 0 || d->count == DEEP_MESSAGES)
         return;
     const struct queue *q = queue_of(n, DEEP_QUEUE);
     struct client c = {.lq = leader_queue_of(q), .tenant = q->tenant, .type = QUEUE_DISTRIBUTE};
