@@ -38,8 +38,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice attributes = read_slice(&in, read_u8(&in));
     if (in.bad || reader_left(&in) == 0)
         return 0;
-    fields.type = types[mode / 4 % 3];
-    fields.attributes_kind = kinds[mode % 4];
+    fields.type = (uint8_t)types[mode / 4 % 3];
+    fields.attributes_kind = (uint8_t)kinds[mode % 4];
     fields.body_size = (uint32_t)reader_left(&in);
     fields.attributes_size = (uint32_t)attributes.size;
     bytes_put_slice(&stored, read_slice(&in, fields.body_size));
