@@ -91,7 +91,14 @@ function selectedReasons(queue, group, total) {
   });
 }
 
-function redriveDialog(queue, group, total) {
+/** Explains the dead letters that a dry run of a redrive has skipped. Returns "" if there are none. */
+function remainingText({ remaining, forwarded }) {
+  if (!remaining) return "";
+  const cause = forwarded ? "a missing origin, a missing permission or corruption" : "a pending job with the same id";
+  return `${count(remaining, "dead letter")} cannot return, because of ${cause}.`;
+}
+
+function redriveDialog(queue, group, total, remainder) {
   // A large redrive runs as a task, which can be stopped.
   const isTask = total > MAX_REDRIVE_COUNT;
   const redrive = (howMany) =>
@@ -101,7 +108,7 @@ function redriveDialog(queue, group, total) {
       showToast(
         reply.state === "running"
           ? "The redrive has started. You can stop it at any time."
-          : `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? ""}`.trim(),
+          : `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? remainder}`.trim(),
       );
     });
   const view = () => [
@@ -109,6 +116,7 @@ function redriveDialog(queue, group, total) {
     h(
       "ul",
       destinationItems(queue, group, total, isTask),
+      remainder !== "" && h("li", remainder),
       h("li", "Delivery counts are reset. Messages that fail again are dead-lettered again."),
     ),
     selectedReasons(queue, group, total),
@@ -125,12 +133,13 @@ function redriveDialog(queue, group, total) {
 /** Returns a click handler that counts the dead letters with a dry run and then opens the redrive dialog. */
 export function redriveHandler(name, group) {
   return action(async () => {
-    const [queue, { redriven }] = await Promise.all([
+    const [queue, dryRun] = await Promise.all([
       runCommand("queue/inspect", { name }),
       runCommand("dlq/redrive", { queue: name, filter: group?.filter, all: true, "dry-run": true }),
     ]);
-    if (redriven === 0) showToast("No dead letters can be redriven.");
-    else openDialog(redriveDialog(queue, group, redriven));
+    const remainder = remainingText(dryRun);
+    if (dryRun.redriven === 0) showToast(`No dead letters can be redriven. ${remainder}`.trim());
+    else openDialog(redriveDialog(queue, group, dryRun.redriven, remainder));
   });
 }
 

@@ -109,3 +109,22 @@ test("an operator finds a failed Celery task by its id, returns it, then ten and
   await tab.sees(/Dead 0 /);
   assert.deepEqual(tab.errors, []);
 });
+
+test("a redrive reports the dead letters that cannot return", async () => {
+  const channel = await openChannel(await connect(cluster.info.nodes[0].amqp));
+  for (const name of ["kept", "gone"]) {
+    await channel.assertQueue(name, { deadLetterExchange: "dlx" });
+    channel.sendToQueue(name, Buffer.from(name));
+    channel.reject(await until(() => channel.get(name)), false);
+  }
+  await until(() => lengthOf("failed") === 2, WAIT_MS);
+  await channel.deleteQueue("gone");
+  await closeAll();
+
+  await tab.visit("queue/failed", "kept Rejected by a consumer 1");
+  await tab.click("Redrive all");
+  await tab.sees("1 dead letter cannot return");
+  await tab.answer("Redrive 1");
+  await until(() => lengthOf("kept") === 1, WAIT_MS);
+  assert.equal(lengthOf("failed"), 1);
+});
