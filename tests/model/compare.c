@@ -389,7 +389,8 @@ watch_line(const struct line *l, const struct result *r)
     EACH_OBJECT (q)
         EACH_COPY (c, q)
             permit_if(
-                line_is(l, "dlq") && origin_of_copy(c) != NULL &&
+                (line_is(l, "dlq redrive") || line_is(l, "dlq groups")) &&
+                origin_of_copy(c) != NULL &&
                 (!line_has(l, "--filter") || strstr(line_text(l, "--filter"), "origin=") == NULL));
     /* A move ends the leases ("What moves" in docs/operations/scaling.md). */
     EACH_OBJECT (q)

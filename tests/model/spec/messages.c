@@ -662,7 +662,8 @@ static void
 pass_on(struct copy *c, const struct observation *o)
 {
     struct object *q = c->queue, *target = target_of(c, TO_REDRIVE);
-    if (target == NULL || strcmp(target->name, o->target) != 0)
+    bool is_redrive = target != NULL && strcmp(target->name, o->target) == 0;
+    if (!is_redrive)
         target = target_of(c, TO_RETURN);
     bool is_move = target == NULL || strcmp(target->name, o->target) != 0;
     if (is_move)
@@ -672,9 +673,9 @@ pass_on(struct copy *c, const struct observation *o)
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c, o->forwarding);
     } else if (target != NULL && o->death == DIED_OTHERWISE) {
-        struct task *move = &q->tasks[DO_MOVE];
-        REQUIRE(!is_move || move->count_max == 0 || ++move->count <= move->count_max, "Permitted",
-                "a move from %s has exceeded its count", q->name);
+        struct task *task = &q->tasks[is_move ? DO_MOVE : DO_RETURN];
+        REQUIRE(is_redrive || task->count_max == 0 || ++task->count <= task->count_max, "Permitted",
+                "a move or return from %s has exceeded its count", q->name);
         owe(target, &c->content, MOVED)->due_ms =
             target == c->source || target == origin_of_copy(c) ? 0 : c->ready_ms;
     } else {

@@ -164,7 +164,7 @@ struct task {
     uint64_t count;       /* The messages that a replay or move has passed on. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
     uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
-    uint64_t count_max;  /* The --count of a move, or 0. */
+    uint64_t count_max;  /* The --count of a move or return, or 0. */
     char filter[2 * NAME_BYTES]; /* The --filter of a move or return, or empty. */
     unsigned serial;             /* The only message that a return selects, or 0. */
     const struct key *caller;    /* The key that has started a return, or NULL. */
