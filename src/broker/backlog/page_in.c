@@ -493,7 +493,9 @@ plan_keys(struct step *s)
         (g = key_plan_next(s->q, SEARCHED_LISTS, 0)) != NULL && is_due(g, s->now_ms))
         s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
     for (unsigned i = 0; (g = key_plan_next(s->q, open_lists(s), s->now_ms)) != NULL; i++) {
-        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL || (i > 0 && !work_may_continue(s->b)))
+        /* Each step may add all streams of the next key, so it must plan more than those. */
+        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL ||
+            (i > MESSAGE_PRIORITIES && !work_may_continue(s->b)))
             return true;
         plan_key(s, g);
     }
