@@ -24,14 +24,17 @@ start_consumer(const struct line *l)
         c->resumed_by = 0;
 }
 
-/* A WebSocket consumer that disappears keeps its messages while its session is saved. */
+/* A WebSocket consumer that disappears keeps its messages while its session is saved. So can one that
+ * a move has disconnected, if the move is aborted at once. */
 static void
 end_consumer(const struct observation *o)
 {
     struct consumer *consumer = &model.consumers[o->client];
     struct object *own = consumer->queue;
-    bool is_saved = (line_is(model.line, "drop") || line_is(model.line, "crash")) &&
-                    (consumer->by == BY_LIBRARY || consumer->by == BY_BASE);
+    bool has_session = consumer->by == BY_LIBRARY || consumer->by == BY_BASE;
+    bool is_saved = has_session && (line_is(model.line, "drop") || line_is(model.line, "crash"));
+    bool may_be_saved = is_saved || (has_session && line_is(model.line, "fence") &&
+                                     strcmp(model.line->words[2], "0") == 0);
     if (own != NULL) {
         REQUIRE(!o->is_by_server || !own->exists || consumer->has_lost_queue ||
                     model.line->client == o->client || model.now_ms < model.disrupted_until_ms ||
@@ -40,7 +43,7 @@ end_consumer(const struct observation *o)
                      own->settings[ACK_TIMEOUT] != UNLIMITED),
                 "Live", "a consumer of %s was ended without a reason", own->name);
         own->used_ms = model.line->client == o->client ? model.line_ms : own->used_ms;
-        own->saved_ms = is_saved ? model.now_ms : own->saved_ms;
+        own->saved_ms = may_be_saved ? model.now_ms : own->saved_ms;
         own->takeover_ms = model.now_ms + ROUNDING_MS;
         own->presettled = 0;
         own->presettled_end_ms = consumer->is_presettled ? model.now_ms : own->presettled_end_ms;
@@ -50,9 +53,10 @@ end_consumer(const struct observation *o)
         EACH_COPY (c, q)
             if (c->holder == o->client &&
                 MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED) {
-                c->held_until_ms = model.now_ms + (is_saved ? q->settings[SESSION_TIMEOUT] : 0);
+                uint64_t end_ms = model.now_ms + (may_be_saved ? q->settings[SESSION_TIMEOUT] : 0);
+                c->held_until_ms = is_saved ? end_ms : model.now_ms;
                 /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
-                c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : 0;
+                c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : end_ms;
             }
     }
     consumer->queue = NULL;
