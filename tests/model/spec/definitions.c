@@ -650,12 +650,12 @@ has_reached_x_expires(const struct object *q)
         return false;
     uint64_t blocked_ms = UNLIMITED; /* A message expires only at the head of such a queue. */
     EACH_COPY (c, q)
-        if (c->state == WAITING && latest_expiry_of(c) >= end_ms)
+        if (c->state == WAITING && latest_of(c, expiry_of(c)) >= end_ms)
             blocked_ms = MIN_OF(blocked_ms, c->due_ms);
     EACH_COPY (c, q) {
         bool was_dead = c->state == DEAD && c->is_forwarded && c->since_ms < end_ms;
         bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
-                           latest_expiry_of(c) < MIN_OF(end_ms, deletion_time_of(c));
+                           latest_of(c, expiry_of(c)) < MIN_OF(end_ms, deletion_time_of(c));
         REQUIRE(!(was_dead || was_expired) || !must_forward(c) || c->unroutable_ms >= end_ms,
                 "Excused", "%s has ended before it forwarded message %u", q->name,
                 c->content.m->serial);

@@ -81,9 +81,9 @@ expiry_of(const struct copy *c)
 }
 
 uint64_t
-latest_expiry_of(const struct copy *c)
+latest_of(const struct copy *c, uint64_t earliest_ms)
 {
-    return expiry_of(c) + ROUNDING_MS + model.publish_ms[SERIAL(c)];
+    return earliest_ms + ROUNDING_MS + model.publish_ms[SERIAL(c)];
 }
 
 uint64_t
@@ -291,7 +291,7 @@ static bool
 is_first_offer(const struct copy *c)
 {
     return ttl_end_of(c) == c->due_ms && c->attempts_min == 0 &&
-           model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms) + ROUNDING_MS &&
+           model.now_ms < latest_of(c, MIN_OF(retention_end_of(c), c->ttl_end_ms)) &&
            (model.now_ms < MAX_OF(c->ready_ms, c->queue->ttl_set_ms) + GRACE_MS ||
             c->ready_ms > model.request_ms);
 }
@@ -307,7 +307,7 @@ see_assignment(struct copy *c, const struct observation *o)
     bool is_renewed = c->is_polled && line_is(model.line, "extend");
     REQUIRE(c->state == WAITING && (is_renewed || (!q->is_paused && model.now_ms >= c->ready_ms)),
             "Faithful", "message %u of %s was delivered while it had to wait", o->serial, q->name);
-    REQUIRE(model.now_ms < latest_expiry_of(c) || is_first_offer(c), "Faithful",
+    REQUIRE(model.now_ms < latest_of(c, expiry_of(c)) || is_first_offer(c), "Faithful",
             "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
     REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);

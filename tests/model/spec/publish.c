@@ -481,7 +481,7 @@ publish_one(const struct script_message *m, struct object *target)
     if (job != NULL && m->replaces)
         job->marks |= TO_DELETE;
     if (job != NULL && (job->state == IN_FLIGHT ||
-                        (!m->replaces && model.now_ms < deletion_time_of(job) + ROUNDING_MS)))
+                        (!m->replaces && model.now_ms < latest_of(job, deletion_time_of(job)))))
         is_certain = false;
     model.was_stored[m->serial] = is_certain && !c.is_volatile;
     *id = (struct dedup_id){is_certain && !may_be_purging(target) ? until_ms : 0,

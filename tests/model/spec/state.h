@@ -401,8 +401,8 @@ bool may_be_full(const struct object *q, uint64_t more);
 uint64_t retention_end_of(const struct copy *c);
 /* Returns the earliest time at which the message may expire. */
 uint64_t expiry_of(const struct copy *c);
-/* Returns the latest time at which the message may reach its expiry. */
-uint64_t latest_expiry_of(const struct copy *c);
+/* Returns the latest time at which the message may reach a deadline that has this earliest time. */
+uint64_t latest_of(const struct copy *c, uint64_t earliest_ms);
 /* Returns the earliest time at which the message may be deleted because of its age. */
 uint64_t deletion_time_of(const struct copy *c);
 /* Restarts the clocks and the attempts of a redriven, moved or replayed message. */
