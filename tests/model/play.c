@@ -270,12 +270,26 @@ end_slot(const struct line *l)
     model_check_progress();
 }
 
+/* Removes the options of the line `node`. The size of archive segments stays, because an archive is
+ * trimmed in whole segments. */
+static void
+make_plain(struct line *l)
+{
+    char text[LINE_BYTES] = "node";
+    if (line_has(l, "archive-segment"))
+        (void)snprintf(text, sizeof text, "node archive-segment=%s",
+                       line_text(l, "archive-segment"));
+    (void)line_parse(l, text);
+}
+
 static void
 play_line(const char *text)
 {
     static struct line l;
-    if (!line_parse(&l, compare_is_plain() && start_ms == 0 ? "node" : text))
+    if (!line_parse(&l, text))
         return;
+    if (compare_is_plain() && line_is(&l, "node"))
+        make_plain(&l);
     if (verbosity > 0)
         printf("%s\n", text);
     REQUIRE(l.count < LINE_WORDS - 1, "Script", "a line has too many words: %s", text);
