@@ -71,7 +71,7 @@ function openSocket(url, options) {
 
 /** Returns a connection in the format of clients.mjs, with a sender and a receiver. url is
  * amqps://NAME:PASSWORD@HOST:PORT, and options are TLS options. A rejected message is fatal unless ignoresErrors is set. */
-export async function connectAmqp({
+async function connectAmqp({
   url,
   options,
   address,

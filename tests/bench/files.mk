@@ -35,7 +35,7 @@ tests_bench_bench_floor_LDADD = $(CTL_LIBS)
 # The load generator for peers/run.
 check_PROGRAMS += tests/bench/peers-load
 tests_bench_peers_load_SOURCES = tests/bench/peers/generator.c tests/bench/peers/generator.h tests/bench/peers/holdfast.c \
-	tests/bench/peers/nats.c tests/bench/peers/rabbitmq.c tests/bench/load.c tests/bench/load.h
+	tests/bench/peers/nats.c tests/bench/load.c tests/bench/load.h
 tests_bench_peers_load_LDADD = $(CTL_LIBS)
 
 # Runs the benchmarks in about 20 minutes, or in three with BENCH=--short. The machine should otherwise be idle.

@@ -1,4 +1,4 @@
-"""Starts clusters of three nodes on loopback, and runs the load generator against them."""
+"""Starts clusters on loopback for peers/run and perftest/run, and runs the load generator against them."""
 import contextlib
 import json
 import os
@@ -6,26 +6,29 @@ import signal
 import socket
 import ssl
 import subprocess
+import sys
+import tempfile
 import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 BUILD = Path(os.environ.get("HOLDFAST_BIN", ROOT / "build"))
 TIMEOUT_S = 300
+CLUSTER_PORT_OFFSET = 10  # The nodes of a cluster reach each other this far above their client ports.
 
 
 def output(*command, timeout=TIMEOUT_S, **options):
     return subprocess.check_output(list(map(str, command)), text=True, timeout=timeout, **options)
 
 
-def wait_for(what, attempt, pause_s=0.2):
+def wait_for(what, attempt):
     """Returns the first true result of attempt(). An OSError counts as a false result."""
     deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError):
             if result := attempt():
                 return result
-        time.sleep(pause_s)
+        time.sleep(0.2)
     raise RuntimeError(f"timed out while waiting for {what}")
 
 
@@ -50,17 +53,46 @@ def write_properties(path, properties):
     path.write_text("".join(f"{key} = {value}\n" for key, value in properties.items()))
 
 
+def spawn(cleanup, *command, **options):
+    """Starts a process group that the ExitStack `cleanup` kills."""
+    process = subprocess.Popen(command, start_new_session=True, **options)
+
+    @cleanup.callback
+    def kill():
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+    return process
+
+
+@contextlib.contextmanager
+def running(broker, variables=None):
+    """Runs a new cluster with additional environment variables. Prints the end of its log after an error."""
+    with tempfile.TemporaryDirectory(prefix="peers-") as directory, contextlib.ExitStack() as cleanup:
+        try:
+            broker.start(Path(directory), cleanup, os.environ | (variables or {}))
+            yield
+        except Exception:
+            for log in Path(directory).glob("*log"):
+                print(log.read_text(errors="replace")[-2000:], file=sys.stderr)
+            raise
+
+
 class Broker:
-    """A subclass has the generator's `protocol`, the clients' `ports`, launch(), which starts the nodes and sets
-    `pids`, and create_queue(), which returns the index of the new queue's leader."""
+    """A subclass has the client `ports` of its nodes, and launch(), which starts the nodes and sets `pids`.
+
+    For the load generator, it has a `protocol` and create_queue(), which returns the index of the new queue's leader.
+    For PerfTest, it has amqp_nodes(), which returns the URL and the pid of each node, with the leader first.
+    """
 
     protocol = None
 
-    def start(self, directory, cleanup):
+    def start(self, directory, cleanup, env):
         """Starts a new cluster in the directory. The ExitStack `cleanup` ends it."""
         if any(map(is_listening, self.ports)):
             raise SystemExit(f"One of the ports {self.ports} is in use.")
-        self.dir, self.cleanup, self.pids, self.options = directory, cleanup, [], {}
+        self.dir, self.cleanup, self.env, self.pids, self.options = directory, cleanup, env, [], {}
         self.ca, self.key = directory / "cert.pem", directory / "key.pem"
         request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=localhost"
         names = "subjectAltName=DNS:localhost,IP:127.0.0.1"
@@ -71,11 +103,8 @@ class Broker:
     def spawn(self, *command, **options):
         """Starts a process group that is killed with the cluster."""
         with open(self.dir / "log", "ab") as log:
-            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-            process = subprocess.Popen(command, start_new_session=True, **streams | options)
-        self.cleanup.callback(process.wait)
-        self.cleanup.callback(os.killpg, process.pid, signal.SIGKILL)
-        return process
+            defaults = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, "env": self.env}
+            return spawn(self.cleanup, *command, **defaults | options)
 
     def cpu_us(self):
         """Returns the CPU time of all nodes."""
@@ -102,19 +131,19 @@ class Broker:
 
 
 class Holdfast(Broker):
-    protocol, ports = "holdfast", [27500, 27501, 27502]
+    protocol = "holdfast"
 
-    def __init__(self, durability):
-        self.durability = durability
+    def __init__(self, settings, durability=2, nodes=3):
+        self.settings, self.durability, self.ports = settings, durability, [27500 + i for i in range(nodes)]
 
     def local_cluster(self, command, *arguments):
-        return output(ROOT / "deploy/local-cluster", command, "--dir", self.dir / "cluster", *arguments)
+        return output(ROOT / "deploy/local-cluster", command, "--dir", self.dir / "cluster", *arguments, env=self.env)
 
     def launch(self):
-        limits = ["max-messages=1000000", f"max-messages-memory={4 << 30}", "max-tasks=2000"]
-        settings = [word for limit in limits for word in ("--set", limit)]
+        options = ["--nodes", len(self.ports), "--base-port", self.ports[0], "--json"]
+        options += [word for setting in self.settings for word in ("--set", setting)]
         self.cleanup.callback(self.local_cluster, "down")
-        cluster = json.loads(self.local_cluster("up", "--nodes", 3, "--base-port", self.ports[0], "--json", *settings))
+        cluster = json.loads(self.local_cluster("up", *options))
         self.cluster, self.ca, self.pids = cluster, cluster["ca"], [node["pid"] for node in cluster["nodes"]]
         self.options = {"durability": self.durability, "queue": cluster["queue"]}
         for role, fields in ("publisher", {}), ("subscriber", {"capacity": 256}):
@@ -128,6 +157,11 @@ class Holdfast(Broker):
     def leader(self):
         return int(self.local_cluster("leader").split()[-1]) - 1
 
+    def amqp_nodes(self):
+        login, leader = "://{id}:{secret}@".format(**self.cluster["access_key"]), self.leader()
+        nodes = [(node["amqp_login"].replace("://", login).rstrip("/"), node["pid"]) for node in self.cluster["nodes"]]
+        return nodes[leader:] + nodes[:leader]
+
 
 class Nats(Broker):
     protocol, ports = "nats", [27201, 27202, 27203]
@@ -136,7 +170,7 @@ class Nats(Broker):
         self.jetstream = jetstream
 
     def launch(self):
-        routes = [f"nats-route://127.0.0.1:{port + 10}" for port in self.ports]
+        routes = [f"nats-route://127.0.0.1:{port + CLUSTER_PORT_OFFSET}" for port in self.ports]
         for i, port in enumerate(self.ports):
             storage = {"store_dir": f"{self.dir}/{i}", "max_mem": 1 << 30, "max_file": 16 << 30}
             config = {
@@ -146,7 +180,7 @@ class Nats(Broker):
                 "tls": {"cert_file": str(self.ca), "key_file": str(self.key), "timeout": 5},
                 "cluster": {
                     "name": "peers",
-                    "listen": f"127.0.0.1:{port + 10}",
+                    "listen": f"127.0.0.1:{port + CLUSTER_PORT_OFFSET}",
                     "no_advertise": True,
                     "routes": routes,
                 },
@@ -165,8 +199,7 @@ class Nats(Broker):
                 reply = next(json.loads(line) for line in tls.makefile() if line.startswith("{"))
         return None if "error" in reply else reply
 
-    def creation_requests(self, queue):
-        """Returns the subjects and bodies of the requests for a stream and its consumer."""
+    def create_queue(self, queue):
         stream = {
             "name": queue,
             "subjects": [f"s.{queue}"],
@@ -177,29 +210,29 @@ class Nats(Broker):
         # The default of 1,000 pending acks would throttle four consumers.
         config = {"durable_name": "c", "ack_policy": "explicit", "ack_wait": 60 * 10**9, "max_ack_pending": 4096}
         consumer = {"stream_name": queue, "config": config}
-        return [(f"STREAM.CREATE.{queue}", stream), (f"CONSUMER.DURABLE.CREATE.{queue}.c", consumer)]
-
-    def create_queue(self, queue):
-        for subject, body in self.creation_requests(queue):
-            wait_for(subject, lambda: self.request(subject, body))
+        wait_for("the stream", lambda: self.request(f"STREAM.CREATE.{queue}", stream))
+        wait_for("the consumer", lambda: self.request(f"CONSUMER.DURABLE.CREATE.{queue}.c", consumer))
         time.sleep(2)  # The other nodes need time to learn the new subjects.
         return int(wait_for("the leader", lambda: self.request(f"STREAM.INFO.{queue}", {}))["cluster"]["leader"][1])
 
 
 class RabbitMQ(Broker):
-    protocol, ports = "rabbitmq", [27101, 27102, 27103]
-    nodes, epmd_port = [f"n{i}@localhost" for i in range(3)], 27100
+    epmd_port = 27100
+
+    def __init__(self, nodes):
+        self.ports = [27101 + i for i in range(nodes)]
+        self.nodes = [f"n{i}@localhost" for i in range(nodes)]
 
     def environment(self, i):
         home = installed("rabbitmq")
-        return {
+        return self.env | {
             "PATH": f"{home}/lib/rabbitmq/sbin:{home}/bin:{os.environ['PATH']}",
             "HOME": self.dir,
             "LANG": "C.UTF-8",
             "ERL_EPMD_ADDRESS": "127.0.0.1",
             "ERL_EPMD_PORT": str(self.epmd_port),
             "RABBITMQ_NODENAME": self.nodes[i],
-            "RABBITMQ_DIST_PORT": str(self.ports[i] + 10),
+            "RABBITMQ_DIST_PORT": str(self.ports[i] + CLUSTER_PORT_OFFSET),
             "RABBITMQ_CONF_ENV_FILE": os.devnull,
             "RABBITMQ_CONFIG_FILE": self.dir / f"{i}.conf",
             "RABBITMQ_ENABLED_PLUGINS_FILE": self.dir / "plugins",
@@ -215,28 +248,24 @@ class RabbitMQ(Broker):
         (self.dir / "plugins").write_text("[].\n")
         (self.dir / ".erlang.cookie").write_text(os.urandom(16).hex())
         (self.dir / ".erlang.cookie").chmod(0o400)
+        self.cleanup.callback(wait_for, "the killed nodes to exit", lambda: not any(map(is_listening, self.ports)))
         self.spawn("epmd", env=self.environment(0))
         wait_for("epmd", lambda: is_listening(self.epmd_port))
         for i, port in enumerate(self.ports):
             config = {
-                "listeners.tcp": "none",
-                "listeners.ssl.1": f"127.0.0.1:{port}",
-                "ssl_options.certfile": self.ca,
-                "ssl_options.keyfile": self.key,
-                "ssl_options.verify": "verify_none",
+                "listeners.tcp.1": f"127.0.0.1:{port}",
                 "log.file.level": "warning",
-                "raft.segment_max_entries": 32768,  # RabbitMQ recommends this for small messages.
                 "cluster_formation.peer_discovery_backend": "classic_config",
                 **{f"cluster_formation.classic_config.nodes.{j}": node for j, node in enumerate(self.nodes, 1)},
             }
             write_properties(self.dir / f"{i}.conf", config)
             self.spawn("rabbitmq-server", env=self.environment(i))
-        self.pids = [int(wait_for("a pid file", (self.dir / f"{i}.pid").read_text)) for i in range(3)]
+        wait_for("the nodes to listen", lambda: all(map(is_listening, self.ports)))
+        self.pids = [int((self.dir / f"{i}.pid").read_text()) for i in range(len(self.nodes))]
+        members = int(output("rabbitmqctl", "eval", "length(rabbit_nodes:list_running()).", env=self.environment(0)))
+        if members != len(self.nodes):
+            raise RuntimeError(f"only {members} of {len(self.nodes)} RabbitMQ nodes have joined the cluster")
 
-    def create_queue(self, queue):
-        self.generate(queue, 0, messages=0)
-        command = "rabbitmqctl -q list_queues name leader online --formatter json".split()
-        found = next(q for q in json.loads(output(*command, env=self.environment(0))) if q["name"] == queue)
-        if len(found["online"]) != 3:
-            raise RuntimeError(f"the queue does not have three replicas: {found}")
-        return self.nodes.index(found["leader"])
+    def amqp_nodes(self):
+        """A queue's leader is the node on which it was declared, so the first node leads all queues."""
+        return [(f"amqp://guest:guest@127.0.0.1:{port}", pid) for port, pid in zip(self.ports, self.pids)]

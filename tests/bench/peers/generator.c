@@ -279,7 +279,7 @@ add_idle_clients(struct generator *g, uint64_t count, uint64_t pause_us)
 static const struct peer_protocol *
 find_protocol(const char *name)
 {
-    const struct peer_protocol *all[] = {&PEER_HOLDFAST, &PEER_NATS, &PEER_RABBITMQ};
+    const struct peer_protocol *all[] = {&PEER_HOLDFAST, &PEER_NATS};
     for (size_t i = 0; name != NULL && i < sizeof all / sizeof all[0]; i++)
         if (strcmp(name, all[i]->name) == 0)
             return all[i];

@@ -1,4 +1,4 @@
-/* The interface between the load generator and its three wire protocols. Every error ends the
+/* The interface between the load generator and its wire protocols. Every error ends the
  * program. */
 #ifndef HF_TESTS_BENCH_PEERS_GENERATOR_H
 #define HF_TESTS_BENCH_PEERS_GENERATOR_H
@@ -31,7 +31,6 @@ struct peer_client {
     uint64_t durability;   /* Holdfast: the durability of each publish. */
     uint64_t pending_acks; /* Holdfast: the acks without a reply. */
     uint64_t requested;    /* NATS: the messages that were pulled and have not arrived. */
-    uint64_t delivery_tag; /* RabbitMQ: the delivery whose body is next. */
 };
 
 /* The functions append their output to client->out. */
@@ -44,7 +43,7 @@ struct peer_protocol {
     void (*publish)(struct peer_client *client);
 };
 
-extern const struct peer_protocol PEER_HOLDFAST, PEER_NATS, PEER_RABBITMQ;
+extern const struct peer_protocol PEER_HOLDFAST, PEER_NATS;
 
 /* Appends the next message's PEER_BODY_BYTES, which need no escaping in JSON, to client->out. */
 void generator_put_body(struct peer_client *client);

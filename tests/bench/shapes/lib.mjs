@@ -51,7 +51,7 @@ const procField = (path, name) => Number(readFileSync(path, "latin1").match(new 
 export class Cluster {
   static started = 0;
 
-  /** Starts a cluster that ends with this process. `preload` has variables for preload.c. */
+  /** Starts a cluster that ends with this process. `preload` has variables for aging.c and ../slow.c. */
   constructor({ nodes = 1, set = {}, preload } = {}) {
     this.dir = mkdtempSync(join(tmpdir(), "shapes-"));
     if (String(execFileSync("stat", ["-f", "-c", "%T", this.dir])).trim() === "tmpfs") {
@@ -79,7 +79,7 @@ export class Cluster {
       "-fPIC",
       "-o",
       library,
-      fileURLToPath(new URL("preload.c", import.meta.url)),
+      ...["aging.c", "../slow.c"].map((source) => fileURLToPath(new URL(source, import.meta.url))),
       "-ldl",
     ]);
     return library;

@@ -498,7 +498,7 @@ export const shapes = {
       return { single, mixed, ...cost };
     };
     const fast = await measure(new Cluster({ nodes: 3 }));
-    const slow = await measure(new Cluster({ nodes: 3, preload: { SHAPE_FSYNC_US: 4000 } }));
+    const slow = await measure(new Cluster({ nodes: 3, preload: { SLOW_FSYNC_US: 4000 } }));
     check("added latency of one publish against the added fsync time", slow.single - fast.single, 4, "ms", 1.5);
     check("time per message with 2,000 in flight", slow.wallUs, fast.wallUs, "us", 2);
     note("CPU time per message", slow.us, fast.us, "us");

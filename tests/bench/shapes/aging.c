@@ -1,9 +1,8 @@
-/* An LD_PRELOAD library that gives holdfastd a slower disk or a past. It does not affect other programs.
+/* An LD_PRELOAD library that gives holdfastd a past. It does not affect other programs.
  *
- * SHAPE_FSYNC_US  Each fsync and fdatasync takes this much longer.
- * SHAPE_AGE_DAYS  The main thread's wall clock starts this far in the past. Once the file SHAPE_AGE_FILE exists,
- *              that thread's clocks skip five minutes whenever it is idle. When they reach the present,
- *              the library deletes the file. */
+ * The main thread's wall clock starts SHAPE_AGE_DAYS in the past. Once the file SHAPE_AGE_FILE
+ * exists, that thread's clocks skip five minutes whenever it is idle. When they reach the present,
+ * the library deletes the file. */
 #define _GNU_SOURCE 1
 #include <dlfcn.h>
 #include <errno.h>
@@ -18,7 +17,7 @@
 #define STEP_SECS 300
 #define IDLE_MS   20 /* A wait with a shorter timeout means that the thread still has work. */
 
-static long fsync_us, age_secs, skipped_secs;
+static long age_secs, skipped_secs;
 static __thread bool is_aging;
 
 static long
@@ -32,29 +31,8 @@ init(void)
 {
     if (strcmp(program_invocation_short_name, "holdfastd") != 0)
         return;
-    fsync_us = number_of("SHAPE_FSYNC_US");
     age_secs = number_of("SHAPE_AGE_DAYS") * 86400;
     is_aging = age_secs > 0;
-}
-
-static int
-sync_slowly(long call, int fd)
-{
-    if (fsync_us > 0)
-        usleep((useconds_t)fsync_us);
-    return (int)syscall(call, fd);
-}
-
-int
-fsync(int fd)
-{
-    return sync_slowly(SYS_fsync, fd);
-}
-
-int
-fdatasync(int fd)
-{
-    return sync_slowly(SYS_fdatasync, fd);
 }
 
 int
