@@ -156,9 +156,7 @@ unescape(struct decoder *d, struct slice raw, bool has_escape)
         return raw;
     if (strings->capacity == 0)
         bytes_reserve(strings, d->input_size + UNESCAPE_BYTES);
-    size_t begin = strings->size;
-    json_unescape_loosely(raw, strings);
-    return slice_of(strings->data + begin, strings->size - begin);
+    return json_unescape_loosely(raw, strings);
 }
 
 static void add_members(struct decoder *d, struct json_walk *w, uint32_t parent);

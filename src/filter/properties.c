@@ -145,14 +145,6 @@ add_amqp(struct filter_view *view, struct properties *p)
     }
 }
 
-static struct slice
-unescape(struct properties *p, struct slice raw)
-{
-    size_t begin = p->strings.size;
-    json_unescape_loosely(raw, &p->strings);
-    return slice_of(p->strings.data + begin, p->strings.size - begin);
-}
-
 static void
 add_json(struct properties *p, struct slice object)
 {
@@ -163,8 +155,8 @@ add_json(struct properties *p, struct slice object)
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
         return;
     while (json_walk_next(&walk, &item) && item.type == JSON_STRING) {
-        struct slice name = unescape(p, item.key);
-        add(p, name, operand_string(unescape(p, item.raw)));
+        struct slice name = json_unescape_loosely(item.key, &p->strings);
+        add(p, name, operand_string(json_unescape_loosely(item.raw, &p->strings)));
     }
 }
 

@@ -85,8 +85,7 @@ static struct slice
 unescape(struct compiler *c, struct slice raw)
 {
     bytes_clear(&c->scratch);
-    json_unescape_loosely(raw, &c->scratch);
-    return slice_of(c->scratch.data, c->scratch.size);
+    return json_unescape_loosely(raw, &c->scratch);
 }
 
 static bool

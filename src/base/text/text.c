@@ -500,10 +500,12 @@ append_unescaped(struct slice s, struct bytes *out)
     return is_sound;
 }
 
-void
+struct slice
 json_unescape_loosely(struct slice s, struct bytes *out)
 {
+    size_t begin = out->size;
     (void)append_unescaped(s, out);
+    return slice_of(out->data + begin, out->size - begin);
 }
 
 enum status

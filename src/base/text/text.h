@@ -72,8 +72,9 @@ size_t json_escaped_size(struct slice s);
  * \ud800. */
 enum status json_unescape(struct slice s, struct bytes *out) MUST_USE;
 /* Unescapes like json_unescape(), but converts a lone surrogate to three bytes that are
- * not valid UTF-8. The result is suitable for comparing keys but not for display. */
-void json_unescape_loosely(struct slice s, struct bytes *out);
+ * not valid UTF-8. The result is suitable for comparing keys but not for display. Returns the
+ * appended bytes, which are valid until out grows. */
+struct slice json_unescape_loosely(struct slice s, struct bytes *out);
 /* Computes the size that json_unescape() would append. Returns ST_INVALID for a lone
  * surrogate escape. */
 enum status json_unescaped_size(struct slice s, size_t *ret_size_bytes) MUST_USE;

@@ -46,14 +46,6 @@ add(struct content *c, struct slice name, struct slice value, enum attribute_typ
 
 /* --- WebSocket, SQS and SMQ messages --- */
 
-static struct slice
-unescape(struct content *c, struct slice raw)
-{
-    size_t begin = c->text_buffer.size;
-    json_unescape_loosely(raw, &c->text_buffer);
-    return slice_of(c->text_buffer.data + begin, c->text_buffer.size - begin);
-}
-
 static void
 read_json(struct content *c, struct slice object)
 {
@@ -64,7 +56,8 @@ read_json(struct content *c, struct slice object)
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
         return;
     while (json_walk_next(&walk, &item) && item.type == JSON_STRING && admit_attribute(c))
-        add(c, unescape(c, item.key), unescape(c, item.raw), ATTRIBUTE_TEXT);
+        add(c, json_unescape_loosely(item.key, &c->text_buffer),
+            json_unescape_loosely(item.raw, &c->text_buffer), ATTRIBUTE_TEXT);
 }
 
 static void

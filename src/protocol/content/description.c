@@ -87,14 +87,6 @@ add_amqp_properties(struct description *d, struct slice message)
     }
 }
 
-static struct slice
-unescape(struct description *d, struct slice raw)
-{
-    size_t begin = d->unescaped.size;
-    json_unescape_loosely(raw, &d->unescaped);
-    return slice_of(d->unescaped.data + begin, d->unescaped.size - begin);
-}
-
 /* Adds the strings and numbers of the open JSON object. */
 static void
 add_members(struct description *d, struct json_walk *walk)
@@ -105,8 +97,8 @@ add_members(struct description *d, struct json_walk *walk)
             json_walk_skip(walk);
         } else if ((item.type == JSON_STRING || item.type == JSON_NUMBER) &&
                    d->all.size < CONTENT_ATTRIBUTES * sizeof *d->attributes) {
-            struct slice name = unescape(d, item.key);
-            add(d, name, unescape(d, item.raw));
+            struct slice name = json_unescape_loosely(item.key, &d->unescaped);
+            add(d, name, json_unescape_loosely(item.raw, &d->unescaped));
         }
     }
 }
