@@ -91,11 +91,15 @@ function selectedReasons(queue, group, total) {
   });
 }
 
-/** Explains the dead letters that a dry run of a redrive has skipped. Returns "" if there are none. */
-function remainingText({ remaining, forwarded }) {
-  if (!remaining) return "";
-  const cause = forwarded ? "a missing origin, a missing permission or corruption" : "a pending job with the same id";
-  return `${count(remaining, "dead letter")} cannot return, because of ${cause}.`;
+/** Explains the dead letters that a redrive or its dry run has skipped. Returns "" if there are none. */
+function remainingText({ remaining = 0, remaining_in_flight: inFlight = 0, forwarded }) {
+  const cause = forwarded ? "a missing origin, a missing permission" : "a pending job with the same id";
+  const sentences = [
+    remaining > inFlight &&
+      `${count(remaining - inFlight, "dead letter")} cannot return, because of ${cause} or corruption.`,
+    inFlight > 0 && `${count(inFlight, "dead letter is", "dead letters are")} in flight.`,
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 function redriveDialog(queue, group, total, remainder) {
@@ -108,7 +112,7 @@ function redriveDialog(queue, group, total, remainder) {
       showToast(
         reply.state === "running"
           ? "The redrive has started. You can stop it at any time."
-          : `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? remainder}`.trim(),
+          : `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? remainingText(reply)}`.trim(),
       );
     });
   const view = () => [
