@@ -23,6 +23,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/admin/bulk.c \
 	src/broker/admin/events.c src/broker/admin/events.h \
 	src/broker/admin/fence.c src/broker/admin/fence.h \
+	src/broker/admin/forwarded_tally.c src/broker/admin/forwarded_tally.h \
 	src/broker/admin/import.c src/broker/admin/import.h \
 	src/broker/admin/import_position.c src/broker/admin/import_position.h \
 	src/broker/admin/match.c src/broker/admin/match.h \

@@ -3,8 +3,8 @@
 #include "diagnostics/report.h"
 
 #include "base/mem.h"
+#include "broker/admin/forwarded_tally.h"
 #include "broker/admin/operate.h"
-#include "broker/delivery/forwarded.h"
 #include "broker/publish/rejections.h"
 #include "broker/work.h"
 #include "diagnostics/consumers.h"
@@ -27,8 +27,6 @@
 #define GROUPED_MESSAGES     5000
 #define FORWARDED_GROUPS_MAX 50
 #define TOPIC_HOURS          168
-/* After this much work, a list of queues stops counting their forwarded dead letters. */
-#define FORWARDED_STEPS      (WORK_TURN_STEPS / 2)
 
 const struct queue *
 report_visible_queue(const struct report *r, uint64_t number)
@@ -367,16 +365,13 @@ report_forwarded(struct json_writer *w, const struct forwarded_holder *sum)
     json_put_bool(w, "dead_forwarded_exact", sum->is_exact);
 }
 
-/* Writes a row of a list, at whose start state->work_steps was first_step. */
 static void
 put_listed_row(struct report *r,
                const struct queue *q,
                const struct monitored_queue *sq,
-               uint64_t first_step)
+               struct forwarded_tally *tally)
 {
-    struct forwarded_holder sum = {.is_exact = !forwarded_may_exist(q)};
-    if (r->state->work_steps - first_step < FORWARDED_STEPS)
-        sum = forwarded_count(r->state, q);
+    const struct forwarded_holder sum = forwarded_tally_count(tally, q);
     put_row(r, q, sq);
     report_forwarded(&r->w, &sum);
 }
@@ -478,9 +473,8 @@ report_survey(struct report *r, const char *match)
 }
 
 static void
-put_busiest(struct report *r, const struct ranking *busiest)
+put_busiest(struct report *r, const struct ranking *busiest, struct forwarded_tally *tally)
 {
-    uint64_t first_step = r->state->work_steps;
     json_array_begin(&r->w, "busiest");
     for (uint32_t i = 0; i < busiest->count; i++) {
         struct monitored_queue sq;
@@ -488,7 +482,7 @@ put_busiest(struct report *r, const struct ranking *busiest)
         if (q == NULL)
             continue;
         json_object_begin(&r->w, NULL);
-        put_listed_row(r, q, &sq, first_step);
+        put_listed_row(r, q, &sq, tally);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
@@ -499,7 +493,8 @@ report_queues(struct report *r)
 {
     struct report_sum all = r->survey->total;
     struct report_sum listed = {0};
-    uint64_t first_step = r->state->work_steps;
+    struct forwarded_tally tally;
+    forwarded_tally_init(&tally, r->state, WORK_TURN_STEPS);
     json_array_begin(&r->w, "queues");
     for (uint32_t i = 0; i < r->survey->worst.count; i++) {
         struct monitored_queue sq;
@@ -508,12 +503,13 @@ report_queues(struct report *r)
             continue;
         sum_add(&listed, &sq);
         json_object_begin(&r->w, NULL);
-        put_listed_row(r, q, &sq, first_step);
+        put_listed_row(r, q, &sq, &tally);
         depths_put_history(&r->w, &r->monitor->depths, &sq.depths, SPARKLINE_STEPS, r->now_ms);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
-    put_busiest(r, &r->survey->busiest);
+    put_busiest(r, &r->survey->busiest, &tally);
+    forwarded_tally_fini(&tally);
     json_put_u64(&r->w, "temporary_count", r->survey->temporary);
     put_sum(r, "total", &all);
     sum_subtract(&all, &listed);

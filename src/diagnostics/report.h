@@ -72,7 +72,7 @@ void report_nodes(struct report *r);
 
 struct forwarded_holder;
 
-/* Writes the result of forwarded_count() to a queue's row, unless it is exactly 0. */
+/* Writes the result of forwarded_tally_count() to a queue's row, unless it is exactly 0. */
 void report_forwarded(struct json_writer *w, const struct forwarded_holder *sum);
 
 #define REPORT_BUSIEST_MAX 8

@@ -385,13 +385,6 @@ watch_line(const struct line *l, const struct result *r)
               pending_job(object_named(line_text(l, "--queue")),
                           (unsigned)strtoul(l->words[2], NULL, 10)) == NULL);
     permit_if(line_is(l, "task show")); /* A migration adds a task, and takes none along. */
-    /* Without origin=, a redrive chooses its queue by the forwarded dead letters in memory. */
-    EACH_OBJECT (q)
-        EACH_COPY (c, q)
-            permit_if(
-                (line_is(l, "dlq redrive") || line_is(l, "dlq groups")) &&
-                origin_of_copy(c) != NULL &&
-                (!line_has(l, "--filter") || strstr(line_text(l, "--filter"), "origin=") == NULL));
     /* A move ends the leases ("What moves" in docs/operations/scaling.md). */
     EACH_OBJECT (q)
         compare_end_if(line_is(l, "migrate") && count_in(q, IN_FLIGHT) > 0,

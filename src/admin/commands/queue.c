@@ -8,8 +8,8 @@
 #include "admin/commands/tags.h"
 #include "admin/commands/topic.h"
 #include "admin/page.h"
+#include "broker/admin/forwarded_tally.h"
 #include "broker/delivery/dead_letters.h"
-#include "broker/delivery/forwarded.h"
 #include "diagnostics/dead_route.h"
 #include "diagnostics/declared.h"
 #include "diagnostics/report.h"
@@ -17,12 +17,15 @@
 #include "queue/message/ledger.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/work_steps.h"
 
 #include <string.h>
 
 /* If there are more queues than this, queue list omits their ledgers and settings, which are most
  * of the size of a row. queue show still returns them. */
 #define SETTINGS_LISTED_MAX 1000
+/* After this much work, `queue list` stops counting forwarded dead letters. */
+#define LIST_TALLY_STEPS    (8 * WORK_TURN_STEPS)
 
 /* Returns the word that texts use for q. */
 static const char *
@@ -76,6 +79,11 @@ put_settings(struct json_writer *w, const struct command *command, const struct 
     json_object_end(w);
 }
 
+struct queue_list {
+    struct page page;
+    struct forwarded_tally tally;
+};
+
 static void
 list_queue(struct page *p, const struct name_entry *e)
 {
@@ -84,7 +92,8 @@ list_queue(struct page *p, const struct name_entry *e)
     const struct state *s = replica_state(command->node->replica);
     if (!caller_may_see(command, q) || !page_add(p, e->part))
         return;
-    const struct forwarded_holder forwarded = forwarded_count(s, q);
+    const struct forwarded_holder forwarded =
+        forwarded_tally_count(&CONTAINER_OF(p, struct queue_list, page)->tally, q);
     json_object_begin(&p->w, NULL);
     put_queue(&p->w, command, q);
     report_forwarded(&p->w, &forwarded);
@@ -108,11 +117,15 @@ list_queue(struct page *p, const struct name_entry *e)
 void
 handle_queue_list(struct command *command)
 {
-    struct page p = {.command = command, .follows_topics = true, .rows_cb = list_queue};
-    if (!page_write(&p, "queues"))
+    struct queue_list list = {
+        .page = {.command = command, .follows_topics = true, .rows_cb = list_queue}};
+    forwarded_tally_init(&list.tally, replica_state(command->node->replica), LIST_TALLY_STEPS);
+    bool is_written = page_write(&list.page, "queues");
+    forwarded_tally_fini(&list.tally);
+    if (!is_written)
         return;
-    json_object_end(&p.w);
-    if (page_is_empty_list(&p))
+    json_object_end(&list.page.w);
+    if (page_is_empty_list(&list.page))
         bytes_put_text(&command->text, caller_has(command, ACCESS_TO_SEE, ALL_NAMES)
                                            ? "there are no queues"
                                            : "there are no queues that this key may inspect");

@@ -96,8 +96,9 @@ add_match_cb(void *ctx, struct message *m)
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
     if (is_match && search->bulk->is_forwarded) {
         bool is_selected = origin_matches(m, search->bulk->origin);
-        is_match = is_selected && !m->is_damaged &&
-                   forwarded_may_return(search->b, search->bulk->credential, m);
+        is_match =
+            is_selected && !m->is_damaged &&
+            forwarded_may_return(search->b, search->bulk->credential, search->bulk->reasons, m);
         /* These dead letters stay too. The reply states a different reason for them. */
         search->result->taken += is_selected && !is_match;
     }

@@ -2,9 +2,9 @@
 #include "broker/delivery/dead_letters.h"
 
 #include "base/json/json.h"
+#include "broker/admin/forwarded_tally.h"
 #include "broker/admin/metadata.h"
 #include "broker/backlog/scan.h"
-#include "broker/delivery/forwarded.h"
 #include "broker/internal.h"
 #include "queue/backlog/backlog.h"
 
@@ -33,8 +33,7 @@ dead_letters_include(const struct queue *q, const struct message *m)
 bool
 dead_letters_are_foreign(const struct state *s, const struct queue *q)
 {
-    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 && queue_is_dead_target(s, q) &&
-           !forwarded_is_holder(s, q);
+    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 && queue_is_dead_target(s, q);
 }
 
 uint64_t
@@ -154,12 +153,6 @@ put_forwarded_note(struct bytes *note, const struct state *s, const struct queue
             "the dead letters that an exchange has forwarded to '%s' are ordinary "
             "messages. 'msg search %s' lists them, and 'dlq redrive %s --all%s' returns them",
             q->name, q->name, q->name, queue_dead_letters(s, q) > 0 ? " --filter origin=*" : "");
-    else if (holders.has_delayed)
-        bytes_printf(note,
-                     "'%s' has never had an ack, so the messages that have expired in it count "
-                     "as delayed and not as dead. 'dlq redrive DESTINATION --all --filter "
-                     "origin=%s' returns them from a destination of its dead-letter exchange",
-                     q->name, q->name);
 }
 
 bool

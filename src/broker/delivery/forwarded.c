@@ -1,10 +1,8 @@
-/* Walks from a queue's dead-letter exchange to its destinations, and samples their messages. */
+/* Walks from a queue's dead-letter exchange to its destinations. */
 #include "broker/delivery/forwarded.h"
 
-#include "broker/delivery/forward.h"
 #include "broker/tenant/authz.h"
 #include "queue/forward_fields.h"
-#include "queue/message/ledger.h"
 #include "queue/message/origin.h"
 #include "queue/senders.h"
 #include "queue/topic/subscription.h"
@@ -12,11 +10,7 @@
 #include "queue/work_steps.h"
 #include "rpc/access.h"
 
-/* The limits of one search. A queue without messages does not count as reached. */
-#define REACHED_MAX       256
-#define BINDINGS_MAX      10000
-#define QUEUE_SAMPLE_MAX  5000
-#define SEARCH_SAMPLE_MAX 20000
+#define BINDINGS_MAX 10000 /* One search follows at most this many bindings. */
 
 /* The topics and queues to which a dead-letter exchange can lead, in the order of discovery. */
 struct reach {
@@ -24,22 +18,24 @@ struct reach {
     bool has_key;
     struct filter_view view; /* With has_key, a message that has the dead-letter routing key. */
     uint32_t bindings;
-    uint32_t count;
-    const struct queue *all[REACHED_MAX];
+    struct forwarded_destinations *found;
 };
 
 /* q may be NULL. */
 static void
 add_reached(struct reach *r, const struct queue *q)
 {
-    if (q == NULL || r->count == REACHED_MAX ||
-        (q->topic == NULL && q->counts.messages == q->counts.dead))
+    struct forwarded_destinations *found = r->found;
+    if (q == NULL || (q->topic == NULL && q->counts.messages == q->counts.dead))
         return;
     q->state->work_steps += WORK_VISIT_STEPS;
-    for (uint32_t i = 0; i < r->count; i++)
-        if (r->all[i] == q)
+    for (uint32_t i = 0; i < found->count; i++)
+        if (found->all[i] == q)
             return;
-    r->all[r->count++] = q;
+    if (found->count < FORWARDED_REACH_MAX)
+        found->all[found->count++] = q;
+    else
+        found->is_partial = true;
 }
 
 static void
@@ -90,121 +86,49 @@ find_reach(struct reach *r, const struct queue *q)
         add_by_key(r, q);
     else
         add_reached(r, state_queue_by_name(r->state, forward_target_name(&target, name)));
-    for (uint32_t i = 0; i < r->count; i++)
-        if (r->all[i]->topic != NULL)
-            follow_bindings(r, r->all[i]);
+    for (uint32_t i = 0; i < r->found->count; i++)
+        if (r->found->all[i]->topic != NULL)
+            follow_bindings(r, r->found->all[i]);
+    r->found->is_partial |= r->bindings >= BINDINGS_MAX || r->view.steps >= FILTER_STEPS_MAX;
     q->state->work_steps += r->view.steps;
     filter_view_fini(&r->view);
 }
 
-/* Returns true if the messages that expire in `from` seem to be work for `to`. A delay queue never
- * gets an ack. Its destination does, or continues a retry loop. `from` is NULL if it was deleted,
- * which frameworks do with an idle delay queue. */
-static bool
-is_delay_route(const struct queue *from, const struct queue *to)
+void
+forwarded_find_destinations(const struct state *s,
+                            const struct queue *q,
+                            struct forwarded_destinations *ret)
 {
-    return (from == NULL || ledger_removed(from, REMOVED_ACKED) == 0) &&
-           (ledger_removed(to, REMOVED_ACKED) > 0 || queue_forwards(to));
-}
-
-/* Counts the dead letters of `origin` among the newest messages of q. Examines at most *left
- * messages, and subtracts their number from it. Sets *has_delayed if it leaves some out. */
-static struct forwarded_holder
-sample_holder(const struct queue *q, const struct queue *origin, uint64_t *left, bool *has_delayed)
-{
-    struct forwarded_holder holder = {.queue = q};
-    const struct slice name = slice_from_text(origin->name);
-    uint64_t examined = 0;
-    for (const struct tree_node *n = tree_last(&q->messages);
-         n != NULL && examined < min_u64(*left, QUEUE_SAMPLE_MAX); n = tree_prev(n), examined++) {
-        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (!origin_matches(m, name))
-            continue;
-        if (forwarded_is_failure(m))
-            holder.count++;
-        else
-            *has_delayed = true;
-    }
-    holder.is_exact = examined == q->counts.messages - q->counts.dead;
-    /* Only a queue that has delivered messages can have failures among the unexamined ones. */
-    if (!holder.is_exact && holder.count == 0 && origin->totals.delivered == 0 &&
-        is_delay_route(origin, q))
-        holder.is_exact = *has_delayed = true;
-    q->state->work_steps += WORK_VISIT_STEPS * examined;
-    *left -= examined;
-    return holder;
-}
-
-struct forwarded_holders
-forwarded_find_holders(const struct state *s, const struct queue *q)
-{
-    struct reach reach = {.state = s};
-    struct forwarded_holders found = {.count = 0};
-    struct forwarded_holders possible = {.count = 0};
-    uint64_t left = SEARCH_SAMPLE_MAX;
-    find_reach(&reach, q);
-    for (uint32_t i = 0; i < reach.count; i++) {
-        if (reach.all[i]->topic != NULL || reach.all[i] == q)
-            continue;
-        const struct forwarded_holder holder =
-            sample_holder(reach.all[i], q, &left, &found.has_delayed);
-        struct forwarded_holders *list = holder.count > 0 ? &found : &possible;
-        if ((holder.count > 0 || !holder.is_exact) && list->count < FORWARDED_HOLDERS_MAX)
-            list->all[list->count++] = holder;
-    }
-    for (unsigned i = 0; i < possible.count && found.count < FORWARDED_HOLDERS_MAX; i++)
-        found.all[found.count++] = possible.all[i];
-    return found;
+    uint32_t kept = 0;
+    ret->count = 0;
+    ret->is_partial = false;
+    find_reach(&(struct reach){.state = s, .found = ret}, q);
+    for (uint32_t i = 0; i < ret->count; i++)
+        if (ret->all[i]->topic == NULL && ret->all[i] != q)
+            ret->all[kept++] = ret->all[i];
+    ret->count = kept;
 }
 
 bool
-forwarded_may_exist(const struct queue *q)
+forwarded_is_last_stop(const struct state *s, const struct queue *q)
 {
-    return queue_forwards(q) && ledger_removed(q, REMOVED_MOVED) > 0;
-}
-
-struct forwarded_holder
-forwarded_count(const struct state *s, const struct queue *q)
-{
-    struct forwarded_holder sum = {.is_exact = true};
-    if (!forwarded_may_exist(q))
-        return sum;
-    const struct forwarded_holders holders = forwarded_find_holders(s, q);
-    for (const struct forwarded_holder *h = holders.all; h < holders.all + holders.count; h++) {
-        if (forward_is_delay_queue(h->queue))
-            continue;
-        sum.is_exact = sum.is_exact && h->is_exact && sum.count == 0;
-        sum.count = max_u64(sum.count, h->count);
-    }
-    return sum;
+    return !queue_forwards(q) && !queue_is_dead_target(s, q) && senders_have_dead_letters_for(s, q);
 }
 
 bool
-forwarded_is_failure(const struct message *m)
+forwarded_is_retry_queue(const struct queue *q)
 {
-    const struct dead_origin origin = origin_of(m);
-    return origin.name.size > 0 &&
-           (origin.reason != DEAD_EXPIRED || !is_delay_route(origin_queue(m), m->queue));
+    return q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT && queue_forwards(q);
 }
 
 bool
-forwarded_is_holder(const struct state *s, const struct queue *q)
-{
-    const struct tree_node *n = tree_last(&q->messages);
-    for (uint32_t i = 0; n != NULL && i < QUEUE_SAMPLE_MAX; n = tree_prev(n), i++) {
-        q->state->work_steps += WORK_VISIT_STEPS;
-        if (forwarded_is_failure(CONTAINER_OF(n, struct message, in_ids)))
-            return true;
-    }
-    /* The messages on disk are unknown, so the bindings decide. */
-    return q->counts.paged > q->counts.paged_dead && ledger_removed(q, REMOVED_ACKED) == 0 &&
-           !queue_forwards(q) && !queue_is_dead_target(s, q) && senders_have_dead_letters_for(s, q);
-}
-
-bool
-forwarded_may_return(struct broker *b, struct credential credential, const struct message *m)
+forwarded_may_return(struct broker *b,
+                     struct credential credential,
+                     uint8_t reasons,
+                     const struct message *m)
 {
     const struct queue *origin = origin_queue(m);
     return origin != NULL &&
+           (origin_of(m).reason != DEAD_EXPIRED || (reasons & 1u << DEAD_EXPIRED) != 0) &&
            authz_allow_other(b, credential, origin, ACCESS_MANAGE | ACCESS_PUBLISH);
 }

@@ -1,47 +1,42 @@
-/* Finds the dead letters that a dead-letter exchange has already forwarded. They are ordinary
- * messages of another queue, their holder, and name their origin (queue/message/origin.h).
+/* States where the dead letters can be that a dead-letter exchange has already forwarded, and which
+ * of them a redrive returns. They are ordinary messages of another queue, their holder, and name
+ * their origin (queue/message/origin.h).
  *
- * No counter exists for them. The functions instead follow the bindings and examine a bounded
- * number of resident messages. Leader only, core thread only. */
+ * The results depend only on the configuration and on the message itself, and never on paging or on
+ * earlier deliveries. Leader only, core thread only. */
 #ifndef HF_BROKER_FORWARDED_H
 #define HF_BROKER_FORWARDED_H
 
 #include "queue/state.h"
 
-#define FORWARDED_HOLDERS_MAX 16
+#define FORWARDED_REACH_MAX 256
 
 struct broker;
 
-struct forwarded_holder {
-    const struct queue *queue;
-    uint64_t count;
-    bool is_exact; /* False if some messages were not examined, so that `count` is a minimum. */
+struct forwarded_destinations {
+    bool is_partial; /* True if there were too many queues, topics or bindings to follow. */
+    uint32_t count;
+    const struct queue *all[FORWARDED_REACH_MAX];
 };
 
-struct forwarded_holders {
-    bool has_delayed; /* True if messages were left out because they seem to be merely delayed. */
-    unsigned count;
-    struct forwarded_holder all[FORWARDED_HOLDERS_MAX];
-};
+/* Finds the other queues to which the dead-letter exchange of q can lead. Omits empty queues. */
+void forwarded_find_destinations(const struct state *s,
+                                 const struct queue *q,
+                                 struct forwarded_destinations *ret);
 
-/* Returns the destinations of q's dead-letter exchange in which failed messages of q were found,
- * followed by those that were too large to examine completely. */
-struct forwarded_holders forwarded_find_holders(const struct state *s, const struct queue *q);
+/* Returns true if dead-letter exchanges lead to q and end there, and no queue has q as its
+ * dead-letter-queue. */
+bool forwarded_is_last_stop(const struct state *s, const struct queue *q);
 
-/* Returns true if q has a dead-letter exchange, and has passed on a message. O(1). */
-bool forwarded_may_exist(const struct queue *q);
+/* Returns true if q forwards all its messages after a time to live, as in a retry loop. */
+bool forwarded_is_retry_queue(const struct queue *q);
 
-/* Returns the number of q's dead letters in the fullest holder, because the others can have copies.
- * Omits delay queues, in which a message only waits for its retry. The result names no queue. */
-struct forwarded_holder forwarded_count(const struct state *s, const struct queue *q);
-
-/* Returns true if m has an origin, and has not merely passed through a delay queue. */
-bool forwarded_is_failure(const struct message *m);
-
-/* Returns true if q seems to hold a message for which forwarded_is_failure(). */
-bool forwarded_is_holder(const struct state *s, const struct queue *q);
-
-/* Returns true if m's origin exists, and the credential may manage it or publish to it. */
-bool forwarded_may_return(struct broker *b, struct credential credential, const struct message *m);
+/* Returns true if m's origin exists, and the credential may manage it or publish to it. An expired
+ * message can be work that a delay queue has passed on, so its reason must also be in the mask
+ * `reasons` (see struct bulk). */
+bool forwarded_may_return(struct broker *b,
+                          struct credential credential,
+                          uint8_t reasons,
+                          const struct message *m);
 
 #endif

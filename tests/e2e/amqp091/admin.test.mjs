@@ -795,6 +795,13 @@ test("a forged x-death, another virtual host or a narrow key returns no message 
   await Promise.all([home.purgeQueue("dead"), other.purgeQueue("w")]);
 });
 
+/** Checks that a redrive returns nothing, and fails because of one expired message. */
+function assertLeavesExpired(queue) {
+  const { status, stderr } = run("dlq", "redrive", queue, "--all");
+  assert.equal(status, 1);
+  assert.match(stderr, /0 of 0 .*remaining: 1 dead .*reason=expired/);
+}
+
 test("a redrive does not choose among copies, and leaves the messages that a delay queue has passed on", async () => {
   const ch = await declareOrigins("/", "w");
   await ch.assertQueue("copies");
@@ -806,12 +813,13 @@ test("a redrive does not choose among copies, and leaves the messages that a del
   for (const queue of ["dead", "copies"]) await ch.purgeQueue(queue);
   await publish(ch, "", "later", "due");
   await until(() => lengthOf("w") === 1);
-  for (const queue of ["w", "later"]) assert.equal(ctl("dlq", "redrive", queue, "--all").redriven, 0);
+  assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 0);
+  assertLeavesExpired("later");
   assert.equal(ctl("dlq", "redrive", "w", "--all", "--filter", "origin=later").redriven, 1);
   assert.equal(addressOf(await get(ch, "w")), "due  w");
 });
 
-/** Adds more messages to a queue than a search for forwarded dead letters examines. */
+/** Adds more messages to a queue than a report or one step of a search examines. */
 async function bury(ch, queue) {
   const length = lengthOf(queue) + 5000;
   for (let i = 0; i < 5000; i++) ch.sendToQueue(queue, Buffer.from("x"));
@@ -823,7 +831,7 @@ test("work that has passed through a delay queue is no dead letter, in a long qu
   await ch.assertQueue("later", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "w" });
   await publish(ch, "", "later", "due");
   await until(() => lengthOf("w") === 1);
-  assert.match(ctl("dlq", "redrive", "later", "--all").note, /count as delayed.*--filter origin=later/);
+  assertLeavesExpired("later");
   assert.equal((await new Api(cluster, 1).ok("queue/inspect", { name: "w" })).forwarded, undefined);
 
   await ch.deleteQueue("later");
@@ -832,12 +840,13 @@ test("work that has passed through a delay queue is no dead letter, in a long qu
   await ch.assertQueue("later", { messageTtl: 60000, deadLetterExchange: "", deadLetterRoutingKey: "w" });
   await bury(ch, "w");
   assert.equal(ctl("queue", "show", "later").dead_letters_in, undefined);
-  assert.match(ctl("dlq", "redrive", "later", "--all").note, /count as delayed/);
+  assertLeavesExpired("later");
   assert.equal(lengthOf("later"), 0);
-  await ch.purgeQueue("w");
+  assert.equal(ctl("dlq", "redrive", "later", "--all", "--filter", "reason=expired").redriven, 1);
+  for (const queue of ["w", "later"]) await ch.purgeQueue(queue);
 });
 
-test("a redrive does not pass over a destination that is too long to examine", async () => {
+test("a redrive searches a long destination, and ignores it only if it has nothing of the origin", async () => {
   const ch = await declareOrigins("/", "w");
   await ch.assertQueue("long");
   await ch.bindQueue("long", "dlx", "failed");
@@ -845,6 +854,12 @@ test("a redrive does not pass over a destination that is too long to examine", a
   await bury(ch, "long");
   assert.match(run("dlq", "redrive", "w", "--all").stderr, /leads to several queues.*dead, long/);
   await ch.purgeQueue("dead");
+  assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 1);
+  await ch.purgeQueue("w");
+
+  await ch.unbindQueue("long", "dlx", "failed");
+  await fail(ch, "w", "b");
+  await ch.bindQueue("long", "dlx", "failed");
   assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 1);
   for (const queue of ["w", "long"]) await ch.purgeQueue(queue);
 });
@@ -864,8 +879,19 @@ test("lists count forwarded dead letters at their origin, except those that wait
   assert.deepEqual(counts(await api.ok("queue/list")), [2, undefined, undefined]);
   await until(async () => (assert.deepEqual(counts(await api.ok("overview/show")), [2, undefined, undefined]), true));
   assert.equal((await api.ok("queue/show", { name: "loop" })).dead_letters_in[0].delay_queue, true);
+  for (const queue of ["loop", "retry"])
+    assert.match(run("dlq", "redrive", queue, "--all").stderr, /wait in retry, which forwards them/);
   assert.match(ok("queue", "list"), /^w +0 +0 +0 +2 /m);
   await bury(ch, "dead");
   assert.match(ok("queue", "list"), /^w +0 +0 +0 +0\+ /m);
+
+  // The work budget of the overview suffices for these origins only if it examines their destination once.
+  const origins = Array.from({ length: 8 }, (_, i) => `origin${i}`);
+  await declareOrigins("/", ...origins);
+  for (const queue of origins) await fail(ch, queue, "a");
+  await until(async () => {
+    const { queues } = await api.ok("overview/show");
+    return origins.every((name) => queues.find(({ queue }) => queue === name)?.dead_forwarded === 1);
+  });
   for (const queue of ["dead", "retry"]) await ch.purgeQueue(queue);
 });

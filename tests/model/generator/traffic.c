@@ -508,7 +508,6 @@ return_forwarded(void)
                 chosen = c;
     if (chosen == NULL)
         return false;
-    /* Without origin=, the server chooses the queue by the messages that it has in memory. */
     bool has_filter = compare_is_on() || below(2) == 0;
     const char *origin = origin_of_copy(chosen)->name;
     unsigned amount = below(4);

@@ -129,6 +129,8 @@ commands_may_return(const struct copy *c)
     const struct object *origin = origin_of_copy(c);
     return task->is_running && origin != NULL && (task->other == NULL || task->other == origin) &&
            filter_selects(task->filter, c) &&
+           (c->content.last_step->death != DIED_EXPIRED || task->serial != 0 ||
+            task->filter[0] == 'o') &&
            (task->serial == 0 || task->serial == c->content.m->serial) &&
            ((task->permitted & origin->bit) || accepts_returns(origin, task->caller));
 }

@@ -268,6 +268,7 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
 {
     const struct options *o = &command->options;
     struct bulk_context *context = mem_calloc(1, sizeof *context);
+    mem_free(command->context);
     command->context = context; /* The command frees the context. */
     context->bulk = bulk;
     if (bulk.origin.size > 0)
@@ -276,7 +277,12 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     context->left = (uint32_t)o->count;
     context->is_dry = o->is_dry_run;
     (void)snprintf(context->queue, sizeof context->queue, "%s", q->name);
-    return command_read_bulk_filter(command, &context->bulk, &context->storage) ? context : NULL;
+    if (!command_read_bulk_filter(command, &context->bulk, &context->storage))
+        return NULL;
+    /* An operator who names the origin also means its expired messages (forwarded_may_return()). */
+    if (bulk.is_forwarded && context->bulk.reasons == 0 && command_filters_origin(command))
+        context->bulk.reasons = (1u << DEAD_REASONS) - (1u << DEAD_NACK);
+    return context;
 }
 
 void

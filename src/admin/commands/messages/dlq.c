@@ -9,6 +9,7 @@
 #include "base/text/printable.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "diagnostics/reasons.h"
 #include "queue/jobs/job_index.h"
@@ -148,6 +149,12 @@ redrive_many(struct command *command, const struct queue *q)
                      "--count must be at most %d for dead letters in another queue: use --all "
                      "for more",
                      TASK_STEP_MESSAGES);
+    else if (scope.holder != NULL && forwarded_is_retry_queue(scope.holder) &&
+             !command_filters_origin(command))
+        command_fail(command, EXIT_REFUSED,
+                     "the messages wait in %s, which forwards them when their time to live ends. "
+                     "To return them now, use 'dlq redrive %s --all --filter origin=%s'",
+                     scope.holder->name, scope.holder->name, scope.holder != q ? q->name : "*");
     else if (scope.holder != NULL)
         command_bulk_forwarded(command, scope.holder, scope.origin);
     else if (!admit(command, q, ACCESS_MANAGE))
@@ -184,7 +191,7 @@ handle_dlq_redrive(struct command *command)
                      q->name);
     else if (command->args[0] == NULL)
         redrive_many(command, q);
-    else if (admit(command, q, ACCESS_MANAGE))
+    else if (dead_letters_are_foreign(q->state, q) || admit(command, q, ACCESS_MANAGE))
         redrive_one(command, q);
 }
 
@@ -338,6 +345,7 @@ handle_dlq_groups(struct command *command)
         (scope.holder == NULL && !admit(command, q, ACCESS_TO_READ)) || !command_begin_op(command))
         return;
     struct groups_context *context = mem_calloc(1, sizeof *context);
+    mem_free(command->context);
     command->context = context; /* The command frees the context. */
     context->is_forwarded = scope.holder != NULL;
     (void)snprintf(context->origin, sizeof context->origin, "%s", scope.origin);

@@ -1,40 +1,161 @@
-/* Finds the queue in which a command must look for forwarded dead letters. */
+/* Finds the queue in which a command must look for forwarded dead letters.
+ *
+ * The search reads the destinations of the dead-letter exchange, in memory and on disk, until it
+ * meets a message with the right origin in each. If there is none, it reads the command's queue. */
 #include "admin/commands/messages/forwarded.h"
 
 #include "admin/authz.h"
 #include "admin/commands/messages/bulk.h"
 #include "base/json/json.h"
+#include "base/mem.h"
+#include "broker/admin/forwarded_tally.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "queue/message/origin.h"
 
-/* Removes the holders on which the caller has none of the permissions. */
-static struct forwarded_holders
-permitted(const struct command *command, struct forwarded_holders holders, uint8_t permissions)
+/* A destination counts as a holder if the search reaches one of these limits in it. */
+#define SEARCH_MESSAGES_MAX   100000
+#define SEARCH_MS             3000
+/* The limit for the command's own queue, unless forwarded_is_last_stop(). */
+#define UNLIKELY_MESSAGES_MAX 1000
+#define STEP_MESSAGES         5000
+
+struct search {
+    const struct queue *q; /* The command's queue. Each step sets it again. */
+    uint64_t until_ms;     /* On the node's monotonic clock. */
+    uint32_t step_left;    /* The messages that the current step may still examine. */
+    bool is_partial;       /* See struct forwarded_destinations. */
+    /* The numbers of the destinations and then of q. The first `found` entries are overwritten with
+     * the holders. */
+    uint64_t queues[FORWARDED_REACH_MAX + 1];
+    uint32_t count, next, found;
+    /* The progress in queues[next]. */
+    uint32_t examined;
+    bool has_seen, has_match;
+    struct uuid seen;
+};
+
+static struct search *
+search_new(const struct state *s, const struct queue *q)
 {
-    unsigned count = 0;
-    for (unsigned i = 0; i < holders.count; i++)
-        if (caller_has(command, permissions, holders.all[i].queue->name))
-            holders.all[count++] = holders.all[i];
-    holders.count = count;
-    return holders;
+    struct search *search = mem_calloc(1, sizeof *search);
+    struct forwarded_destinations destinations;
+    forwarded_find_destinations(s, q, &destinations);
+    for (uint32_t i = 0; i < destinations.count; i++)
+        search->queues[search->count++] = destinations.all[i]->number;
+    search->queues[search->count++] = q->number;
+    search->is_partial = destinations.is_partial;
+    search->until_ms = node_now_ms() + SEARCH_MS;
+    return search;
 }
 
-/* Each holder can have a copy of the same message, so only the operator can choose among them. */
-static void
-fail_ambiguous(struct command *command, const struct queue *q, const struct forwarded_holders *h)
+static enum scan_action
+examine_cb(void *ctx, struct message *m)
 {
+    struct search *search = ctx;
+    const struct queue *q = search->q;
+    if (search->step_left == 0)
+        return SCAN_STOP;
+    search->step_left--;
+    search->examined++;
+    /* A queue with a dead-letter exchange is a work queue, to which expired messages come when due. */
+    search->has_match = m->queue != q
+                            ? origin_matches(m, slice_from_text(q->name))
+                            : origin_of(m).name.size > 0 &&
+                                  (origin_of(m).reason != DEAD_EXPIRED || !queue_forwards(q));
+    return search->has_match ? SCAN_STOP : SCAN_CONTINUE;
+}
+
+/* Continues the search in `in`, newest message first. Returns ST_OK when search->has_match is
+ * decided, and ST_AGAIN if a read is pending or the step is used up. */
+static enum status
+search_queue(struct broker *b, struct search *search, const struct queue *in)
+{
+    bool is_likely = in != search->q || forwarded_is_last_stop(in->state, in);
+    uint32_t max = is_likely ? SEARCH_MESSAGES_MAX : UNLIKELY_MESSAGES_MAX;
+    struct scan_range range = scan_range_of(in->state, in, false);
+    range.is_backward = true;
+    while (search->examined < max && node_now_ms() < search->until_ms) {
+        struct scan_progress progress;
+        range.after = search->has_seen ? &search->seen : NULL;
+        search->step_left = (uint32_t)min_u64(search->step_left, max - search->examined);
+        enum status st = search->step_left == 0
+                             ? ST_AGAIN
+                             : scan_range(b, &range, examine_cb, search, &progress);
+        if (st == ST_AGAIN || (st == ST_OK && (search->has_match || progress.is_end)))
+            return st;
+        if (st != ST_OK)
+            break;
+        search->seen = progress.seen;
+        search->has_seen = true;
+    }
+    search->has_match = is_likely;
+    return ST_OK;
+}
+
+/* Returns true if the search is complete. Otherwise takes ownership of the command. */
+static bool
+search_step(struct command *command, struct search *search, const struct queue *q)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    search->q = q;
+    search->step_left = STEP_MESSAGES;
+    for (; search->next < search->count; search->next++) {
+        const struct queue *in = state_queue(q->state, search->queues[search->next]);
+        if (in == NULL || (in == q && (search->found > 0 || search->is_partial)))
+            continue;
+        if (search_queue(b, search, in) == ST_AGAIN) {
+            if (search->step_left > 0)
+                return command_has_scanned(command, ST_AGAIN, command_run);
+            if (!command_begin_op(command))
+                return false;
+            command->then_cb = command_run;
+            command_wait_batch(command, broker_barrier(b));
+            return false;
+        }
+        if (search->has_match)
+            search->queues[search->found++] = in->number;
+        search->examined = 0;
+        search->has_seen = search->has_match = false;
+    }
+    return true;
+}
+
+/* Chooses the only holder on which the caller has one of the permissions. Several holders can have
+ * copies of the same message, so only the operator can choose among them. On failure, sends an error
+ * reply, frees the command and returns NULL. */
+static const struct queue *
+choose_holder(struct command *command, const struct search *search, uint8_t permissions)
+{
+    const struct queue *q = search->q, *chosen = NULL;
     struct bytes names = {0};
-    for (unsigned i = 0; i < h->count; i++)
-        bytes_printf(&names, "%s%s", i > 0 ? ", " : "", h->all[i].queue->name);
-    command_fail(command, EXIT_REFUSED,
-                 "the dead-letter exchange of %s leads to several queues, which can hold copies of "
-                 "the same message: use 'dlq groups QUEUE' or 'dlq redrive QUEUE --filter "
-                 "origin=%s' with one of %.*s",
-                 q->name, q->name, (int)names.size, (const char *)names.data);
+    unsigned count = 0;
+    for (uint32_t i = 0; i < search->found; i++) {
+        const struct queue *holder = state_queue(q->state, search->queues[i]);
+        if (holder == NULL || !caller_has(command, permissions, holder->name))
+            continue;
+        chosen = holder;
+        if (count++ < FORWARDED_HOLDERS_MAX)
+            bytes_printf(&names, "%s%s", count > 1 ? ", " : " with one of ", holder->name);
+    }
+    bool is_ambiguous = count > 1 || search->is_partial;
+    if (is_ambiguous)
+        command_fail(
+            command, EXIT_REFUSED,
+            "the dead-letter exchange of %s leads to several queues, which can hold copies "
+            "of the same message: use 'dlq groups QUEUE' or 'dlq redrive QUEUE --filter "
+            "origin=%s'%.*s",
+            q->name, q->name, (int)names.size, count > 0 ? (const char *)names.data : "");
+    else if (count == 0)
+        command_refuse(command, FAILURE_DENIED,
+                       "the dead letters of %s are in a destination of its dead-letter exchange: "
+                       "the command needs the same permission on that queue",
+                       q->name);
     bytes_fini(&names);
+    return is_ambiguous ? NULL : chosen;
 }
 
 bool
@@ -44,31 +165,22 @@ command_find_forwarded(struct command *command,
                        struct forwarded_scope *ret)
 {
     const struct state *s = replica_state(command->node->replica);
+    command->then_cb = NULL; /* An earlier step of the search may have set it. */
     *ret = (struct forwarded_scope){command_filters_origin(command) ? q : NULL, ""};
     if (ret->holder != NULL || (queue_dead_letters(s, q) > 0 && !forward_is_flowing(q)))
         return true;
-    const struct forwarded_holders all = forwarded_find_holders(s, q);
-    const struct forwarded_holders holders = permitted(command, all, permissions);
-    bool is_certain = all.count > 0 && all.all[0].count > 0;
-    if (!is_certain && forwarded_is_holder(s, q)) {
-        ret->holder = q;
-        return true;
-    }
-    if (is_certain && (holders.count == 0 || holders.all[0].count == 0)) {
-        command_refuse(command, FAILURE_DENIED,
-                       "the dead letters of %s are in a destination of its dead-letter exchange: "
-                       "the command needs the same permission on that queue",
-                       q->name);
+    if (command->context == NULL)
+        command->context = search_new(s, q);
+    struct search *search = command->context;
+    if (!search_step(command, search, q))
         return false;
-    }
-    if (holders.count > 1) {
-        fail_ambiguous(command, q, &holders);
-        return false;
-    }
-    if (holders.count == 0)
+    if (search->found == 0 && !search->is_partial)
         return true;
-    *ret = (struct forwarded_scope){holders.all[0].queue, q->name};
-    return caller_require(command, permissions, ret->holder->name);
+    const struct queue *holder = choose_holder(command, search, permissions);
+    if (holder == NULL)
+        return false;
+    *ret = (struct forwarded_scope){holder, holder != q ? q->name : ""};
+    return caller_require(command, permissions, holder->name);
 }
 
 static enum status
@@ -98,12 +210,12 @@ find_message(const struct command *command,
              struct message **ret_message)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct forwarded_holders holders = permitted(
-        command, forwarded_find_holders(replica_state(command->node->replica), q), ACCESS_MANAGE);
+    struct forwarded_destinations to;
+    forwarded_find_destinations(q->state, q, &to);
     enum status st = find_in(b, (struct forwarded_scope){q, ""}, id, flags, ret_message);
-    for (unsigned i = 0; i < holders.count && st == ST_NOTFOUND; i++)
-        st = find_in(b, (struct forwarded_scope){holders.all[i].queue, q->name}, id, flags,
-                     ret_message);
+    for (uint32_t i = 0; i < to.count && st == ST_NOTFOUND; i++)
+        if (caller_has(command, ACCESS_MANAGE, to.all[i]->name))
+            st = find_in(b, (struct forwarded_scope){to.all[i], q->name}, id, flags, ret_message);
     return st;
 }
 
@@ -119,7 +231,7 @@ admit_return(struct command *command, struct message *m)
                            : m->state != MESSAGE_WAITING ? "it is in flight"
                                                          : NULL;
     unsigned code = obstacle != NULL ? 0
-                    : !forwarded_may_return(b, command->grant.credential, m)
+                    : !forwarded_may_return(b, command->grant.credential, 1u << DEAD_EXPIRED, m)
                         ? FAILURE_DENIED
                         : trim_check_keeps(origin->settings, origin);
     if (obstacle == NULL && code == 0)
@@ -162,11 +274,11 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
     enum status st = find_message(command, q, id, is_dry ? 0 : FIND_PAGE_IN, &m);
     if (!command_has_scanned(command, st, command_run))
         return;
-    if (st != ST_OK) {
+    if (st == ST_NOTFOUND && dead_letters_are_foreign(q->state, q))
+        command_fail_code(command, FAILURE_IS_DLQ);
+    else if (st != ST_OK)
         command_fail_status(command, st, "there is no such message in the DLQ");
-        return;
-    }
-    if (!admit_return(command, m))
+    if (st != ST_OK || !admit_return(command, m))
         return;
     const struct queue *holder = m->queue;
     const struct queue *origin = origin_queue(m);
@@ -178,6 +290,7 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
     const struct task_spec spec = {.kind = TASK_REDRIVE,
                                    .credential = command->grant.credential,
                                    .target = slice_from_text(origin->name),
+                                   .reasons = (uint8_t)(1u << origin_of(m).reason),
                                    .max = 1,
                                    .only = m};
     admin_op_end(b, &command->charge); /* The task counts against max-admin-operations instead. */
@@ -190,8 +303,11 @@ command_put_holders(const struct command *command,
                     struct bytes *text,
                     const struct queue *q)
 {
-    const struct forwarded_holders holders = permitted(
-        command, forwarded_find_holders(replica_state(command->node->replica), q), ACCESS_TO_SEE);
+    const struct forwarded_holders all = forwarded_find_holders(q->state, q);
+    struct forwarded_holders holders = {.count = 0};
+    for (unsigned i = 0; i < all.count; i++)
+        if (caller_has(command, ACCESS_TO_SEE, all.all[i].queue->name))
+            holders.all[holders.count++] = all.all[i];
     if (holders.count == 0)
         return;
     json_array_begin(w, "dead_letters_in");
@@ -200,7 +316,7 @@ command_put_holders(const struct command *command,
         json_put_string(w, "queue", h->queue->name);
         json_put_u64(w, "count", h->count);
         json_put_bool(w, "exact", h->is_exact);
-        if (forward_is_delay_queue(h->queue))
+        if (forwarded_is_retry_queue(h->queue))
             json_put_bool(w, "delay_queue", true);
         json_object_end(w);
         if (text != NULL)

@@ -8,7 +8,8 @@
 /* Follows the number of forwarded dead letters that a redrive cannot return. */
 #define UNRETURNED_TEXT                                                                            \
     "(their origin is gone, the key may not publish to it, or they are corrupt: create the "       \
-    "origin again, or use 'msg move --to QUEUE')"
+    "origin again, or use 'msg move --to QUEUE'. Expired ones can be due work from a delay "       \
+    "queue, and return only with '--filter reason=expired')"
 
 /* The forwarded dead letters that a command means. */
 struct forwarded_scope {
@@ -18,8 +19,11 @@ struct forwarded_scope {
 
 /* Decides which dead letters a dlq command on q means, and checks the permissions on their holder.
  * Without the filter origin=, the first of these that exists is chosen: those in q's own list or
- * dead-letter queue, those that q has forwarded, and those that q holds for other queues. On
- * failure, sends an error reply, frees the command and returns false. */
+ * dead-letter queue, those that q has forwarded, and those that q holds for other queues.
+ *
+ * Returns false if it has taken ownership of the command. It has then either sent an error reply,
+ * or waits and runs the command again. The search is kept in command->context, which the caller
+ * must free if it replaces it. */
 bool command_find_forwarded(struct command *command,
                             const struct queue *q,
                             uint8_t permissions,
