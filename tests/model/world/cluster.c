@@ -75,8 +75,9 @@ bool
 world_segments_block_redrive(const char *name)
 {
     const struct queue *q = state_queue_or_topic(world->leader, slice_from_text(name));
-    if (q == NULL || world->leader->accounts.sum.bytes[ACCOUNT_SEGMENTS] <=
-                         world->broker->memory.budget_bytes / 2)
+    const uint64_t *bytes = world->leader->accounts.sum.bytes;
+    if (q == NULL || bytes[ACCOUNT_SEGMENTS] + bytes[ACCOUNT_QUEUES] <=
+                         world->broker->memory.budget_bytes / 8 * 5)
         return false;
     for (struct backlog_segment *g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
         if (g->stream.kind == BACKLOG_DEAD &&
