@@ -3,10 +3,10 @@
 #include "diagnostics/sample.h"
 
 #include "base/minmax.h"
-#include "broker/admin/forwarded_tally.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/forward.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/memory.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/rates.h"

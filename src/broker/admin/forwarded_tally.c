@@ -58,19 +58,6 @@ forwarded_tally_fini(struct forwarded_tally *t)
     map_fini(&t->counts);
 }
 
-static bool
-has_work(const struct queue *q)
-{
-    return ledger_removed(q, REMOVED_ACKED) > 0 || queue_forwards(q);
-}
-
-bool
-forwarded_is_failure(const struct message *m)
-{
-    const struct dead_origin origin = origin_of(m);
-    return origin.name.size > 0 && (origin.reason != DEAD_EXPIRED || !has_work(m->queue));
-}
-
 /* Counts the newest messages of q, unless that was done before. Returns true if those are all. */
 static bool
 examine(struct forwarded_tally *t, const struct queue *q)
@@ -99,7 +86,7 @@ find_holders(struct forwarded_tally *t, const struct queue *q)
         const struct queue *to = destinations.all[i];
         bool is_exact = examine(t, to);
         uint64_t count = count_of(t, to, q)->messages;
-        if (count == 0 && (is_exact || (forward_is_delay_queue(q) && has_work(to))))
+        if (count == 0 && (is_exact || (forward_is_delay_queue(q) && forwarded_is_work_queue(to))))
             continue;
         struct forwarded_holders *list = count > 0 ? &found : &possible;
         if (list->count < FORWARDED_HOLDERS_MAX)
@@ -147,5 +134,6 @@ forwarded_is_holder(const struct state *s, const struct queue *q)
             return true;
     }
     /* The messages on disk are unknown, so the bindings decide. */
-    return q->counts.paged > q->counts.paged_dead && !has_work(q) && forwarded_is_last_stop(s, q);
+    return q->counts.paged > q->counts.paged_dead && !forwarded_is_work_queue(q) &&
+           forwarded_is_last_stop(s, q);
 }

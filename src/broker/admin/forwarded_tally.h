@@ -42,10 +42,6 @@ struct forwarded_holder forwarded_tally_count(struct forwarded_tally *t, const s
  * followed by those that were too large to examine completely. */
 struct forwarded_holders forwarded_find_holders(const struct state *s, const struct queue *q);
 
-/* Returns true if reports show m as a forwarded dead letter. An expired message is instead shown as
- * work if its holder has had an ack or has a dead-letter exchange itself. */
-bool forwarded_is_failure(const struct message *m);
-
 /* Returns true if q seems to hold a message for which forwarded_is_failure(). */
 bool forwarded_is_holder(const struct state *s, const struct queue *q);
 

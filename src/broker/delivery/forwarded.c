@@ -3,6 +3,7 @@
 
 #include "broker/tenant/authz.h"
 #include "queue/forward_fields.h"
+#include "queue/message/ledger.h"
 #include "queue/message/origin.h"
 #include "queue/senders.h"
 #include "queue/topic/subscription.h"
@@ -122,13 +123,26 @@ forwarded_is_retry_queue(const struct queue *q)
 }
 
 bool
+forwarded_is_work_queue(const struct queue *q)
+{
+    return ledger_removed(q, REMOVED_ACKED) > 0 || queue_forwards(q);
+}
+
+bool
+forwarded_is_failure(const struct message *m)
+{
+    const struct dead_origin origin = origin_of(m);
+    return origin.name.size > 0 &&
+           (origin.reason != DEAD_EXPIRED || !forwarded_is_work_queue(m->queue));
+}
+
+bool
 forwarded_may_return(struct broker *b,
                      struct credential credential,
                      uint8_t reasons,
                      const struct message *m)
 {
     const struct queue *origin = origin_queue(m);
-    return origin != NULL &&
-           (origin_of(m).reason != DEAD_EXPIRED || (reasons & 1u << DEAD_EXPIRED) != 0) &&
+    return origin != NULL && (forwarded_is_failure(m) || (reasons & 1u << DEAD_EXPIRED) != 0) &&
            authz_allow_other(b, credential, origin, ACCESS_MANAGE | ACCESS_PUBLISH);
 }

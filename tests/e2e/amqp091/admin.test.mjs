@@ -819,6 +819,33 @@ test("a redrive does not choose among copies, and leaves the messages that a del
   assert.equal(addressOf(await get(ch, "w")), "due  w");
 });
 
+test("expired messages return from a dead-letter queue, but not from a queue that has had an ack", async () => {
+  const ch = await declareOrigins("/");
+  await ch.assertQueue("timed", { messageTtl: 600000, deadLetterExchange: "dlx", deadLetterRoutingKey: "failed" });
+  await ch.bindQueue("timed", "jobs", "timed.#");
+  await ch.deleteQueue("dead"); // Earlier tests may have acked its messages.
+  await declareOrigins("/");
+  const expire = async () => {
+    const length = lengthOf("dead") + 1;
+    await publish(ch, "jobs", "timed.run", "expired", { expiration: "1" });
+    await until(() => lengthOf("dead") === length);
+  };
+  for (const queue of ["timed", "dead"]) {
+    await fail(ch, "timed", "rejected");
+    await expire();
+    const { redriven, remaining } = ctl("dlq", "redrive", queue, "--all");
+    assert.deepEqual([redriven, remaining], [2, 0]);
+    for (const body of ["rejected", "expired"])
+      assert.equal(addressOf(await get(ch, "timed")), `${body} jobs timed.run`);
+  }
+
+  for (let i = 0; i < 2; i++) await expire();
+  ch.ack(await get(ch, "dead", { noAck: false }));
+  await until(() => lengthOf("dead") === 1);
+  for (const queue of ["timed", "dead"]) assertLeavesExpired(queue);
+  for (const queue of ["timed", "dead"]) await ch.deleteQueue(queue);
+});
+
 /** Adds more messages to a queue than a report or one step of a search examines. */
 async function bury(ch, queue) {
   const length = lengthOf(queue) + 5000;

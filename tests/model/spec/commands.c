@@ -127,10 +127,11 @@ commands_may_return(const struct copy *c)
 {
     const struct task *task = &c->queue->tasks[DO_RETURN];
     const struct object *origin = origin_of_copy(c);
+    bool is_due_work = origin != NULL && c->content.last_step->death == DIED_EXPIRED &&
+                       (c->queue->has_had_ack || c->queue->exchange != NULL);
     return task->is_running && origin != NULL && (task->other == NULL || task->other == origin) &&
            filter_selects(task->filter, c) &&
-           (c->content.last_step->death != DIED_EXPIRED || task->serial != 0 ||
-            task->filter[0] == 'o') &&
+           (!is_due_work || task->serial != 0 || task->filter[0] == 'o') &&
            (task->serial == 0 || task->serial == c->content.m->serial) &&
            ((task->permitted & origin->bit) || accepts_returns(origin, task->caller));
 }

@@ -198,6 +198,7 @@ struct object {
 
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
     bool is_quorum, is_auto_delete, has_been_used;
+    bool has_had_ack;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool has_lost_owner;   /* That connection has ended. */
     bool may_end;          /* A request deletes it. */

@@ -279,7 +279,7 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     (void)snprintf(context->queue, sizeof context->queue, "%s", q->name);
     if (!command_read_bulk_filter(command, &context->bulk, &context->storage))
         return NULL;
-    /* An operator who names the origin also means its expired messages (forwarded_may_return()). */
+    /* An operator who names the origin also means due work (forwarded_may_return()). */
     if (bulk.is_forwarded && context->bulk.reasons == 0 && command_filters_origin(command))
         context->bulk.reasons = (1u << DEAD_REASONS) - (1u << DEAD_NACK);
     return context;

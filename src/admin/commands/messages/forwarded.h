@@ -8,8 +8,8 @@
 /* Follows the number of forwarded dead letters that a redrive cannot return. */
 #define UNRETURNED_TEXT                                                                            \
     "(their origin is gone, the key may not publish to it, or they are corrupt: create the "       \
-    "origin again, or use 'msg move --to QUEUE'. Expired ones can be due work from a delay "       \
-    "queue, and return only with '--filter reason=expired')"
+    "origin again, or use 'msg move --to QUEUE'. In a work queue, expired ones can be due "        \
+    "work from a delay queue, and return only with '--filter reason=expired')"
 
 /* The forwarded dead letters that a command means. */
 struct forwarded_scope {
