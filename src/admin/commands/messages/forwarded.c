@@ -16,16 +16,14 @@
 #include "broker/delivery/trim.h"
 #include "queue/message/origin.h"
 
-/* A destination counts as a holder if the search reaches one of these limits in it. */
+/* A destination counts as a holder if the search reaches this limit in it. */
 #define SEARCH_MESSAGES_MAX   100000
-#define SEARCH_MS             3000
 /* The limit for the command's own queue, unless forwarded_is_last_stop(). */
 #define UNLIKELY_MESSAGES_MAX 1000
 #define STEP_MESSAGES         5000
 
 struct search {
     const struct queue *q; /* The command's queue. Each step sets it again. */
-    uint64_t until_ms;     /* On the node's monotonic clock. */
     uint32_t step_left;    /* The messages that the current step may still examine. */
     bool is_partial;       /* See struct forwarded_destinations. */
     /* The numbers of the destinations and then of q. The first `found` entries are overwritten with
@@ -48,7 +46,6 @@ search_new(const struct state *s, const struct queue *q)
         search->queues[search->count++] = destinations.all[i]->number;
     search->queues[search->count++] = q->number;
     search->is_partial = destinations.is_partial;
-    search->until_ms = node_now_ms() + SEARCH_MS;
     return search;
 }
 
@@ -70,7 +67,7 @@ examine_cb(void *ctx, struct message *m)
 }
 
 /* Continues the search in `in`, newest message first. Returns ST_OK when search->has_match is
- * decided, and ST_AGAIN if a read is pending or the step is used up. */
+ * decided, ST_AGAIN if a read is pending or the step is used up, or an error of scan_range(). */
 static enum status
 search_queue(struct broker *b, struct search *search, const struct queue *in)
 {
@@ -78,17 +75,15 @@ search_queue(struct broker *b, struct search *search, const struct queue *in)
     uint32_t max = is_likely ? SEARCH_MESSAGES_MAX : UNLIKELY_MESSAGES_MAX;
     struct scan_range range = scan_range_of(in->state, in, false);
     range.is_backward = true;
-    while (search->examined < max && node_now_ms() < search->until_ms) {
+    while (search->examined < max) {
         struct scan_progress progress;
         range.after = search->has_seen ? &search->seen : NULL;
         search->step_left = (uint32_t)min_u64(search->step_left, max - search->examined);
         enum status st = search->step_left == 0
                              ? ST_AGAIN
                              : scan_range(b, &range, examine_cb, search, &progress);
-        if (st == ST_AGAIN || (st == ST_OK && (search->has_match || progress.is_end)))
+        if (st != ST_OK || search->has_match || progress.is_end)
             return st;
-        if (st != ST_OK)
-            break;
         search->seen = progress.seen;
         search->has_seen = true;
     }
@@ -107,9 +102,10 @@ search_step(struct command *command, struct search *search, const struct queue *
         const struct queue *in = state_queue(q->state, search->queues[search->next]);
         if (in == NULL || (in == q && (search->found > 0 || search->is_partial)))
             continue;
-        if (search_queue(b, search, in) == ST_AGAIN) {
-            if (search->step_left > 0)
-                return command_has_scanned(command, ST_AGAIN, command_run);
+        enum status st = search_queue(b, search, in);
+        if (st != ST_OK) {
+            if (st != ST_AGAIN || search->step_left > 0)
+                return command_has_scanned(command, st, command_run);
             if (!command_begin_op(command))
                 return false;
             command->then_cb = command_run;
