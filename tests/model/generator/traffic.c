@@ -508,7 +508,7 @@ return_forwarded(void)
                 chosen = c;
     if (chosen == NULL)
         return false;
-    bool has_filter = compare_is_on() || below(2) == 0;
+    bool has_filter = below(2) == 0;
     const char *origin = origin_of_copy(chosen)->name;
     unsigned amount = below(4);
     add("ctl%s dlq redrive", some_key());
