@@ -90,7 +90,8 @@ export class ScenarioRun {
   }
 
   startCalls(calls, { body = "", ...options } = {}) {
-    this.#start("caller", "call", { calls: calls.join(","), body: expandBodies([body])[0], ...options });
+    const gate = join(this.dir, "gate");
+    this.#start("caller", "call", { gate, calls: calls.join(","), body: expandBodies([body])[0], ...options });
   }
 
   async calls(pairs, options) {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	idleHeartbeats    = 15  // A publisher is closed when it has been idle for this many heartbeat intervals.
+	idleHeartbeats    = 15  // A publisher or control connection is closed when it has been idle for this many heartbeat intervals.
 	maxIdlePublishers = 256 // With this many publishers, a new one replaces an idle one.
 )
 
@@ -59,6 +59,7 @@ func Connect(ctx context.Context, options Options) (*Client, error) {
 	c := &Client{config: config, publishers: map[target]*publisher{}, consumers: map[*consumer]struct{}{}}
 	c.closed, c.setClosed = context.WithCancelCause(context.Background())
 	config.onConnectionQuota = func() {
+		config.controls.closeIdle(false)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.closeIdlePublishers(0)
@@ -82,6 +83,7 @@ func (c *Client) Close() error {
 			<-consumer.drained
 		}
 		c.closeErr = c.closePublishers()
+		c.config.controls.closeIdle(true)
 		for _, consumer := range consumers {
 			if <-consumer.ended; c.closeErr == nil {
 				c.closeErr = consumer.err

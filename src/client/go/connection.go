@@ -120,6 +120,7 @@ func (c *corkedConn) flush() (err error) {
 // fields, and is held during the callbacks.
 type connection struct {
 	url       string
+	attempt   int // the reconnector's attempt that has opened the connection
 	ws        *websocket.Conn
 	socket    *corkedConn
 	lock      sync.Locker
@@ -178,7 +179,7 @@ func (r *reconnector) dial(ctx context.Context, url string, rotation int) (*conn
 	}
 	ws.SetReadLimit(maxFrameBytes)
 	conn := &connection{url: url, ws: ws, socket: socket, lock: r.role, hasOutput: make(chan struct{}, 1)}
-	conn.isPatient = r.isPatient
+	conn.attempt, conn.isPatient = r.attempt, r.isPatient
 	conn.onPush, conn.beforeWrite = func(*frame) {}, func() {}
 	conn.ctx, conn.cancel = context.WithCancelCause(ctx)
 	context.AfterFunc(conn.ctx, func() { _ = ws.CloseNow() })

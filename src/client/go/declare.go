@@ -4,15 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
-	"sync"
-	"time"
 )
-
-// The server closes a control connection at a longer message.
-const maxCommandBytes = 16 << 10
-
-// Without a limit, a burst of calls would exhaust the file descriptors or time out.
-const maxControlConnections = 8
 
 // Settings maps the names of settings in holdfastctl(8) to integers or strings, for example
 // Settings{"max-deliveries": 5, "key-mode": "ordered"}. It may be nil.
@@ -118,64 +110,4 @@ func (c *Client) declare(ctx context.Context, request command) error {
 			"name", request.Name, "actual", string(encode(result.Differences)))
 	}
 	return nil
-}
-
-// A controlRequest is the role that sends one command. Each command opens its own connection. All are idempotent, so
-// they are repeated after a failure.
-type controlRequest struct {
-	sync.Mutex
-	text  []byte
-	reply *frame
-	stop  context.CancelCauseFunc
-}
-
-// runCommand returns the reply to a command. If text is nil, it only verifies the certificate and the access key.
-func (c *config) runCommand(ctx context.Context, text []byte) (*frame, error) {
-	if len(text) > maxCommandBytes {
-		return nil, errorf(CodeTooLarge, "the request has %d bytes, but the limit is %d", len(text), maxCommandBytes)
-	}
-	since := time.Now()
-	select {
-	case c.controlSlots <- struct{}{}:
-		defer func() { <-c.controlSlots }()
-	case <-ctx.Done(): // maintain reports the cause, and opens no connection.
-	}
-	// The wait for a slot counts only while no command gets a reply.
-	if at := c.controlRepliedAt.Load(); at != nil && at.After(since) {
-		since = *at
-	}
-	ctx, cancel := context.WithDeadline(ctx, since.Add(c.ConnectTimeout))
-	defer cancel()
-	request := &controlRequest{text: text}
-	ctx, request.stop = context.WithCancelCause(ctx)
-	err := c.maintain(ctx, target{}, request)
-	if now := time.Now(); err == nil {
-		c.controlRepliedAt.Store(&now)
-	}
-	return request.reply, err
-}
-
-func (r *controlRequest) login() fields { return fields{} }
-
-func (r *controlRequest) loggedIn(conn *connection, _ *frame) {
-	if r.text == nil {
-		r.stop(errStopped)
-		return
-	}
-	conn.request(r.text, func(reply *frame) {
-		if isTransient(reply.Code) {
-			conn.end(reply.err())
-			return
-		}
-		r.reply = reply
-		r.stop(errStopped)
-	})
-}
-
-// A certificate error during the client's initial login check indicates a wrong configuration, and is permanent. Later
-// certificate errors are retried like an outage.
-func (r *controlRequest) lost(err *Error) {
-	if r.text == nil && err.Code == CodeCertificate {
-		r.stop(err)
-	}
 }

@@ -81,7 +81,8 @@ type config struct {
 	roots         *x509.CertPool
 	tlsSessions   *sessionCache
 
-	controlSlots     chan struct{}             // has one element for each open control connection
+	controls         controlPool
+	controlSlots     chan struct{}             // has one element for each running command
 	controlRepliedAt atomic.Pointer[time.Time] // the time of the last reply on any control connection
 	firstAttempt     atomic.Int64              // selects the address of the last successful command or login
 

@@ -60,7 +60,7 @@ func (t target) check() error {
 	return nil
 }
 
-// A role is the user of a connection: a publisher, a consumer session or a control request. All its methods except Lock
+// A role is the user of a connection: a publisher, a consumer session or a control connection. All its methods except Lock
 // and Unlock are called with its lock held.
 type role interface {
 	sync.Locker
@@ -131,11 +131,13 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 		sleep(ctx, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))
 		backoff = min(2*backoff, maxBackoff)
 	}
+	return stopError(ctx, to, lastReason)
+}
+
+// stopError returns the error for the end of ctx, which is nil if the cause is errStopped.
+func stopError(ctx context.Context, to target, lastReason string) error {
 	cause := context.Cause(ctx)
 	if cause == errStopped {
-		if to.kind == "" {
-			c.firstAttempt.Store(int64(r.attempt))
-		}
 		return nil
 	} else if err, ok := cause.(*Error); ok {
 		return err

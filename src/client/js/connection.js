@@ -1,5 +1,5 @@
 // A Connection is one WebSocket. A Reconnector opens a new Connection whenever the previous one ends, until it is
-// stopped. Publishers, consumer sessions and control requests each have a Reconnector.
+// stopped. Publishers, consumer sessions and control connections each have a Reconnector.
 import dns from "node:dns";
 import { setTimeout as sleep } from "node:timers/promises";
 import WebSocket from "ws";
@@ -55,6 +55,7 @@ class Connection {
   onPush = (frame) => {};
   #socket;
   #error;
+  #heartbeatTimer;
   #onReplies = []; // reply callbacks, in request order, which is also the order of the replies
   #transport; // the TLS socket, from the upgrade on
   #bytesRead; // its count at the last tick
@@ -69,7 +70,7 @@ class Connection {
     socket.on("upgrade", (response) => secure.save((this.#transport = response.socket)));
     const fail = (code, reason) => this.end(new HoldfastError(code, `${url}: ${reason}`));
     const tick = () => this.#checkSilence(mayOpenSlowly, isPatient) || fail(Code.CONNECTION, "heartbeat timeout");
-    const heartbeatTimer = setInterval(tick, (heartbeat * 1000) / TICKS_PER_HEARTBEAT);
+    this.#heartbeatTimer = setInterval(tick, (heartbeat * 1000) / TICKS_PER_HEARTBEAT);
     socket.on("open", () => onOpen(this));
     socket.on("message", (data, isBinary) => this.#receive(data, isBinary));
     socket.on("unexpected-response", (_, { statusCode }) => {
@@ -83,7 +84,7 @@ class Connection {
     /** Resolves with a HoldfastError that gives the reason when the connection closes. */
     this.ended = new Promise((resolve) =>
       socket.on("close", (code) => {
-        clearInterval(heartbeatTimer);
+        clearInterval(this.#heartbeatTimer);
         if (code === 1009) fail(Code.TOO_LARGE, "the message is too large");
         else fail(Code.CONNECTION, "the connection was closed");
         resolve(this.#error);
@@ -109,6 +110,11 @@ class Connection {
   pingEvery(secs) {
     const timer = setInterval(() => this.#socket.ping(), secs * 1000);
     this.ended.then(() => clearInterval(timer));
+  }
+
+  /** Sets whether the open connection prevents the process from exiting, as it does at first. */
+  keepProcessAlive(isNeeded) {
+    for (const handle of [this.#transport, this.#heartbeatTimer]) handle[isNeeded ? "ref" : "unref"]();
   }
 
   /** Closes the connection at once. The first error becomes the result of `ended`. */

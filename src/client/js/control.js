@@ -1,16 +1,91 @@
-// Requests on the control connection, which needs no queue. Each request opens its own connection. All are idempotent,
-// so they are repeated after a failure.
+// Requests on control connections, which need no queue. A connection runs one command at a time, and then stays open for
+// the next one. All commands are idempotent, so they are repeated after a failure.
 import { Reconnector, after, isTransient, serverError } from "./connection.js";
 import { Code, HoldfastError } from "./errors.js";
 
 const MAX_COMMAND_BYTES = 16 * 1024; // The server closes a control connection at a longer message.
 const MAX_CONNECTIONS = 8; // Without a limit, a burst of calls would exhaust the file descriptors or time out.
+const IDLE_HEARTBEATS = 15;
+const QUOTA_PAUSE_SECS = 5; // This exceeds the longest back-off of a login that waits for the quota.
 
-/** Limits the control connections of a client. Further calls wait in order. */
-export class ControlSlots {
+/** A control connection, which reconnects only while it has a call. */
+class ControlConnection {
+  #config;
+  #reconnector;
+  #connection; // Set while logged in.
+  #call;
+  #timer; // The timeout of the call, or else the idle timeout.
+
+  constructor(config) {
+    this.#config = config;
+    this.#reconnector = new Reconnector({ ...config, outageTimeout: Infinity }, undefined, {
+      login: () => ({}),
+      loggedIn: (connection, reply) => {
+        this.#connection = connection;
+        if (this.#call.text) this.#send();
+        else this.#onReply(reply);
+      },
+      lost: (error) => {
+        this.#connection = undefined;
+        if (!this.#call) this.close();
+        // A certificate error during the client's initial login check indicates a wrong configuration, and is permanent.
+        // Later certificate errors are retried like an outage.
+        else if (!this.#call.text && error.code === Code.CERTIFICATE) this.#reconnector.stop(error);
+      },
+    });
+    this.#reconnector.done.then((error) => {
+      clearTimeout(this.#timer);
+      this.#call?.reject(error);
+    });
+  }
+
+  get isOpen() {
+    return this.#connection !== undefined;
+  }
+
+  /** Resolves with the reply to the command, or with that to the login if `text` is empty. */
+  run(text, secs) {
+    const reconnector = this.#reconnector;
+    clearTimeout(this.#timer);
+    this.#timer = after(secs, () => reconnector.stop(reconnector.timeoutError(this.#config.connectTimeout)));
+    return new Promise((resolve, reject) => {
+      this.#call = { text, resolve, reject };
+      if (this.isOpen) this.#send();
+    });
+  }
+
+  /** Resolves when the socket is closed. */
+  close() {
+    this.#connection?.keepProcessAlive(true);
+    this.#connection = undefined;
+    this.#reconnector.stop();
+    return this.#reconnector.done;
+  }
+
+  #send() {
+    this.#connection.keepProcessAlive(true);
+    this.#connection.request(this.#call.text, (reply) => this.#onReply(reply));
+  }
+
+  #onReply(reply) {
+    if (isTransient(reply.code)) return this.#connection.end(serverError(reply));
+    this.#config.lastSuccess.attempt = this.#reconnector.attempt;
+    this.#reconnector.lastError = undefined;
+    clearTimeout(this.#timer);
+    this.#timer = after(IDLE_HEARTBEATS * this.#config.heartbeat, () => this.close())?.unref();
+    this.#connection.keepProcessAlive(false);
+    this.#call.resolve(reply);
+    this.#call = undefined;
+  }
+}
+
+/** Limits and reuses the control connections of a client. Further calls wait in order. */
+export class ControlPool {
   repliedAt = 0; // The performance.now() of the last reply to any call.
   #calls = 0;
   #waiting = [];
+  #idle = []; // The most recently used connection is last, so that the others reach their idle timeout.
+  #keepsFrom = 0; // Before this performance.now(), a connection is closed after its call.
 
   async acquire() {
     if (++this.#calls > MAX_CONNECTIONS) await new Promise((resolve) => this.#waiting.push(resolve));
@@ -19,6 +94,23 @@ export class ControlSlots {
   release() {
     this.#calls--;
     this.#waiting.shift()?.();
+  }
+
+  /** Works like ControlConnection.run(). The caller must have called acquire(). */
+  async send(config, text, secs) {
+    this.#idle = this.#idle.filter((idle) => idle.isOpen);
+    const connection = this.#idle.pop() ?? new ControlConnection(config);
+    const reply = await connection.run(text, secs);
+    this.repliedAt = performance.now();
+    if (text && this.repliedAt >= this.#keepsFrom) this.#idle.push(connection);
+    else await connection.close();
+    return reply;
+  }
+
+  /** Closes the idle connections, and keeps none for `secs`. */
+  closeIdle(secs = QUOTA_PAUSE_SECS) {
+    this.#keepsFrom = Math.max(this.#keepsFrom, performance.now() + 1000 * secs);
+    return Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
   }
 }
 
@@ -32,43 +124,19 @@ export async function runCommand(config, command) {
   if (size > MAX_COMMAND_BYTES) {
     throw new HoldfastError(Code.TOO_LARGE, `the request has ${size} bytes, but the limit is ${MAX_COMMAND_BYTES}`);
   }
-  const slots = config.controlSlots;
+  const pool = config.controlPool;
   const calledAt = performance.now();
-  await slots.acquire();
-  try {
-    const secs = config.connectTimeout - (performance.now() - Math.max(calledAt, slots.repliedAt)) / 1000;
-    if (secs > 0) return await send(config, command, text, secs);
-    throw new HoldfastError(Code.TIMEOUT, `control connection: no response for ${config.connectTimeout} s`);
-  } finally {
-    slots.release();
-  }
-}
-
-async function send(config, command, text, secs) {
   let reply;
-  const onReply = (connection, received) => {
-    if (isTransient(received.code)) return connection.end(serverError(received));
-    reply = received;
-    config.controlSlots.repliedAt = performance.now();
-    config.lastSuccess.attempt = reconnector.attempt;
-    reconnector.stop();
-  };
-  const reconnector = new Reconnector({ ...config, outageTimeout: Infinity }, undefined, {
-    login: () => ({}),
-    loggedIn(connection, loginReply) {
-      if (command) connection.request(text, (received) => onReply(connection, received));
-      else onReply(connection, loginReply);
-    },
-    lost(error) {
-      // A certificate error during the client's initial login check indicates a wrong configuration, and is permanent.
-      // Later certificate errors are retried like an outage.
-      if (!command && error.code === Code.CERTIFICATE) reconnector.stop(error);
-    },
-  });
-  const timer = after(secs, () => reconnector.stop(reconnector.timeoutError(config.connectTimeout)));
-  const error = await reconnector.done;
-  clearTimeout(timer);
-  if (error) throw error;
+  await pool.acquire();
+  try {
+    const secs = config.connectTimeout - (performance.now() - Math.max(calledAt, pool.repliedAt)) / 1000;
+    if (secs <= 0) {
+      throw new HoldfastError(Code.TIMEOUT, `control connection: no response for ${config.connectTimeout} s`);
+    }
+    reply = await pool.send(config, text, secs);
+  } finally {
+    pool.release();
+  }
   if (reply.code)
     throw new HoldfastError(reply.code, `${command.cmd} ${command.name ?? command.job ?? command.id}: ${reply.reason}`);
   return reply.result;

@@ -31,7 +31,11 @@ class Connections {
   #closing;
 
   constructor(config) {
-    this.config = { ...config, onConnectionQuota: () => this.#closeIdlePublishers(0) };
+    const onConnectionQuota = () => {
+      this.#closeIdlePublishers(0);
+      config.controlPool.closeIdle();
+    };
+    this.config = { ...config, onConnectionQuota };
   }
 
   checkOpen() {
@@ -107,6 +111,7 @@ class Connections {
     await Promise.all(consumers.map((consumer) => consumer.drained));
     this.#acceptsPublishes = false;
     const errors = await Promise.all([this.#closePublishers(), ...consumers.map((consumer) => consumer.ended)]);
+    await this.config.controlPool.closeIdle(Infinity);
     if (errors.some(Boolean)) throw errors.find(Boolean);
   }
 

@@ -1,7 +1,7 @@
 // Validates the options of connect(), and fills in the defaults from the environment.
 import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
-import { ControlSlots } from "./control.js";
+import { ControlPool } from "./control.js";
 import { Code, HoldfastError, check, checkNoOthers } from "./errors.js";
 import { loadTelemetry } from "./telemetry.js";
 import { Tls } from "./tls.js";
@@ -42,7 +42,7 @@ export async function readOptions(given) {
     urls: readUrls(urls),
     login: { ...readAccessKey(accessKey), clientname: name, clientlibrary: LIBRARY },
     tls: new Tls(await readCa(ca)),
-    controlSlots: new ControlSlots(),
+    controlPool: new ControlPool(),
     lastSuccess: { attempt: Math.floor(Math.random() * 2 ** 16) }, // Selects the first address of a new connection.
     telemetry: await loadTelemetry(telemetry),
     // The application's callbacks are deferred, so that they can safely throw or call the library.

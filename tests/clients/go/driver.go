@@ -118,6 +118,12 @@ func callOne(ctx context.Context, client *holdfast.Client, verb, name string) (f
 			Cron: args["cron"], TimeZone: args["time-zone"], Every: seconds("every"), SkipOverlap: args["skip-overlap"] != "",
 			Key: args["key"], Kind: args["kind"], Subject: args["topic"], Attributes: attributes,
 		}))
+	case "publish":
+		_, err := target.Publish(ctx, []byte(name), holdfast.PublishOptions{})
+		return fields{}, err
+	case "wait":
+		waitForGate()
+		return fields{}, nil
 	case "pause":
 		return fields{}, target.PauseSchedule(ctx, name)
 	case "resume":

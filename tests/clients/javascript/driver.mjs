@@ -58,6 +58,8 @@ async function call(client) {
     after: async (name) => ({ code: codes[await queue.rescheduleJob(name, { delay: number("delay") })] }),
     declare: (name) => target.declareSchedule(name, args.body, options),
     schedule: async (name) => (await target.getSchedule(name)) ?? { code: 609 },
+    publish: async (body) => void (await queue.publish(body)),
+    wait: waitForGate,
     pause: (name) => target.pauseSchedule(name),
     resume: (name) => target.resumeSchedule(name),
     delete: async (name) => ({ code: (await target.deleteSchedule(name)) ? 0 : 609 }),

@@ -1,10 +1,12 @@
 // Tests the examples and the features that only the JavaScript library has. ../compile copies this file and
 // examples.mjs to build/clients/javascript. The short form lacks the SQLite and OpenTelemetry packages.
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import { Code, Retry, connect } from "holdfast";
 import { Tls } from "./node_modules/holdfast/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
@@ -170,6 +172,14 @@ test("a handler can cancel a job during the grace period", async (t) => {
   });
   await until(() => result);
   assert.equal(result, "cancelled");
+});
+
+test("an idle control connection does not keep the process running", async () => {
+  const script = `const client = await (await import("holdfast")).connect({ heartbeat: 600, connectTimeout: 80 });
+    const queue = await client.declareQueue("js-job-exit");
+    console.log(await queue.cancelJob("a"));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script]);
+  assert.equal(stdout, "not_found\n");
 });
 
 test("a burst of cancellations needs few file descriptors", long, async (t) => {

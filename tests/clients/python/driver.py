@@ -89,6 +89,12 @@ def call_for_job(queue: holdfast.Queue, verb: str, name: str) -> dict[str, Any]:
 
 
 def call_for_schedule(target: holdfast.Topic, verb: str, name: str) -> dict[str, Any]:
+    if verb == "publish":
+        target.publish(name)
+        return {}
+    if verb == "wait":
+        wait_for_gate()
+        return {}
     if verb in ("pause", "resume"):
         (target.pause_schedule if verb == "pause" else target.resume_schedule)(name)
         return {}

@@ -1,6 +1,7 @@
 """The asyncio API. The synchronous API runs these classes on an event loop in a background thread."""
 
 import asyncio
+import math
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -213,7 +214,7 @@ class AsyncClient:
 
     def _initialize(self, options: Options) -> None:
         self._cluster = Cluster(options)
-        self._cluster.on_connection_quota = lambda: self._close_idle_publishers(0)
+        self._cluster.on_connection_quota = self._close_idle_connections
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid = os.getpid()
         self._publishers: dict[str, Publisher] = {}
@@ -393,6 +394,10 @@ class AsyncClient:
             self._publishers[name] = Publisher(cluster, name, lambda: self._publishers.pop(name))
         return self._publishers[name]
 
+    def _close_idle_connections(self) -> None:
+        self._close_idle_publishers(0)
+        _control.close_idle(self._cluster)
+
     def _close_idle_publishers(self, limit: int) -> None:
         """Closes idle publishers, oldest first, until the client has at most that many publishers."""
         for publisher in list(self._publishers.values()):
@@ -439,6 +444,7 @@ class AsyncClient:
         start = max((dispatcher.gave_up_at or now for dispatcher in dispatchers), default=now)
         deadline = start + self._cluster.options.close_timeout
         errors += await asyncio.gather(*(publisher.close(deadline) for publisher in self._publishers.values()))
+        await asyncio.gather(*_control.close_idle(self._cluster, math.inf))
         return next(filter(None, errors), None)
 
 

@@ -20,11 +20,10 @@ from ._connection import Connection
 from ._errors import Code, HoldfastError, PublishManyError
 from ._options import to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions, to_frame
-from ._reconnector import TOPIC_PREFIX, Cluster, Reconnector
+from ._reconnector import IDLE_HEARTBEATS, TOPIC_PREFIX, Cluster, Reconnector
 from ._tracing import trace_publish
 
 MAX_IN_FLIGHT = 4096  # the number of publishes per producer for which the server can recognize a retry
-IDLE_HEARTBEATS = 15  # a publisher is closed when it has been idle for this many heartbeat intervals
 OUTCOME_FORGOTTEN = 219
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
 

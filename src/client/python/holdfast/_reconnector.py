@@ -1,4 +1,4 @@
-"""Keeps a role (a publisher, a consumer session or a control request) logged in.
+"""Keeps a role (a publisher, a consumer session or a control connection) logged in.
 
 A Reconnector opens a Connection, logs in and hands the connection to the role. When the connection ends, it tries the
 next address with exponential backoff, until the role stops it or an error occurs that a new connection cannot cure.
@@ -13,7 +13,7 @@ import random
 import socket
 import time
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote
 
 from ._batch import Frame, to_json
@@ -23,9 +23,13 @@ from ._options import VERSION, Event, Options, logger
 from ._threads import resolve
 from ._tls import Tls
 
+if TYPE_CHECKING:
+    from ._control import ControlConnection
+
 CONTROL_PATH = "$control"
 MODE: Frame = {"queuetype": "distribute", "extended": True, "batch": True}  # in the login of a publisher or consumer
 MAX_CONTROL_CONNECTIONS = 8  # without a limit, a burst of calls would exhaust the file descriptors or time out
+IDLE_HEARTBEATS = 15  # a publisher or control connection is closed after this many idle heartbeat intervals
 MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
 RESUME_BACKOFF_SECS = 0.5  # the delay after a refused resume is short, because the refusal shows that the node is up
@@ -56,6 +60,8 @@ class Cluster:
         self.on_connection_quota: Callable[[], None] = lambda: None
         self.control_slots = asyncio.Semaphore(MAX_CONTROL_CONNECTIONS)
         self.control_replied_at = -math.inf  # time.monotonic() of the last reply on any control connection
+        self.idle_controls: list[ControlConnection] = []
+        self.keeps_controls_from = -math.inf  # before this time.monotonic(), a control connection is used only once
         self.key_id, _, secret = options.access_key.partition(":")
         self.credentials = {
             "username": self.key_id,
