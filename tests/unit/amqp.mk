@@ -11,6 +11,7 @@ tests_unit_test_amqp_SOURCES = $(AMQP_RIG) \
 	tests/unit/protocol/amqp/test_connection.c \
 	tests/unit/protocol/amqp/test_consumer.c \
 	tests/unit/protocol/amqp/test_content.c \
+	tests/unit/protocol/amqp/test_detach.c \
 	tests/unit/protocol/amqp/test_producer.c \
 	tests/unit/protocol/amqp/test_relay.c \
 	tests/unit/protocol/amqp/test_transactions.c \

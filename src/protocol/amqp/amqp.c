@@ -1,10 +1,9 @@
 /* Splits the input into protocol headers and frames (sections 2.2 and 2.3), routes the
  * broker's RPC messages to links, and runs the connection's timers.
  *
- * An incomplete frame stays in the input buffer of src/net. A detach, end or close also
- * stays there until the broker has replied to all earlier requests. A client that
- * receives the reply to such a frame therefore knows that its outcomes are committed,
- * and no broker reply arrives for a link that has been freed. */
+ * An incomplete frame stays in the input buffer of src/net. So does a close, until the broker has
+ * replied to all earlier requests. A client that receives the reply therefore knows that its
+ * outcomes are committed. session.c has the rules for a detach and an end. */
 #include "protocol/amqp/amqp.h"
 
 #include "base/mem.h"
@@ -84,10 +83,10 @@ keep_alive(struct amqp *a)
     }
 }
 
-/* Returns true if transfers are paused because a detach, end or close is waiting. A
+/* Returns true if transfers are paused because a frame is waiting that may end links. A
  * message sent now would count as delivered although the client never processes it. The
  * number of consecutive pauses is limited, because a client that constantly opens and
- * closes links always has a detach waiting. */
+ * closes links can always have such a frame waiting. */
 static bool
 is_paused(const struct amqp *a)
 {
@@ -181,8 +180,7 @@ on_frame(struct amqp *a, const uint8_t *frame)
                    AMQP_ERROR_OF("decode-error", "A frame does not begin with a performative."));
         return true;
     }
-    uint8_t kind = performative.descriptor;
-    if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE || a->is_detach_waiting) {
+    if (performative.descriptor == AMQP_CLOSE || a->is_detach_waiting) {
         if (amqp_must_await_replies(a))
             return false;
         /* The broker's replies that this frame was waiting for have arrived. Resume the
@@ -284,6 +282,7 @@ static void
 on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     link->pending_requests--;
+    link->session->pending_requests--;
     if (r->rpc.kind == RPC_LOGIN)
         link->queue = (uint32_t)r->login->login_token.queue;
     if (r->rpc.kind == RPC_TRANSACTION && link->is_coordinator)
@@ -407,6 +406,9 @@ deliver(struct stream *s, struct rpc_msg *rpc)
     }
     if (link != NULL && link->session == &a->held) {
         amqp_link_free_if_unused(a, link);
+        amqp_account(a);
+    } else if (link != NULL && link->is_leaving) {
+        amqp_continue_leaving(a, link);
         amqp_account(a);
     }
     rpc_free(rpc);

@@ -82,6 +82,8 @@ static void
 update(struct amqp *a, struct amqp_link *link)
 {
     struct amqp_session *session = link->session;
+    if (link->is_leaving)
+        return;
     if (link->credit == 0 && !link->is_presettled)
         requeue_waiting(a, link);
     if (link->credit > 0 && !list_is_empty(&link->waiting)) {

@@ -109,7 +109,9 @@ struct amqp_attach {
  *   attaching ──broker replies──► attached ──client detaches──► (freed)
  *       └──────────────┬─────────────┘                            ▲
  *                      ▼ error                                    │
- *                   failing ──no pending requests──► detached ────┘ */
+ *                   failing ──no pending requests──► detached ────┘
+ *
+ * In any state, a link that the client has ended is leaving until its requests have replies. */
 struct amqp_link {
     struct amqp_entry in_session;    /* Keyed by handle. */
     struct amqp_entry in_connection; /* Keyed by the link's client id at the broker. */
@@ -126,6 +128,9 @@ struct amqp_link {
     bool deletes_node;
     /* True once the server has asked the broker to delete the link's queue. */
     bool is_closing;
+    bool is_leaving;        /* True if the client has detached the link or ended its session. */
+    bool owes_detach;       /* True if the client's detach awaits its reply. */
+    bool detach_is_closing; /* The field `closed` of that detach. */
     bool is_producer;
     bool is_presettled;
     bool settles_second; /* True if the rcv-settle-mode is "second". */
@@ -217,6 +222,9 @@ struct amqp_session {
     /* True if the server has ended the session with an error. The session has no links,
      * and its frames are discarded until the client's end frame arrives. */
     bool is_discarding;
+    bool owes_end;             /* True if the client's end awaits its reply. */
+    uint32_t owed_detaches;    /* The number of links with owes_detach. */
+    uint32_t pending_requests; /* The sum over the session's links. */
     /* These three fields count transfer frames. */
     uint32_t next_incoming;
     uint32_t next_outgoing;
@@ -246,8 +254,7 @@ struct amqp {
     struct tree links;
     struct list due; /* Sessions that may have frames to send. */
     bool is_due;     /* True if tick() must run at the end of this event loop iteration. */
-    /* True if a frame that ends links, such as a detach, end or close, is waiting for the
-     * broker's pending replies. */
+    /* True if a frame, such as a close, is waiting in amqp_must_await_replies(). */
     bool is_detach_waiting;
     bool has_ended_transaction; /* Ends the current parse call. */
     /* The number of consecutive parse calls that ended with is_detach_waiting set. */
@@ -305,9 +312,12 @@ void amqp_on_performative(struct amqp *a,
                           const struct amqp_value *performative,
                           struct slice payload);
 
-/* Returns true if a frame that ends links must be parsed again later, because the broker
- * has not yet replied to all of the connection's requests. */
+/* Returns true if the current frame must be parsed again later, because the broker has not yet
+ * replied to all of the connection's requests. No link is leaving when it returns false. */
 bool amqp_must_await_replies(struct amqp *a) MUST_USE;
+/* Replies to the detach of a leaving link and to the end of its session, as far as their requests
+ * have replies. It may free both. */
+void amqp_continue_leaving(struct amqp *a, struct amqp_link *link);
 
 /* Frees the session and all its links. */
 void amqp_session_free(struct amqp *a, struct amqp_session *session);
@@ -345,9 +355,8 @@ void amqp_node_fill_login(const struct amqp *a,
 void amqp_node_describe(const struct amqp_link *link,
                         const struct amqp_attach *attach,
                         struct amqp_terminus *reply);
-/* Asks the broker to delete the link's queue if closing the link has that effect. Returns true if
- * the client's detach must then wait for the broker's reply, and be parsed again. */
-bool amqp_node_close(struct amqp *a, struct amqp_link *link);
+/* Asks the broker to delete the link's queue if closing the link has that effect. */
+void amqp_node_close(struct amqp *a, struct amqp_link *link);
 
 /* --- container.c --- */
 

@@ -60,6 +60,7 @@ amqp_link_request(
     r->ticket.queue = link->queue;
     a->logins += kind == RPC_LOGIN;
     link->pending_requests++;
+    link->session->pending_requests++;
     return r;
 }
 
@@ -186,6 +187,13 @@ stop_transfers(struct amqp *a, struct amqp_link *link)
         list_remove(&link->in_ready);
 }
 
+void
+amqp_link_leave(struct amqp *a, struct amqp_link *link)
+{
+    link->is_leaving = true;
+    stop_transfers(a, link);
+}
+
 /* Stops all transfers on the link and discards its deliveries. */
 static void
 stop(struct amqp *a, struct amqp_link *link)
@@ -241,8 +249,8 @@ amqp_link_free(struct amqp *a, struct amqp_link *link)
 
 /* --- Links that a transaction keeps logged in --- */
 
-static bool
-is_in_transaction(const struct amqp_link *link)
+bool
+amqp_link_is_in_transaction(const struct amqp_link *link)
 {
     LIST_FOREACH (node, &link->unsettled)
         if (list_is_linked(&CONTAINER_OF(node, struct amqp_unsettled, in_link)->in_transaction))
@@ -253,7 +261,7 @@ is_in_transaction(const struct amqp_link *link)
 void
 amqp_link_close(struct amqp *a, struct amqp_link *link)
 {
-    if (a->stream->ending != ENDING_NONE || !is_in_transaction(link)) {
+    if (a->stream->ending != ENDING_NONE || !amqp_link_is_in_transaction(link)) {
         amqp_link_free(a, link);
         return;
     }
@@ -261,6 +269,7 @@ amqp_link_close(struct amqp *a, struct amqp_link *link)
     /* The link keeps the deliveries that are in a transaction. If the connection is
      * lost before that transaction ends, they must count towards max-deliveries. */
     link->login->account.is_orderly = false;
+    link->is_leaving = false; /* The link must requeue the deliveries that still arrive. */
     stop_transfers(a, link);
     amqp_set_credit(a, link, 0, false);
     LIST_FOREACH_SAFE (node, &link->unsettled) {
@@ -274,6 +283,8 @@ amqp_link_close(struct amqp *a, struct amqp_link *link)
     }
     tree_remove(&link->session->links, &link->in_session.node);
     link->is_detached = true;
+    link->session->pending_requests -= link->pending_requests;
+    a->held.pending_requests += link->pending_requests;
     link->session = &a->held;
     link->in_session.number = link->in_connection.number;
     tree_insert(&a->held.links, &link->in_session.node);

@@ -26,6 +26,10 @@ struct request *amqp_link_request(
 /* Stops the link, and detaches it with an error once the broker has replied to all its
  * requests. If the link has already failed, the first error is used. */
 void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);
+/* Stops the transfers of a link that the client has ended, and sets is_leaving. */
+void amqp_link_leave(struct amqp *a, struct amqp_link *link);
+/* Returns true if one of the link's deliveries is in a transaction. */
+bool amqp_link_is_in_transaction(const struct amqp_link *link);
 /* Frees the link. The broker requeues the link's unacknowledged messages. */
 void amqp_link_free(struct amqp *a, struct amqp_link *link);
 /* Frees a link that the client has ended. If some of the link's deliveries are in a

@@ -201,12 +201,11 @@ amqp_node_describe(const struct amqp_link *link,
         (struct amqp_value){.type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_NEVER)};
 }
 
-bool
+void
 amqp_node_close(struct amqp *a, struct amqp_link *link)
 {
-    if (!link->deletes_node || link->is_closing || amqp_link_has_failed(link))
-        return false;
+    if (!link->deletes_node || amqp_link_has_failed(link))
+        return;
     link->is_closing = true;
     (void)amqp_link_request(a, link, RPC_LOGOUT, slice_of(NULL, 0), 0);
-    return amqp_must_await_replies(a);
 }

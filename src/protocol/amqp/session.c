@@ -3,7 +3,12 @@
  *
  * An error in a message rejects that message, and an error on a link detaches that
  * link. A frame with an unknown link handle ends its session. Any other violation of the
- * protocol closes the connection. */
+ * protocol closes the connection.
+ *
+ * The reply to a detach or end confirms the earlier outcomes of that link or session, so it waits
+ * until their requests have replies. The connection's other frames are handled meanwhile. A frame
+ * stops the input only if it depends on such a detach or end, or ends a part of a transaction
+ * (decision 55). */
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
@@ -171,17 +176,66 @@ on_close(struct amqp *a, struct amqp_fields *f)
     amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
 }
 
+/* Returns true if the end of the link can cause or depend on requests of other links. */
+static bool
+is_entangled(const struct amqp *a, const struct amqp_link *link)
+{
+    return link->is_coordinator ? a->held.links.count > 0 : amqp_link_is_in_transaction(link);
+}
+
+static bool
+has_entangled_link(const struct amqp *a, const struct amqp_session *session)
+{
+    for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n))
+        if (is_entangled(a, CONTAINER_OF(n, struct amqp_link, in_session.node)))
+            return true;
+    return false;
+}
+
+/* Replies to the client's end and frees the session, unless a request is pending. */
+static void
+continue_ending(struct amqp *a, struct amqp_session *session)
+{
+    if (session->pending_requests > 0)
+        return;
+    if (!session->is_discarding)
+        amqp_send_end(a, session, AMQP_NO_ERROR);
+    amqp_session_free(a, session);
+}
+
+void
+amqp_continue_leaving(struct amqp *a, struct amqp_link *link)
+{
+    struct amqp_session *session = link->session;
+    if (link->pending_requests > 0 || a->stream->ending != ENDING_NONE)
+        return;
+    if (link->owes_detach) {
+        link->owes_detach = false;
+        session->owed_detaches--;
+        if (!link->is_detached)
+            amqp_send_detach(a, link, link->detach_is_closing);
+        amqp_link_close(a, link);
+    }
+    if (session->owes_end)
+        continue_ending(a, session);
+}
+
 static void
 on_end(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
 {
     bool has_error = amqp_next(f).type != AMQP_NULL;
-    if (!roll_back_first(a, session, NULL))
+    if (session->is_transacted && has_entangled_link(a, session) &&
+        !roll_back_first(a, session, NULL))
         return;
-    if (!session->is_discarding)
-        amqp_send_end(a, session, AMQP_NO_ERROR);
-    for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n))
-        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_session.node), has_error);
-    amqp_session_free(a, session);
+    amqp_roll_back(a, session, NULL);
+    for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n)) {
+        struct amqp_link *link = CONTAINER_OF(n, struct amqp_link, in_session.node);
+        if (!link->is_leaving)
+            mark_orderly(link, has_error);
+        amqp_link_leave(a, link);
+    }
+    session->owes_end = true;
+    continue_ending(a, session);
 }
 
 /* Returns the link with the given handle. Returns NULL and closes the connection if a field
@@ -196,7 +250,7 @@ need_link(struct amqp *a,
     struct amqp_entry *entry = amqp_index_find(&session->links, handle);
     if (!amqp_check_fields(a, f))
         return NULL;
-    if (entry != NULL)
+    if (entry != NULL && !CONTAINER_OF(entry, struct amqp_link, in_session)->is_leaving)
         return CONTAINER_OF(entry, struct amqp_link, in_session);
     if (!roll_back_first(a, session, NULL))
         return NULL;
@@ -312,12 +366,17 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
     uint32_t handle = amqp_need_uint(f);
     bool is_closed = amqp_next_bool(f);
     struct amqp_link *link = need_link(a, session, handle, f);
-    if (link == NULL || !roll_back_first(a, NULL, link) || (is_closed && amqp_node_close(a, link)))
+    if (link == NULL || (is_entangled(a, link) && !roll_back_first(a, NULL, link)))
         return;
-    if (!link->is_detached)
-        amqp_send_detach(a, link, is_closed);
+    amqp_roll_back(a, NULL, link);
+    if (is_closed)
+        amqp_node_close(a, link);
     mark_orderly(link, amqp_next(f).type != AMQP_NULL);
-    amqp_link_close(a, link);
+    amqp_link_leave(a, link);
+    link->owes_detach = true;
+    link->detach_is_closing = is_closed;
+    session->owed_detaches++;
+    amqp_continue_leaving(a, link);
 }
 
 static void
@@ -328,6 +387,11 @@ on_session_frame(struct amqp *a,
 {
     struct amqp_fields f = amqp_fields_of(performative);
     if (session->is_discarding && performative->descriptor != AMQP_END)
+        return;
+    /* A new link may need the handle, the subscriber or the messages of a leaving one. */
+    bool must_wait = session->owes_end ||
+                     (session->owed_detaches > 0 && performative->descriptor == AMQP_ATTACH);
+    if (must_wait && amqp_must_await_replies(a))
         return;
     switch (performative->descriptor) {
     case AMQP_TRANSFER:

@@ -169,6 +169,7 @@ amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transacti
     }
     stream_send_transaction(a->stream, r, AMQP_REPLY_BYTES);
     link->pending_requests++;
+    link->session->pending_requests++;
 }
 
 void
@@ -176,6 +177,7 @@ amqp_transaction_commit(struct amqp *a, struct amqp_transaction *t, struct amqp_
 {
     stop_timeout(t);
     t->is_committing = true;
+    t->coordinator = link;
     link->transfer.transaction = (uint32_t)t->in_connection.number;
     amqp_transaction_submit(a, link, take_parts(a, t));
 }

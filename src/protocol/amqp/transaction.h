@@ -52,7 +52,8 @@ struct amqp_transaction {
      * out. */
     struct list_node in_expiring;
     uint64_t deadline_ms;
-    struct amqp_link *coordinator; /* The link on which the transaction was declared. */
+    /* The link on which the transaction was declared, or on which it is being committed. */
+    struct amqp_link *coordinator;
     /* The sends and outcomes, or NULL if the transaction is empty, has failed or is being
      * committed. */
     struct transaction *parts;

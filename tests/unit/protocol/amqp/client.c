@@ -14,6 +14,18 @@ struct rig rig;
 static struct bytes text;
 
 void
+send_frames_on(uint16_t channel, const char *frames)
+{
+    for (const char *at = frames; *at != '\0';) {
+        struct bytes body = {0};
+        bool is_sasl = strncmp(at, "SASL", 4) == 0;
+        at = notation_encode(at, &body);
+        rig_frame(&rig, is_sasl, channel, slice_of(body.data, body.size));
+        bytes_fini(&body);
+    }
+}
+
+void
 send_frames(const char *format, ...)
 {
     char line[2048];
@@ -21,13 +33,7 @@ send_frames(const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(line, sizeof line, format, arguments);
     va_end(arguments);
-    for (const char *at = line; *at != '\0';) {
-        struct bytes body = {0};
-        bool is_sasl = strncmp(at, "SASL", 4) == 0;
-        at = notation_encode(at, &body);
-        rig_frame(&rig, is_sasl, 0, slice_of(body.data, body.size));
-        bytes_fini(&body);
-    }
+    send_frames_on(0, line);
 }
 
 void

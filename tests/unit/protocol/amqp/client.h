@@ -9,6 +9,9 @@
 
 extern struct rig rig;
 
+/* Sends frames, separated by semicolons, on this channel. */
+void send_frames_on(uint16_t channel, const char *frames);
+
 /* Sends frames, separated by semicolons, on channel 0. */
 void send_frames(const char *format, ...) PRINTF_LIKE(1, 2);
 
@@ -49,6 +52,7 @@ void create_news_and_cms(void);
 Suite *suite_connection(void);
 Suite *suite_consumer(void);
 Suite *suite_content(void);
+Suite *suite_detach(void);
 Suite *suite_producer(void);
 Suite *suite_relay(void);
 Suite *suite_transactions(void);

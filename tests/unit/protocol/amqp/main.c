@@ -12,6 +12,7 @@ main(void)
     srunner_add_suite(runner, suite_relay());
     srunner_add_suite(runner, suite_transactions());
     srunner_add_suite(runner, suite_consumer());
+    srunner_add_suite(runner, suite_detach());
     srunner_add_suite(runner, suite_standard());
     srunner_add_suite(runner, suite_topics());
     srunner_run_all(runner, CK_ENV);
