@@ -271,6 +271,7 @@ struct consumer {
     uint64_t round_robin_seq;     /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/client/link.h). */
     bool is_presettled;
+    bool has_large_window; /* Selects the limit on unsent bytes. See client_progress(). */
     /* The options (enum link_option) of the AMQP link that was last attached to this
      * session. 0 if no link has attached since this node became the leader. */
     uint16_t link_options;

@@ -65,11 +65,18 @@ unsent_bytes(const struct client *c)
     return c->charged > c->sent ? c->charged - c->sent : 0;
 }
 
-static inline bool
-may_emit(const struct client *c)
+static inline uint64_t
+link_window_bytes(const struct consumer *consumer)
 {
+    return consumer->has_large_window ? LIMIT_PENDING_BYTES : LIMIT_LINK_UNSENT_BYTES;
+}
+
+static inline bool
+may_emit(const struct consumer *consumer)
+{
+    const struct client *c = consumer->client;
     uint64_t unsent = unsent_bytes(c);
-    uint64_t max = c->policy->is_link ? LIMIT_LINK_UNSENT_BYTES
+    uint64_t max = c->policy->is_link ? link_window_bytes(consumer)
                                       : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
@@ -145,7 +152,7 @@ next_in_flight(const struct consumer *consumer, const struct message *m)
 static void
 emit_all(struct broker *b, struct consumer *consumer)
 {
-    while (consumer->next_emit != NULL && may_emit(consumer->client) &&
+    while (consumer->next_emit != NULL && may_emit(consumer) &&
            consumer->restriction != RESTRICTION_DRAINING) {
         struct message *m = consumer->next_emit;
         consumer->next_emit = next_in_flight(consumer, m);
@@ -178,7 +185,7 @@ consumer_is_ready(const struct consumer *consumer)
     return consumer->client != NULL && !consumer->client->is_paused &&
            !consumer->client->is_unresponsive && consumer->next_emit == NULL &&
            consumer->restriction != RESTRICTION_UNSENT && wants_more(consumer) &&
-           may_emit(consumer->client);
+           may_emit(consumer);
 }
 
 enum consumer_limit
@@ -654,6 +661,10 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
     if (has_read && list_is_linked(&c->consumer->in_congested))
         list_remove(&c->consumer->in_congested); /* consumer_update() renews congested_ms. */
     client_set_unresponsive(c, signal->is_unresponsive);
+    /* Unsent bytes include the deliveries that wait for a commit. A link that reads therefore needs
+     * the window of a publisher to keep up with one (decision 230). */
+    if (has_read)
+        c->consumer->has_large_window = !c->consumer->is_presettled && !broker_is_contended(b);
     if (c->consumer->is_presettled)
         client_set_presettled_bytes(b, c, unsent_bytes(c));
     if (c->consumer->restriction == RESTRICTION_UNSENT)

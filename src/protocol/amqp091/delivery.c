@@ -2,7 +2,7 @@
  *
  * A delivery waits at its link as an RPC message that shares the body with the queue. It gets its
  * tag and its frames at the end of an event loop iteration, as far as the output space and the
- * shared prefetch limit allow. LIMIT_LINK_UNSENT_BYTES bounds the waiting deliveries. */
+ * shared prefetch limit allow. The broker's limit on unsent bytes bounds the waiting deliveries. */
 #include "protocol/amqp091/consumer.h"
 
 #include "base/minmax.h"

@@ -12,6 +12,8 @@
 #define FIRST     2
 #define SECOND    3
 
+#define LARGE_BYTES 100000
+
 static struct world w;
 static struct bytes output;
 static struct uuid ids[128]; /* Indexed by the first letter of the body. */
@@ -461,7 +463,7 @@ attach_presettled(uint32_t link)
 static void
 publish_large(unsigned count)
 {
-    static const uint8_t large[100000] = {'a'};
+    static const uint8_t large[LARGE_BYTES] = {'a'};
     for (unsigned i = 0; i < count; i++)
         world_send(&w, publish_request(slice_of(large, sizeof large), ""));
 }
@@ -483,6 +485,37 @@ START_TEST(a_presettled_drain_has_a_small_window_beside_another_queue)
     }
     world_tick(&w, 2 * CONTENTION_MS);
     ck_assert_str_eq(drain_output(), "2:a1 2:drained");
+}
+END_TEST
+
+/* Reports that the first link has sent all of its deliveries, and returns the number of deliveries
+ * that the next commit releases. */
+static uint64_t
+read_deliveries(uint64_t *sent_bytes, uint64_t count)
+{
+    struct signal *progress = world_signal(RPC_PROGRESS, link_conn(FIRST));
+    progress->bytes_sent = *sent_bytes += count * LARGE_BYTES;
+    broker_handle(w.b, &progress->rpc);
+    return (strlen(drain_output()) + 1) / strlen("2:a1 ");
+}
+
+/* With a smaller window than its publisher, a consumer of large messages falls behind. */
+START_TEST(a_link_that_reads_gets_as_much_per_commit_as_a_publisher)
+{
+    enum { SMALL = LIMIT_LINK_UNSENT_BYTES / LARGE_BYTES + 1 };
+    enum { LARGE = LIMIT_PENDING_BYTES / LARGE_BYTES + 1 };
+    bool is_presettled = _i == 1;
+    uint64_t sent_bytes = 0;
+    publish_large(100);
+    if (is_presettled)
+        attach_presettled(FIRST);
+    else
+        attach(FIRST, 100);
+    ck_assert_uint_eq(read_deliveries(&sent_bytes, 0), SMALL);
+    uint64_t count = read_deliveries(&sent_bytes, SMALL);
+    ck_assert_uint_eq(count, is_presettled ? SMALL : LARGE);
+    contention_record(&w.b->contention, 99, 0, true, w.b->clock.mono_ms);
+    ck_assert_uint_le(read_deliveries(&sent_bytes, count), SMALL);
 }
 END_TEST
 
@@ -511,6 +544,7 @@ suite_link(void)
     tcase_add_test(tc, links_are_served_round_robin);
     tcase_add_test(tc, a_drain_delivers_waiting_messages_and_cancels_the_remaining_credit);
     tcase_add_test(tc, a_drain_waits_for_a_slow_socket);
+    tcase_add_loop_test(tc, a_link_that_reads_gets_as_much_per_commit_as_a_publisher, 0, 2);
     tcase_add_test(tc, detach_requeues_sent_messages_at_the_tail_and_unsent_in_place);
     tcase_add_test(tc, a_new_leader_requeues_the_messages_of_links_immediately);
     tcase_add_test(tc, a_presettled_delivery_is_sent_only_after_its_removal_commits);
