@@ -29,9 +29,9 @@ struct prom;
 struct commit_watch {
     struct histogram commits;
     struct recent_min commit_us;
-    /* The median fsync time. Each sample is the mean since `syncs` was copied from the disk. */
-    uint64_t sync_us;
+    /* The disk's fsync times and the last log index when the target delay was last updated. */
     struct histogram syncs;
+    uint64_t syncs_index;
     uint64_t syncs_due_ms;
     struct {
         uint64_t index;

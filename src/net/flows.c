@@ -14,17 +14,32 @@
 /* The minimum is divided among at most this many threads, because a flow may use only one. */
 #define SHARES_MAX     4
 
-uint64_t
-flows_track_median(uint64_t estimate, uint64_t sample)
+/* Up to this size, the time of an fsync hardly depends on its size. */
+#define SMALL_SYNC_BYTES  (32u << 10)
+/* The rate at which a slow disk writes the log while it also writes the backlog and snapshots. */
+#define DISK_BYTES_PER_US 32
+
+/* Moves an estimate of a median by a limited step towards a sample, and returns the result. */
+static uint64_t
+track_median(uint64_t estimate, uint64_t sample)
 {
     return estimate == 0 ? sample : clamp_u64(sample, estimate * 3 / 4, estimate * 4 / 3 + 1);
+}
+
+void
+flows_add_sync(struct sync_estimate *e, uint64_t took_us, uint64_t size_bytes, uint64_t now_ms)
+{
+    if (size_bytes <= SMALL_SYNC_BYTES || took_us < e->small_us)
+        e->small_us = track_median(e->small_us, took_us);
+    recent_min_add(&e->fixed_us, excess_u64(took_us, size_bytes / DISK_BYTES_PER_US), now_ms);
 }
 
 /* With overlapping batches, a request waits for the previous commit and then for its own. The
  * fastest commit may have needed no fsync, and the fsync of a large batch takes longer. */
 uint64_t
-flows_target_us(uint64_t sync_us, uint64_t commit_us)
+flows_target_us(const struct sync_estimate *e, uint64_t commit_us)
 {
+    uint64_t sync_us = max_u64(e->small_us, e->fixed_us.value);
     return TARGET_WORK_US + 2 * max_u64(commit_us, sync_us) + 2 * sync_us;
 }
 

@@ -14,6 +14,8 @@
  *   F1 A flow without pending bytes admits a request of any size.
  *   F2 No flow stays full. If no reply arrives, flows_expire() frees the window.
  *   F3 A tenant's busy flows share one minimum window.
+ *   F4 The target excludes the time that a flood adds to each fsync. Otherwise a larger window would
+ *      raise the target, which would enlarge the window again.
  *
  * Each network thread has its own flows. The module does no I/O and reads no clock. */
 #ifndef HF_NET_FLOWS_H
@@ -21,6 +23,7 @@
 
 #include "base/container/list.h"
 #include "base/container/map.h"
+#include "base/recent_min.h"
 #include "rpc/rpc.h"
 
 /* The minimum window of a tenant on one node. Settlements and receives get two thirds of it,
@@ -72,12 +75,20 @@ struct flows {
     uint32_t counts[FLOW_TENANT_SLOTS]; /* The number of all flows by tenant. */
 };
 
-/* Moves an estimate of a median by a limited step towards a sample, and returns the result. The
- * estimate is 0 before the first sample. */
-uint64_t flows_track_median(uint64_t estimate, uint64_t sample);
+/* Estimates how long an fsync takes without a flood (F4). A zeroed struct has no samples. */
+struct sync_estimate {
+    uint64_t small_us; /* The median time of small fsyncs. A large one can only lower it. */
+    /* The shortest time of any fsync, less the time that its size explains. It reveals a disk that
+     * has become slower during a flood. */
+    struct recent_min fixed_us;
+};
 
-/* Returns the target delay for a leader with this median fsync time and shortest commit time. */
-uint64_t flows_target_us(uint64_t sync_us, uint64_t commit_us);
+/* Records the mean time and the mean size of the log's latest fsyncs. */
+void
+flows_add_sync(struct sync_estimate *e, uint64_t took_us, uint64_t size_bytes, uint64_t now_ms);
+
+/* Returns the target delay for a leader with these fsyncs and this shortest commit time. */
+uint64_t flows_target_us(const struct sync_estimate *e, uint64_t commit_us);
 
 /* Initializes the flows of one of `threads` network threads. */
 void flows_init(struct flows *s, unsigned threads);

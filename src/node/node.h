@@ -10,6 +10,7 @@
 #include "config/config.h"
 #include "config/memory_budget.h"
 #include "metrics/metrics.h"
+#include "net/flows.h"
 #include "net/net.h"
 #include "node/diagnostics.h"
 #include "node/iteration_watch.h"
@@ -99,6 +100,7 @@ struct node {
     uint64_t restored_index; /* The last log index in that backup, or 0. */
     struct endpoints *endpoints; /* NULL if metrics-listen is not set. */
     struct commit_watch watch;
+    struct sync_estimate sync_estimate;
     struct diagnostics diagnostics;
     struct mailbox box;
     /* The items that were removed from the mailbox `box` but are not handled yet. */

@@ -177,11 +177,13 @@ update_target_delay(struct node *n, uint64_t now_ms)
         disk_get_status(n->disk, &disk);
         uint64_t count = histogram_count(&disk.syncs) - histogram_count(&w->syncs);
         if (count > 0)
-            w->sync_us =
-                flows_track_median(w->sync_us, (disk.syncs.sum_us - w->syncs.sum_us) / count);
+            flows_add_sync(&n->sync_estimate, (disk.syncs.sum_us - w->syncs.sum_us) / count,
+                           rlog_bytes_after(replica_rlog(n->replica), w->syncs_index) / count,
+                           now_ms);
         w->syncs = disk.syncs;
+        w->syncs_index = w->last_index;
         w->syncs_due_ms = now_ms + SYNC_CHECK_MS;
-        replica_set_target(n->replica, flows_target_us(w->sync_us, w->commit_us.value));
+        replica_set_target(n->replica, flows_target_us(&n->sync_estimate, w->commit_us.value));
     }
     net_set_target_delay(n->net, replica_target_us(n->replica));
 }

@@ -107,10 +107,11 @@ async function connectHttp(requests) {
   }
   const connection = await HttpConnection.open(node.sqs_tls, { ca: site.cluster.ca });
   await connection.ask(requests(site).hello()); // Ends the login timeout.
-  const request = requests(site).send(BATCH);
+  const batch = Math.min(depth ?? BATCH, BATCH);
+  const request = requests(site).send(batch);
   if (depth === undefined) return repeat(connection.socket, request);
   return async () => {
-    for (; ; work.finish(BATCH)) assert.ok((await connection.ask(request)).status < 300);
+    for (; ; work.finish(batch)) assert.ok((await connection.ask(request)).status < 300);
   };
 }
 

@@ -7,7 +7,7 @@
 // default): alone, beside the quiet queue, and beside it in a modest form with about 256 messages in flight. The output
 // has the medians of the rounds: the quiet queue's latencies relative to the modest form, and the load's rate relative
 // to being alone. With --rate, the floods instead ignore that max-publish-rate, and the latencies are relative to an
-// idle cluster.
+// idle cluster. The last floods have large bodies regardless of --size, and their modest form has four connections.
 //
 // All publishes have durability 2. The load uses a follower, or the leader with --leader. The quiet client uses the same
 // node, or another follower with --apart. It has its own access key unless --same-key is given.
@@ -40,9 +40,9 @@ const RATE = options.rate;
 const BODY = "x".repeat(options.size ?? 256);
 const QUIET_INTERVAL_MS = 5;
 const WARM_UP_SECS = 0.5;
-const PAGED_MESSAGES = 80e6 / (256 + BODY.length); // Every flood adds to a backlog that has reached the disk.
+const PAGED_BYTES = 80e6; // Every flood adds to a backlog that has reached the disk.
 const DRAIN_RATE_MAX = 120e6 / (256 + BODY.length);
-// The protocol, the connections, the messages in flight on each, and the modest form.
+// The protocol, the connections, the messages in flight on each, the modest form, and the size of a large body in KiB.
 const LOADS = [
   ["websocket", 4, 1000, { depth: 64 }],
   ["websocket", 256, 16, { connections: 16 }],
@@ -51,11 +51,14 @@ const LOADS = [
   ["amqp", 256, 16, { connections: 16 }],
   ["sqs", 400, 10, { connections: 25 }],
   ["smq", 400, 10, { connections: 25 }],
+  ["websocket", 256, 4, { connections: 4, depth: 1 }, 32],
+  ["amqp", 300, 2, { connections: 4, depth: 1 }, 60],
+  ["sqs", 400, 1, { connections: 4 }, 16],
 ];
 
 const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor(values.length * share)] ?? NaN;
 const median = (values) => quantile(values, 0.5);
-const row = (name, ...cells) => console.log(name.padEnd(22) + cells.map((cell) => String(cell).padStart(11)).join(""));
+const row = (name, ...cells) => console.log(name.padEnd(30) + cells.map((cell) => String(cell).padStart(11)).join(""));
 
 const cluster = await Cluster.up();
 const leader = await cluster.waitLeader();
@@ -106,7 +109,7 @@ async function publishQuietly(client, seconds) {
 
 /** Starts a flooder, and returns the result of use(passed). passed() returns the flooder's number of messages. */
 async function withFlooder(load, use) {
-  const site = { ...load, node, ca: cluster.info.ca, queue: "flood", body: BODY };
+  const site = { ...load, node, ca: cluster.info.ca, queue: "flood" };
   const flooder = fork(new URL("flooder.mjs", import.meta.url), [JSON.stringify(site)]);
   const exited = once(flooder, "exit");
   async function receive() {
@@ -129,11 +132,15 @@ async function withFlooder(load, use) {
 /** Returns the load's messages per second, and the latencies of the quiet client if there is one. */
 async function measure(load, quiet) {
   const stored = () => ctl("queue", "show", "flood").messages;
-  const missing = (load.drains ? DRAIN_RATE_MAX * (SECONDS + WARM_UP_SECS) : PAGED_MESSAGES) - stored();
+  const wanted = load.drains ? DRAIN_RATE_MAX * (SECONDS + WARM_UP_SECS) : PAGED_BYTES / (256 + load.body.length);
+  const missing = wanted - stored();
   if (missing > 0 && RATE === undefined)
-    await withFlooder({ key: load.key, protocol: "websocket", connections: 4, depth: 1024 }, async (passed) => {
-      while ((await passed()) < missing) await sleep(100);
-    });
+    await withFlooder(
+      { ...load, drains: false, protocol: "websocket", connections: 4, depth: 1024 },
+      async (passed) => {
+        while ((await passed()) < missing) await sleep(100);
+      },
+    );
   const wait = (seconds) => (quiet ? publishQuietly(quiet, seconds) : sleep(1000 * seconds));
   if (!quiet) await sleep(1000); // The cluster must forget the quiet client.
   return withFlooder(load, async (passed) => {
@@ -171,11 +178,13 @@ async function run() {
   const idle = RATE && { ms: await publishQuietly(quiet, SECONDS) };
   row("load", "p50 ms", "ratio", "p99 ms", "ratio", "messages/s", "alone", "ratio", "modest");
   row("goal", "", "<= 3", "", "<= 3", "", "", ">= 0.7");
+  row("goal with large bodies", "", "<= 4");
   for (const drains of RATE ? [false] : [false, true]) {
-    for (const [protocol, connections, depth, modest] of LOADS) {
-      const name = `${drains ? "drain" : "flood"} ${protocol} ${connections}x${depth}`;
-      if (!name.match(options.only ?? "") || (drains && protocol === "batches")) continue;
-      const load = { key, protocol, connections, drains, depth: RATE ? undefined : depth };
+    for (const [protocol, connections, depth, modest, kib] of LOADS) {
+      const name = `${drains ? "drain" : "flood"} ${protocol} ${connections}x${depth}${kib ? ` ${kib} KiB` : ""}`;
+      if (!name.match(options.only ?? "") || (drains && (protocol === "batches" || kib))) continue;
+      const body = kib ? "x".repeat(kib * 1024) : BODY;
+      const load = { key, protocol, body, connections, drains, depth: RATE ? undefined : depth };
       await compare(name, load, modest, quiet, idle);
       if (!drains) ctl("msg", "purge", "--all", "--yes", "--queue", "flood");
     }

@@ -62,11 +62,49 @@ START_TEST(window_follows_the_target_delay)
     static const uint64_t syncs_us[] = {200, 4000, 200};
     struct request_flow *f = flows_get(&flows, 1, 1, true);
     for (size_t i = 0; i < 3; i++) {
-        flows.target_us = flows_target_us(syncs_us[i], 100);
+        flows.target_us = flows_target_us(&(struct sync_estimate){.small_us = syncs_us[i]}, 100);
         uint64_t delay_us = flood(f, syncs_us[i], 5);
         ck_assert_uint_gt(delay_us, flows.target_us * 3 / 4);
         ck_assert_uint_lt(delay_us, flows.target_us * 5 / 4);
     }
+}
+END_TEST
+
+/* Floods for 20 seconds a disk that needs fixed_us for an fsync, writes 50 MB/s, and sometimes stalls
+ * because of the backlog. Two batches overlap. Returns the largest window. */
+static uint64_t
+flood_disk(struct request_flow *f, struct sync_estimate *e, uint64_t fixed_us)
+{
+    uint64_t max_bytes = 0;
+    for (uint64_t end_us = flows.now_us + 20000000, round = 0; flows.now_us < end_us; round++) {
+        flows.target_us = flows_target_us(e, 100);
+        struct flow_ticket ticket = fill(f);
+        uint64_t batch_bytes = (f->sent - f->replied) / 2;
+        uint64_t sync_us = fixed_us + batch_bytes / 50 + (round % 50 >= 40 ? 50000 : 0);
+        flows.now_us += 2 * sync_us;
+        flows_add_sync(e, sync_us, batch_bytes, flows.now_us / 1000);
+        flows_reply(&flows, &ticket);
+        max_bytes = max_u64(max_bytes, f->window_bytes);
+    }
+    return max_bytes;
+}
+
+START_TEST(flood_that_slows_the_disk_does_not_raise_its_own_target)
+{
+    struct sync_estimate e = {0};
+    flows_add_sync(&e, 500, REQUEST_BYTES, 0);
+    ck_assert_uint_eq(flood_disk(flows_get(&flows, 1, 1, true), &e, 500), FLOW_MIN_BYTES);
+}
+END_TEST
+
+/* The disk is slow from the start, or becomes slow when the flood begins. */
+START_TEST(window_grows_on_a_disk_that_is_slow_by_itself)
+{
+    struct sync_estimate e = {0};
+    flows_add_sync(&e, _i == 0 ? 50000 : 500, REQUEST_BYTES, 0);
+    uint64_t window_bytes = flood_disk(flows_get(&flows, 1, 1, true), &e, 50000);
+    ck_assert_uint_gt(window_bytes, UINT64_C(2) * FLOW_MIN_BYTES);
+    ck_assert_uint_le(flows.target_us, 5 * 50000);
 }
 END_TEST
 
@@ -149,9 +187,12 @@ START_TEST(base_time_ignores_queueing_and_follows_a_lasting_change)
     ck_assert_uint_eq(m.value, 10);
     recent_min_add(&m, 50, UINT64_C(2) * RECENT_MIN_PERIOD_MS);
     ck_assert_uint_eq(m.value, 40);
-    ck_assert_uint_eq(flows_track_median(0, 300), 300);
-    ck_assert_uint_eq(flows_track_median(300, 1000000), 401);
-    ck_assert_uint_eq(flows_track_median(401, 300), 300);
+    static const uint64_t samples_us[] = {300, 1000000, 300}, medians_us[] = {300, 401, 300};
+    struct sync_estimate e = {0};
+    for (size_t i = 0; i < 3; i++) {
+        flows_add_sync(&e, samples_us[i], REQUEST_BYTES, 0);
+        ck_assert_uint_eq(e.small_us, medians_us[i]);
+    }
 }
 END_TEST
 
@@ -516,6 +557,8 @@ suite_windows(void)
     tcase_set_timeout(t, 120);
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, window_follows_the_target_delay);
+    tcase_add_test(t, flood_that_slows_the_disk_does_not_raise_its_own_target);
+    tcase_add_loop_test(t, window_grows_on_a_disk_that_is_slow_by_itself, 0, 2);
     tcase_add_test(t, unused_window_does_not_grow);
     tcase_add_test(t, full_flow_blocks_no_other_queue_tenant_or_ack);
     tcase_add_test(t, busy_flows_of_a_tenant_share_one_minimum);
