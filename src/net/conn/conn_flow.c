@@ -9,6 +9,7 @@
  * this thread, so a client that does not read cannot block its flow. */
 #include "net/conn/conn_steps.h"
 
+#include "base/minmax.h"
 #include "net/deliver.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"
@@ -18,6 +19,9 @@
 #define API_ENTRY_BYTES   512
 /* A long poll without messages takes at least a second. */
 #define SHORT_POLL_US     500000
+/* The bytes of a message beyond this size count twice. The minimum window suits small messages,
+ * whose cost is mostly overhead that never reaches the disk. */
+#define SMALL_BYTES       2048
 
 static bool
 uses_queue_wait(const struct rpc_msg *rpc)
@@ -47,12 +51,20 @@ is_likely_long_poll(const struct conn *c, const struct rpc_msg *rpc)
            !flows_has_backlog(&c->worker->flows, c->tenant->number, api_flow_queue(r));
 }
 
+/* Returns the cost of `count` messages that have this size together. */
+static size_t
+weigh(size_t size_bytes, uint64_t count)
+{
+    return size_bytes + excess_u64(size_bytes, max_u64(count, 1) * SMALL_BYTES);
+}
+
 static size_t
 api_cost_bytes(const struct api_request *r)
 {
     if (r->operation > API_EXTEND || api_is_release(&r->rpc))
         return 0;
-    return API_REQUEST_BYTES + (size_t)r->entries * API_ENTRY_BYTES + api_request_sent_bytes(r);
+    return API_REQUEST_BYTES + (size_t)r->entries * API_ENTRY_BYTES +
+           weigh(api_request_sent_bytes(r), r->entries);
 }
 
 /* Returns the bytes that a message takes of its flow's window, or 0 if it belongs to no flow. */
@@ -63,7 +75,11 @@ cost_bytes(const struct rpc_msg *rpc)
         return api_cost_bytes(CONTAINER_OF(rpc, const struct api_request, rpc));
     if (!rpc_is_request(rpc->kind) || rpc->kind == RPC_LOGIN || rpc->kind == RPC_ADMIN)
         return 0;
-    return CONTAINER_OF(rpc, const struct request, rpc)->charged_bytes;
+    const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
+    if (rpc->kind == RPC_TRANSACTION)
+        return weigh(r->charged_bytes,
+                     r->transaction->send_count + r->transaction->settlement_count);
+    return weigh(r->charged_bytes, rpc->kind == RPC_BATCH ? r->batch->count : 1);
 }
 
 static struct flow_ticket *

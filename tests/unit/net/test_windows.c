@@ -8,6 +8,7 @@
 #include "net/conn/conn_steps.h"
 #include "protocol/http/http.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 
 #include <stdatomic.h>
 
@@ -246,6 +247,36 @@ START_TEST(connection_gets_a_whole_turn_across_two_full_flows)
     map_fini(&w.by_number);
     timers_clear(&w.timers, &w.flow_timer);
     heap_fini(&w.timers.heap);
+    flows_fini(&w.flows);
+}
+END_TEST
+
+/* The requests have the same size, and are one large message or a batch of small ones. */
+START_TEST(a_large_body_takes_twice_its_size_of_the_window)
+{
+    enum { COUNT = 32, SIZE = COUNT * REQUEST_BYTES };
+    static struct worker w;
+    static struct conn c;
+    w = (struct worker){.tick.now_ms = 1};
+    c = (struct conn){.worker = &w, .tenant = &w.budget.unauthenticated, .state = CONN_OPEN};
+    struct request publish = {.rpc.kind = RPC_PUBLISH, .charged_bytes = SIZE};
+    struct request batch = {.rpc.kind = RPC_BATCH, .charged_bytes = SIZE};
+    struct request transaction = {.rpc.kind = RPC_TRANSACTION, .charged_bytes = SIZE};
+    struct api_request *send = api_request_new(API_SEND, 0, slice_from_text("a"), 1);
+    batch.batch = &(struct client_batch){.count = COUNT};
+    transaction.transaction = &(struct transaction){.send_count = _i == 2 ? 1 : COUNT};
+    send->send[0].publish.body = rig_body_new(SIZE);
+    struct rpc_msg *rpcs[] = {&publish.rpc, &send->rpc, &transaction.rpc, &transaction.rpc,
+                              &batch.rpc};
+    flows_init(&w.flows, 1);
+    w.flows.target_us = TARGET_US;
+    map_insert(&w.by_number, &c.in_map, map_hash_u64(0));
+    worker_send(&w, rpcs[_i]);
+    conn_admit_requests(&w);
+    ck_assert_uint_eq((w.flows.sent + SIZE / 8) / SIZE, _i <= 2 ? 2 : 1);
+    rpc_free(&send->rpc);
+    map_remove(&w.by_number, &c.in_map);
+    map_fini(&w.by_number);
     flows_fini(&w.flows);
 }
 END_TEST
@@ -567,6 +598,7 @@ suite_windows(void)
     tcase_add_test(t, base_time_ignores_queueing_and_follows_a_lasting_change);
     tcase_add_test(t, only_independent_clients_contend);
     tcase_add_test(t, connection_gets_a_whole_turn_across_two_full_flows);
+    tcase_add_loop_test(t, a_large_body_takes_twice_its_size_of_the_window, 0, 5);
     tcase_add_test(t, a_receive_with_the_queues_wait_counts_after_a_prompt_empty_reply);
     tcase_add_test(t, a_long_poll_counts_while_its_queue_has_a_backlog);
     tcase_add_loop_test(t, held_long_polls_pass_together_when_the_backlog_ends, 0, 2);
