@@ -270,13 +270,25 @@ end_slot(const struct line *l)
     model_check_progress();
 }
 
-/* Removes the options of the line `node`. The size of archive segments stays, because an archive is
- * trimmed in whole segments. */
+static bool
+limits_an_archive(void)
+{
+    static const char name[] = "archive-max-bytes=";
+    for (unsigned i = 0; i < current->count; i++) {
+        const char *setting = strstr(current->lines[i], name);
+        if (setting != NULL && setting[strlen(name)] != '0')
+            return true;
+    }
+    return false;
+}
+
+/* Removes the options of the line `node`. The size of archive segments stays if an archive has a size
+ * limit, at which it is trimmed in whole segments. */
 static void
 make_plain(struct line *l)
 {
     char text[LINE_BYTES] = "node";
-    if (line_has(l, "archive-segment"))
+    if (line_has(l, "archive-segment") && limits_an_archive())
         (void)snprintf(text, sizeof text, "node archive-segment=%s",
                        line_text(l, "archive-segment"));
     (void)line_parse(l, text);
