@@ -891,6 +891,29 @@ test("a redrive searches a long destination, and ignores it only if it has nothi
   for (const queue of ["w", "long"]) await ch.purgeQueue(queue);
 });
 
+test("a redrive finds the dead letters that a queue holds, however long that queue or its destination is", async () => {
+  const ch = await declareOrigins("/");
+  await ch.assertQueue("long");
+  await ch.assertQueue("held", { deadLetterExchange: "", deadLetterRoutingKey: "long" });
+  await ch.assertQueue("w", { deadLetterExchange: "", deadLetterRoutingKey: "held" });
+  const reject = async () => {
+    const length = lengthOf("held") + 1;
+    await publish(ch, "", "w", "a");
+    ch.reject(await get(ch, "w", { noAck: false }), false);
+    await until(() => lengthOf("held") === length);
+  };
+  await reject();
+  await bury(ch, "held");
+  assert.equal(ctl("dlq", "redrive", "held", "--all").redriven, 1);
+
+  await reject();
+  for (let i = 0; i < 21; i++) await bury(ch, "long");
+  // A slow machine can reach the command's deadline.
+  const { status, stdout, stderr } = run("dlq", "redrive", "held", "--all");
+  assert.match(stdout + stderr, status === 0 ? /1 of 1 / : /took too long.*--filter origin=held/);
+  for (const queue of ["w", "held", "long"]) await ch.deleteQueue(queue);
+});
+
 test("lists count forwarded dead letters at their origin, except those that wait for a retry", async () => {
   const ch = await declareOrigins("/", "w", "v");
   await ch.assertQueue("retry", { messageTtl: 600000, deadLetterExchange: "", deadLetterRoutingKey: "loop" });

@@ -1,7 +1,8 @@
 /* Finds the queue in which a command must look for forwarded dead letters.
  *
  * The search reads the destinations of the dead-letter exchange, in memory and on disk, until it
- * meets a message with the right origin in each. If there is none, it reads the command's queue. */
+ * meets a message with the right origin in each. If there is none, it reads the command's queue.
+ * The command fails if the search cannot finish before its deadline. */
 #include "admin/commands/messages/forwarded.h"
 
 #include "admin/authz.h"
@@ -15,10 +16,11 @@
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "queue/message/origin.h"
+#include "queue/senders.h"
 
-/* A destination counts as a holder if the search reaches this limit in it. */
-#define SEARCH_MESSAGES_MAX   100000
-/* The limit for the command's own queue, unless forwarded_is_last_stop(). */
+/* The search leaves this much of the command's time for the command itself. */
+#define SEARCH_MARGIN_MS      2000
+/* The limit for the command's own queue if no dead-letter exchange leads to it. */
 #define UNLIKELY_MESSAGES_MAX 1000
 #define STEP_MESSAGES         5000
 
@@ -31,7 +33,7 @@ struct search {
     uint64_t queues[FORWARDED_REACH_MAX + 1];
     uint32_t count, next, found;
     /* The progress in queues[next]. */
-    uint32_t examined;
+    uint64_t examined;
     bool has_seen, has_match;
     struct uuid seen;
 };
@@ -71,8 +73,10 @@ examine_cb(void *ctx, struct message *m)
 static enum status
 search_queue(struct broker *b, struct search *search, const struct queue *in)
 {
-    bool is_likely = in != search->q || forwarded_is_last_stop(in->state, in);
-    uint32_t max = is_likely ? SEARCH_MESSAGES_MAX : UNLIKELY_MESSAGES_MAX;
+    /* If the command's queue is a dead-letter-queue and has no match, the command fails anyway. */
+    bool is_likely = in != search->q || (!queue_is_dead_target(in->state, in) &&
+                                         senders_have_dead_letters_for(in->state, in));
+    uint64_t max = is_likely ? UINT64_MAX : UNLIKELY_MESSAGES_MAX;
     struct scan_range range = scan_range_of(in->state, in, false);
     range.is_backward = true;
     while (search->examined < max) {
@@ -87,8 +91,19 @@ search_queue(struct broker *b, struct search *search, const struct queue *in)
         search->seen = progress.seen;
         search->has_seen = true;
     }
-    search->has_match = is_likely;
     return ST_OK;
+}
+
+/* Sends the reply for an error of search_queue(), and frees the command. */
+static void
+fail_search(struct command *command, const struct queue *q, enum status st)
+{
+    unsigned code = scan_failure(st);
+    command_refuse(command, code,
+                   "cannot find the dead letters of %s. %s To skip the search, name the queue "
+                   "that holds them: 'dlq redrive QUEUE --all --filter origin=%s', or origin=* "
+                   "for those of all queues",
+                   q->name, failure_text(code), q->name);
 }
 
 /* Returns true if the search is complete. Otherwise takes ownership of the command. */
@@ -104,7 +119,11 @@ search_step(struct command *command, struct search *search, const struct queue *
             continue;
         enum status st = search_queue(b, search, in);
         if (st != ST_OK) {
-            if (st != ST_AGAIN || search->step_left > 0)
+            if (st != ST_AGAIN || node_now_ms() + SEARCH_MARGIN_MS >= command->deadline_ms) {
+                fail_search(command, q, st);
+                return false;
+            }
+            if (search->step_left > 0)
                 return command_has_scanned(command, st, command_run);
             if (!command_begin_op(command))
                 return false;
