@@ -198,6 +198,7 @@ enum broken {
 
     /* The mutants of transactions, which tests/sim/mutant/mutant.c describes. */
     BROKEN_OVERTAKING,
+    BROKEN_EARLY_ACK,
     BROKEN_SPLIT,
     BROKEN_OUTCOME,
 

@@ -54,6 +54,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/disk_faults.c \
 	tests/sim/disk_snapshot.c \
 	tests/sim/client/client_windows.c \
+	tests/sim/client/client_worker.c \
 	tests/sim/client/importer.c \
 	tests/sim/client/scheduler.c \
 	tests/sim/link.c \

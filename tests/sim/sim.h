@@ -27,7 +27,7 @@
 #include "tests/sim/plan.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 42
+#define SIM_CLIENTS_MAX 44
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's

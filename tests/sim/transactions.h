@@ -11,7 +11,9 @@
  * operator ends consumers and LEDGER_SOURCE has an ack timeout.
  *
  * Nothing else removes a message, so each item in the journal is in exactly one of the other two
- * queues. */
+ * queues.
+ *
+ * Some runs have a third connection, the worker, which uses its own queues (client_worker.c). */
 #ifndef HF_SIM_TRANSACTIONS_H
 #define HF_SIM_TRANSACTIONS_H
 
@@ -23,6 +25,12 @@
 #define LEDGER_TRANSACTIONS 400
 #define LEDGER_ITEMS        4 /* The maximum number of items in one transaction. */
 #define LEDGER_HELD         8
+
+#define WORKER_INPUT   "worker-input"
+#define WORKER_BURST   4 /* The number of inputs that are created together. */
+#define WORKER_STEPS   16
+#define WORKER_INPUTS  200
+#define WORKER_OUTPUTS 600
 
 struct sim_client;
 
@@ -45,7 +53,31 @@ struct ledger_transaction {
     struct uuid ids[LEDGER_ITEMS];
 };
 
+/* The state of the worker's connection. */
+struct worker_channel {
+    uint32_t requests; /* The number of pending transactions. */
+    bool has_failed;   /* If set, the steps are sent again when no transaction is pending. */
+    /* The inputs whose outputs have no result yet. The first `sent` of them are on their way. */
+    uint32_t count, sent;
+    struct worker_step {
+        struct uuid id;
+        uint32_t input;
+        uint32_t output;
+    } steps[WORKER_STEPS];
+};
+
+struct sim_worker {
+    uint32_t client; /* The id of its coordinator, or 0 if the run has no worker. */
+    bool has_queues;
+    uint32_t input_count;
+    uint32_t output_count;
+    bool is_confirmed[WORKER_INPUTS];
+    uint64_t connections[WORKER_OUTPUTS]; /* The connection that has published each output. */
+    struct worker_channel channel;
+};
+
 struct transaction_ledger {
+    struct sim_worker worker;
     uint32_t item_count;
     uint32_t count; /* The number of elements of `transactions` in use. */
     struct ledger_transaction transactions[LEDGER_TRANSACTIONS];
@@ -71,6 +103,20 @@ void ledger_wake(struct sim *s, struct sim_client *c);
 
 /* Handles an RPC message that has reached a coordinator or its link. */
 void ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
+
+/* client_worker.c. c is the worker's coordinator. */
+
+/* Sends the worker's next requests, and returns the number of inputs that it holds. */
+uint32_t worker_act(struct sim *s, struct sim_client *c);
+
+/* Handles a delivery that has reached the worker's link. */
+void worker_got_input(struct sim *s, const struct sim_client *c, const struct delivery *d);
+
+/* Handles the reply to one of the worker's transactions. May drop the connection. */
+void worker_replied(struct sim *s, struct sim_client *c, const struct request *r);
+
+/* Checks the worker's queues in the final state. */
+void worker_finish(struct sim *s, const struct state *state);
 
 /* checker_transactions.c */
 

@@ -124,6 +124,7 @@ ledger_finish(struct sim *s, const struct state *state)
         check_outcome(s, state, index, sent[index]);
     mem_free(journal);
     mem_free(others);
+    worker_finish(s, state);
 }
 
 void

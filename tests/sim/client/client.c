@@ -320,7 +320,9 @@ static void
 open_ledger(struct sim *s)
 {
     s->ledger = mem_calloc(1, sizeof *s->ledger);
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < (s->options.world % 2 == 0 ? 3 : 2); i++) {
+        if (i == 2)
+            s->ledger->worker.client = s->client_count;
         open_one(s, CLIENT_LEDGER);
         open_one(s, CLIENT_LEDGER_LINK);
     }

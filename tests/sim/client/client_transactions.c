@@ -2,6 +2,7 @@
  * before it sends its next transaction, and never repeats one. */
 #include "tests/sim/client/client.h"
 
+#include "base/minmax.h"
 #include "broker/internal.h"
 #include "rpc/transaction.h"
 #include "tests/sim/outputs.h"
@@ -90,6 +91,12 @@ commit(struct sim *s, struct sim_client *c)
     client_send(s, c, transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index)));
 }
 
+static bool
+is_worker(const struct sim *s, const struct sim_client *c)
+{
+    return c->id == s->ledger->worker.client;
+}
+
 static void
 connect_both(struct sim *s, struct sim_client *c, struct sim_client *link)
 {
@@ -102,6 +109,11 @@ connect_both(struct sim *s, struct sim_client *c, struct sim_client *link)
     r->login->role = ROLE_SUBSCRIBER;
     r->login->link =
         (struct link_fields){sizeof LEDGER_SOURCE - 1, LEDGER_SOURCE, .may_create = true};
+    if (is_worker(s, c)) {
+        s->ledger->worker.channel = (struct worker_channel){0};
+        r->login->link =
+            (struct link_fields){sizeof WORKER_INPUT - 1, WORKER_INPUT, .may_create = true};
+    }
     client_send(s, link, r);
     r = request_new(RPC_LOGIN, c->conn->number, slice_of(NULL, 0));
     r->login->role = ROLE_PUBLISHER;
@@ -164,7 +176,10 @@ ledger_wake(struct sim *s, struct sim_client *c)
         return;
     if (c->conn == NULL)
         connect_both(s, c, link);
-    if (c->is_open) {
+    if (c->is_open && is_worker(s, c)) {
+        c->ledger.held_count = (uint32_t)min_u64(worker_act(s, c), LEDGER_HELD);
+        grant_credit(s, &c->ledger, link);
+    } else if (c->is_open) {
         commit(s, c);
         grant_credit(s, &c->ledger, link);
         operate(s, link->conn);
@@ -179,7 +194,9 @@ ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     struct sim_client *coordinator = c->kind == CLIENT_LEDGER ? c : c - 1;
     struct ledger_client *k = &coordinator->ledger;
     k->heard_us = s->now_us;
-    if (rpc->kind == RPC_TRANSACTION)
+    if (rpc->kind == RPC_TRANSACTION && is_worker(s, c))
+        worker_replied(s, c, CONTAINER_OF(rpc, struct request, rpc));
+    else if (rpc->kind == RPC_TRANSACTION)
         ledger_replied(s, k, CONTAINER_OF(rpc, struct request, rpc));
     /* Unlike in a real connection, the registration has the client id of the transactions. Its reply
      * is not logged, so no transaction may be pending behind it. */
@@ -195,6 +212,10 @@ ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     if (rpc->kind != RPC_DELIVERY)
         return;
     const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
+    if (is_worker(s, coordinator)) {
+        worker_got_input(s, c, d);
+        return;
+    }
     assert(k->held_count < LEDGER_HELD);
     k->held[k->held_count++] =
         (struct ledger_delivery){d->id, get_u32(d->body->data), (uint32_t)c->conn->received};
