@@ -15,6 +15,7 @@
 #include "rpc/connection_id.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* One RECORD_LOGGED_REPLIES record for this gateway. */
@@ -262,20 +263,38 @@ shorten_wait(const struct gateway *g, struct api_request *api_request)
     api_request->poll_started_ms += 1000 * waited_secs;
 }
 
+/* Sequence numbers wrap around. */
+static int
+compare_requests(const void *a, const void *b)
+{
+    int32_t ahead =
+        (int32_t)((*(struct rpc_msg *const *)a)->seq - (*(struct rpc_msg *const *)b)->seq);
+    return (ahead > 0) - (ahead < 0);
+}
+
+/* Retries the requests in their original order, also across clients, because a connection can have
+ * several clients whose requests depend on each other. */
 static void
 retry_all(struct gateway *g)
 {
-    LIST_FOREACH (in_clients, &g->clients) {
-        struct gateway_client *client = gateway_client_of(in_clients);
-        LIST_FOREACH (node, &client->pending) {
-            if (pending_of(node)->kind == RPC_API_REQUEST)
-                shorten_wait(g, CONTAINER_OF(pending_of(node), struct api_request, rpc));
-            gateway_client_forward(g, client, pending_of(node));
-        }
-        if (client->is_closed && !list_is_empty(&client->pending))
+    struct rpc_msg **requests =
+        mem_calloc(g->status.pending_requests + 1, sizeof(struct rpc_msg *));
+    size_t count = 0;
+    LIST_FOREACH (in_clients, &g->clients)
+        LIST_FOREACH (node, &gateway_client_of(in_clients)->pending)
+            requests[count++] = pending_of(node);
+    qsort(requests, count, sizeof(struct rpc_msg *), compare_requests);
+    for (size_t i = 0; i < count; i++) {
+        struct rpc_msg *pending = requests[i];
+        struct gateway_client *client = gateway_client_find(g, pending->conn);
+        if (pending->kind == RPC_API_REQUEST)
+            shorten_wait(g, CONTAINER_OF(pending, struct api_request, rpc));
+        gateway_client_forward(g, client, pending);
+        if (client->is_closed && pending->in_queue.next == &client->pending.head)
             gateway_client_put_closed(g, client);
     }
-    g->status.retried_total += g->status.pending_requests;
+    mem_free(requests);
+    g->status.retried_total += count;
 }
 
 void

@@ -68,6 +68,19 @@ START_TEST(uncommitted_publishes_are_retried_in_order)
 }
 END_TEST
 
+START_TEST(the_requests_of_several_clients_are_retried_in_order)
+{
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_log_in(HOME, 2, ROLE_PUBLISHER);
+    rig->loses[OLD][HOME] = rig->loses[OLD][OTHER] = LOSES_ALL;
+    rig_send(HOME, rig_message(2, "a"));
+    rig_send(HOME, rig_message(1, "b"));
+    rig_send(HOME, rig_message(2, "c"));
+    rig_fail_over(NEXT);
+    expect_reported(HOME, "2:ok 1:ok 2:ok");
+}
+END_TEST
+
 /* The client sends an invalid ack and then a valid ack. After the failover, both
  * replies must be read from the log. If the acks were retried instead, the new leader
  * could reject the second or accept the first. */
@@ -590,6 +603,7 @@ failover_suite(void)
         an_idle_consumer_is_reattached_but_a_closed_one_is_not,
         the_previous_session_id_is_valid_if_the_resume_reply_was_lost,
         the_previous_session_id_probes_the_connection_of_a_lost_resume,
+        the_requests_of_several_clients_are_retried_in_order,
         a_link_continues_with_its_remaining_credit,
         a_drain_whose_completion_was_lost_completes_on_the_next_leader,
         a_presettled_link_gets_a_lost_delivery_from_the_log,
