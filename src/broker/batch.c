@@ -183,6 +183,15 @@ batch_untie(struct broker *b)
     b->batches.current_request.is_tied = false;
 }
 
+static bool
+is_definition(enum record_type type)
+{
+    return type == RECORD_QUEUE_CREATE || type == RECORD_QUEUE_DELETE ||
+           type == RECORD_SETTINGS_SET || type == RECORD_METADATA_SET ||
+           type == RECORD_SUBSCRIPTION_SET || type == RECORD_SUBSCRIPTION_EDIT ||
+           type == RECORD_SUBSCRIPTION_DELETE;
+}
+
 struct slice
 batch_add(struct broker *b, struct leader_queue *lq, const struct record *record)
 {
@@ -197,6 +206,8 @@ batch_add(struct broker *b, struct leader_queue *lq, const struct record *record
         s->current_request.is_tied = true;
     if (lq != NULL)
         lq->written += bytes->size - before;
+    else if (is_definition(record->type))
+        s->last_definition = s->open;
     if (record->type != RECORD_ACK && record->type != RECORD_NACK) {
         slot->is_urgent = true;
         if (slot->is_sync)
@@ -238,6 +249,7 @@ batch_set_config(struct broker *b)
 {
     assert(b->batches.bytes.size > 0);
     batch_slot(&b->batches, b->batches.open)->is_config = true;
+    b->batches.last_definition = b->batches.open;
 }
 
 uint64_t

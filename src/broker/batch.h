@@ -105,6 +105,9 @@ struct batches {
     /* The size of the logged replies (broker/reply_log.h) that are added to the open
      * batch when it closes. */
     size_t logged_reply_bytes;
+    /* The last batch that has changed a queue, a binding, a credential or a setting. Unlike
+     * batch_slot.is_config, it also covers transient queues. */
+    uint64_t last_definition;
     uint64_t committed_ms; /* The timestamp of the last committed batch. */
     /* The next two fields are times of the monotonic clock, not cluster times. */
     /* Until when the open batch may stay open if it has only acks and nacks. */

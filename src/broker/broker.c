@@ -521,6 +521,7 @@ handle_unknown(struct broker *b, struct rpc_msg *rpc)
         connection_set_chain(b, rpc, false); /* The original may have been a publish. */
         reply_refuse(b, NULL, r, r->code, batch_required_for_read(b));
     } else if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
+        connection_report_failure(b, rpc, batch_required_for_read(b));
         reply_refuse(b, NULL, r, FAILURE_NO_QUEUE, batch_required_for_read(b));
     } else {
         rpc_free(rpc);

@@ -403,7 +403,14 @@ static void
 remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
 {
     uint32_t count = t->settlement_count;
-    if (count == 0)
+    for (uint32_t i = 0; t->is_plain_publish && i < count; i++) {
+        const struct transaction_settlement *s = &t->settlements[i];
+        struct gateway_client *consumer =
+            gateway_client_find(g, rpc_client_id(rpc_connection(conn), s->client));
+        if (s->code == 0 && consumer != NULL && consumer->sent != NULL)
+            remove_sent(consumer, &s->settle.id);
+    }
+    if (count == 0 || t->is_plain_publish)
         return;
     struct transaction_settlement *sorted = mem_copy(t->settlements, count * sizeof *sorted);
     qsort(sorted, count, sizeof *sorted, compare_settlements);
@@ -484,7 +491,7 @@ record_reply(struct gateway *g,
         if (pending->credit.cancels)
             client->reattach_state.link_options |= LINK_IS_PASSIVE;
     } else if (kind == RPC_TRANSACTION && reply->code == 0) {
-        remove_settled(g, client->conn, pending->transaction);
+        remove_settled(g, client->conn, replied->transaction);
     } else if (kind == RPC_ADMIN) {
         record_admin(&client->reattach_state, pending->admin, reply);
     } else if (kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_LOGGING_IN) {

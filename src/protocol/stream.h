@@ -145,8 +145,8 @@ struct stream {
     /* If not 0, the connection's consumers get no new messages while the client has sent nothing
      * for this long. It is less than the consumer timeout, and is set at the same time. */
     uint32_t unresponsive_ms;
-    /* The pending publishes for which the client expects no reply. The protocol may have to send
-     * them again, so the end of the input does not close the connection until this is 0. */
+    /* The pending publishes and other requests that the client does not wait for. The protocol may
+     * have to send them later, so the end of the input does not close the connection until this is 0. */
     uint32_t unconfirmed;
     /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
      * the event loop iteration in which this time is reached. */

@@ -238,7 +238,8 @@ code_transaction(struct codec *c, struct transaction *t)
     CODE(c, t->credential.generation);
     code_actor(c, &t->actor);
     CODE(c, t->is_plain_publish);
-    CODE(c, t->is_chained);
+    CODE(c, t->is_overflow_fatal);
+    CODE(c, t->reports_unroutable);
     CODE(c, t->has_send_results);
     CODE_COUNT(c, t->targets, t->target_count, LIMIT_TRANSACTION_TARGETS);
     for (uint32_t i = 0; i < t->target_count; i++)
@@ -254,6 +255,7 @@ code_transaction(struct codec *c, struct transaction *t)
         CODE_UP_TO(c, t->settlements[i].client, RPC_CLIENTS - 1);
         code_settle(c, &t->settlements[i].settle);
         CODE(c, t->settlements[i].settle.may_be_deleted);
+        CODE_UP_TO(c, t->settlements[i].position, t->send_count);
     }
 }
 
@@ -515,8 +517,10 @@ put_up(struct codec *c, struct rpc_msg *rpc)
 {
     size_t begin = encoded_begin(c, rpc->kind);
     c->needed_version = 0;
-    if (rpc_is_request(rpc->kind))
+    if (rpc_is_request(rpc->kind)) {
         code_rpc_seq(c, rpc);
+        (void)code_number(c, rpc->is_chained, 1);
+    }
     (void)code_up(c, rpc->kind, rpc);
     encoded_end(c->out, begin);
 }
@@ -553,10 +557,12 @@ decode_request(const struct encoded_msg *item)
     struct codec c = {0};
     encoded_open(&c, item);
     uint32_t number = rpc_is_request(item->kind) ? read_u32(&c.in) : 0;
+    bool is_chained = rpc_is_request(item->kind) && code_number(&c, 0, 1) != 0;
     struct rpc_msg *rpc = code_up(&c, item->kind, NULL);
     if (rpc == NULL)
         return NULL;
-    *rpc = (struct rpc_msg){.conn = item->conn, .kind = item->kind, .seq = number};
+    *rpc = (struct rpc_msg){
+        .conn = item->conn, .kind = item->kind, .is_chained = is_chained, .seq = number};
     if (reader_done(&c.in))
         return rpc;
     rpc_free(rpc);

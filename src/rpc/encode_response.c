@@ -211,6 +211,8 @@ code_send_results(struct codec *c, struct transaction *t)
         else if (CODE_UP_TO(c, send->result, SEND_SKIPPED) >= SEND_OVERFLOWED)
             CODE_UP_TO(c, send->code, FAILURE_END - 1);
     }
+    for (uint32_t i = 0; t->is_plain_publish && i < t->settlement_count; i++)
+        CODE_UP_TO(c, t->settlements[i].code, FAILURE_END - 1);
 }
 
 static void

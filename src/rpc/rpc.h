@@ -86,6 +86,9 @@ struct rpc_msg {
     /* For a pending request, its gateway's score for the leaders that failed while they had the
      * request (gateway/retry_limit.c). */
     unsigned failure_score : 3;
+    /* If set, the request has no effect and fails with FAILURE_CHAIN_BROKEN unless the chain of its
+     * connection is intact (broker/client/connection.h). */
+    unsigned is_chained : 1;
     /* On the leader, the number by which the broker knows the gateway of the client's
      * node (broker/gateways.h). */
     uint16_t origin;
@@ -626,8 +629,7 @@ struct signal {
     struct rpc_msg rpc;
     /* The total number of deliveries whose complete frame was passed to TLS, and the
      * sum of their charge_bytes. Replies and other frames are not counted. */
-    uint64_t frames_sent;
-    uint64_t bytes_sent;
+    uint64_t frames_sent, bytes_sent;
     /* For RPC_CLOSED, true if the node closed the connection because the client was
      * silent for consumer-timeout-secs. The client's session then cannot be resumed. */
     bool is_timed_out;

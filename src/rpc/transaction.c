@@ -160,7 +160,8 @@ transaction_add_settlement(struct transaction *t,
         return fits ? FAILURE_NO_MEMORY : FAILURE_TRANSACTION_SIZE;
     }
     t->settlements = settlements;
-    settlements[t->settlement_count++] = (struct transaction_settlement){client, *settle};
+    settlements[t->settlement_count++] = (struct transaction_settlement){
+        .client = client, .settle = *settle, .position = (uint16_t)t->send_count};
     return 0;
 }
 

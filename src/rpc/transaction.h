@@ -66,9 +66,14 @@ struct transaction_send {
 
 struct transaction_settlement {
     /* The consumer that received the delivery, as its index among the connection's clients
-     * (rpc_client()). The transaction fails if that consumer has ended. */
+     * (rpc_client()). A real transaction fails if that consumer has ended. */
     uint32_t client;
     struct settle_fields settle; /* The transaction owns the reference settle.reason. */
+    /* In a plain publish, the number of sends that precede the settlement. */
+    uint16_t position;
+    /* Set by the successful reply to a plain publish: 0, FAILURE_CHAIN_BROKEN if one of those sends
+     * has broken the chain, or FAILURE_NO_QUEUE if the consumer has ended. */
+    uint16_t code;
 };
 
 struct transaction {
@@ -82,12 +87,14 @@ struct transaction {
     bool is_plain_publish;
     /* If set, each send has its own result, and neither a missing route nor a queue's length limit
      * fails the request. A plain publish then has 0 to LIMIT_PLAIN_SENDS sends, which are stored one
-     * by one up to the first that fails. It creates no target. */
+     * by one up to the first that fails. It creates no target. It may also have up to
+     * LIMIT_PLAIN_SENDS settlements, each with its own result. Without sends and settlements, it
+     * waits for a commit, or only tests the chain if it has rpc_msg.is_chained. */
     bool has_send_results;
-    /* If set, the request fails with FAILURE_CHAIN_BROKEN unless the connection's last nonempty
-     * transaction has succeeded on the same leader, without SEND_FAILED. A registered connection can
-     * thus pipeline publishes and still retry them in order. */
-    bool is_chained;
+    /* If set, SEND_OVERFLOWED breaks the chain, unless its code is FAILURE_LENGTH_LIMIT. */
+    bool is_overflow_fatal;
+    /* If set, the sender reports SEND_UNROUTABLE to its client, so no later reply may precede it. */
+    bool reports_unroutable;
     uint32_t target_count;
     uint32_t send_count;
     uint32_t settlement_count;

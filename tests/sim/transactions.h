@@ -28,7 +28,7 @@
 
 #define WORKER_INPUT   "worker-input"
 #define WORKER_BURST   4 /* The number of inputs that are created together. */
-#define WORKER_STEPS   16
+#define WORKER_STEPS   32
 #define WORKER_INPUTS  200
 #define WORKER_OUTPUTS 600
 
@@ -57,9 +57,10 @@ struct ledger_transaction {
 struct worker_channel {
     uint32_t requests; /* The number of pending transactions. */
     bool has_failed;   /* If set, the steps are sent again when no transaction is pending. */
-    /* The inputs whose outputs have no result yet. The first `sent` of them are on their way. */
+    /* The publishes and acks that have no result yet. The first `sent` of them are on their way. */
     uint32_t count, sent;
     struct worker_step {
+        bool is_ack;
         struct uuid id;
         uint32_t input;
         uint32_t output;
@@ -126,7 +127,7 @@ void ledger_replied(struct sim *s, struct ledger_client *k, const struct request
 /* Checks that the state has no partial transaction. Call it after each applied log entry. */
 void ledger_check_balance(struct sim *s, const struct state *state);
 
-/* Applies the mutants that skip a settlement to a transaction that the broker is about to handle. */
+/* Applies the mutants of settlements to a transaction that the broker is about to handle. */
 void ledger_mutate(struct broker *b, struct request *r);
 
 /* Checks the final state against the replies that the clients have received. */

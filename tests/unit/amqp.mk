@@ -22,5 +22,5 @@ tests_unit_test_amqp_LDADD = src/broker/libbroker.a $(AMQP_LIBS) $(UNIT_LIBS)
 AMQP091_RIG = $(AMQP_RIG) tests/unit/protocol/amqp091/rig.c tests/unit/protocol/amqp091/rig.h
 check_PROGRAMS += tests/unit/test-amqp091
 tests_unit_test_amqp091_SOURCES = $(AMQP091_RIG) tests/unit/protocol/amqp091/test_connection.c \
-	tests/unit/protocol/amqp091/test_consumers.c tests/unit/protocol/amqp091/suites.h
+	tests/unit/protocol/amqp091/test_consumers.c tests/unit/protocol/amqp091/test_order.c tests/unit/protocol/amqp091/suites.h
 tests_unit_test_amqp091_LDADD = src/broker/libbroker.a $(AMQP091_LIBS) $(UNIT_LIBS)

@@ -1,6 +1,7 @@
 /* Authorizes API requests, routes them to their handlers and posts their replies. */
 #include "broker/api/api.h"
 
+#include "base/minmax.h"
 #include "broker/admin/fence.h"
 #include "broker/api/declare.h"
 #include "broker/delivery/dispatch.h"
@@ -25,6 +26,14 @@ api_refuse(struct broker *b, struct api_request *request, unsigned code)
     b->refusals[code - FAILURE_FIRST]++;
     request->code = (uint16_t)code;
     api_reply(b, request, batch_barrier(b));
+}
+
+uint64_t
+api_definition_batch(const struct broker *b, const struct api_request *request)
+{
+    if (b->batches.current_request.is_tied)
+        return batch_required_for_read(b);
+    return max_u64(b->batches.last_definition, connection_failure_batch(b, &request->rpc));
 }
 
 /* The lease timer may still be waiting for its turn, and a zero-length lease ends before that timer
@@ -126,7 +135,9 @@ void
 api_handle(struct broker *b, struct api_request *request)
 {
     const struct queue *q = api_target(b, request);
-    unsigned code = api_authorize(b, q, request);
+    unsigned code =
+        connection_skips(b, &request->rpc) ? FAILURE_CHAIN_BROKEN : api_authorize(b, q, request);
+    request->rpc.is_chained = false; /* A parked request does not depend on later publishes. */
     if (code == 0 && is_frozen(b, q, request))
         code = FAILURE_MOVING;
     if (code != 0) {

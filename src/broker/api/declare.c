@@ -372,5 +372,5 @@ api_declare(struct broker *b, struct api_request *r)
     if (q != NULL && postpone(b, leader_queue_of(q), r))
         return;
     unsigned code = r->operation == API_DECLARE ? declare_execute(b, r) : undeclare(b, r);
-    api_finish(b, r, code, batch_required_for_read(b));
+    api_finish(b, r, code, api_definition_batch(b, r));
 }

@@ -22,8 +22,9 @@ struct connection {
     struct request *login; /* The login while it waits for its client id, or NULL. */
     uint64_t deadline_ms;  /* The monotonic time at which that wait ends. */
     struct timer retry;
-    bool is_chain_intact; /* False after a reattach, because the last result is unknown. */
-    struct list queues;   /* See connection_queues(). */
+    bool is_chain_intact;   /* False after a reattach, because the last result is unknown. */
+    uint64_t failure_batch; /* See connection_report_failure(). */
+    struct list queues;     /* See connection_queues(). */
 };
 
 static int
@@ -86,10 +87,12 @@ connection_container(const struct broker *b, uint64_t id)
 }
 
 bool
-connection_is_chain_intact(const struct broker *b, const struct rpc_msg *request)
+connection_skips(const struct broker *b, const struct rpc_msg *request)
 {
+    if (!request->is_chained)
+        return false;
     const struct connection *c = find(b, connection_id(b, request->origin, request->conn));
-    return c != NULL && c->is_chain_intact;
+    return c == NULL || !c->is_chain_intact;
 }
 
 void
@@ -98,6 +101,21 @@ connection_set_chain(struct broker *b, const struct rpc_msg *request, bool is_in
     struct connection *c = find(b, connection_id(b, request->origin, request->conn));
     if (c != NULL)
         c->is_chain_intact = is_intact;
+}
+
+void
+connection_report_failure(struct broker *b, const struct rpc_msg *request, uint64_t batch)
+{
+    struct connection *c = find(b, connection_id(b, request->origin, request->conn));
+    if (c != NULL)
+        c->failure_batch = batch;
+}
+
+uint64_t
+connection_failure_batch(const struct broker *b, const struct rpc_msg *request)
+{
+    const struct connection *c = find(b, connection_id(b, request->origin, request->conn));
+    return c == NULL ? BATCH_NONE : c->failure_batch;
 }
 
 struct list *

@@ -10,6 +10,10 @@
  * may have reconnected before the leader has learned that the old connection or its node is gone.
  * A connection on an unresponsive node loses its client id to the new connection.
  *
+ * A registered connection has a chain, which lets it pipeline requests that depend on its earlier
+ * publishes (decision 211). The chain is intact if this leader has handled the connection's last
+ * nonempty transaction, and the sender will neither retry a part of it nor end its channel over it.
+ *
  * Core thread of the leader only. */
 #ifndef HF_BROKER_CONNECTION_H
 #define HF_BROKER_CONNECTION_H
@@ -40,11 +44,14 @@ struct list *connection_queues(const struct broker *b, uint64_t id);
 /* Returns true if the connection is registered and its node responds. */
 bool connection_is_responsive(struct broker *b, uint64_t id);
 
-/* Returns true if the sender of a request is registered, and this leader has recorded that its
- * latest publish request succeeded. See transaction.is_chained. */
-bool connection_is_chain_intact(const struct broker *b, const struct rpc_msg *request);
+/* Returns true if the request has rpc_msg.is_chained, and its connection's chain is not intact. */
+bool connection_skips(const struct broker *b, const struct rpc_msg *request);
 /* Records whether a publish request has succeeded, if its sender is registered. */
 void connection_set_chain(struct broker *b, const struct rpc_msg *request, bool is_intact);
+/* Records that the reply to a request reports a failure when `batch` commits. */
+void connection_report_failure(struct broker *b, const struct rpc_msg *request, uint64_t batch);
+/* Returns the batch for which a reply must wait so as not to precede such a report. */
+uint64_t connection_failure_batch(const struct broker *b, const struct rpc_msg *request);
 
 /* Registers a connection. Takes ownership of login, and replies to it now or after a wait. The
  * reply has the error FAILURE_CLIENT_ID if another connection keeps the client id. */

@@ -255,7 +255,9 @@ link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
     const struct link_fields *link = &login->login->link;
-    unsigned code = selective_admit(b, tenant_of_key(b->state, link->key, NULL), link->selector);
+    unsigned code = connection_skips(b, &login->rpc) ? FAILURE_CHAIN_BROKEN : 0;
+    if (code == 0)
+        code = selective_admit(b, tenant_of_key(b->state, link->key, NULL), link->selector);
     if (code == 0)
         code = prepare_node(b, login);
     if (code == 0)
@@ -285,8 +287,9 @@ link_attach(struct broker *b, struct request *login)
     reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));
 }
 
-/* Credit is not replicated. The gateway sends it to the next leader after a
- * failover. */
+/* Credit is not replicated. The gateway sends confirmed credit to the next leader, ahead of the
+ * requests that it retries. The reply to a poll or to chained credit therefore waits until the
+ * earlier requests are committed. */
 void
 link_credit(struct broker *b, struct client *c, struct request *r)
 {
@@ -297,6 +300,11 @@ link_credit(struct broker *b, struct client *c, struct request *r)
         browser_set_credit(b, c, credit);
         return;
     }
+    if (connection_skips(b, &r->rpc)) {
+        reply_refuse(b, c, r, FAILURE_CHAIN_BROKEN, batch_required_for_read(b));
+        return;
+    }
+    bool is_ordered = r->rpc.is_chained || (c->link_options & LINK_IS_PASSIVE);
     link_set_credit(b, consumer, r->credit);
     if (r->credit.cancels) {
         c->link_options |= LINK_IS_PASSIVE;
@@ -308,7 +316,7 @@ link_credit(struct broker *b, struct client *c, struct request *r)
         reply_ok(b, NULL, r, REPLY_STATUS, batch_open_number(b));
         return;
     }
-    reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
+    reply_ok(b, c, r, REPLY_STATUS, is_ordered ? batch_required_for_read(b) : BATCH_NONE);
     consumer_update(b, consumer);
     dispatch(b, c->lq);
 }

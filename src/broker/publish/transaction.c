@@ -6,7 +6,8 @@
  *
  * The sends of a plain publish with has_send_results are independent. Each is checked and stored
  * before the next. The request ends with its turn, which breaks the connection's chain. The other
- * clients thus do not wait behind thousands of pipelined messages that each have many copies. */
+ * clients thus do not wait behind thousands of pipelined messages that each have many copies. The
+ * settlements of such a request take effect between its sends, for as long as the chain is intact. */
 #include "broker/publish/transaction.h"
 
 #include "base/mem.h"
@@ -33,7 +34,9 @@
 #include <string.h>
 
 /* An upper bound on the records that create a queue or topic, including the audit event. */
-#define CREATION_BYTES 4096
+#define CREATION_BYTES   4096
+/* An upper bound on the records of one settlement without a reason. */
+#define SETTLEMENT_BYTES (2 * BATCH_RECORD_FIXED_BYTES)
 
 _Static_assert(LIMIT_TRANSACTION_BYTES <= BATCH_GROUP_MAX_BYTES,
                "a transaction must fit in one log entry");
@@ -54,6 +57,9 @@ struct commit {
     uint64_t copies;
     uint64_t route_steps;
     bool is_sync;
+    bool breaks_chain;
+    bool has_failure; /* True if the sender will report a failure to its client. */
+    uint32_t settled; /* The number of independent settlements that have a result. */
 };
 
 static struct leader_queue *
@@ -188,6 +194,16 @@ mark_awaiting_target(const struct commit *x, unsigned code)
         if (m != NULL)
             m->awaits_target = true;
     }
+}
+
+static void
+apply_settlement(const struct commit *x, struct client *c, const struct settle_fields *settle)
+{
+    struct message *m = settle_find_delivery(c, settle);
+    if (m != NULL)
+        (void)settle_apply(x->b, c, m, settle);
+    /* The consumer's gateway must see the reply before a redelivery of the message. */
+    c->last_required_batch = batch_open_number(x->b);
 }
 
 /* --- Targets --- */
@@ -626,17 +642,53 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
     return 0;
 }
 
+/* Handles the independent settlements that precede send number `position`. */
+static void
+settle_before(struct commit *x, uint32_t position)
+{
+    struct transaction *t = x->t;
+    for (; x->settled < t->settlement_count; x->settled++) {
+        struct transaction_settlement *s = &t->settlements[x->settled];
+        if (s->position > position)
+            return;
+        struct client *c = consumer_client(x, x->settled);
+        s->code = x->breaks_chain ? FAILURE_CHAIN_BROKEN : c == NULL ? FAILURE_NO_QUEUE : 0;
+        x->has_failure |= s->code != 0;
+        if (s->code == 0)
+            apply_settlement(x, c, &s->settle);
+    }
+}
+
+static void
+note_result(struct commit *x, const struct transaction_send *send)
+{
+    if (send->result == SEND_UNROUTABLE)
+        x->has_failure |= x->t->reports_unroutable;
+    if (send->result != SEND_OVERFLOWED)
+        return;
+    x->has_failure = true;
+    x->breaks_chain |= x->t->is_overflow_fatal && send->code != FAILURE_LENGTH_LIMIT;
+}
+
 static void
 publish_each(struct commit *x)
 {
     size_t start_bytes = x->b->batches.bytes.size;
+    size_t reserved_bytes = (size_t)x->t->settlement_count * SETTLEMENT_BYTES;
     unsigned code = 0;
     for (uint32_t i = 0; i < x->t->send_count; i++) {
         struct transaction_send *send = &x->t->sends[i];
+        settle_before(x, i);
         send->result = code == 0 ? SEND_STORED : SEND_SKIPPED;
         send->code = (uint16_t)code;
-        if (code != 0 || (code = publish_send(x, i, x->b->batches.bytes.size - start_bytes)) == 0)
+        if (code != 0)
             continue;
+        code = publish_send(x, i, x->b->batches.bytes.size - start_bytes + reserved_bytes);
+        if (code == 0) {
+            note_result(x, send);
+            continue;
+        }
+        x->breaks_chain = x->has_failure = true;
         send->result = SEND_FAILED;
         send->code = (uint16_t)code;
         if (i > 0 && code == FAILURE_TRANSACTION_SIZE)
@@ -644,6 +696,7 @@ publish_each(struct commit *x)
         x->b->refusals[code - FAILURE_FIRST]++;
         count_rejection(x, i, code);
     }
+    settle_before(x, UINT32_MAX);
 }
 
 /* --- The request --- */
@@ -656,7 +709,7 @@ check(struct commit *x)
     if (code == 0 && has_independent_sends(x->t)) {
         for (uint32_t i = 0; i < x->t->send_count; i++)
             x->is_sync = x->is_sync || x->t->sends[i].publish.fields.durability == 2;
-        return x->t->send_count > LIMIT_PLAIN_SENDS || x->t->settlement_count > 0
+        return x->t->send_count > LIMIT_PLAIN_SENDS || x->t->settlement_count > LIMIT_PLAIN_SENDS
                    ? FAILURE_TRANSACTION_SIZE
                    : 0;
     }
@@ -686,14 +739,9 @@ apply(const struct commit *x)
             store_send(x, i);
     }
     for (uint32_t i = 0; i < t->settlement_count; i++) {
-        const struct settle_fields *settle = &t->settlements[i].settle;
         struct client *c = consumer_client(x, i);
-        struct message *m = c == NULL ? NULL : settle_find_delivery(c, settle);
-        if (m == NULL)
-            continue;
-        (void)settle_apply(x->b, c, m, settle);
-        /* The consumer's gateway must see the reply before a redelivery of the message. */
-        c->last_required_batch = batch_open_number(x->b);
+        if (c != NULL)
+            apply_settlement(x, c, &t->settlements[i].settle);
     }
 }
 
@@ -729,6 +777,12 @@ void
 transaction_handle(struct broker *b, struct client *c, struct request *r)
 {
     struct transaction *t = r->transaction;
+    bool is_empty = t->send_count + t->settlement_count == 0;
+    bool is_skipped = connection_skips(b, &r->rpc);
+    if (is_empty && r->rpc.is_chained && !is_skipped) {
+        reply_ok(b, c, r, REPLY_STATUS, connection_failure_batch(b, &r->rpc));
+        return;
+    }
     struct commit x = {
         .b = b,
         .r = r,
@@ -743,7 +797,6 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
     work_set_tenant(b, x.tenant);
     work_charge(b, WORK_DECISION_STEPS * (t->target_count + t->send_count + t->settlement_count));
-    bool is_skipped = t->is_chained && !connection_is_chain_intact(b, &r->rpc);
     unsigned code = is_skipped ? FAILURE_CHAIN_BROKEN : check(&x);
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0 && has_independent_sends(t))
@@ -753,11 +806,13 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     else
         mark_awaiting_target(&x, code);
     route_release(b);
-    if (t->send_count + t->settlement_count > 0)
-        connection_set_chain(b, &r->rpc, code == 0 && transaction_failure(t) == 0);
+    if (!is_empty)
+        connection_set_chain(b, &r->rpc, code == 0 && !x.breaks_chain);
     if (code == 0 && may_overdraw(t) && x.tenant != NULL)
         r->reply.number = publish_rate_wait_ms(b, x.tenant);
     uint64_t batch = batch_barrier(b);
+    if (x.has_failure)
+        connection_report_failure(b, &r->rpc, batch);
     if (code == 0)
         reply_ok(b, c, r, REPLY_STATUS, batch);
     else

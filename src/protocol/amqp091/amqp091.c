@@ -8,11 +8,13 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "protocol/amqp091/connection.h"
+#include "rpc/api_request.h"
 
 #define HEADER       "AMQP\0\0\11\1"
 #define HEADER_0_9   "AMQP\1\1\0\11" /* Some clients of 0-9-1 send this header. */
 #define HEADER_BYTES 8
 #define PROBE_MS     30000
+#define RESUME_TURNS 8     /* The maximum number of turns of a waiting channel in one tick(). */
 #define FREE_BYTES   16384 /* Memory up to this size is not reported to src/net. */
 
 /* --- Timers --- */
@@ -54,6 +56,8 @@ report(struct amqp091 *a)
     s->due_ms = a->is_due ? s->tick->now_ms : heartbeat_deadline_ms(a);
     if (a->publisher.retry_ms != 0)
         s->due_ms = min_u64(s->due_ms, a->publisher.retry_ms);
+    if (a->resume_ms != 0)
+        s->due_ms = min_u64(s->due_ms, a->resume_ms);
 }
 
 /* Continues the closing channels, and sends deliveries. Channels share the output space
@@ -84,8 +88,15 @@ static void
 tick(struct stream *s)
 {
     struct amqp091 *a = s->state;
-    amqp091_publisher_flush(a);
-    serve_due(a);
+    bool has_resumed;
+    unsigned turns = 0;
+    do {
+        amqp091_publisher_flush(a);
+        amqp091_consumers_flush(a);
+        serve_due(a);
+        has_resumed = ++turns < RESUME_TURNS && amqp091_resume(a);
+    } while (has_resumed);
+    a->resume_ms = turns == RESUME_TURNS ? s->tick->now_ms + 1 : 0;
     if (s->tick->now_ms >= heartbeat_deadline_ms(a)) {
         if (output_unsent_bytes(&s->out) == 0)
             amqp091_put_frame(output_begin(&s->out), AMQP091_FRAME_HEARTBEAT, 0, slice_of(NULL, 0));
@@ -131,7 +142,7 @@ on_close(struct amqp091 *a)
     free_channels(a);
     a->stream->ops->log_out(a->stream, a->registration);
     a->registration = NULL;
-    amqp091_send_barrier(a, 0);
+    amqp091_send_barrier(a, 0, false);
     a->phase = AMQP091_PHASE_CLOSING;
     a->stream->is_busy = true;
 }
@@ -223,19 +234,19 @@ parse(struct stream *s, uint8_t *data, size_t size)
 
 /* --- From the broker --- */
 
-static void
-on_transaction(struct amqp091 *a, const struct request *r)
+/* Takes ownership of a reply if the leader has skipped its request, and returns true in that case. */
+static bool
+keep_skipped(struct amqp091_channel *ch, struct rpc_msg *reply)
 {
-    uint16_t channel;
-    if (r->context_size == 0) {
-        amqp091_publisher_replied(a, r);
-        return;
-    }
-    memcpy(&channel, r->context, sizeof channel);
-    if (channel == 0)
-        confirm_close(a);
-    else
-        amqp091_call_replied(amqp091_channel_find(a, channel), &r->rpc);
+    unsigned code = reply->kind == RPC_API_REQUEST
+                        ? CONTAINER_OF(reply, struct api_request, rpc)->code
+                        : CONTAINER_OF(reply, struct request, rpc)->reply.code;
+    if (code != FAILURE_CHAIN_BROKEN)
+        return false;
+    assert(ch->skipped == NULL);
+    ch->skipped = reply;
+    amqp091_wait(ch);
+    return true;
 }
 
 /* Takes ownership of rpc. */
@@ -255,7 +266,8 @@ on_link_rpc(struct amqp091_client *c, struct rpc_msg *rpc)
         c->pending_requests--;
         amqp091_count_replies(c->channel, 1);
     }
-    amqp091_consumers_deliver(c, rpc);
+    if (r == NULL || !keep_skipped(c->channel, rpc))
+        amqp091_consumers_deliver(c, rpc);
 }
 
 static void
@@ -267,15 +279,23 @@ deliver(struct stream *s, struct rpc_msg *rpc)
     if (link != NULL) {
         on_link_rpc(CONTAINER_OF(link, struct amqp091_client, in_connection), rpc);
         rpc = NULL;
-    } else if (rpc->kind == RPC_TRANSACTION) {
-        on_transaction(a, CONTAINER_OF(rpc, struct request, rpc));
-    } else if (rpc->kind == RPC_API_REQUEST) {
-        amqp091_call_replied(amqp091_channel_find(a, index), rpc);
+    } else if (rpc->kind == RPC_TRANSACTION && index == 0) {
+        if (a->phase == AMQP091_PHASE_CLOSING)
+            confirm_close(a);
+        else
+            amqp091_publisher_replied(a, CONTAINER_OF(rpc, struct request, rpc));
+    } else if (rpc->kind == RPC_TRANSACTION || rpc->kind == RPC_API_REQUEST) {
+        struct amqp091_channel *ch = amqp091_channel_find(a, index);
+        if (keep_skipped(ch, rpc))
+            rpc = NULL;
+        else
+            amqp091_call_replied(ch, rpc);
     } else if (rpc->kind == RPC_CLOSE &&
                (index <= AMQP091_CHANNEL_MAX || index == AMQP091_REGISTRATION)) {
         amqp091_drop(a, AMQP_LOST_TEXT);
     }
     rpc_free(rpc);
+    a->is_due |= !list_is_empty(&a->waiting);
     report(a);
 }
 
@@ -294,6 +314,7 @@ open_state(struct stream *s)
     amqp_index_init(&a->clients);
     list_init(&a->due);
     list_init(&a->settling);
+    list_init(&a->waiting);
     amqp091_publisher_init(&a->publisher);
     return a;
 }

@@ -3,8 +3,8 @@
  *   ACTIVE ──channel.close──► CLOSING ──► close-ok is sent, and the channel is freed
  *      └───────error────────► CLOSING ──► CLOSED ──channel.close-ok──► freed
  *
- * A closing channel waits for its pending requests, ends its links, and waits until their end is
- * committed. A client that sees the close therefore finds its unacked messages requeued. */
+ * A closing channel waits for its requests in the chain, which may need a retry. It then ends its
+ * links, and waits until their end and its other requests are committed. A client that sees the close therefore finds its unacked messages requeued. */
 #include "protocol/amqp091/connection.h"
 
 #include "base/mem.h"
@@ -25,8 +25,17 @@ amqp091_channel_find(const struct amqp091 *a, uint32_t number)
 bool
 amqp091_channel_is_idle(const struct amqp091_channel *ch)
 {
-    return ch->phase == AMQP091_CHANNEL_CLOSED ||
-           (ch->phase == AMQP091_CHANNEL_ACTIVE && ch->pending_requests == 0 && !ch->is_suspended);
+    return !list_is_linked(&ch->in_waiting) && (ch->phase == AMQP091_CHANNEL_CLOSED ||
+                                                (ch->phase == AMQP091_CHANNEL_ACTIVE &&
+                                                 ch->pending_requests == 0 && !ch->is_suspended));
+}
+
+static void
+activate(struct amqp091_channel *ch)
+{
+    ch->phase = AMQP091_CHANNEL_ACTIVE;
+    ch->expected_frame = AMQP091_FRAME_METHOD;
+    amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_OPEN_OK});
 }
 
 static void
@@ -44,11 +53,11 @@ open_channel(struct amqp091 *a, uint16_t number)
     }
     ch->connection = a;
     ch->in_connection.number = ch->number = number;
-    ch->expected_frame = AMQP091_FRAME_METHOD;
     list_init(&ch->uncommitted);
+    list_init(&ch->held);
     tree_insert(&a->channels, &ch->in_connection.node);
     amqp091_describe(a);
-    amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_OPEN_OK});
+    activate(ch);
 }
 
 /* Ends the channel's links, its transaction and its incoming message. */
@@ -61,41 +70,74 @@ stop(struct amqp091_channel *ch)
         amqp091_consumers_free(ch);
 }
 
+static void
+free_buffers(struct amqp091_channel *ch)
+{
+    bytes_fini(&ch->content);
+    bytes_fini(&ch->method);
+    bytes_fini(&ch->close_frame);
+}
+
 void
 amqp091_channel_free(struct amqp091_channel *ch)
 {
     struct amqp091 *a = ch->connection;
     stop(ch);
+    amqp091_stop_waiting(ch);
     if (list_is_linked(&ch->in_due))
         list_remove(&ch->in_due);
     if (a->awaited == ch)
         a->awaited = NULL;
     tree_remove(&a->channels, &ch->in_connection.node);
-    bytes_fini(&ch->content);
-    bytes_fini(&ch->method);
-    bytes_fini(&ch->close_frame);
+    free_buffers(ch);
     mem_free(ch);
     if (a->stream->ending == ENDING_NONE)
         amqp091_describe(a);
 }
 
+/* Frees a stopped channel, unless the client has already reused its number. */
+static void
+end(struct amqp091_channel *ch)
+{
+    if (list_is_empty(&ch->held)) {
+        amqp091_channel_free(ch);
+        return;
+    }
+    free_buffers(ch);
+    *ch = (struct amqp091_channel){.in_connection = ch->in_connection,
+                                   .connection = ch->connection,
+                                   .number = ch->number,
+                                   .phase = AMQP091_CHANNEL_UNUSED,
+                                   .in_due = ch->in_due,
+                                   .held = ch->held,
+                                   .in_waiting = ch->in_waiting,
+                                   .uncommitted = ch->uncommitted};
+}
+
 void
 amqp091_channel_finish(struct amqp091_channel *ch)
 {
-    bool had_links = ch->consumers != NULL;
+    if (ch->chained > 0 || ch->reply_cb != NULL || ch->skipped != NULL)
+        return;
+    if (ch->consumers != NULL && ch->consumers->has_had_links && !ch->has_ended_links) {
+        ch->has_ended_links = true;
+        amqp091_consumers_log_out(ch);
+        if (ch->pending_requests == 0)
+            stop(ch);
+        amqp091_sync(ch);
+    }
     if (ch->pending_requests > 0)
         return;
     stop(ch);
-    if (had_links) {
-        amqp091_sync(ch, NULL);
-    } else if (ch->has_failed) {
+    if (ch->has_failed) {
         bytes_put(output_begin(&ch->connection->stream->out), ch->close_frame.data,
                   ch->close_frame.size);
         bytes_fini(&ch->close_frame);
         ch->phase = AMQP091_CHANNEL_CLOSED;
-    } else {
+    }
+    if (ch->owes_close_ok) {
         amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_CLOSE_OK});
-        amqp091_channel_free(ch);
+        end(ch);
     }
 }
 
@@ -113,6 +155,7 @@ on_close(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
     (void)m;
     ch->phase = AMQP091_CHANNEL_CLOSING;
+    ch->owes_close_ok = true;
     amqp091_schedule(ch);
 }
 
@@ -173,72 +216,92 @@ is_pipelined(enum amqp091_method_id id)
            id == AMQP091_BASIC_REJECT;
 }
 
-/* Returns the channel for which another bind or unbind must wait, or NULL. */
-static struct amqp091_channel *
-find_awaited_bind(const struct amqp091 *a)
+/* Returns true if the method's handler never sends a request that the leader could skip. */
+static bool
+is_local(enum amqp091_method_id id)
 {
-    unsigned count = 0;
-    for (struct tree_node *n = tree_first(&a->channels); n != NULL; n = tree_next(n)) {
-        struct amqp091_channel *ch = CONTAINER_OF(n, struct amqp091_channel, in_connection.node);
-        if (ch->method.size > 0 && HANDLERS[ch->method_id] == amqp091_on_binding &&
-            ++count == PENDING_BINDS_MAX)
-            return ch;
-    }
-    return NULL;
+    amqp091_method_cb *handler = HANDLERS[id];
+    return handler == NULL || handler == on_second_open || handler == on_flow ||
+           handler == on_access_request || handler == amqp091_on_qos ||
+           handler == amqp091_on_recover || handler == amqp091_on_select ||
+           id == AMQP091_TX_ROLLBACK;
+}
+
+bool
+amqp091_channel_must_wait(const struct amqp091_channel *ch, enum amqp091_method_id id)
+{
+    const struct amqp091 *a = ch->connection;
+    if (ch->phase != AMQP091_CHANNEL_ACTIVE)
+        return ch->phase == AMQP091_CHANNEL_CLOSING;
+    if (ch->is_suspended || ch->skipped != NULL)
+        return true;
+    if (id == AMQP091_NO_METHOD || is_pipelined(id))
+        return false;
+    /* During retries, the leader's chain can be intact although earlier publishes are missing. */
+    return (ch->chained > 0 && a->publisher.window > 0) ||
+           (HANDLERS[id] == amqp091_on_binding && a->pending_binds == PENDING_BINDS_MAX);
+}
+
+static void
+run_cb(struct amqp091_channel *ch, const struct amqp091_method *m, const struct rpc_msg *reply)
+{
+    (void)reply;
+    if (HANDLERS[m->id] != NULL)
+        HANDLERS[m->id](ch, m);
+    else
+        amqp091_fail(ch, AMQP091_COMMAND_INVALID, "unexpected method '%s'",
+                     amqp091_method_info(m->id)->name);
 }
 
 static void
 on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct slice payload)
 {
     struct amqp091 *a = ch->connection;
-    bool runs_alone = !is_pipelined(m->id);
-    if (runs_alone) {
+    a->ends_parse = !is_pipelined(m->id);
+    if (a->ends_parse) {
         /* The method also follows what the other channels have received. */
         amqp091_publisher_flush(a);
         amqp091_consumers_flush(a);
     }
-    if (ch->is_suspended || ((runs_alone || ch->runs_alone) && ch->pending_requests > 0) ||
-        (m->id == AMQP091_BASIC_PUBLISH && amqp091_publisher_defer(a))) {
-        a->awaited = ch;
-        return;
-    }
-    if (HANDLERS[m->id] == amqp091_on_binding && (a->awaited = find_awaited_bind(a)) != NULL)
-        return;
-    a->ends_parse = ch->runs_alone = runs_alone;
     ch->method_id = m->id;
     a->payload = payload;
-    if (HANDLERS[m->id] != NULL)
-        HANDLERS[m->id](ch, m);
+    if (a->ends_parse && is_local(m->id))
+        amqp091_follow_chain(ch, m, run_cb);
     else
-        amqp091_fail(ch, AMQP091_COMMAND_INVALID, "unexpected method '%s'",
-                     amqp091_method_info(m->id)->name);
+        HANDLERS[m->id](ch, m);
     a->payload = slice_of(NULL, 0);
+    if (ch->is_suspended && HANDLERS[m->id] == amqp091_on_binding) {
+        ch->is_binding = true;
+        a->pending_binds++;
+    }
 }
 
 void
-amqp091_on_channel_frame(struct amqp091 *a,
-                         const struct amqp091_frame *f,
-                         const struct amqp091_method *m)
+amqp091_channel_handle(struct amqp091 *a,
+                       struct amqp091_channel *ch,
+                       const struct amqp091_frame *f,
+                       const struct amqp091_method *m)
 {
     static const char *const names[] = {[AMQP091_FRAME_METHOD] = "method",
                                         [AMQP091_FRAME_HEADER] = "content header",
                                         [AMQP091_FRAME_BODY] = "content body"};
-    struct amqp091_channel *ch = amqp091_channel_find(a, f->channel);
     enum amqp091_method_id id = m != NULL ? m->id : AMQP091_NO_METHOD;
-    if (ch == NULL) {
+    if (ch == NULL || ch->phase == AMQP091_CHANNEL_UNUSED) {
         /* If both sides have closed the channel at once, the client's close-ok comes last. */
-        if (id == AMQP091_CHANNEL_OPEN)
+        if (id == AMQP091_CHANNEL_OPEN && ch == NULL)
             open_channel(a, f->channel);
+        else if (id == AMQP091_CHANNEL_OPEN)
+            activate(ch);
         else if (id != AMQP091_CHANNEL_CLOSE_OK)
             amqp091_close(a, id, m != NULL ? AMQP091_CHANNEL_ERROR : AMQP091_UNEXPECTED_FRAME,
                           "expected 'channel.open'");
-    } else if (ch->phase == AMQP091_CHANNEL_CLOSING) {
-        a->awaited = ch;
+        else if (ch != NULL)
+            end(ch);
     } else if (ch->phase == AMQP091_CHANNEL_CLOSED) {
         if (id == AMQP091_CHANNEL_CLOSE)
             amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_CLOSE_OK});
         if (id == AMQP091_CHANNEL_CLOSE || id == AMQP091_CHANNEL_CLOSE_OK)
-            amqp091_channel_free(ch);
+            end(ch);
     } else if (f->type != ch->expected_frame) {
         amqp091_close(
             a, ch->expected_frame == AMQP091_FRAME_METHOD ? AMQP091_NO_METHOD : ch->method_id,
@@ -249,4 +312,20 @@ amqp091_on_channel_frame(struct amqp091 *a,
     } else {
         amqp091_on_content(ch, f);
     }
+}
+
+void
+amqp091_on_channel_frame(struct amqp091 *a,
+                         const struct amqp091_frame *f,
+                         const struct amqp091_method *m)
+{
+    struct amqp091_channel *ch = amqp091_channel_find(a, f->channel);
+    enum amqp091_method_id id = m != NULL ? m->id : AMQP091_NO_METHOD;
+    if (ch != NULL && id == AMQP091_BASIC_PUBLISH && ch->phase != AMQP091_CHANNEL_CLOSED &&
+        amqp091_publisher_defer(a))
+        a->awaited = ch;
+    else if (ch != NULL && (list_is_linked(&ch->in_waiting) || amqp091_channel_must_wait(ch, id)))
+        amqp091_hold(ch, f, id);
+    else
+        amqp091_channel_handle(a, ch, f, m);
 }

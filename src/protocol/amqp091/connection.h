@@ -24,8 +24,16 @@ void amqp091_on_handshake(struct amqp091 *a, const struct amqp091_method *m);
 struct amqp091_channel *amqp091_channel_find(const struct amqp091 *a, uint32_t number);
 /* Returns true if the channel has finished all that it has received. */
 bool amqp091_channel_is_idle(const struct amqp091_channel *ch);
-/* Handles a frame for a channel other than 0. m is its method, or NULL for content. Sets a->awaited
- * if the frame must be parsed again later. */
+/* Returns true if the channel cannot handle a frame yet. id is AMQP091_NO_METHOD for content. */
+bool amqp091_channel_must_wait(const struct amqp091_channel *ch, enum amqp091_method_id id);
+/* Handles a frame that need not wait. m is its method, or NULL for content. ch is its channel, or
+ * NULL if there is none. May free ch unless it has held frames. */
+void amqp091_channel_handle(struct amqp091 *a,
+                            struct amqp091_channel *ch,
+                            const struct amqp091_frame *f,
+                            const struct amqp091_method *m);
+/* Handles or holds a frame for a channel other than 0. Sets a->awaited if the frame must be parsed
+ * again later. */
 void amqp091_on_channel_frame(struct amqp091 *a,
                               const struct amqp091_frame *f,
                               const struct amqp091_method *m);
@@ -33,6 +41,19 @@ void amqp091_on_channel_frame(struct amqp091 *a,
 void amqp091_channel_finish(struct amqp091_channel *ch);
 /* Ends the channel's links and frees it. */
 void amqp091_channel_free(struct amqp091_channel *ch);
+
+/* --- waiting.c --- */
+
+/* Makes amqp091_resume() visit the channel. */
+void amqp091_wait(struct amqp091_channel *ch);
+/* Appends a copy of a frame to the channel's held frames. id is AMQP091_NO_METHOD for content. */
+void
+amqp091_hold(struct amqp091_channel *ch, const struct amqp091_frame *f, enum amqp091_method_id id);
+/* Frees the channel's held frames and its skipped request. */
+void amqp091_stop_waiting(struct amqp091_channel *ch);
+/* Continues each waiting channel that can, up to its first method that is not pipelined. Returns
+ * true if any channel has made progress. */
+bool amqp091_resume(struct amqp091 *a);
 
 /* --- content.c --- */
 
@@ -74,13 +95,19 @@ void amqp091_discard_uncommitted(struct amqp091_channel *ch);
 void amqp091_send_connection(struct amqp091 *a, const struct amqp091_method *m);
 /* Updates the connection's entry in "client list". */
 void amqp091_describe(const struct amqp091 *a);
-/* Sends a transaction and takes ownership of it. t is NULL if memory is exhausted. */
-void amqp091_submit(struct amqp091 *a, struct transaction *t, struct slice context);
-/* Sends an empty transaction whose context is a channel number, or 0 for the connection. */
-void amqp091_send_barrier(struct amqp091 *a, uint16_t channel);
+/* Sends a transaction of the client `index` and takes ownership of it. t is NULL if memory is
+ * exhausted. */
+void amqp091_submit(struct amqp091 *a, struct transaction *t, uint32_t index, bool is_chained);
+/* Sends an empty transaction of the client `index`, which is a channel number or 0. Unless it is
+ * chained, its reply shows that all earlier requests and the end of links are committed. */
+void amqp091_send_barrier(struct amqp091 *a, uint16_t index, bool is_chained);
+/* Sends an unchained barrier as a pending request of a closing channel. */
+void amqp091_sync(struct amqp091_channel *ch);
+/* Repeats and clears ch->skipped when the channel has no requests in the chain any more. */
+void amqp091_repeat(struct amqp091_channel *ch);
 /* Subtracts from the channel's pending requests, and lets a closing channel continue. */
 void amqp091_count_replies(struct amqp091_channel *ch, uint32_t count);
-/* Handles the reply to amqp091_call() or amqp091_sync(). */
+/* Handles the reply to amqp091_call(), amqp091_follow_chain() or amqp091_sync(). */
 void amqp091_call_replied(struct amqp091_channel *ch, const struct rpc_msg *reply);
 
 /* Returns the id of the client's access key, or AMQP091_GUEST for an anonymous client. */

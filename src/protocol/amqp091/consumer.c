@@ -65,12 +65,14 @@ fill_login(struct login_fields *login, const struct amqp091_method *m, struct sl
     }
 }
 
-/* Attaches a link for a basic.consume or basic.get. Returns NULL if the method has failed. */
+/* Attaches a link for a basic.consume or basic.get. Returns NULL if the method has failed.
+ * `identity` is that of the link that it replaces, or NULL. */
 static struct amqp091_link *
 link_new(struct amqp091_channel *ch,
          const struct amqp091_method *m,
          struct slice queue,
-         struct slice tag)
+         struct slice tag,
+         const struct client_identity *identity)
 {
     struct amqp091 *a = ch->connection;
     char buffer[STORED_NAME_BYTES + 1];
@@ -99,6 +101,8 @@ link_new(struct amqp091_channel *ch,
     struct amqp091_field field;
     for (struct slice rest = m->arguments; amqp091_table_next(&rest, &field);)
         identity_add_name(login->identity.ignored, sizeof login->identity.ignored, field.name);
+    if (identity != NULL)
+        login->identity = *identity;
     /* A presettled message counts against its queue's limits until it is reported as sent. */
     link->client.login->reports_all = link->is_presettled = m->no_ack;
     link->is_for_gets = m->id == AMQP091_BASIC_GET;
@@ -106,6 +110,7 @@ link_new(struct amqp091_channel *ch,
     link->tag = store_text(link->text + queue.size, tag);
     list_init(&link->waiting);
     list_push_front(&ch->consumers->links, &link->in_links);
+    ch->consumers->has_had_links = ch->is_suspended = true;
     return link;
 }
 
@@ -124,6 +129,12 @@ link_free(struct amqp091_link *link)
         ch->consumers->reply_link = NULL;
     amqp091_client_fini(&link->client);
     mem_free(link);
+}
+
+static bool
+is_unused(const struct amqp091_link *link)
+{
+    return link->unsettled == 0 && link->settlements == NULL && link->client.pending_requests == 0;
 }
 
 void
@@ -150,8 +161,7 @@ amqp091_link_update(struct amqp091_link *link)
     } else if (link->phase == AMQP091_LINK_IDLE && link->has_ended) {
         link->phase = AMQP091_LINK_RETIRED;
     }
-    if (link->phase == AMQP091_LINK_RETIRED && link->unsettled == 0 && link->settlements == NULL &&
-        link->client.pending_requests == 0)
+    if (link->phase == AMQP091_LINK_RETIRED && is_unused(link))
         link_free(link);
 }
 
@@ -167,16 +177,25 @@ amqp091_announce_dropped(struct amqp091_channel *ch)
     }
 }
 
+/* Presettled links end first, because they would lose the messages that the others requeue. */
+void
+amqp091_consumers_log_out(struct amqp091_channel *ch)
+{
+    LIST_FOREACH (node, &ch->consumers->links) {
+        struct amqp091_link *link = CONTAINER_OF(node, struct amqp091_link, in_links);
+        amqp091_link_flush(link);
+        if (link->is_presettled)
+            amqp091_client_log_out(&link->client);
+    }
+    LIST_FOREACH (node, &ch->consumers->links)
+        amqp091_client_log_out(&CONTAINER_OF(node, struct amqp091_link, in_links)->client);
+}
+
 void
 amqp091_consumers_free(struct amqp091_channel *ch)
 {
     struct amqp091_consumers *cs = ch->consumers;
-    /* Presettled links end first, because they would lose the messages that the others requeue. */
-    LIST_FOREACH_SAFE (node, &cs->links) {
-        struct amqp091_link *link = CONTAINER_OF(node, struct amqp091_link, in_links);
-        if (link->is_presettled)
-            link_free(link);
-    }
+    amqp091_consumers_log_out(ch);
     LIST_FOREACH_SAFE (node, &cs->links)
         link_free(CONTAINER_OF(node, struct amqp091_link, in_links));
     bytes_fini(&cs->reply_address);
@@ -186,16 +205,6 @@ amqp091_consumers_free(struct amqp091_channel *ch)
     ch->consumers = NULL;
 }
 
-static void
-send_credit(struct amqp091_link *link, struct credit_fields credit)
-{
-    struct request *r = amqp091_client_request(&link->client, RPC_CAPACITY);
-    if (r != NULL)
-        r->credit = credit;
-}
-
-/* --- Consumers --- */
-
 static struct credit_fields
 consumer_credit(const struct amqp091_consumers *cs)
 {
@@ -204,6 +213,26 @@ consumer_credit(const struct amqp091_consumers *cs)
     return (struct credit_fields){.limit = UINT64_MAX,
                                   .window = is_shared ? cs->shared_prefetch : cs->prefetch};
 }
+
+/* Sends the credit that the link's phase needs. A get that is repeated after a failover may already
+ * have its message. */
+static void
+send_credit(struct amqp091_link *link, bool is_chained)
+{
+    struct request *r = amqp091_client_request(&link->client, RPC_CAPACITY);
+    if (r == NULL)
+        return;
+    r->rpc.is_chained = is_chained;
+    if (link->phase == AMQP091_LINK_GETTING)
+        r->credit = (struct credit_fields){.limit = link->received + list_is_empty(&link->waiting),
+                                           .drain = 1};
+    else if (link->phase == AMQP091_LINK_CANCELLING)
+        r->credit = (struct credit_fields){.cancels = true};
+    else
+        r->credit = consumer_credit(link->client.channel->consumers);
+}
+
+/* --- Consumers --- */
 
 void
 amqp091_on_qos(struct amqp091_channel *ch, const struct amqp091_method *m)
@@ -221,12 +250,11 @@ amqp091_on_qos(struct amqp091_channel *ch, const struct amqp091_method *m)
     cs->shared_prefetch = m->global ? m->prefetch_count : 0;
     if (!m->global)
         cs->prefetch = m->prefetch_count;
-    struct credit_fields credit = consumer_credit(cs);
     LIST_FOREACH (node, &cs->links) {
         struct amqp091_link *link = CONTAINER_OF(node, struct amqp091_link, in_links);
         if (link->phase == AMQP091_LINK_CONSUMING && !link->is_presettled &&
-            credit.window != old_window)
-            send_credit(link, credit);
+            consumer_credit(cs).window != old_window)
+            send_credit(link, false);
     }
     amqp091_send_ok(ch, m, AMQP091_BASIC_QOS_OK);
     amqp091_release_held(ch);
@@ -272,14 +300,25 @@ amqp091_on_consume(struct amqp091_channel *ch, const struct amqp091_method *m)
     else if (is_for_replies(m) && !m->no_ack)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "reply consumer cannot acknowledge");
     else
-        link = link_new(ch, m, queue, tag);
+        link = link_new(ch, m, queue, tag, NULL);
     if (link == NULL)
         return;
     if (is_for_replies(m))
         cs->reply_link = link;
     link->phase = AMQP091_LINK_CONSUMING;
     link->no_wait = m->no_wait;
-    send_credit(link, consumer_credit(cs));
+    send_credit(link, false);
+}
+
+static void
+unknown_tag_cb(struct amqp091_channel *ch,
+               const struct amqp091_method *m,
+               const struct rpc_msg *reply)
+{
+    (void)reply;
+    if (!m->no_wait)
+        amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_BASIC_CANCEL_OK,
+                                                  .consumer_tag = m->consumer_tag});
 }
 
 void
@@ -288,15 +327,13 @@ amqp091_on_cancel(struct amqp091_channel *ch, const struct amqp091_method *m)
     struct amqp091_link *link =
         ch->consumers == NULL ? NULL : find_consumer(ch->consumers, m->consumer_tag);
     if (link == NULL) {
-        if (!m->no_wait)
-            amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_BASIC_CANCEL_OK,
-                                                      .consumer_tag = m->consumer_tag});
+        amqp091_follow_chain(ch, m, unknown_tag_cb);
         return;
     }
     ch->is_suspended = true;
     link->phase = AMQP091_LINK_CANCELLING;
     link->no_wait = m->no_wait;
-    send_credit(link, (struct credit_fields){.cancels = true});
+    send_credit(link, ch->chained > 0);
 }
 
 /* --- Gets --- */
@@ -317,7 +354,7 @@ find_idle(struct amqp091_consumers *cs, struct slice queue, bool is_presettled)
             list_push_front(&cs->links, node);
             return link;
         }
-        if (link->unsettled == 0 && ++unused >= IDLE_LINKS_MAX)
+        if (is_unused(link) && ++unused >= IDLE_LINKS_MAX)
             link_free(link);
     }
     return NULL;
@@ -331,11 +368,49 @@ amqp091_on_get(struct amqp091_channel *ch, const struct amqp091_method *m)
     if (cs == NULL || !amqp091_resolve_queue(ch, &queue))
         return;
     struct amqp091_link *link = find_idle(cs, queue, m->no_ack);
-    if (link == NULL && (link = link_new(ch, m, queue, slice_of(NULL, 0))) == NULL)
+    bool is_chained = link != NULL && ch->chained > 0; /* A new link has a chained login. */
+    if (link == NULL && (link = link_new(ch, m, queue, slice_of(NULL, 0), NULL)) == NULL)
         return;
     ch->is_suspended = true;
     link->phase = AMQP091_LINK_GETTING;
-    send_credit(link, (struct credit_fields){.limit = link->received + 1, .drain = 1});
+    send_credit(link, is_chained);
+}
+
+/* --- Repetition --- */
+
+void
+amqp091_link_replace(struct amqp091_link *link, const struct login_fields *login)
+{
+    struct amqp091_channel *ch = link->client.channel;
+    const struct amqp091_method m = {
+        .id = link->is_for_gets ? AMQP091_BASIC_GET : AMQP091_BASIC_CONSUME,
+        .queue = link->queue,
+        .no_ack = link->is_presettled,
+        .exclusive = login != NULL && (login->link.options & LINK_IS_EXCLUSIVE),
+    };
+    struct amqp091_link *next =
+        link_new(ch, &m, link->queue, link->tag, login != NULL ? &login->identity : NULL);
+    if (next == NULL)
+        return;
+    next->phase = link->phase;
+    next->no_wait = link->no_wait;
+    link->phase = AMQP091_LINK_RETIRED;
+    if (ch->consumers->reply_link == link)
+        ch->consumers->reply_link = next;
+    send_credit(next, false);
+}
+
+void
+amqp091_consumers_repeat(struct amqp091_client *c, const struct request *r)
+{
+    struct amqp091_link *link = CONTAINER_OF(c, struct amqp091_link, client);
+    if (r->rpc.kind == RPC_LOGIN)
+        amqp091_link_replace(link, r->login);
+    else if (link->phase == AMQP091_LINK_GETTING && link->has_ended)
+        amqp091_link_replace(link, NULL);
+    else if (link->phase == AMQP091_LINK_GETTING || link->phase == AMQP091_LINK_CANCELLING)
+        send_credit(link, false);
+    amqp091_link_update(link);
 }
 
 /* --- Direct replies --- */

@@ -65,9 +65,9 @@ struct amqp091_consumers {
     uint32_t first, end, count, capacity;
 
     uint64_t handled_tag; /* All tags up to this one are settled or deferred. */
-    /* The settlements that wait for a commit or for earlier publishes, in the client's order. */
+    /* The tags that the open transaction settles, in the client's order. */
     struct bytes deferred;
-    size_t released;                 /* The number of entries of `deferred` that are done. */
+    bool has_had_links;
     struct amqp091_link *reply_link; /* The consumer of direct replies, or NULL. */
     struct bytes reply_address;
 };
@@ -79,6 +79,12 @@ amqp091_method_cb amqp091_on_qos, amqp091_on_consume, amqp091_on_cancel, amqp091
 /* Announces the end of a consumer that has no more waiting deliveries, and frees a link that is no
  * longer needed. */
 void amqp091_link_update(struct amqp091_link *link);
+/* Retires the link of a get or of a consumer that has not begun, and attaches another instead.
+ * `login` is the link's skipped login, or NULL. The caller must call amqp091_link_update(). */
+void amqp091_link_replace(struct amqp091_link *link, const struct login_fields *login);
+/* Fails the channel if the client must learn that its settlement has had no effect, because the link
+ * has ended. */
+void amqp091_link_refuse(struct amqp091_link *link, enum outcome outcome);
 /* Sends each basic.cancel that has waited for the reply to the channel's queue.delete. */
 void amqp091_announce_dropped(struct amqp091_channel *ch);
 /* Frees the first waiting delivery of the link. */

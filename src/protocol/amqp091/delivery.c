@@ -173,6 +173,7 @@ on_login(struct amqp091_link *link, const struct request *r)
         bytes_put(address, node->address + skipped, node->address_size - skipped);
     }
     link->capacity = r->login->settings.max_capacity;
+    ch->is_suspended = link->is_for_gets;
     if (!link->is_for_gets && !link->no_wait)
         amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_BASIC_CONSUME_OK,
                                                   .consumer_tag = link->tag});
@@ -200,8 +201,6 @@ static void
 end_link(struct amqp091_link *link, enum end_reason reason)
 {
     struct amqp091_channel *ch = link->client.channel;
-    link->has_ended = true;
-    link->is_deleted = reason == END_DELETED;
     amqp091_link_set_revoked(link, UINT32_MAX);
     set_released_bytes(link, link->waiting_bytes);
     while (!link->is_presettled && !link->is_for_gets && !list_is_empty(&link->waiting))
@@ -214,12 +213,8 @@ end_link(struct amqp091_link *link, enum end_reason reason)
         link->phase = AMQP091_LINK_DROPPED;
     } else if (link->phase == AMQP091_LINK_GETTING && !list_is_empty(&link->waiting)) {
         on_drained(link, &(struct drained){.ready_count = 0});
-    } else if (link->phase == AMQP091_LINK_GETTING) {
-        /* Another queue may have the name by now. */
-        link->phase = AMQP091_LINK_RETIRED;
-        amqp091_on_get(ch, &(struct amqp091_method){.id = AMQP091_BASIC_GET,
-                                                    .queue = link->queue,
-                                                    .no_ack = link->is_presettled});
+    } else if (link->phase == AMQP091_LINK_GETTING && ch->skipped == NULL) {
+        amqp091_link_replace(link, NULL); /* Another queue may have the name by now. */
     }
 }
 
@@ -263,26 +258,36 @@ on_close(struct amqp091_link *link, enum end_reason reason)
     case END_REVOKED:
         break;
     }
+    link->has_ended = true;
+    link->is_deleted = reason == END_DELETED;
     if (ch->phase != AMQP091_CHANNEL_ACTIVE)
         return;
     end_link(link, reason);
     amqp091_link_update(link);
 }
 
-/* The broker rejects a whole batch only if the link has ended. Its messages are then deleted or
- * requeued, and in the second case the client must learn that its ack or reject had no effect. */
-static void
-on_settled(struct amqp091_link *link, const struct request *r)
+/* The messages of an ended link are deleted or requeued. Only the second case matters. */
+void
+amqp091_link_refuse(struct amqp091_link *link, enum outcome outcome)
 {
     struct amqp091_channel *ch = link->client.channel;
-    if (r->reply.code == 0 || link->is_deleted ||
-        (r->batch->outcome != OUTCOME_ACK && r->batch->outcome != OUTCOME_REJECT))
+    if (link->is_deleted || (outcome != OUTCOME_ACK && outcome != OUTCOME_REJECT))
         return;
-    ch->method_id = r->batch->outcome == OUTCOME_ACK ? AMQP091_BASIC_ACK : AMQP091_BASIC_REJECT;
+    ch->method_id = outcome == OUTCOME_ACK ? AMQP091_BASIC_ACK : AMQP091_BASIC_REJECT;
     amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
                  "a settled message of queue '%.*s' in vhost '%s' was already requeued, because "
                  "an operator has ended its consumer",
                  AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
+}
+
+/* The broker rejects a settlement only if the link has ended. */
+void
+amqp091_consumers_settled(struct amqp091_client *c, enum outcome outcome, unsigned code)
+{
+    struct amqp091_link *link = CONTAINER_OF(c, struct amqp091_link, client);
+    if (code != 0)
+        amqp091_link_refuse(link, outcome);
+    amqp091_link_update(link);
 }
 
 /* Rejected credit needs no action, because its link has ended. */
@@ -304,8 +309,6 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
         link->has_lost_delivery |= ((const struct revocation *)complete)->cause != REVOKED_DELETED;
         amqp091_link_set_revoked(link, link->revoked + 1);
         set_released_bytes(link, link->waiting_bytes);
-    } else if (rpc->kind == RPC_BATCH) {
-        on_settled(link, complete);
     }
     amqp091_link_update(link);
 }
@@ -316,6 +319,10 @@ amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc)
     struct amqp091_link *link = CONTAINER_OF(c, struct amqp091_link, client);
     if (rpc->kind == RPC_CLOSE) {
         on_close(link, rpc->end_reason);
+        rpc_free(rpc);
+    } else if (rpc->kind == RPC_BATCH) {
+        const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
+        amqp091_consumers_settled(c, r->batch->outcome, r->reply.code);
         rpc_free(rpc);
     } else if (c->channel->phase != AMQP091_CHANNEL_ACTIVE) {
         rpc_free(rpc);

@@ -86,6 +86,13 @@ declare(struct amqp091_channel *ch, const struct amqp091_method *m)
                  AMQP091_TEXT(m->exchange), amqp091_host_text(a), error.rule);
 }
 
+static void
+standard_cb(struct amqp091_channel *ch, const struct amqp091_method *m, const struct rpc_msg *reply)
+{
+    (void)reply;
+    confirm(ch, m);
+}
+
 /* The standard exchanges always exist and never change, so their declaration needs no request. */
 void
 amqp091_on_exchange_declare(struct amqp091_channel *ch, const struct amqp091_method *m)
@@ -99,7 +106,7 @@ amqp091_on_exchange_declare(struct amqp091_channel *ch, const struct amqp091_met
     else if (routing_standard_type(m->exchange) == ROUTING_NONE)
         declare(ch, m);
     else if (m->passive || difference == NULL)
-        confirm(ch, m);
+        amqp091_follow_chain(ch, m, standard_cb);
     else
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
                      "inequivalent arg '%s' for exchange '%.*s' in vhost '%s': a standard exchange "

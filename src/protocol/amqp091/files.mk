@@ -16,4 +16,5 @@ src_protocol_amqp091_libamqp091_a_SOURCES = \
 	src/protocol/amqp091/publisher.c \
 	src/protocol/amqp091/queue.c src/protocol/amqp091/queue.h \
 	src/protocol/amqp091/request.c \
-	src/protocol/amqp091/settlement.c
+	src/protocol/amqp091/settlement.c \
+	src/protocol/amqp091/waiting.c

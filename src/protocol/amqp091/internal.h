@@ -4,15 +4,19 @@
  *   amqp091.c    frame parsing, routing of RPC messages, timers
  *   handshake.c  the methods that open a connection
  *   channel.c    opening and closing channels, the order and dispatch of their methods
+ *   waiting.c    the frames of channels that must wait
  *   content.c    assembly and checks of published messages
  *   publisher.c  publish requests, confirms, returns, retries and transactions
  *   request.c    requests to the broker, and errors
  *
  * connection.h declares the functions that only these files use.
  *
- * The methods of a channel take effect in order. Publishes and settlements are pipelined. Any other
- * method starts when the channel has no pending request, and the channel's next frame waits until
- * that method has finished. A frame that must wait stays in the input buffer of src/net. */
+ * The methods of a channel take effect in order, without a commit between them (decision 211):
+ *
+ * - Publishes and settlements are pipelined.
+ * - Any other method starts at once. If the channel has requests in the connection's chain, the
+ *   method's first request is chained too. If the leader skips it, it is repeated after them.
+ * - The channel's next frame waits until such a method has finished. Other channels do not wait. */
 #ifndef HF_PROTOCOL_AMQP091_INTERNAL_H
 #define HF_PROTOCOL_AMQP091_INTERNAL_H
 
@@ -67,6 +71,7 @@ enum amqp091_channel_phase {
     AMQP091_CHANNEL_ACTIVE,
     AMQP091_CHANNEL_CLOSING, /* The channel is finishing its pending requests. */
     AMQP091_CHANNEL_CLOSED,  /* The server has sent channel.close, and waits for the reply. */
+    AMQP091_CHANNEL_UNUSED,  /* The channel has ended, but frames with its number are held. */
 };
 
 struct amqp091_channel;
@@ -83,7 +88,7 @@ typedef void amqp091_reply_cb(struct amqp091_channel *ch,
 struct amqp091_client {
     struct amqp_entry in_connection; /* Keyed by the client index. */
     struct amqp091_channel *channel;
-    struct login *login;
+    struct login *login;       /* NULL after amqp091_client_log_out(). */
     uint32_t queue;            /* See flow_ticket.queue. */
     uint32_t pending_requests; /* Its share of channel->pending_requests. */
 };
@@ -95,13 +100,13 @@ struct amqp091_channel {
     enum amqp091_channel_phase phase;
     /* The requests and publishes that await a reply. */
     uint32_t pending_requests;
-    /* The publishes that were queued for the broker, and those with a result that has closed neither
-     * the channel nor the connection. A settlement waits for the publishes before it. */
-    uint64_t publishes_begun, publishes_ended;
-    /* Set by a method that waits for something other than a reply, such as a delivery. The channel
-     * handles no frame until the field is cleared. */
+    /* Those of them that are in amqp091.publisher, and the publishes and commits among those. */
+    uint32_t chained;
+    uint32_t chained_publishes;
+    /* Set by a method that waits for a reply or a delivery. The channel handles no frame until the
+     * field is cleared. */
     bool is_suspended;
-    bool runs_alone; /* True if the latest method is not pipelined. */
+    bool is_binding; /* True while the channel counts in amqp091.pending_binds. */
     bool is_confirming;
     bool is_transacted;
     enum amqp091_method_id method_id; /* The method that an error refers to. */
@@ -109,8 +114,13 @@ struct amqp091_channel {
     amqp091_reply_cb *reply_cb;
     struct bytes close_frame; /* The channel.close that reports the error, until it is sent. */
     bool has_failed;
+    bool owes_close_ok;
+    bool has_ended_links;
     bool drops_publishes;    /* True once the broker's reply to a publish has failed the channel. */
     struct list_node in_due; /* See amqp091_schedule(). */
+    struct list held;        /* The frames that wait. */
+    struct rpc_msg *skipped; /* The request of the current method that the leader has skipped. */
+    struct list_node in_waiting; /* Linked while there are held frames or a skipped request. */
     /* The original name of the queue that was last declared on the channel. */
     uint8_t last_queue_size;
     char last_queue[AMQP091_SHORT_BYTES];
@@ -127,7 +137,8 @@ struct amqp091_channel {
     struct list uncommitted; /* The publishes of the open transaction. */
 };
 
-/* The publishes and commits of all channels that have no final result yet, in order. */
+/* The chain: the publishes, commits and settlements of all channels that have no final result yet,
+ * in order. */
 struct amqp091_publisher {
     struct list sent;
     struct list failed; /* They are sent again when `sent` is empty. */
@@ -164,8 +175,13 @@ struct amqp091 {
     struct tree clients;
     uint32_t last_client;
     struct slice payload; /* Of the method frame that is being handled. */
-    /* The channel for which the next frame of the input waits, or NULL. */
+    /* The channel for which the next frame of the input waits, or NULL. That frame is
+     * connection.close, or a publish on a blocked connection. */
     struct amqp091_channel *awaited;
+    struct list waiting; /* See amqp091_channel.in_waiting. */
+    size_t held_bytes;   /* The memory of the held frames of all channels. */
+    uint64_t resume_ms;  /* If not 0, the time at which tick() must handle more of them. */
+    uint32_t pending_binds;
     struct list settling; /* The links that are collecting settlements. */
     struct list due;      /* The channels that may have deliveries to send. */
     bool is_due;          /* True if tick() must run at the end of this event loop iteration. */
@@ -243,11 +259,13 @@ struct api_request;
  * takes ownership of it. If r is NULL, ends the connection for lack of memory. reply_cb gets the
  * reply unless the channel is closing by then, and may send a further request. */
 void amqp091_call(struct amqp091_channel *ch, struct api_request *r, amqp091_reply_cb *reply_cb);
-/* Calls reply_cb, which may be NULL, when all that the connection has sent to the broker so far is
- * committed. That includes the end of its links. */
-void amqp091_sync(struct amqp091_channel *ch, amqp091_reply_cb *reply_cb);
+/* Calls reply_cb without a reply as soon as the leader has accepted the channel's earlier publishes,
+ * which may be at once. A method that needs no request uses this to keep its place. */
+void amqp091_follow_chain(struct amqp091_channel *ch,
+                          const struct amqp091_method *m,
+                          amqp091_reply_cb *reply_cb);
 
-/* Initializes a zeroed client and sends its login. Returns the login, in which the caller sets the
+/* Initializes a zeroed client and sends its login, in the chain if necessary. Returns the login, in which the caller sets the
  * role and the link. If there are too many links or memory is exhausted, fails the channel and
  * returns NULL, and the client needs no amqp091_client_fini(). */
 struct login_fields *amqp091_client_init(struct amqp091_client *c, struct amqp091_channel *ch);
@@ -258,11 +276,19 @@ struct request *amqp091_client_request(struct amqp091_client *c, enum rpc_kind k
 void amqp091_client_send(struct amqp091_client *c, struct request *r, size_t size_bytes);
 /* Returns the id by which the broker knows the client. */
 uint64_t amqp091_client_id(const struct amqp091_client *c);
-/* Logs the client out. Later RPC messages for it are discarded, including replies. */
+/* Logs the client out. It still gets the replies to its pending requests. */
+void amqp091_client_log_out(struct amqp091_client *c);
+/* Logs the client out if necessary. Later RPC messages for it are discarded, including replies. */
 void amqp091_client_fini(struct amqp091_client *c);
 
 /* Makes amqp091_consumers_send() run at the end of this event loop iteration. */
 void amqp091_schedule(struct amqp091_channel *ch);
+
+/* --- publisher.c --- */
+
+/* Appends a settlement to the chain. It is a pending request of c until amqp091_consumers_settled(). */
+void
+amqp091_chain_settlement(struct amqp091_client *c, const struct uuid *id, enum outcome outcome);
 
 /* --- Consumers. A function that takes a channel requires ch->consumers. --- */
 
@@ -274,8 +300,12 @@ void amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc);
 bool amqp091_consumers_send(struct amqp091_channel *ch);
 /* Sends the settlements that have been collected since the last call. */
 void amqp091_consumers_flush(struct amqp091 *a);
-/* Collects the settlements that no longer wait for a publish. */
-void amqp091_consumers_release(struct amqp091_channel *ch);
+/* Handles the result of amqp091_chain_settlement(), which is 0 or an error code. May free c. */
+void amqp091_consumers_settled(struct amqp091_client *c, enum outcome outcome, unsigned code);
+/* Repeats a link's login or credit that the leader has skipped. r is borrowed. May free c. */
+void amqp091_consumers_repeat(struct amqp091_client *c, const struct request *r);
+/* Calls amqp091_client_log_out() for all links of a closing channel. */
+void amqp091_consumers_log_out(struct amqp091_channel *ch);
 /* Ends all links of the channel, frees ch->consumers and sets it to NULL. */
 void amqp091_consumers_free(struct amqp091_channel *ch);
 /* Adds the settlements of the open transaction to t, and returns 0 or an error code. It is called

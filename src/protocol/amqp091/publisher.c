@@ -1,12 +1,12 @@
-/* Sends the publishes and commits of a connection to the broker, and reports their results
- * (decision 211).
+/* Sends the chain of a connection to the broker, and reports the results (decision 211). The chain
+ * consists of the publishes, the commits, and the settlements that follow a pending publish.
  *
  * The publishes of one parse() call leave in requests of up to LIMIT_PLAIN_SENDS, without waiting
  * for earlier replies. Each reply becomes one basic.ack for each run of a channel's messages.
  *
  * Invariants:
  * - P1: A publish is kept until it has a final result, so it can be returned or sent again.
- * - P2: A request that follows a pending one has transaction.is_chained. After a failure or a
+ * - P2: A request that follows a pending one has rpc_msg.is_chained. After a failure or a
  *   failover, the leader thus skips all later requests, and they are sent again in order.
  * - P3: The publishes of a channel get their final results in order, so `multiple` is safe.
  * - P4: A publish counts in stream.pending_bytes. While it is sent, its request counts the body.
@@ -35,7 +35,8 @@ struct amqp091_destination {
     char name[]; /* The original name. */
 };
 
-/* A message, or a commit of the channel's uncommitted messages if `destination` is NULL. */
+/* An element of the chain. It is a message if it has a destination, a settlement if it has a link,
+ * and otherwise a commit of the channel's uncommitted messages. */
 struct publish {
     struct list_node in_list;
     struct amqp091_channel *channel;
@@ -43,6 +44,9 @@ struct publish {
     uint64_t tag; /* The number in its confirm, or 0 if it gets none. */
     bool is_mandatory;
     struct publish_fields fields;
+    struct amqp091_client *link;
+    enum outcome outcome;
+    struct uuid id;
 };
 
 /* Consecutive messages of one channel that are yet to be confirmed. */
@@ -80,7 +84,19 @@ is_oversized(const struct publish *p)
 static bool
 is_unconfirmed(const struct publish *p)
 {
-    return p->tag == 0 && p->destination != NULL && !is_oversized(p);
+    return p->link != NULL || (p->tag == 0 && p->destination != NULL && !is_oversized(p));
+}
+
+static bool
+is_commit(const struct publish *p)
+{
+    return p->destination == NULL && p->link == NULL;
+}
+
+static bool
+is_requeue(const struct publish *p)
+{
+    return p->link != NULL && p->outcome == OUTCOME_FAILED;
 }
 
 static void
@@ -106,10 +122,11 @@ conclude(struct publish *p)
     s->pending_bytes -= PUBLISH_BYTES;
     s->unconfirmed -= is_unconfirmed(p);
     amqp091_count_replies(p->channel, 1);
-    if (!p->channel->drops_publishes && p->channel->connection->stream->ending == ENDING_NONE)
-        p->channel->publishes_ended++;
-    if (p->channel->consumers != NULL)
-        amqp091_consumers_release(p->channel);
+    p->channel->chained--;
+    if (p->link != NULL)
+        p->link->pending_requests--;
+    else
+        p->channel->chained_publishes--;
     publish_free(p);
 }
 
@@ -229,10 +246,23 @@ enqueue(struct publish *p)
     a->stream->pending_bytes += memory_of(p);
     a->stream->unconfirmed += is_unconfirmed(p);
     p->channel->pending_requests++;
-    /* The settlements before the publish go first. Those after it are deferred. */
-    if (p->channel->publishes_begun++ == p->channel->publishes_ended &&
-        p->channel->consumers != NULL)
-        amqp091_consumers_flush(a);
+    p->channel->chained++;
+    if (p->link != NULL)
+        p->link->pending_requests++;
+    else if (p->channel->chained_publishes++ == 0 && p->channel->consumers != NULL)
+        amqp091_consumers_flush(a); /* The settlements before the publish go first. */
+}
+
+void
+amqp091_chain_settlement(struct amqp091_client *c, const struct uuid *id, enum outcome outcome)
+{
+    struct publish *p = publish_new(c->channel);
+    if (p == NULL)
+        return;
+    p->link = c;
+    p->id = *id;
+    p->outcome = outcome;
+    enqueue(p);
 }
 
 void
@@ -285,6 +315,7 @@ amqp091_discard_uncommitted(struct amqp091_channel *ch)
 static void
 end_transaction(struct amqp091_channel *ch, bool is_committed)
 {
+    ch->is_suspended = false;
     amqp091_discard_uncommitted(ch);
     if (ch->consumers != NULL)
         amqp091_consumers_conclude(ch, is_committed);
@@ -297,6 +328,7 @@ void
 amqp091_on_transaction_end(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
     struct publish *commit;
+    ch->is_suspended = true;
     if (!ch->is_transacted)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "channel is not transactional");
     else if (m->id == AMQP091_TX_ROLLBACK)
@@ -312,7 +344,18 @@ static unsigned
 add_send(struct transaction *t, const struct publish *p)
 {
     (void)blob_get(p->fields.body);
+    t->reports_unroutable |= p->is_mandatory;
+    t->is_overflow_fatal |= p->tag == 0;
     return transaction_add_send(t, &p->destination->target, &p->fields);
+}
+
+static unsigned
+add_plain(struct transaction *t, const struct publish *p)
+{
+    if (p->link == NULL)
+        return add_send(t, p);
+    const struct settle_fields settle = {.id = p->id, .has_id = true, .outcome = p->outcome};
+    return transaction_add_settlement(t, rpc_client(amqp091_client_id(p->link)), &settle);
 }
 
 /* Adds the parts of the channel's transaction to t. Returns false if the commit needs no request,
@@ -339,26 +382,28 @@ may_send(const struct amqp091_publisher *publisher)
            (publisher->window == 0 || publisher->sent_count < publisher->window);
 }
 
-/* Moves one commit, or messages up to the next commit, from `unsent` into t. Returns true if t is
- * then to be sent. */
+/* Moves one commit, or other elements up to the next commit, from `unsent` into t. Returns true if t
+ * is then to be sent. Requeues share a request only with each other, because the leader dispatches
+ * messages between requests. */
 static bool
 fill_request(struct amqp091 *a, struct transaction *t)
 {
     struct amqp091_publisher *publisher = &a->publisher;
     uint32_t old_count = publisher->sent_count;
+    bool has_requeues = false;
     t->has_send_results = true;
-    t->is_chained = old_count > 0;
     do {
         struct publish *p = publish_of(list_first(&publisher->unsent));
-        if (p->destination == NULL && t->send_count > 0)
+        if (t->size_bytes > 0 && (is_commit(p) || is_requeue(p) != has_requeues))
             break;
-        t->is_plain_publish = p->destination != NULL;
+        has_requeues = is_requeue(p);
+        t->is_plain_publish = !is_commit(p);
         a->stream->pending_bytes -= body_bytes_of(p);
-        if (t->is_plain_publish ? p->channel->drops_publishes : !add_commit(t, p->channel)) {
+        if (p->channel->drops_publishes || (is_commit(p) && !add_commit(t, p->channel))) {
             conclude(p);
             continue;
         }
-        if (t->is_plain_publish && add_send(t, p) != 0) {
+        if (t->is_plain_publish && add_plain(t, p) != 0) {
             a->stream->ending = ENDING_NO_MEMORY;
             return false;
         }
@@ -366,7 +411,8 @@ fill_request(struct amqp091 *a, struct transaction *t)
         list_push_back(&publisher->sent, &p->in_list);
         publisher->sent_count++;
     } while (t->is_plain_publish && t->send_count < LIMIT_PLAIN_SENDS &&
-             t->size_bytes < REQUEST_BYTES && may_send(publisher));
+             t->settlement_count < LIMIT_PLAIN_SENDS && t->size_bytes < REQUEST_BYTES &&
+             may_send(publisher));
     return publisher->sent_count > old_count;
 }
 
@@ -409,8 +455,9 @@ amqp091_publisher_flush(struct amqp091 *a)
     }
     while (may_send(publisher) && a->stream->ending != ENDING_NO_MEMORY) {
         struct transaction *t = transaction_new();
+        bool is_chained = publisher->sent_count > 0;
         if (t == NULL || fill_request(a, t))
-            amqp091_submit(a, t, slice_of(NULL, 0));
+            amqp091_submit(a, t, 0, is_chained);
         else
             transaction_free(t);
     }
@@ -498,12 +545,18 @@ reject(const struct publish *p, unsigned code)
     if (kind == FAILURE_KIND_ABSENT || kind == FAILURE_KIND_LOGIN ||
         code == FAILURE_TOPIC_INTERNAL || code == FAILURE_BODY_SIZE || code == FAILURE_MOVING) {
         ch->method_id = AMQP091_BASIC_PUBLISH;
+        /* The error replaces that of a later method, which has failed without a request. */
+        if (!ch->drops_publishes) {
+            ch->has_failed = false;
+            bytes_clear(&ch->close_frame);
+        }
         ch->drops_publishes = true;
         refuse(ch, code, d);
     } else if (p->tag != 0) {
         amqp091_send(ch,
                      &(struct amqp091_method){.id = AMQP091_BASIC_NACK, .delivery_tag = p->tag});
     } else if (code != FAILURE_LENGTH_LIMIT) {
+        ch->drops_publishes = true;
         amqp091_close(ch->connection, AMQP091_BASIC_PUBLISH, AMQP091_RESOURCE_ERROR,
                       "a message for '%.*s' was rejected: %s", d->name_size, d->name,
                       rejection_text(code));
@@ -547,6 +600,31 @@ on_cut_off(struct publish *p, const struct transaction *t, uint32_t i, struct ru
 }
 
 static void
+on_settlement_result(struct publish *p, unsigned code)
+{
+    struct amqp091 *a = p->channel->connection;
+    struct amqp091_client *link = p->link;
+    enum outcome outcome = p->outcome;
+    if (retry(a, p, code))
+        return;
+    a->publisher.window += a->publisher.window > 0;
+    conclude(p);
+    amqp091_consumers_settled(link, outcome, code);
+}
+
+static void
+on_send_result(struct publish *p, const struct request *r, uint32_t i, struct run *run)
+{
+    const struct transaction *t = r->transaction;
+    if (r->reply.code != 0)
+        on_result(p, i == 0 ? SEND_FAILED : SEND_SKIPPED, r->reply.code, run);
+    else if (i > 0 && t->sends[i].code == FAILURE_TRANSACTION_SIZE)
+        on_cut_off(p, t, i, run);
+    else
+        on_result(p, t->sends[i].result, t->sends[i].code, run);
+}
+
+static void
 on_commit_result(struct publish *commit, const struct request *r)
 {
     struct amqp091_channel *ch = commit->channel;
@@ -577,7 +655,8 @@ amqp091_publisher_replied(struct amqp091 *a, const struct request *r)
 {
     struct amqp091_publisher *publisher = &a->publisher;
     const struct transaction *t = r->transaction;
-    uint32_t count = t->is_plain_publish ? t->send_count : 1;
+    uint32_t count = t->is_plain_publish ? t->send_count + t->settlement_count : 1;
+    uint32_t sends = 0;
     struct run run = {0};
     assert(count <= publisher->sent_count);
     publisher->sent_count -= count;
@@ -585,15 +664,14 @@ amqp091_publisher_replied(struct amqp091 *a, const struct request *r)
         struct publish *p = publish_of(list_first(&publisher->sent));
         if (!t->is_plain_publish)
             on_commit_result(p, r);
+        else if (p->link == NULL)
+            on_send_result(p, r, sends++, &run);
         else if (r->reply.code != 0)
-            on_result(p, i == 0 ? SEND_FAILED : SEND_SKIPPED, r->reply.code, &run);
-        else if (i > 0 && t->sends[i].code == FAILURE_TRANSACTION_SIZE)
-            on_cut_off(p, t, i, &run);
+            on_settlement_result(p, t->send_count > 0 ? FAILURE_CHAIN_BROKEN : r->reply.code);
         else
-            on_result(p, t->sends[i].result, t->sends[i].code, &run);
+            on_settlement_result(p, t->settlements[i - sends].code);
     }
     send_confirms(&run);
-    amqp091_consumers_flush(a);
     if (a->stream->ending == ENDING_NONE)
         amqp091_publisher_flush(a);
 }

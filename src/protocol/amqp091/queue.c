@@ -163,11 +163,20 @@ look_up(struct amqp091_channel *ch, const struct amqp091_method *m)
     amqp091_call(ch, r, declared_cb);
 }
 
+static void
+reply_queue_cb(struct amqp091_channel *ch,
+               const struct amqp091_method *m,
+               const struct rpc_msg *reply)
+{
+    (void)reply;
+    confirm_declaration(ch, m, (struct amqp091_method){.queue = m->queue, .consumer_count = 1});
+}
+
 void
 amqp091_on_queue_declare(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
     if (slice_equal(m->queue, slice_from_text(DIRECT_REPLY_NAME)))
-        confirm_declaration(ch, m, (struct amqp091_method){.queue = m->queue, .consumer_count = 1});
+        amqp091_follow_chain(ch, m, reply_queue_cb);
     else if (m->passive && m->queue.size == 0)
         amqp091_refuse(ch, FAILURE_NO_QUEUE, "queue", m->queue);
     else if (m->passive || slice_begins_with(m->queue, DIRECT_REPLY_NAME "."))

@@ -126,9 +126,11 @@ amqp091_close(struct amqp091 *a,
 void
 amqp091_drop(struct amqp091 *a, const char *reason)
 {
-    for (struct tree_node *n = tree_first(&a->clients); n != NULL; n = tree_next(n))
-        CONTAINER_OF(n, struct amqp091_client, in_connection.node)->login->account.is_node_loss =
-            true;
+    for (struct tree_node *n = tree_first(&a->clients); n != NULL; n = tree_next(n)) {
+        struct login *login = CONTAINER_OF(n, struct amqp091_client, in_connection.node)->login;
+        if (login != NULL)
+            login->account.is_node_loss = true;
+    }
     a->stream->ending = ENDING_SILENT;
     a->stream->close_detail = reason;
 }
@@ -147,7 +149,7 @@ amqp091_fail(struct amqp091_channel *ch, enum amqp091_code code, const char *for
     va_start(arguments, format);
     if (code / 100 != 4) {
         close_connection(ch->connection, ch->method_id, code, format, arguments);
-    } else if (ch->phase == AMQP091_CHANNEL_ACTIVE) {
+    } else if (!ch->has_failed) {
         put_close(&ch->close_frame, ch->number, ch->method_id, code, format, arguments);
         ch->phase = AMQP091_CHANNEL_CLOSING;
         ch->has_failed = true;
@@ -228,6 +230,7 @@ begin_call(struct amqp091_channel *ch, amqp091_reply_cb *reply_cb)
     if (ch->method.size == 0)
         bytes_put_slice(&ch->method, a->payload);
     ch->reply_cb = reply_cb;
+    ch->is_suspended = true;
     ch->pending_requests++;
     a->stream->pending_bytes += CALL_BYTES + 2 * ch->method.size;
 }
@@ -241,6 +244,7 @@ amqp091_call(struct amqp091_channel *ch, struct api_request *r, amqp091_reply_cb
         return;
     }
     assert(r->rpc.conn == amqp091_channel_id(ch));
+    r->rpc.is_chained = ch->chained > 0;
     r->key = a->user.credential.key;
     r->generation = a->user.credential.generation;
     amqp_user_get_actor(&a->user, &r->actor);
@@ -249,30 +253,50 @@ amqp091_call(struct amqp091_channel *ch, struct api_request *r, amqp091_reply_cb
 }
 
 void
-amqp091_submit(struct amqp091 *a, struct transaction *t, struct slice context)
+amqp091_submit(struct amqp091 *a, struct transaction *t, uint32_t index, bool is_chained)
 {
-    struct request *r = t == NULL ? NULL : transaction_request_new(t, a->stream->number, context);
+    struct stream *s = a->stream;
+    struct request *r =
+        t == NULL ? NULL
+                  : transaction_request_new(t, rpc_client_id(s->number, index), slice_of(NULL, 0));
     if (r == NULL) {
-        a->stream->ending = ENDING_NO_MEMORY;
+        s->ending = ENDING_NO_MEMORY;
         return;
     }
+    r->rpc.is_chained = is_chained;
     t->credential = a->user.credential;
-    stream_send_transaction(a->stream, r, AMQP091_REPLY_BYTES);
+    if (index == 0)
+        stream_send_transaction(s, r, AMQP091_REPLY_BYTES);
+    else
+        stream_send_request(s, r, 0, AMQP091_REPLY_BYTES);
 }
 
 void
-amqp091_send_barrier(struct amqp091 *a, uint16_t channel)
+amqp091_send_barrier(struct amqp091 *a, uint16_t index, bool is_chained)
 {
     struct transaction *t = transaction_new();
     if (t != NULL)
         t->is_plain_publish = t->has_send_results = true;
-    amqp091_submit(a, t, slice_of(&channel, sizeof channel));
+    amqp091_submit(a, t, index, is_chained);
 }
 
 void
-amqp091_sync(struct amqp091_channel *ch, amqp091_reply_cb *reply_cb)
+amqp091_sync(struct amqp091_channel *ch)
 {
-    amqp091_send_barrier(ch->connection, ch->number);
+    amqp091_send_barrier(ch->connection, ch->number, false);
+    begin_call(ch, NULL);
+}
+
+void
+amqp091_follow_chain(struct amqp091_channel *ch,
+                     const struct amqp091_method *m,
+                     amqp091_reply_cb *reply_cb)
+{
+    if (ch->chained == 0) {
+        reply_cb(ch, m, NULL);
+        return;
+    }
+    amqp091_send_barrier(ch->connection, ch->number, true);
     begin_call(ch, reply_cb);
 }
 
@@ -282,16 +306,44 @@ amqp091_call_replied(struct amqp091_channel *ch, const struct rpc_msg *reply)
     struct amqp091 *a = ch->connection;
     struct bytes method = ch->method;
     struct amqp091_method m;
+    amqp091_reply_cb *reply_cb = ch->reply_cb;
     ch->method = (struct bytes){0};
+    ch->reply_cb = NULL;
+    a->pending_binds -= ch->is_binding;
+    ch->is_binding = ch->is_suspended = false;
     a->stream->pending_bytes -= CALL_BYTES + 2 * method.size;
     amqp091_count_replies(ch, 1);
     a->payload = slice_of(method.data, method.size);
     if (method.size == 0 || !amqp091_method_read(a->payload, &m))
         m = (struct amqp091_method){.id = ch->method_id};
-    if (ch->reply_cb != NULL && ch->phase == AMQP091_CHANNEL_ACTIVE)
-        ch->reply_cb(ch, &m, reply);
+    if (reply_cb != NULL && ch->phase == AMQP091_CHANNEL_ACTIVE)
+        reply_cb(ch, &m, reply);
     a->payload = slice_of(NULL, 0);
     bytes_fini(&method);
+}
+
+void
+amqp091_repeat(struct amqp091_channel *ch)
+{
+    struct amqp091 *a = ch->connection;
+    struct rpc_msg *rpc = ch->skipped;
+    struct amqp_entry *link = amqp_index_find(&a->clients, rpc_client(rpc->conn));
+    bool is_active = ch->phase == AMQP091_CHANNEL_ACTIVE;
+    ch->skipped = NULL;
+    amqp091_schedule(ch);
+    if (is_active && rpc->kind == RPC_API_REQUEST) {
+        rpc->is_chained = false;
+        CONTAINER_OF(rpc, struct api_request, rpc)->code = 0;
+        rpc_clear_reply(rpc);
+        mail_list_add(&a->stream->tick->to_core, &rpc->mail);
+        return;
+    }
+    if (rpc->conn == amqp091_channel_id(ch))
+        amqp091_call_replied(ch, rpc);
+    else if (is_active && link != NULL)
+        amqp091_consumers_repeat(CONTAINER_OF(link, struct amqp091_client, in_connection),
+                                 CONTAINER_OF(rpc, struct request, rpc));
+    rpc_free(rpc);
 }
 
 /* --- Requests of a link --- */
@@ -330,6 +382,7 @@ amqp091_client_init(struct amqp091_client *c, struct amqp091_channel *ch)
         a->stream->ending = ENDING_NO_MEMORY;
         return NULL;
     }
+    r->rpc.is_chained = ch->chained > 0;
     tree_insert(&a->clients, &c->in_connection.node);
     c->pending_requests++;
     ch->pending_requests++;
@@ -358,14 +411,20 @@ amqp091_client_request(struct amqp091_client *c, enum rpc_kind kind)
 }
 
 void
+amqp091_client_log_out(struct amqp091_client *c)
+{
+    struct stream *s = c->channel->connection->stream;
+    /* If the connection is ending, src/net logs out once it knows which deliveries were sent. */
+    if (c->login != NULL && s->ending == ENDING_NONE)
+        s->ops->log_out(s, c->login);
+    c->login = NULL;
+}
+
+void
 amqp091_client_fini(struct amqp091_client *c)
 {
-    struct amqp091 *a = c->channel->connection;
-    /* If the connection is ending, src/net logs out once it knows which deliveries were sent. */
-    if (a->stream->ending == ENDING_NONE)
-        a->stream->ops->log_out(a->stream, c->login);
-    c->login = NULL;
-    tree_remove(&a->clients, &c->in_connection.node);
+    amqp091_client_log_out(c);
+    tree_remove(&c->channel->connection->clients, &c->in_connection.node);
     if (c->pending_requests > 0)
         amqp091_count_replies(c->channel, c->pending_requests);
 }

@@ -4,8 +4,9 @@
  * is full, so a delivery needs no allocation. The settlements that arrive together reach the broker
  * as client batches (rpc/client_batch.h), with or without `multiple`.
  *
- * A settlement is deferred until the channel's earlier publishes have their results. A worker that
- * publishes its output and then acks its input would otherwise lose both if the publish failed. */
+ * A settlement that follows a pending publish of its channel travels in the chain instead. A worker
+ * that publishes its output and then acks its input would otherwise lose both if the publish failed.
+ * In a transaction, a settlement is deferred until the commit. */
 #include "protocol/amqp091/consumer.h"
 
 #include "base/mem.h"
@@ -25,11 +26,6 @@ struct amqp091_unsettled {
     uint32_t delivery_seq;
     bool is_deferred; /* True if a deferred settlement gives the delivery `outcome`. */
     uint8_t outcome;
-};
-
-struct deferred {
-    uint64_t tag;
-    uint64_t publishes; /* The channel's publishes_begun when the client settled the tag. */
 };
 
 /* --- Requests --- */
@@ -74,6 +70,19 @@ amqp091_link_settle(struct amqp091_link *link, const struct uuid *id, enum outco
         ch->pending_requests++;
     }
     r->batch->entries[r->batch->count++].id = *id;
+}
+
+/* An ack may overtake other settlements, but their order can determine that of messages. */
+static void
+settle(struct amqp091_link *link, const struct uuid *id, enum outcome outcome)
+{
+    const struct amqp091_channel *ch = link->client.channel;
+    if (link->has_ended)
+        amqp091_link_refuse(link, outcome);
+    else if (outcome == OUTCOME_ACK ? ch->chained_publishes > 0 : ch->chained > 0)
+        amqp091_chain_settlement(&link->client, id, outcome);
+    else
+        amqp091_link_settle(link, id, outcome);
 }
 
 /* --- Delivery tags --- */
@@ -181,10 +190,9 @@ settle_range(
         if (is_open(u) && defers) {
             u->is_deferred = true;
             u->outcome = (uint8_t)outcome;
-            const struct deferred d = {u->tag, ch->publishes_begun};
-            bytes_put(&cs->deferred, &d, sizeof d);
+            bytes_put(&cs->deferred, &u->tag, sizeof u->tag);
         } else if (is_open(u)) {
-            amqp091_link_settle(u->link, &u->id, outcome);
+            settle(u->link, &u->id, outcome);
             forget(cs, u);
         }
     }
@@ -209,9 +217,7 @@ amqp091_on_settle(struct amqp091_channel *ch, const struct amqp091_method *m)
     enum outcome outcome = m->id == AMQP091_BASIC_ACK ? OUTCOME_ACK
                            : m->requeue               ? OUTCOME_FAILED
                                                       : OUTCOME_REJECT;
-    bool defers = ch->is_transacted || ch->publishes_ended < ch->publishes_begun;
-    /* A later publish must not reach a consumer before the requeued message. */
-    ch->runs_alone = defers && outcome == OUTCOME_FAILED;
+    bool defers = ch->is_transacted;
     if (m->multiple && m->delivery_tag == 0) {
         if (cs != NULL)
             settle_up_to(ch, cs->last_tag, outcome, defers);
@@ -241,59 +247,34 @@ amqp091_on_recover(struct amqp091_channel *ch, const struct amqp091_method *m)
         amqp091_send_ok(ch, m, AMQP091_BASIC_RECOVER_OK);
 }
 
-/* --- Deferred settlements --- */
+/* --- Transactions --- */
 
-/* Returns the deferred settlement with this index, or NULL after the last one. */
-static const struct deferred *
+/* Returns the delivery of the deferred settlement with this index, or NULL after the last one. */
+static struct amqp091_unsettled *
 deferred_at(const struct amqp091_consumers *cs, size_t index)
 {
-    const struct deferred *all = (const void *)cs->deferred.data;
-    return index < cs->deferred.size / sizeof *all ? &all[index] : NULL;
-}
-
-void
-amqp091_consumers_release(struct amqp091_channel *ch)
-{
-    struct amqp091_consumers *cs = ch->consumers;
-    const struct deferred *d;
-    if (ch->is_transacted || cs->deferred.size == 0)
-        return;
-    while ((d = deferred_at(cs, cs->released)) != NULL && d->publishes <= ch->publishes_ended) {
-        struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
-        amqp091_link_settle(u->link, &u->id, (enum outcome)u->outcome);
-        forget(cs, u);
-        cs->released++;
-    }
-    size_t left_bytes = cs->deferred.size - cs->released * sizeof *d;
-    if (left_bytes <= cs->deferred.size / 2) {
-        struct bytes left = {0};
-        if (d != NULL)
-            bytes_put(&left, d, left_bytes);
-        bytes_fini(&cs->deferred);
-        cs->deferred = left;
-        cs->released = 0;
-    }
-    tidy(ch);
+    const uint64_t *tags = (const void *)cs->deferred.data;
+    return index < cs->deferred.size / sizeof *tags ? &cs->unsettled[lower_bound(cs, tags[index])]
+                                                    : NULL;
 }
 
 unsigned
 amqp091_consumers_prepare(struct amqp091_channel *ch, struct transaction *t)
 {
     const struct amqp091_consumers *cs = ch->consumers;
-    const struct deferred *d;
+    const struct amqp091_unsettled *u;
     unsigned code = 0;
-    for (size_t i = 0; code == 0 && (d = deferred_at(cs, i)) != NULL; i++) {
-        const struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
+    for (size_t i = 0; code == 0 && (u = deferred_at(cs, i)) != NULL; i++) {
         /* The broker has forgotten such a link, and with it whether it has lost a delivery. */
         if (u->link->is_deleted && !u->link->has_lost_delivery)
             continue;
-        const struct settle_fields settle = {.id = u->id,
+        const struct settle_fields fields = {.id = u->id,
                                              .has_id = true,
                                              .may_be_deleted = true,
                                              .outcome = (enum outcome)u->outcome,
                                              .delivery_seq = u->delivery_seq};
         code =
-            transaction_add_settlement(t, rpc_client(amqp091_client_id(&u->link->client)), &settle);
+            transaction_add_settlement(t, rpc_client(amqp091_client_id(&u->link->client)), &fields);
     }
     return code;
 }
@@ -302,9 +283,8 @@ void
 amqp091_consumers_conclude(struct amqp091_channel *ch, bool is_committed)
 {
     struct amqp091_consumers *cs = ch->consumers;
-    const struct deferred *d;
-    for (size_t i = 0; (d = deferred_at(cs, i)) != NULL; i++) {
-        struct amqp091_unsettled *u = &cs->unsettled[lower_bound(cs, d->tag)];
+    struct amqp091_unsettled *u;
+    for (size_t i = 0; (u = deferred_at(cs, i)) != NULL; i++) {
         u->is_deferred = false;
         if (is_committed)
             forget(cs, u);

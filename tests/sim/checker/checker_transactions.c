@@ -131,6 +131,8 @@ void
 ledger_mutate(struct broker *b, struct request *r)
 {
     struct transaction *t = r->transaction;
+    if (t->is_plain_publish && t->send_count == 0 && mutant_breaks(BROKEN_EARLY_ACK))
+        r->rpc.is_chained = false;
     if (t->settlement_count == 0 || !t->settlements[0].settle.may_be_deleted)
         return;
     struct client *c =

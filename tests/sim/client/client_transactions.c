@@ -86,9 +86,10 @@ commit(struct sim *s, struct sim_client *c)
     known->is_invalid = sim_chance(s, 60);
     if (known->is_invalid)
         t->sends[t->send_count - 1].publish.counted_bytes = UINT32_MAX;
-    t->is_chained = known->is_chained = index % 3 == 0;
     s->ledger->count++;
-    client_send(s, c, transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index)));
+    struct request *r = transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index));
+    r->rpc.is_chained = known->is_chained = index % 3 == 0;
+    client_send(s, c, r);
 }
 
 static bool

@@ -1,14 +1,12 @@
 /* Simulates the worker of transactions.h, and checks it. Like an AMQP 0-9-1 channel, the worker
- * pipelines its publishes in a chain and retries them in order. It publishes an output for each
+ * pipelines its requests in a chain and retries them in order. It publishes an output for each
  * input that it receives, and then acks the input. Some publishes fail, either once or finally. A
  * final failure ends the connection.
  *
  *   worker-loss   No input is acked unless its output is stored.
  *   worker-order  The outputs of a connection are stored at most once, and in order. */
-#include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 #include "tests/sim/client/client.h"
-#include "tests/sim/mutant/mutant.h"
 #include "tests/sim/segments.h"
 
 #include <assert.h>
@@ -37,8 +35,9 @@ static void
 submit(struct sim *s, struct sim_client *c, struct transaction *t)
 {
     t->credential.key = KEY_ANONYMOUS;
-    t->is_chained = s->ledger->worker.channel.requests++ > 0;
-    client_send(s, c, transaction_request_new(t, c->conn->number, slice_of(NULL, 0)));
+    struct request *r = transaction_request_new(t, c->conn->number, slice_of(NULL, 0));
+    r->rpc.is_chained = s->ledger->worker.channel.requests++ > 0;
+    client_send(s, c, r);
 }
 
 /* Creates the queues if necessary, and adds inputs. */
@@ -55,12 +54,11 @@ add_inputs(struct sim *s, struct sim_client *c)
 }
 
 static void
-send_ack(struct sim *s, struct sim_client *c, const struct worker_step *step)
+add_ack(struct transaction *t, const struct sim_client *c, const struct worker_step *step)
 {
-    struct request *r = client_batch_request_new(c[1].conn->number, false, 1);
-    r->batch->outcome = OUTCOME_ACK;
-    r->batch->entries[0].id = step->id;
-    client_send(s, &c[1], r);
+    const struct settle_fields ack = {.id = step->id, .has_id = true, .outcome = OUTCOME_ACK};
+    unsigned code = transaction_add_settlement(t, rpc_client(c[1].conn->number), &ack);
+    assert(code == 0);
 }
 
 static void
@@ -71,11 +69,13 @@ send_steps(struct sim *s, struct sim_client *c)
     t->is_plain_publish = t->has_send_results = true;
     for (uint64_t n = sim_range(s, 1, 3); n > 0 && ch->sent < ch->count; n--) {
         const struct worker_step *step = &ch->steps[ch->sent++];
+        if (step->is_ack) {
+            add_ack(t, c, step);
+            continue;
+        }
         add_send(t, OUTPUT_QUEUE, step->input, step->output);
         if (sim_chance(s, 150))
             t->sends[t->send_count - 1].publish.counted_bytes = UINT32_MAX;
-        if (mutant_breaks(BROKEN_EARLY_ACK))
-            send_ack(s, c, step);
     }
     submit(s, c, t);
 }
@@ -93,30 +93,41 @@ worker_act(struct sim *s, struct sim_client *c)
         add_inputs(s, c);
     while (w->has_queues && !ch->has_failed && ch->sent < ch->count)
         send_steps(s, c);
-    return ch->count;
+    return (ch->count + 1) / 2;
 }
 
 void
 worker_got_input(struct sim *s, const struct sim_client *c, const struct delivery *d)
 {
     struct sim_worker *w = &s->ledger->worker;
-    if (w->output_count == WORKER_OUTPUTS || w->channel.count == WORKER_STEPS)
+    if (w->output_count == WORKER_OUTPUTS || w->channel.count + 2 > WORKER_STEPS)
         return;
     w->connections[w->output_count] = c->conn->number;
     w->channel.steps[w->channel.count++] =
-        (struct worker_step){d->id, get_u32(d->body->data), w->output_count++};
+        (struct worker_step){.input = get_u32(d->body->data), .output = w->output_count++};
+    w->channel.steps[w->channel.count++] = (struct worker_step){.is_ack = true, .id = d->id};
 }
 
 static void
-complete_step(struct sim *s, struct sim_client *c)
+complete_steps(struct sim *s, const struct transaction *t)
 {
     struct worker_channel *ch = &s->ledger->worker.channel;
-    if (ch->has_failed)
-        sim_violation(s, "worker-order: a publish overtakes the failed output %u",
-                      ch->steps[0].output);
-    send_ack(s, c, &ch->steps[0]);
-    ch->sent--;
-    memmove(ch->steps, ch->steps + 1, --ch->count * sizeof *ch->steps);
+    for (uint32_t i = 0, sends = 0; i < t->send_count + t->settlement_count; i++) {
+        bool is_ack =
+            i - sends < t->settlement_count && t->settlements[i - sends].position <= sends;
+        if (is_ack ? t->settlements[i - sends].code == FAILURE_CHAIN_BROKEN
+                   : t->sends[sends++].result != SEND_STORED) {
+            ch->has_failed = true;
+            continue;
+        }
+        if (ch->has_failed || is_ack != ch->steps[0].is_ack)
+            sim_violation(s,
+                          is_ack ? "worker-loss: an ack overtakes output %u"
+                                 : "worker-order: a publish overtakes output %u",
+                          ch->steps[0].output);
+        ch->sent--;
+        memmove(ch->steps, ch->steps + 1, --ch->count * sizeof *ch->steps);
+    }
 }
 
 void
@@ -132,10 +143,9 @@ worker_replied(struct sim *s, struct sim_client *c, const struct request *r)
         for (uint32_t i = 1; i <= WORKER_BURST; i++)
             w->is_confirmed[w->input_count - i] = true;
     }
-    for (uint32_t i = 0; r->reply.code == 0 && t->is_plain_publish && i < t->send_count; i++)
-        if (t->sends[i].result == SEND_STORED)
-            complete_step(s, c);
-    w->channel.has_failed |= r->reply.code != 0 || transaction_failure(t) != 0;
+    if (r->reply.code == 0 && t->is_plain_publish)
+        complete_steps(s, t);
+    w->channel.has_failed |= r->reply.code != 0;
     if (r->reply.code == 0 && transaction_failure(t) == FAILURE_BODY_SIZE && sim_chance(s, 300))
         client_drop(s, c);
 }

@@ -188,7 +188,12 @@ START_TEST(a_transaction_round_trips)
         {8, "topics/b", .options = 1}};
     struct request *r = request_of(RPC_TRANSACTION);
     struct transaction *t = r->transaction;
-    *t = (struct transaction){{7, 8}, ACTOR, .is_plain_publish = true};
+    *t = (struct transaction){{7, 8},
+                              ACTOR,
+                              .is_plain_publish = true,
+                              .is_overflow_fatal = true,
+                              .reports_unroutable = true};
+    r->rpc.is_chained = true;
     for (unsigned i = 0; i < 3; i++) {
         struct publish_fields publish = {.body = NULL};
         struct settle_fields settle = {.id = ID(1),
@@ -204,6 +209,7 @@ START_TEST(a_transaction_round_trips)
     ck_assert(d->credential.key == 7 && d->credential.generation == 8 && d->actor.name_size == 3);
     ck_assert(d->is_plain_publish && d->target_count == 2 && d->send_count == 3 &&
               d->settlement_count == 3);
+    ck_assert(decoded->rpc.is_chained && d->is_overflow_fatal && d->reports_unroutable);
     ck_assert_mem_eq(d->targets, targets, sizeof targets);
     for (unsigned i = 0; i < 3; i++) {
         ck_assert_uint_eq(d->sends[i].target, i % 2);
@@ -211,6 +217,7 @@ START_TEST(a_transaction_round_trips)
                               blob_slice(t->sends[i].publish.body)));
         ck_assert_uint_eq(d->settlements[i].client, RPC_CLIENTS - 1 - i);
         ck_assert_uint_eq(d->settlements[i].settle.delivery_seq, i);
+        ck_assert_uint_eq(d->settlements[i].position, i + 1);
     }
     t->sends[2].target = 2;
     ck_assert(!request_round_trips(&r->rpc));

@@ -81,6 +81,23 @@ START_TEST(the_requests_of_several_clients_are_retried_in_order)
 }
 END_TEST
 
+/* If the gateway had a reply to the poll, it would reattach the link with that credit, and the poll
+ * would end before the retry of the publish. */
+START_TEST(a_poll_does_not_overtake_an_uncommitted_publish)
+{
+    struct request *link = rig_link(2, false);
+    link->login->link.options |= LINK_IS_PASSIVE;
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_expect_ok(HOME, link);
+    rig->loses[OLD][HOME] = rig->loses[OLD][OTHER] = LOSES_LOG;
+    rig_send(HOME, rig_message(1, "a"));
+    rig_send(HOME, rig_credit(2, 1, 1));
+    expect_reported(HOME, "");
+    rig_fail_over(NEXT);
+    expect_reported(HOME, "1:ok 2:ok 2:got(a) 2:drained");
+}
+END_TEST
+
 /* The client sends an invalid ack and then a valid ack. After the failover, both
  * replies must be read from the log. If the acks were retried instead, the new leader
  * could reject the second or accept the first. */
@@ -604,6 +621,7 @@ failover_suite(void)
         the_previous_session_id_is_valid_if_the_resume_reply_was_lost,
         the_previous_session_id_probes_the_connection_of_a_lost_resume,
         the_requests_of_several_clients_are_retried_in_order,
+        a_poll_does_not_overtake_an_uncommitted_publish,
         a_link_continues_with_its_remaining_credit,
         a_drain_whose_completion_was_lost_completes_on_the_next_leader,
         a_presettled_link_gets_a_lost_delivery_from_the_log,

@@ -89,10 +89,11 @@ plain_publish(uint64_t conn, bool is_chained)
     struct publish_fields publish = {.fields = message_fields_default()};
     t->credential.key = KEY_ANONYMOUS;
     t->is_plain_publish = true;
-    t->is_chained = is_chained;
     ck_assert(publish_set_parts(&publish, &(struct publish_parts){.body = slice_from_text("a")}));
     ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
-    return transaction_request_new(t, conn, slice_of(NULL, 0));
+    struct request *r = transaction_request_new(t, conn, slice_of(NULL, 0));
+    r->rpc.is_chained = is_chained;
+    return r;
 }
 
 START_TEST(a_malformed_publish_breaks_the_chain_of_its_connection)

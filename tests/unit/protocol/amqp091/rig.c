@@ -71,13 +71,12 @@ describe(struct bytes *out, const struct amqp091_frame *f)
     }
 }
 
-const char *
-rig091_output(struct rig *r)
+static const char *
+take_output(struct rig *r)
 {
     static char text[4096];
     struct bytes out = {0};
     struct amqp091_frame f;
-    rig_run(r);
     for (size_t at = 0; at < r->received.size; at += f.size) {
         enum amqp091_frame_result result =
             amqp091_frame_read(slice_of(r->received.data + at, r->received.size - at), 131072, &f);
@@ -89,4 +88,24 @@ rig091_output(struct rig *r)
     bytes_fini(&out);
     bytes_clear(&r->received);
     return text;
+}
+
+const char *
+rig091_output(struct rig *r)
+{
+    rig_run(r);
+    return take_output(r);
+}
+
+const char *
+rig091_output_after(struct rig *r, unsigned commits)
+{
+    for (unsigned i = 0; i <= commits; i++) {
+        if (i > 0)
+            world_commit(&r->world);
+        do
+            world_tick(&r->world, 0);
+        while (rig_step(r));
+    }
+    return take_output(r);
 }

@@ -27,5 +27,7 @@ void rig091_publish(
  * 2:channel.close(404)". The number is the reply code or the delivery tag, and + is `multiple`. A
  * short body is quoted. Asserts that all frames are valid. The result is valid until the next call. */
 const char *rig091_output(struct rig *r);
+/* Works like rig091_output(), but lets the broker commit only this many times. */
+const char *rig091_output_after(struct rig *r, unsigned commits);
 
 #endif

@@ -5,5 +5,6 @@
 #include <check.h>
 
 Suite *suite_consumers(void);
+Suite *suite_order(void);
 
 #endif

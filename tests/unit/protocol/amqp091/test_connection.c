@@ -262,7 +262,7 @@ START_TEST(publish_waits_unread_while_the_tenant_retains_too_much)
     r->sockets.retains_too_much = true;
     SEND(r, 1, BASIC_GET, .queue = LITERAL("demo"));
     publish(1, "a");
-    EXPECT("1:basic.get-empty 0:connection.blocked");
+    EXPECT("0:connection.blocked 1:basic.get-empty");
     rig_wait(r, 1000);
     EXPECT("");
     ck_assert_uint_eq(r->sockets.stream.pending_bytes, 0);
@@ -499,6 +499,7 @@ main(void)
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
     srunner_add_suite(runner, suite_consumers());
+    srunner_add_suite(runner, suite_order());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

@@ -259,7 +259,8 @@ START_TEST(an_ack_takes_effect_only_if_the_publishes_before_it_succeed)
     set_setting(SETTING_MAX_MESSAGES, _i == 2 ? 3 : 4);
     rig091_publish(r, 1, "", "demo", "c");
     SEND(r, 1, BASIC_ACK, .delivery_tag = 2);
-    rig091_publish(r, 1, _i == 1 ? "missing" : "", "demo", "d");
+    rig091_publish(r, 1, "", "demo", "d");
+    rig091_publish(r, 1, _i == 1 ? "missing" : "", "demo", "e");
     SEND(r, 1, BASIC_ACK, .multiple = true);
     EXPECT(outputs[_i]);
     ck_assert_uint_eq(world_queue(&r->world)->totals.acked, _i == 0 ? 2 : 1);
