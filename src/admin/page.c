@@ -23,7 +23,7 @@ state_of(const struct page *p)
 }
 
 static bool
-read_position(const char *text, struct page_position *ret_position)
+read_position(const char *text, bool is_of_topics, struct page_position *ret_position)
 {
     size_t size = strcspn(text, ",");
     char *end = NULL;
@@ -32,8 +32,9 @@ read_position(const char *text, struct page_position *ret_position)
         return true;
     ret_position->part = strtoull(text + size + 1, &end, 10);
     if (*end == ',')
-        ret_position->topic = slice_from_text(end + 1);
-    return end > text + size + 1 && (*end == '\0' || name_is_topic(ret_position->topic));
+        ret_position->other = slice_from_text(end + 1);
+    return end > text + size + 1 &&
+           (*end == '\0' || (*end == ',' && is_of_topics) || name_is_topic(ret_position->other));
 }
 
 static void
@@ -41,9 +42,9 @@ put_next(struct page *p)
 {
     struct bytes text = {0};
     bytes_put_slice(&text, p->is_of_topics ? name_plain(p->last.name) : p->last.name);
-    if (p->last.part != NAME_LAST_PART || p->last.topic.size > 0)
-        bytes_printf(&text, ",%" PRIu64 "%s", p->last.part, p->last.topic.size > 0 ? "," : "");
-    bytes_put_slice(&text, p->last.topic);
+    if (p->last.part != NAME_LAST_PART || p->last.other.size > 0)
+        bytes_printf(&text, ",%" PRIu64 "%s", p->last.part, p->last.other.size > 0 ? "," : "");
+    bytes_put_slice(&text, p->last.other);
     json_put_text(&p->w, "next", slice_of(text.data, text.size));
     bytes_fini(&text);
 }
@@ -79,16 +80,34 @@ pass(struct page *p, struct page_position position)
 void
 page_skip(struct page *p, uint64_t part)
 {
-    pass(p, (struct page_position){p->current.topic, p->current.name, part});
+    pass(p, (struct page_position){p->current.other, p->current.name, part});
 }
 
 static void
 visit(struct page *p, struct slice topic, const struct name_entry *e)
 {
-    bool is_resumed = slice_equal(topic, p->after.topic) && slice_equal(e->name, p->after.name);
+    bool is_resumed = slice_equal(topic, p->after.other) && slice_equal(e->name, p->after.name);
     p->current = (struct page_position){topic, e->name, e->part};
     p->listed_part = is_resumed ? p->after.part : 0;
     p->rows_cb(p, e);
+}
+
+void
+page_visit_subscriptions(struct page *p, const struct topic *t, page_subscription_cb *cb, void *ctx)
+{
+    const struct page_position own = p->current;
+    const struct slice after =
+        slice_equal(own.name, p->after.name) ? p->after.other : slice_from_text("");
+    const struct subscription *sub =
+        topic_subscription_from(t, after, p->after.part == NAME_LAST_PART);
+    for (; sub != NULL && !p->has_more; sub = topic_subscription_next(t, sub)) {
+        p->current.other = sub->fields.queue;
+        p->listed_part = slice_equal(sub->fields.queue, after) ? p->after.part : 0;
+        work_charge(broker_of(p), WORK_DECISION_STEPS);
+        cb(p, sub, ctx);
+        page_skip(p, NAME_LAST_PART);
+    }
+    p->current = own;
 }
 
 static struct name_walk
@@ -106,6 +125,8 @@ static void
 list_by_name(struct page *p)
 {
     struct name_walk walk = walk_of(p, p->index, p->prefix);
+    if (p->after.other.size > 0)
+        walk.at.part = 0; /* The page continues among the subscriptions of that topic. */
     while (!p->has_more && name_walk_next(&walk)) {
         visit(p, slice_of(NULL, 0), &walk.at);
         pass(p, p->current);
@@ -141,11 +162,10 @@ is_listed_under_topic(const struct page *p, const struct subscription *sub)
 static void
 list_of_topic(struct page *p, const struct topic *t, struct slice topic)
 {
-    uint32_t i = topic_subscription_from(t, p->prefix, false);
-    if (slice_equal(topic, p->after.topic) && slice_compare(p->after.name, p->prefix) >= 0)
-        i = topic_subscription_from(t, p->after.name, p->after.part == NAME_LAST_PART);
-    for (; i < t->subscription_count && !p->has_more; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    const struct subscription *sub = topic_subscription_from(t, p->prefix, false);
+    if (slice_equal(topic, p->after.other) && slice_compare(p->after.name, p->prefix) >= 0)
+        sub = topic_subscription_from(t, p->after.name, p->after.part == NAME_LAST_PART);
+    for (; sub != NULL && !p->has_more; sub = topic_subscription_next(t, sub)) {
         struct name_entry e = {.name = sub->fields.queue, .part = NAME_LAST_PART};
         if (!name_has_prefix(e.name, p->prefix))
             break;
@@ -163,10 +183,10 @@ static void
 list_by_topic(struct page *p)
 {
     struct name_walk walk = walk_of(p, NAMES_OF_QUEUES, slice_from_text(TOPIC_NAME_PREFIX));
-    walk.at = (struct name_entry){.name = p->after.topic};
+    walk.at = (struct name_entry){.name = p->after.other};
     while (!p->has_more && name_walk_next(&walk)) {
-        if (!slice_equal(walk.at.name, p->after.topic))
-            pass(p, (struct page_position){.topic = walk.at.name});
+        if (!slice_equal(walk.at.name, p->after.other))
+            pass(p, (struct page_position){.other = walk.at.name});
         list_of_topic(p, walk.at.queue->topic, walk.at.name);
     }
 }
@@ -179,7 +199,7 @@ list(struct page *p)
     } else if (p->only_topic != NULL) {
         list_of_topic(p, p->only_topic->topic, slice_of(NULL, 0));
     } else {
-        if (p->after.topic.size == 0)
+        if (p->after.other.size == 0 || p->is_of_topics)
             list_by_name(p);
         if (p->follows_topics && !caller_has(p->command, ACCESS_TO_SEE, ALL_NAMES))
             list_by_topic(p);
@@ -200,7 +220,7 @@ page_write(struct page *p, const char *array)
 {
     const struct options *o = &p->command->options;
     struct bytes prefix = {0}, after = {0};
-    if (!read_position(o->after != NULL ? o->after : "", &p->after)) {
+    if (!read_position(o->after != NULL ? o->after : "", p->is_of_topics, &p->after)) {
         command_fail(p->command, EXIT_USAGE,
                      "--after must be a name, or the \"next\" value of the previous page");
         return false;

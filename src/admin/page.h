@@ -18,9 +18,11 @@
 /* The JSON and the escaped text together must fit in one line. */
 #define PAGE_BYTES    (LIMIT_CONTROL_LINE_BYTES / 2)
 
-/* The text form is NAME[,PART[,TOPIC]]. */
+/* The text form is NAME[,PART[,OTHER]]. */
 struct page_position {
-    struct slice topic; /* Empty until the walk over the caller's topics has begun. */
+    /* The other end of a subscription, or empty. It is the topic once the walk over the caller's
+     * topics has begun, and the queue during page_visit_subscriptions(). */
+    struct slice other;
     struct slice name;
     uint64_t part;
 };
@@ -58,6 +60,15 @@ bool page_add(struct page *p, uint64_t part) MUST_USE;
 
 /* Omits a row, in place of page_add(). Sets has_more if the page has used up its work. */
 void page_skip(struct page *p, uint64_t part);
+
+typedef void page_subscription_cb(struct page *p, const struct subscription *sub, void *ctx);
+
+/* Calls cb for each subscription of t that belongs on the page, which must have is_of_topics. t is
+ * the topic of the current entry. The parts of page_add() then apply to one subscription. */
+void page_visit_subscriptions(struct page *p,
+                              const struct topic *t,
+                              page_subscription_cb *cb,
+                              void *ctx);
 
 /* Opens the reply's JSON object, and writes the page as the member `array`, followed by "next". If
  * --after is malformed, sends an error reply, frees the command and returns false. */

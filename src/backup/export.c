@@ -579,9 +579,10 @@ put_references(struct exporter *e)
 {
     const struct queue *q = e->queues[0];
     bool has_subscriptions = q->topic != NULL && !is_copy(e);
-    for (uint32_t i = 0; has_subscriptions && i < q->topic->subscription_count; i++)
-        put_binding(e, q->topic->subscriptions[i]);
-    const struct subscription *sub = subscription_first_of(e->state, slice_from_text(q->name));
+    const struct subscription *sub = NULL;
+    while (has_subscriptions && (sub = topic_subscription_next(q->topic, sub)) != NULL)
+        put_binding(e, sub);
+    sub = subscription_first_of(e->state, slice_from_text(q->name));
     for (; has_subscriptions && sub != NULL; sub = subscription_next_of(sub))
         put_binding(e, sub);
     (void)put_readers(e, false);

@@ -186,9 +186,12 @@ backup_includes(const struct state *s, const struct queue *q, const struct queue
 static void
 drop_unused_subscriptions(struct state *s, const struct topic *t)
 {
-    for (uint32_t i = t->subscription_count; i > 0; i--)
-        if (subscription_receiver(t->subscriptions[i - 1]) == NULL)
-            subscription_delete(s, t->subscriptions[i - 1]);
+    for (struct subscription *next, *sub = topic_subscription_next(t, NULL); sub != NULL;
+         sub = next) {
+        next = topic_subscription_next(t, sub);
+        if (subscription_receiver(sub) == NULL)
+            subscription_delete(s, sub);
+    }
 }
 
 void

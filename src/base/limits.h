@@ -169,13 +169,13 @@
 #define LIMIT_QUEUES                   250000
 /* The maximum number of topics to which one queue subscribes. */
 #define LIMIT_QUEUE_SUBSCRIPTIONS      10000
-/* The maximum number of subscriptions per topic. */
+/* The maximum number of subscriptions per ordinary topic. An exchange can bind every queue. */
 #define LIMIT_SUBSCRIPTIONS            2000
-/* The maximum number of queues that one message reaches through bindings. */
+/* The maximum number of queues that one message reaches, and of destinations of one binding key. */
 #define LIMIT_ROUTE_QUEUES             4000
 /* The maximum memory of all subscriptions with their filters, without any messages. If a quarter of
  * the leader's memory limit for messages is smaller, that quarter is the maximum. */
-#define LIMIT_SUBSCRIPTIONS_BYTES      (128u << 20)
+#define LIMIT_SUBSCRIPTIONS_BYTES      (256u << 20)
 /* The maximum size of the opaque data that a protocol such as SNS stores with a subscription. */
 #define LIMIT_SUBSCRIPTION_NOTES_BYTES 4096
 /* The maximum size of a topic message's kind, which is a category such as "article". */

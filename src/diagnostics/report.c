@@ -631,8 +631,9 @@ static void
 put_subscriptions(struct report *r, const struct topic *t)
 {
     json_array_begin(&r->w, "subscriptions");
-    for (uint32_t i = 0; i < t->subscription_count && i < SUBSCRIPTIONS_LISTED; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    const struct subscription *sub = NULL;
+    for (int i = 0; i < SUBSCRIPTIONS_LISTED && (sub = topic_subscription_next(t, sub)) != NULL;
+         i++) {
         json_object_begin(&r->w, NULL);
         json_put_string(&r->w, "queue", subscription_queue_name(sub));
         subscription_put(&r->w, sub, POLICY_LISTED_BYTES);

@@ -76,7 +76,7 @@ uint32_t
 topic_missing_queues(const struct topic *t)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        count += subscription_receiver(t->subscriptions[i]) == NULL;
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        count += subscription_receiver(t->readers[i]) == NULL;
     return count;
 }

@@ -1,30 +1,23 @@
-/* Edits, compiles and matches lists of bindings.
- *
- * The predicate has an OP_KEYS node for the keys without wildcards, and then one node for each
- * other binding. */
+/* Edits lists of bindings, and matches a message against one list by trying each binding. */
 #include "filter/bindings.h"
 
 #include "encoding/amqp091_block.h"
 #include "encoding/sqs_block.h"
+#include "filter/binding_parts.h"
 #include "filter/fields.h"
-#include "filter/form.h"
 #include "filter/properties.h"
 #include "filter/scalar.h"
 
 #include <stdlib.h>
 
 #define BINDING_FIXED_BYTES 5
-/* Reading this many bytes of words or table entries is one step (filter/view.h). */
-#define SCAN_STEP_BYTES     4
 #define ENTRY_STEPS         16 /* Decoding one table entry, however short it is. */
 
-/* The bits of an index into HEADER_MODES, which lists the values of "x-match". */
-enum { HEADERS_ANY = 1, HEADERS_WITH_X = 2, HEADERS_INVALID = 4 };
-
+/* The values of "x-match", by mode. */
 static const char *const HEADER_MODES[] = {"all", "any", "all-with-x", "any-with-x"};
 
-static uint8_t
-header_mode(struct slice arguments)
+uint8_t
+bindings_header_mode(struct slice arguments)
 {
     struct amqp091_field f;
     uint8_t mode = 0;
@@ -39,7 +32,7 @@ static bool
 is_valid(enum binding_match match, struct binding binding)
 {
     return binding.key.size <= AMQP091_SHORT_BYTES && amqp091_table_is_valid(binding.arguments) &&
-           (match != MATCH_HEADERS || header_mode(binding.arguments) != HEADERS_INVALID);
+           (match != MATCH_HEADERS || bindings_header_mode(binding.arguments) != HEADERS_INVALID);
 }
 
 /* --- The text --- */
@@ -66,6 +59,51 @@ compare_bindings(struct binding a, struct binding b)
 {
     int order = slice_compare(a.key, b.key);
     return order != 0 ? order : slice_compare(a.arguments, b.arguments);
+}
+
+bool
+bindings_are_valid(struct slice text)
+{
+    struct binding_run run = bindings_all(text);
+    struct binding binding, previous = {.key = {0}};
+    if (text.size < 2 || text.size > BINDINGS_TEXT_BYTES || run.match < MATCH_ALL ||
+        run.match > MATCH_HEADERS)
+        return false;
+    for (; run.list.size > 0; previous = binding)
+        if (!bindings_next(&run.list, &binding) || !is_valid(run.match, binding) ||
+            compare_bindings(previous, binding) > 0)
+            return false;
+    return true;
+}
+
+struct binding_run
+bindings_all(struct slice text)
+{
+    return (struct binding_run){text.size == 0 ? 0 : text.data[0], bindings_list(text)};
+}
+
+struct binding_change
+bindings_compare(struct slice old, struct slice now)
+{
+    struct binding_change change = {bindings_all(old), bindings_all(now)};
+    struct slice a = change.removed.list, b = change.added.list;
+    struct binding x, y;
+    if (change.removed.match != change.added.match)
+        return change;
+    while (bindings_next(&a, &x) && bindings_next(&b, &y) && compare_bindings(x, y) == 0) {
+        change.removed.list = a;
+        change.added.list = b;
+    }
+    a = change.removed.list;
+    b = change.added.list;
+    while (a.size != b.size)
+        if (!bindings_next(a.size > b.size ? &a : &b, &x))
+            return change;
+    if (slice_equal(a, b)) {
+        change.removed.list.size -= a.size;
+        change.added.list.size -= b.size;
+    }
+    return change;
 }
 
 static int
@@ -155,45 +193,6 @@ bindings_remove(struct slice text, struct binding binding, struct bytes *out)
 
 /* --- Keys and patterns --- */
 
-/* Reads the word at offset *at, and advances *at. Returns false if there is none. */
-static inline bool
-next_word(struct slice key, size_t *at, struct slice *ret_word)
-{
-    size_t end = *at;
-    if (key.size == 0 || end > key.size)
-        return false;
-    while (end < key.size && key.data[end] != '.')
-        end++;
-    *ret_word = slice_of(key.data + *at, end - *at);
-    *at = end + 1;
-    return true;
-}
-
-static bool
-is_symbol(struct slice word, char symbol)
-{
-    return word.size == 1 && word.data[0] == symbol;
-}
-
-static bool
-is_wildcard(struct slice word)
-{
-    return is_symbol(word, '*') || is_symbol(word, '#');
-}
-
-/* Returns true if a binding matches only the routing key that equals its own key. */
-static bool
-is_exact(enum binding_match match, struct slice key)
-{
-    struct slice word;
-    if (match != MATCH_PATTERN)
-        return match == MATCH_KEY;
-    for (size_t at = 0; next_word(key, &at, &word);)
-        if (is_wildcard(word))
-            return false;
-    return true;
-}
-
 /* After a mismatch, only the latest "#" takes one more word, because an earlier one could not do
  * better. The time is thus at most proportional to the product of the two sizes. */
 static bool
@@ -262,80 +261,64 @@ bindings_next_key(struct filter_view *view, struct routing_keys *keys)
     return true;
 }
 
-static uint64_t
-bit_of(struct slice text)
-{
-    return UINT64_C(1) << ((uint32_t)(fields_hash(text) * 2654435761u) >> 26);
-}
-
-/* A pattern is represented by its last word that is not a wildcard. */
-uint64_t
-bindings_mask(struct slice text)
-{
-    struct slice rest = bindings_list(text), word;
-    struct binding binding;
-    uint64_t mask = 0;
-    while (mask != UINT64_MAX && bindings_next(&rest, &binding)) {
-        uint64_t bits = UINT64_MAX;
-        for (size_t at = 0; text.data[0] == MATCH_PATTERN && next_word(binding.key, &at, &word);)
-            bits = is_wildcard(word) ? bits : bit_of(word);
-        mask |= is_exact(text.data[0], binding.key) ? bit_of(binding.key) : bits;
-    }
-    return mask;
-}
-
-uint64_t
-bindings_message_mask(struct filter_view *view, bool has_patterns)
-{
-    struct routing_keys keys = bindings_keys(view);
-    struct slice word;
-    uint64_t mask = 0;
-    do {
-        mask |= bit_of(keys.key);
-        (void)view_spend(view, keys.key.size / SCAN_STEP_BYTES);
-        for (size_t at = 0; has_patterns && next_word(keys.key, &at, &word);)
-            mask |= bit_of(word);
-    } while (bindings_next_key(view, &keys));
-    return mask;
-}
-
 /* --- Headers --- */
 
-/* Finds a header, or an attribute of a message from another protocol. */
+static struct amqp091_field
+field_of(struct slice name, struct operand value)
+{
+    if (value.type == OPERAND_STRING)
+        return (struct amqp091_field){name, AMQP091_STRING, .data = value.text};
+    if (value.type == OPERAND_APPROXIMATE)
+        return (struct amqp091_field){name, AMQP091_FLOAT, .real = value.approximate};
+    if (value.type == OPERAND_EXACT)
+        return (struct amqp091_field){name, AMQP091_INTEGER, .number = value.exact};
+    if (value.type == OPERAND_BOOLEAN)
+        return (struct amqp091_field){name, AMQP091_BOOLEAN, .number = value.exact};
+    return (struct amqp091_field){name, .type = AMQP091_VOID};
+}
+
+struct header_cursor
+bindings_headers(struct filter_view *view)
+{
+    struct header_cursor at = {.index = 0};
+    if (view->source.attributes_kind == ATTRIBUTES_AMQP091)
+        at.rest = amqp091_block_headers(view->source.attributes);
+    (void)view_spend(view, at.rest.size / SCAN_STEP_BYTES);
+    return at;
+}
+
+bool
+bindings_next_header(struct filter_view *view, struct header_cursor *at, struct amqp091_field *ret)
+{
+    struct slice name;
+    if (!view_spend(view, ENTRY_STEPS))
+        return false;
+    if (view->source.attributes_kind == ATTRIBUTES_AMQP091)
+        return amqp091_table_next(&at->rest, ret);
+    struct operand value = properties_at(view, at->index++, &name);
+    *ret = field_of(name, value);
+    return value.type != OPERAND_NULL;
+}
+
 static bool
 find_header(struct filter_view *view, struct slice name, struct amqp091_field *ret)
 {
-    if (view->source.attributes_kind == ATTRIBUTES_AMQP091) {
-        struct slice headers = amqp091_block_headers(view->source.attributes);
-        (void)view_spend(view, headers.size / SCAN_STEP_BYTES);
-        while (view_spend(view, ENTRY_STEPS) && amqp091_table_next(&headers, ret))
-            if (slice_equal(ret->name, name))
-                return true;
-        return false;
-    }
-    struct operand value = properties_find(view, name);
-    *ret = (struct amqp091_field){.type = AMQP091_VOID};
-    if (value.type == OPERAND_STRING)
-        *ret = (struct amqp091_field){.type = AMQP091_STRING, .data = value.text};
-    else if (value.type == OPERAND_APPROXIMATE)
-        *ret = (struct amqp091_field){.type = AMQP091_FLOAT, .real = value.approximate};
-    else if (value.type == OPERAND_EXACT)
-        *ret = (struct amqp091_field){.type = AMQP091_INTEGER, .number = value.exact};
-    else if (value.type == OPERAND_BOOLEAN)
-        *ret = (struct amqp091_field){.type = AMQP091_BOOLEAN, .number = value.exact};
-    return value.type != OPERAND_NULL;
+    for (struct header_cursor at = bindings_headers(view); bindings_next_header(view, &at, ret);)
+        if (slice_equal(ret->name, name))
+            return true;
+    return false;
 }
 
 /* An argument without a value requires only that the header is present. */
 static bool
-matches_headers(struct filter_view *view, struct slice arguments, uint8_t mode)
+matches_headers(struct filter_view *view, struct slice arguments)
 {
+    const uint8_t mode = bindings_header_mode(arguments);
     bool is_any = (mode & HEADERS_ANY) != 0;
     struct amqp091_field wanted, found;
     while (amqp091_table_next(&arguments, &wanted) &&
            view_spend(view, ENTRY_STEPS + wanted.data.size / STEP_BYTES)) {
-        if (mode & HEADERS_WITH_X ? slice_equal(wanted.name, slice_from_text("x-match"))
-                                  : slice_begins_with(wanted.name, "x-"))
+        if (!is_criterion(wanted.name, mode))
             continue;
         bool is_match = find_header(view, wanted.name, &found) &&
                         (wanted.type == AMQP091_VOID || amqp091_values_equal(&wanted, &found));
@@ -357,85 +340,32 @@ bindings_delay_ms(struct filter_view *view)
     return ms >= 1 && ms <= UINT32_MAX ? (uint32_t)ms : 0;
 }
 
-/* --- The predicate --- */
-
-size_t
-bindings_predicate_bytes(struct slice text)
-{
-    struct binding binding;
-    size_t nodes = 2;
-    for (struct slice rest = bindings_list(text); bindings_next(&rest, &binding);)
-        nodes++;
-    return sizeof(struct predicate) + nodes * sizeof(struct form_node) + 2 * text.size;
-}
-
-bool
-bindings_compile(struct builder *b, struct slice text)
-{
-    if (text.size < 2 || text.size > BINDINGS_TEXT_BYTES || text.data[0] < MATCH_ALL ||
-        text.data[0] > MATCH_HEADERS)
-        return builder_fail(b, "the list of bindings has an invalid size or type");
-    enum binding_match match = text.data[0];
-    struct binding binding, previous = {.key = {0}};
-    size_t any = builder_add(b, OP_OR);
-    size_t keys = builder_add(b, match == MATCH_ALL ? OP_AND : OP_KEYS);
-    for (struct slice rest = bindings_list(text); rest.size > 0; previous = binding) {
-        if (!bindings_next(&rest, &binding) || !is_valid(match, binding) ||
-            compare_bindings(previous, binding) > 0)
-            return builder_fail(b, "a binding is malformed or out of order");
-        if (is_exact(match, binding.key))
-            builder_add_text(b, OP_TEXT, binding.key);
-    }
-    builder_close(b, keys);
-    for (struct slice rest = bindings_list(text); bindings_next(&rest, &binding);) {
-        if (match == MATCH_HEADERS)
-            builder_node(b, builder_add_text(b, OP_HEADERS, binding.arguments))->variant =
-                header_mode(binding.arguments);
-        else if (match == MATCH_PATTERN && !is_exact(match, binding.key))
-            builder_add_text(b, OP_PATTERN, binding.key);
-    }
-    builder_close(b, any);
-    return true;
-}
-
-static struct slice
-text_of(const uint8_t *texts, const struct form_node *n)
-{
-    return slice_of(texts + n->text.offset, n->text.size);
-}
+/* --- The plain matcher --- */
 
 static bool
-matches_key(struct filter_view *view,
-            const uint8_t *texts,
-            const struct form_node *n,
-            struct slice key)
+matches_key(struct filter_view *view, struct binding_run run, struct slice key)
 {
-    if (n->op == OP_PATTERN)
-        return matches_pattern(view, text_of(texts, n), key);
-    for (uint32_t low = 1, high = n->count; low < high && view_spend(view, 2);) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = slice_compare(text_of(texts, n + middle), key);
-        if (order == 0)
+    for (struct binding binding; bindings_next(&run.list, &binding) && view_spend(view, 2);)
+        if (run.match == MATCH_PATTERN ? matches_pattern(view, binding.key, key)
+                                       : slice_equal(binding.key, key))
             return true;
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
     return false;
 }
 
 bool
-bindings_test(struct filter_view *view, const uint8_t *texts, const struct form_node *n)
+bindings_match(struct slice text, struct filter_view *view)
 {
-    if (n->op == OP_HEADERS)
-        return matches_headers(view, text_of(texts, n), n->variant);
-    if (n->op == OP_KEYS && n->count == 1)
-        return false; /* The node has no keys. */
-    struct routing_keys keys = bindings_keys(view);
-    do {
-        if (matches_key(view, texts, n, keys.key))
+    struct binding_run run = bindings_all(text);
+    if (run.match == MATCH_KEY || run.match == MATCH_PATTERN) {
+        struct routing_keys keys = bindings_keys(view);
+        do {
+            if (matches_key(view, run, keys.key))
+                return true;
+        } while (bindings_next_key(view, &keys));
+        return view->is_exhausted;
+    }
+    for (struct binding binding; bindings_next(&run.list, &binding) && view_spend(view, 2);)
+        if (run.match != MATCH_HEADERS || matches_headers(view, binding.arguments))
             return true;
-    } while (bindings_next_key(view, &keys));
-    return false;
+    return view->is_exhausted;
 }

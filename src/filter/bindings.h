@@ -1,5 +1,6 @@
 /* Defines the filter language FILTER_BINDINGS, which lists the bindings from one topic to one
- * destination. A message satisfies the filter if it matches any binding.
+ * destination. A message satisfies the filter if it matches any binding. This language is not
+ * compiled to a predicate. A publish uses the index of its topic (filter/binding_index.h).
  *
  * The text is binary. Its first byte is an enum binding_match. The bindings follow in ascending
  * order of key and arguments, so that a set of bindings has only one text:
@@ -31,6 +32,19 @@ struct binding {
     struct slice arguments; /* A table (encoding/amqp091_table.h), in any order. */
 };
 
+/* Consecutive bindings of one text, from which they are borrowed. */
+struct binding_run {
+    uint8_t match;     /* An enum binding_match, if the text is valid. */
+    struct slice list; /* For bindings_next(). */
+};
+
+struct binding_change {
+    struct binding_run removed;
+    struct binding_run added;
+};
+
+/* Returns true if the text has at least one binding, and is as this file describes. */
+bool bindings_are_valid(struct slice text);
 /* Appends `text` with one more binding to out. `text` must be empty, or valid for `match`. Returns
  * ST_EXISTS if it has the binding, ST_INVALID for an invalid key, table or "x-match", and ST_FULL if
  * the result would exceed BINDINGS_TEXT_BYTES. On failure, out is unchanged. */
@@ -48,14 +62,15 @@ struct slice bindings_list(struct slice text);
  * or if the binding is truncated. */
 bool bindings_next(struct slice *rest, struct binding *ret);
 
-/* Returns an upper bound on the size of the compiled text, in a fraction of the time to compile it. */
-size_t bindings_predicate_bytes(struct slice text);
+/* Returns all bindings of a text, which may be invalid. */
+struct binding_run bindings_all(struct slice text);
+/* Returns the part of `old` that `now` replaces, and its replacement. The parts are minimal if one
+ * binding was added or removed. The texts may be invalid. */
+struct binding_change bindings_compare(struct slice old, struct slice now);
 
-/* Returns a summary of the keys in a text, which may be invalid. A message can match only if the
- * result has a bit in common with its bindings_message_mask(). */
-uint64_t bindings_mask(struct slice text);
-/* Returns a summary of the message's routing keys. has_patterns must be true for MATCH_PATTERN. */
-uint64_t bindings_message_mask(struct filter_view *view, bool has_patterns);
+/* Works like predicate_matches() for a text. It tries each binding, so it suits only questions
+ * about one destination. */
+bool bindings_match(struct slice text, struct filter_view *view);
 
 /* Returns the first routing key, which is borrowed from the view's message. */
 struct slice bindings_routing_key(struct filter_view *view);

@@ -1,6 +1,8 @@
 # The filter languages, the predicate form to which they compile, and the matcher.
 noinst_LIBRARIES += src/filter/libfilter.a
 src_filter_libfilter_a_SOURCES = \
+	src/filter/binding_index.c src/filter/binding_index.h \
+	src/filter/binding_parts.h \
 	src/filter/bindings.c src/filter/bindings.h \
 	src/filter/expression.c src/filter/expression.h \
 	src/filter/fields.c src/filter/fields.h \

@@ -50,11 +50,6 @@ enum op {
      * the binary address in `text`. */
     OP_NETWORK,
 
-    /* The next three operations test a whole message (filter/bindings.c). */
-    OP_KEYS,    /* True if the routing key equals one of the sorted OP_TEXT children. */
-    OP_PATTERN, /* True if the routing key matches the pattern in `text`. */
-    OP_HEADERS, /* True if the headers match the table in `text`, in the mode `variant`. */
-
     /* The remaining operations are expressions (filter/expression.c). */
     /* `variant` is the enum operand_type, and `exact`, `number` or `text` is the value. */
     OP_LITERAL,
@@ -161,10 +156,5 @@ bool labels_compile(struct builder *b, struct slice text) MUST_USE;
 bool sns_policy_compile(struct builder *b, enum source source, struct slice text) MUST_USE;
 /* Compiles a JMS selector like labels_compile(). */
 bool selector_compile(struct builder *b, struct slice text) MUST_USE;
-/* Compiles a list of bindings like labels_compile(). The size of the text limits the nodes, instead
- * of FORM_NODES. */
-bool bindings_compile(struct builder *b, struct slice text) MUST_USE;
-/* Evaluates an OP_KEYS, OP_PATTERN or OP_HEADERS node. */
-bool bindings_test(struct filter_view *view, const uint8_t *texts, const struct form_node *n);
 
 #endif

@@ -180,10 +180,6 @@ evaluate(struct matcher *m, const struct form_node *n, const struct value *v)
         return truth_of(is_text && matches_wildcard(m, n, v->text));
     case OP_NETWORK:
         return truth_of(is_text && is_in_network(m, n, v));
-    case OP_KEYS:
-    case OP_PATTERN:
-    case OP_HEADERS:
-        return truth_of(bindings_test(m->view, m->texts, n));
     case OP_LITERAL:
     case OP_PROPERTY:
     case OP_HEADER:

@@ -22,7 +22,7 @@ compile(struct builder *b, enum filter_language language, struct slice text)
     case FILTER_JMS_SELECTOR:
         return selector_compile(b, text);
     case FILTER_BINDINGS:
-        return bindings_compile(b, text);
+        return builder_fail(b, "bindings are not a filter expression");
     case FILTER_LANGUAGE_COUNT:
         break;
     }

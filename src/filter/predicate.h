@@ -26,7 +26,7 @@ enum filter_language {
     FILTER_SNS_ATTRIBUTES = 2, /* An SNS filter policy on the message attributes. */
     FILTER_SNS_BODY = 3,       /* An SNS filter policy on a JSON message body. */
     FILTER_JMS_SELECTOR = 4,   /* A JMS message selector. */
-    FILTER_BINDINGS = 5,       /* A binary list of bindings (filter/bindings.h). */
+    FILTER_BINDINGS = 5,       /* A list of bindings, which is not compiled (filter/bindings.h). */
     FILTER_LANGUAGE_COUNT,
 };
 

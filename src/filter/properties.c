@@ -252,6 +252,19 @@ properties_find(struct filter_view *view, struct slice name)
     return (struct operand){.type = OPERAND_NULL};
 }
 
+struct operand
+properties_at(struct filter_view *view, size_t index, struct slice *ret_name)
+{
+    struct properties *p = properties_of(view);
+    if (!p->has_entries)
+        decode_entries(view, p);
+    const struct property *entries = (const void *)p->entries.data;
+    const struct property entry =
+        index < p->entries.size / sizeof *entries ? entries[index] : (struct property){.name = {0}};
+    *ret_name = entry.name;
+    return entry.value;
+}
+
 /* --- Header fields --- */
 
 /* Returns true if id starts with one of the prefixes with which the AMQP JMS mapping marks the AMQP

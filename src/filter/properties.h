@@ -75,6 +75,8 @@ operand_string(struct slice text)
 /* Returns the property with the given name, or NULL if the view's message lacks it. A string
  * in the result is valid until filter_view_fini(). Charges the work to the view. */
 struct operand properties_find(struct filter_view *view, struct slice name);
+/* Returns the property at a position and stores its name, or returns NULL after the last one. */
+struct operand properties_at(struct filter_view *view, size_t index, struct slice *ret_name);
 /* Returns a header field like properties_find(). */
 struct operand properties_header(struct filter_view *view, enum jms_header header);
 /* Frees the decoded properties of a view. Accepts NULL. */

@@ -66,6 +66,8 @@ struct collection {
     bool is_running;
     bool is_ranked;                        /* True if not every queue can have its own row. */
     char last_name[STORED_NAME_BYTES + 1]; /* The last visited queue. */
+    /* If that is a topic with further subscriptions to offer, the queue of the next one. */
+    char next_subscription[STORED_NAME_BYTES + 1];
     uint64_t offers;
     struct heap troubled;
     struct heap largest;
@@ -446,7 +448,6 @@ visit(struct metrics_rows *c, const struct metrics_source *from, const struct qu
     struct slice name = slice_from_text(q->name);
     const struct subscription *sub =
         q->subscription_count > 0 ? subscription_first_of(from->state, name) : NULL;
-    uint32_t subscribers = q->topic != NULL ? q->topic->subscription_count : 0;
     /* Omit temporary queues and those of non-durable subscribers. Each would add time series that
      * are never used again. */
     if (!q->is_transient)
@@ -456,12 +457,27 @@ visit(struct metrics_rows *c, const struct metrics_source *from, const struct qu
     for (; sub != NULL; sub = subscription_next_of(sub))
         if (!has_prefix(sub->topic->name, from->prefix))
             offer_subscription(&c->now, from, sub);
-    for (uint32_t i = 0; i < subscribers; i++)
-        offer_subscription(&c->now, from, q->topic->subscriptions[i]);
     offer_tenant(c, from, q->tenant);
     memcpy(c->now.last_name, q->name, name.size + 1);
     work_charge(from->broker, WORK_DECISION_STEPS +
                                   WORK_VISIT_STEPS * (q->segments.count + q->subscription_count));
+}
+
+/* Offers the remaining subscriptions of q, which may be NULL. Returns false if the turn ends first. */
+static bool
+offer_subscribers(struct collection *now, const struct metrics_source *from, const struct queue *q)
+{
+    const struct subscription *sub =
+        q == NULL || q->topic == NULL
+            ? NULL
+            : topic_subscription_from(q->topic, slice_from_text(now->next_subscription), false);
+    for (; sub != NULL && work_may_continue(from->broker);
+         sub = topic_subscription_next(q->topic, sub))
+        offer_subscription(now, from, sub);
+    now->next_subscription[0] = '\0';
+    if (sub != NULL)
+        memcpy(now->next_subscription, sub->fields.queue.data, sub->fields.queue.size + 1);
+    return sub == NULL;
 }
 
 static void
@@ -576,12 +592,17 @@ metrics_rows_step(struct metrics_rows *c, const struct metrics_source *from)
     if (!c->now.is_running)
         begin_collection(c, from);
     struct slice last = slice_from_text(c->now.last_name);
+    if (c->now.next_subscription[0] != '\0' &&
+        !offer_subscribers(&c->now, from, state_queue_by_name(from->state, last)))
+        return NULL;
     const struct queue *q =
         state_queue_from(from->state, last.size > 0 ? last : from->prefix, last.size > 0);
     for (; q != NULL && has_prefix(q->name, from->prefix); q = state_queue_next(q)) {
         if (!work_may_continue(from->broker))
             return NULL;
         visit(c, from, q);
+        if (!offer_subscribers(&c->now, from, q))
+            return NULL;
     }
     struct metrics *m = build_snapshot(c, from);
     end_collection(&c->now);

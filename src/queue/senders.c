@@ -115,8 +115,8 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
     for (struct subscription *sub = subscription_first_of(s, slice_from_text(from->name));
          sub != NULL && !may_match; sub = subscription_next_of(sub)) {
         enum routing_type type = sub->topic->topic->routing.type;
-        may_match = (type != ROUTING_DIRECT && type != ROUTING_PATTERN) ||
-                    predicate_matches(subscription_predicate(sub), &view);
+        may_match =
+            (type != ROUTING_DIRECT && type != ROUTING_PATTERN) || subscription_matches(sub, &view);
         from->state->work_steps += WORK_VISIT_STEPS;
     }
     from->state->work_steps += view.steps;

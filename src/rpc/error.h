@@ -145,7 +145,7 @@ enum failure_kind {
       "Cannot publish: the exchange is internal. Publish to an exchange that is "      \
       "bound to it.")                                                                  \
     X(FAILURE_ROUTE_SIZE, 243, 1, REQUEST,                                             \
-      "Cannot publish: the bindings lead to more than 4,000 queues. Remove some.")     \
+      "Bindings may lead one message to at most 4,000 queues. Remove some of them.")   \
     X(FAILURE_LENGTH_LIMIT, 245, 1, FULL,                                              \
       "Cannot publish: the queue has reached its max-length or max-length-bytes.")     \
     /* Subscribers */                                                                  \

@@ -6,7 +6,7 @@ FUZZ_LDFLAGS = -fsanitize=fuzzer
 else
 FUZZ_LIBS = tests/fuzz/libreplay.a
 check_LIBRARIES += tests/fuzz/libreplay.a
-tests_fuzz_libreplay_a_SOURCES = tests/fuzz/replay.c
+tests_fuzz_libreplay_a_SOURCES = tests/fuzz/support/replay.c
 tests/fuzz/%.o: CFLAGS += $(HF_TEST_CFLAGS)
 endif
 include $(srcdir)/tests/fuzz/cluster.mk

@@ -6,6 +6,7 @@
  * feed. The rest is the message. */
 #include "base/mem.h"
 #include "base/text/text.h"
+#include "filter/binding_index.h"
 #include "filter/predicate.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -61,8 +62,6 @@ match(const struct predicate *p, enum encoding encoding, struct slice message)
             .attributes_kind = encoding == SQS_TEXT ? ATTRIBUTES_SQS : ATTRIBUTES_JSON,
         };
     }
-    if (predicate_language(p) == FILTER_BINDINGS && encoding == SQS_TEXT)
-        source.attributes_kind = ATTRIBUTES_AMQP091;
     if (predicate_language(p) == FILTER_LABELS)
         filter_labels_split(message, &source.kind, &source.subject);
     if (predicate_language(p) == FILTER_JMS_SELECTOR)
@@ -80,6 +79,36 @@ match(const struct predicate *p, enum encoding encoding, struct slice message)
     bytes_fini(&base64);
 }
 
+static bool
+found_cb(void *ctx, const struct slice *owner)
+{
+    (void)owner;
+    *(bool *)ctx = true;
+    return true;
+}
+
+/* Bindings read the block of AMQP 0-9-1 in place of that of SQS. */
+static void
+match_bindings(struct slice text, enum encoding encoding, struct slice message)
+{
+    struct message_source source = {.body = message, .body_type = BODY_AMQP};
+    struct binding_index *index = NULL;
+    struct filter_view view;
+    bool is_found = false;
+    if (!bindings_are_valid(text))
+        return;
+    if (encoding != AMQP)
+        source = (struct message_source){
+            .attributes = message,
+            .attributes_kind = encoding == SQS_TEXT ? ATTRIBUTES_AMQP091 : ATTRIBUTES_JSON};
+    filter_view_init(&view, source);
+    binding_index_add(&index, &text, bindings_all(text));
+    binding_index_search(index, &view, found_cb, &is_found);
+    require(bindings_match(text, &view) == is_found || view.is_exhausted);
+    binding_index_remove(&index, &text, bindings_all(text));
+    filter_view_fini(&view);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -93,9 +122,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
      * predicate that still refers to its input. */
     uint8_t *text = mem_copy(data + 1, text_size);
     struct filter_error error = {""};
-    struct predicate *p = predicate_compile(data[0] & 32   ? FILTER_BINDINGS
-                                            : data[0] & 16 ? FILTER_JMS_SELECTOR
-                                                           : data[0] & 3,
+    if (data[0] & 32) {
+        match_bindings(slice_of(text, text_size), data[0] >> 2 & 3,
+                       slice_of(message, (size_t)(end - message)));
+        mem_free(text);
+        return 0;
+    }
+    struct predicate *p = predicate_compile(data[0] & 16 ? FILTER_JMS_SELECTOR : data[0] & 3,
                                             slice_of(text, text_size), &error);
     mem_free(text);
     if (p == NULL) {

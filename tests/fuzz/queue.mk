@@ -29,6 +29,12 @@ tests_fuzz_fuzz_filter_SOURCES = tests/fuzz/fuzz_filter.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_filter_LDADD = $(FUZZ_LIBS) $(FILTER_LIBS)
 tests_fuzz_fuzz_filter_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 
+# The fuzz target of the index of bindings.
+check_PROGRAMS += tests/fuzz/fuzz-bindings
+tests_fuzz_fuzz_bindings_SOURCES = tests/fuzz/fuzz_bindings.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_bindings_LDADD = $(FUZZ_LIBS) $(FILTER_LIBS)
+tests_fuzz_fuzz_bindings_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+
 # The fuzz target of definitions files.
 check_PROGRAMS += tests/fuzz/fuzz-definitions
 tests_fuzz_fuzz_definitions_SOURCES = tests/fuzz/fuzz_definitions.c tests/fuzz/fuzz.h

@@ -21,6 +21,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/tenant/test_disk_space.c \
 	tests/unit/broker/test_entry_size.c \
 	tests/unit/broker/test_exchanges.c \
+	tests/unit/broker/test_large_exchanges.c \
 	tests/unit/broker/admin/test_fence.c \
 	tests/unit/broker/test_ids.c \
 	tests/unit/broker/admin/test_import.c \

@@ -2,7 +2,6 @@
 #include "admin/commands/binding_json.h"
 
 #include "base/text/text.h"
-#include "broker/work.h"
 #include "diagnostics/declared.h"
 #include "encoding/amqp091_table.h"
 #include "queue/metadata.h"
@@ -14,8 +13,6 @@
 /* Larger or deeper arguments are written in base64. */
 #define JSON_ARGUMENTS_BYTES 1024
 #define JSON_ARGUMENTS_DEPTH 8
-
-#define HASH_BITS 48 /* See next_part(). */
 
 /* Appends the children of an object or array as fields. Integers get the width that most clients
  * use. Returns false if a value has no such form. */
@@ -128,15 +125,39 @@ binding_put_members(struct json_writer *w,
         binding_put_arguments(w, "arguments", binding.arguments);
 }
 
-/* Reads the next binding and returns the part of its row, or 0 at the end. A part consists of the
- * slot and a hash, because the position of a binding changes when a client removes another one. */
+/* Reads the next binding and returns the part of its row, or 0 at the end. A part is a hash,
+ * because the position of a binding changes when a client removes another one. */
 static uint64_t
-next_part(uint64_t slot, struct slice *rest, struct binding *ret)
+next_part(struct slice *rest, struct binding *ret)
 {
     struct slice all = *rest;
     if (!bindings_next(rest, ret))
         return 0;
-    return slot << HASH_BITS | map_hash(all.data, all.size - rest->size) >> (64 - HASH_BITS) | 1;
+    return map_hash(all.data, all.size - rest->size) >> 16 | 1;
+}
+
+struct listing {
+    bool (*is_listed_cb)(const struct queue *end);
+    binding_row_cb *row_cb;
+};
+
+static void
+list_subscription_cb(struct page *p, const struct subscription *sub, void *ctx)
+{
+    const struct listing *l = ctx;
+    const struct queue *to = subscription_receiver(sub);
+    struct binding binding;
+    uint64_t part;
+    if (to == NULL || sub->fields.options.language != FILTER_BINDINGS || !l->is_listed_cb(to))
+        return;
+    struct slice rest = bindings_list(sub->fields.options.filter);
+    for (struct slice after = rest;
+         p->listed_part != 0 && (part = next_part(&after, &binding)) != 0;)
+        rest = part == p->listed_part ? after : rest;
+    p->listed_part = 0;
+    while (!p->has_more && (part = next_part(&rest, &binding)) != 0)
+        if (page_add(p, part))
+            l->row_cb(p, sub->topic, to, binding);
 }
 
 void
@@ -145,28 +166,7 @@ binding_list_rows(struct page *p,
                   bool (*is_listed_cb)(const struct queue *end),
                   binding_row_cb *row_cb)
 {
-    if (q->topic == NULL || q->topic->subscription_count == 0 || !is_listed_cb(q))
-        return;
-    const struct subscription *slots[LIMIT_SUBSCRIPTIONS] = {NULL};
-    work_charge(replica_broker(p->command->node->replica),
-                WORK_DECISION_STEPS + WORK_VISIT_STEPS * q->topic->subscription_count);
-    for (uint32_t i = 0; i < q->topic->subscription_count; i++)
-        slots[q->topic->subscriptions[i]->fields.slot] = q->topic->subscriptions[i];
-    uint64_t last = p->listed_part, part;
-    p->listed_part = 0;
-    for (uint64_t slot = last >> HASH_BITS; slot < LIMIT_SUBSCRIPTIONS; slot++) {
-        const struct subscription *sub = slots[slot];
-        const struct queue *to = sub != NULL ? subscription_receiver(sub) : NULL;
-        struct binding binding;
-        if (to == NULL || sub->fields.options.language != FILTER_BINDINGS || !is_listed_cb(to))
-            continue;
-        struct slice rest = bindings_list(sub->fields.options.filter);
-        for (struct slice after = rest;
-             last != 0 && (part = next_part(slot, &after, &binding)) != 0;)
-            rest = part == last ? after : rest;
-        last = 0;
-        while (!p->has_more && (part = next_part(slot, &rest, &binding)) != 0)
-            if (page_add(p, part))
-                row_cb(p, q, to, binding);
-    }
+    if (q->topic != NULL && q->topic->bindings != NULL && is_listed_cb(q))
+        page_visit_subscriptions(p, q->topic, list_subscription_cb,
+                                 &(struct listing){is_listed_cb, row_cb});
 }

@@ -167,7 +167,7 @@ static bool
 check_filter(struct command *command, const struct subscription_options *options)
 {
     struct filter_error error;
-    if (options->language == FILTER_NONE)
+    if (options->language == FILTER_NONE || options->language == FILTER_BINDINGS)
         return true;
     struct predicate *predicate = predicate_compile(options->language, options->filter, &error);
     bool is_valid = predicate != NULL;
@@ -355,9 +355,11 @@ command_show_subscribers(struct command *command, struct json_writer *w, const s
 {
     const struct topic *t = q->topic;
     json_array_begin(w, "bindings");
-    for (uint32_t i = 0; i < t->subscription_count && i < SUBSCRIPTIONS_LISTED; i++) {
-        put_row(command, w, t->subscriptions[i]);
-        describe(&command->text, t->subscriptions[i], true, POLICY_LISTED_BYTES);
+    const struct subscription *sub = NULL;
+    for (int i = 0; i < SUBSCRIPTIONS_LISTED && (sub = topic_subscription_next(t, sub)) != NULL;
+         i++) {
+        put_row(command, w, sub);
+        describe(&command->text, sub, true, POLICY_LISTED_BYTES);
     }
     end_bindings(command, w, t->subscription_count);
 }

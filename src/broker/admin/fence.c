@@ -161,8 +161,8 @@ add_named_by_keys(const struct state *s, struct fence_group *group, const struct
 static bool
 add_receivers(const struct state *s, struct fence_group *group, const struct queue *q)
 {
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
-        const struct subscription *sub = q->topic->subscriptions[i];
+    for (const struct subscription *sub = NULL;
+         q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;) {
         if (!add_member(group, subscription_receiver(sub)) ||
             !add_member(group, fallback_of(s, sub)))
             return false;
@@ -189,8 +189,8 @@ check_member(const struct state *s, const struct queue *root, const struct queue
     for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
         if (task_running(q, kind) != NULL)
             return (struct fence_obstacle){OBSTACLE_TASK, q, q};
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
-        const struct subscription *sub = q->topic->subscriptions[i];
+    for (const struct subscription *sub = NULL;
+         q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;) {
         if (subscription_receiver(sub) == NULL)
             return (struct fence_obstacle){OBSTACLE_MISSING_QUEUE, q, NULL};
         if (subscription_lag(sub) > 0)
@@ -218,8 +218,8 @@ check_outsider(const struct state *s, const struct fence_group *sorted, const st
     to = alternate_of(s, q);
     if (is_in_sorted(sorted, to))
         return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
-        const struct subscription *sub = q->topic->subscriptions[i];
+    for (const struct subscription *sub = NULL;
+         q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;) {
         to = is_in_sorted(sorted, subscription_receiver(sub)) ? subscription_receiver(sub)
                                                               : fallback_of(s, sub);
         if (is_in_sorted(sorted, to))

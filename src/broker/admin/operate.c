@@ -269,8 +269,8 @@ static void
 admit_bookmarks(struct broker *b, const struct topic *t)
 {
     uint64_t size_bytes = BOOKMARK_COST_BYTES;
-    for (uint32_t i = t->subscription_count; i > 0; i--) {
-        const struct subscription *sub = t->subscriptions[i - 1];
+    for (uint32_t i = t->reader_count; i > 0; i--) {
+        const struct subscription *sub = t->readers[i - 1];
         if (!bookmark_is_needed(sub))
             continue;
         if (memory_pool_allows(b, ACCOUNT_METADATA, sub->queue->tenant->account, size_bytes))
@@ -290,8 +290,8 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     if (queue_of_dlq(b->state, q) != NULL)
         return ST_CONFLICT;
     if (q->topic != NULL) {
-        for (uint32_t i = 0; i < q->topic->subscription_count; i++)
-            subscriber_pause_if_denied(b, q->topic->subscriptions[i]);
+        for (uint32_t i = 0; i < q->topic->reader_count; i++)
+            subscriber_pause_if_denied(b, q->topic->readers[i]);
         topic_stop_backfills(b, q);
     }
     struct queue *dlq = dead_letters_queue(b->state, q);

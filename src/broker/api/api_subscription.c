@@ -297,8 +297,8 @@ list_topic(const struct broker *b,
     if (topic_is_exchange(topic))
         return; /* SNS has no way to describe bindings. */
     bool sees_all = allows_topic(b, request, topic, ACCESS_TO_SEE);
-    for (uint32_t i = topic_subscription_from(t, after, true); i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (const struct subscription *sub = topic_subscription_from(t, after, true); sub != NULL;
+         sub = topic_subscription_next(t, sub)) {
         work_charge(b, WORK_VISIT_STEPS);
         if (sees_all || allows(b, request, sub->fields.queue, ACCESS_ANY))
             add_row(sub, left, request);

@@ -38,9 +38,8 @@ const struct uuid *
 subscriber_container_to_archive(const struct broker *b, const struct queue *topic)
 {
     const struct topic *t = topic->topic;
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        if (t->subscriptions[i]->fields.position.is_behind &&
-            subscription_is_no_local(t->subscriptions[i]))
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        if (t->readers[i]->fields.position.is_behind && subscription_is_no_local(t->readers[i]))
             return current_container(b);
     return NULL;
 }
@@ -138,9 +137,9 @@ admit_share(const struct broker *b, const struct topic *t)
     uint64_t own = 0;
     if (creator == NULL || quota_limit(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
         return 0;
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        own += t->subscriptions[i]->tenant == creator;
-    return own == 0 || quota_allows(QUOTA_AUTO, own, 1, LIMIT_SUBSCRIPTIONS - t->subscription_count)
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        own += t->readers[i]->tenant == creator;
+    return own == 0 || quota_allows(QUOTA_AUTO, own, 1, LIMIT_SUBSCRIPTIONS - t->reader_count)
                ? 0
                : quota_reject(creator, QUOTA_QUEUES, 1);
 }

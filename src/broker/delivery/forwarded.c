@@ -2,6 +2,7 @@
 #include "broker/delivery/forwarded.h"
 
 #include "broker/tenant/authz.h"
+#include "filter/binding_index.h"
 #include "queue/forward_fields.h"
 #include "queue/message/ledger.h"
 #include "queue/message/origin.h"
@@ -39,21 +40,26 @@ add_reached(struct reach *r, const struct queue *q)
         found->is_partial = true;
 }
 
+static bool
+follow_cb(void *ctx, const struct slice *owner)
+{
+    struct reach *r = ctx;
+    const struct subscription *sub = subscription_of_owner(owner);
+    sub->topic->state->work_steps += WORK_VISIT_STEPS;
+    add_reached(r, subscription_receiver(sub));
+    return ++r->bindings < BINDINGS_MAX;
+}
+
 static void
 follow_bindings(struct reach *r, const struct queue *q)
 {
     const struct topic *t = q->topic;
-    bool is_by_key =
-        r->has_key && (t->routing.type == ROUTING_DIRECT || t->routing.type == ROUTING_PATTERN);
-    for (uint32_t i = 0; i < t->subscription_count && r->bindings < BINDINGS_MAX &&
-                         r->view.steps < FILTER_STEPS_MAX;
-         i++, r->bindings++) {
-        struct subscription *sub = t->subscriptions[i];
-        q->state->work_steps += WORK_VISIT_STEPS;
-        if (!is_by_key || predicate_matches(subscription_predicate(sub), &r->view))
-            add_reached(
-                r, state_queue_by_name(r->state, slice_from_text(subscription_queue_name(sub))));
-    }
+    const struct subscription *sub = NULL;
+    if (r->has_key && (t->routing.type == ROUTING_DIRECT || t->routing.type == ROUTING_PATTERN))
+        binding_index_search(t->bindings, &r->view, follow_cb, r);
+    else
+        while (r->bindings < BINDINGS_MAX && (sub = topic_subscription_next(t, sub)) != NULL)
+            (void)follow_cb(r, &sub->fields.queue);
     if (t->routing.alternate.size > 0)
         add_reached(r, state_queue_by_name(r->state, t->routing.alternate));
 }

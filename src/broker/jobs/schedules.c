@@ -248,17 +248,24 @@ will_read(const struct broker *b, const struct schedule *x, struct subscription 
                                        .received_ms = p->done_ms,
                                        .priority = message_fields_default().priority,
                                        .durability = 2});
-    bool is_match = sub->fields.options.language == FILTER_NONE ||
-                    predicate_matches(subscription_predicate(sub), &view);
+    bool is_match = sub->fields.options.language == FILTER_NONE || subscription_matches(sub, &view);
     work_charge(b, WORK_DECISION_STEPS + view.steps);
     filter_view_fini(&view);
     schedule_message_fini(&m);
     return is_match;
 }
 
-/* Searches the queues that the schedule's exchange reaches only through other exchanges. */
+/* Returns true if the topic has few enough subscriptions to search the queues of all. That also
+ * finds a message whose binding has since been removed. */
+static bool
+is_searched_whole(const struct topic *t)
+{
+    return t->subscription_count <= LIMIT_SUBSCRIPTIONS;
+}
+
+/* Searches the queues to which the schedule's exchange routes, except those already searched. */
 static enum status
-find_behind_exchanges(struct broker *b, struct schedule *x)
+find_on_route(struct broker *b, struct schedule *x)
 {
     const struct schedule_progress *p = &x->fields.progress;
     const struct admission how = {.tenant = tenant_of_owner(b, x->queue, x->fields.owner),
@@ -271,7 +278,8 @@ find_behind_exchanges(struct broker *b, struct schedule *x)
     blob_put(publish.body);
     for (uint32_t i = 0; is_routed && i < route_latest(b)->count && status == ST_NOTFOUND; i++) {
         const struct queue *q = route_destination(b, i)->queue;
-        if (subscription_find(x->queue, slice_from_text(q->name)) == NULL)
+        if (!is_searched_whole(x->queue->topic) ||
+            subscription_find(x->queue, slice_from_text(q->name)) == NULL)
             status = is_still_paged_out(x, q) ? ST_OK : find_in_queue(b, x, q, p->last_id);
     }
     return status;
@@ -284,21 +292,22 @@ find_last_message(struct broker *b, struct schedule *x)
     const struct topic *t = x->queue->topic;
     if (t == NULL)
         return is_still_paged_out(x, x->queue) ? ST_OK : find_in_queue(b, x, x->queue, p->last_id);
+    if (!is_searched_whole(t))
+        return find_on_route(b, x);
     enum status status = ST_NOTFOUND;
+    struct subscription *sub = NULL;
     work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
-    for (uint32_t i = 0; i < t->subscription_count && x->found_segment != 0; i++)
-        if (can_overlap(t->subscriptions[i]) && is_still_paged_out(x, t->subscriptions[i]->queue))
+    while (x->found_segment != 0 && (sub = topic_subscription_next(t, sub)) != NULL)
+        if (can_overlap(sub) && is_still_paged_out(x, sub->queue))
             return ST_OK;
-    for (uint32_t i = 0; i < t->subscription_count && status == ST_NOTFOUND; i++) {
-        struct subscription *sub = t->subscriptions[i];
+    while (status == ST_NOTFOUND && (sub = topic_subscription_next(t, sub)) != NULL) {
         if (!can_overlap(sub))
             continue;
         if (will_read(b, x, sub))
             return ST_OK;
         status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
     }
-    return status == ST_NOTFOUND && topic_is_exchange(x->queue) ? find_behind_exchanges(b, x)
-                                                                : status;
+    return status == ST_NOTFOUND && topic_is_exchange(x->queue) ? find_on_route(b, x) : status;
 }
 
 /* --- Occurrences --- */

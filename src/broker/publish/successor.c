@@ -78,9 +78,9 @@ static void
 add_subscriptions(struct survey *v, const struct leader_queue *to)
 {
     const struct topic *t = to->queue->topic;
-    work_charge(v->b, WORK_VISIT_STEPS * t->subscription_count);
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    work_charge(v->b, WORK_VISIT_STEPS * t->reader_count);
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         const struct queue *q = subscription_destination(v->b->state, sub);
         if (q != NULL && subscription_is_selected(t, i, to->matches))
             add_destination(v, q);

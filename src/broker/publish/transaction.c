@@ -441,8 +441,8 @@ admit_send(struct broker *b, struct leader_queue *lq, const struct publish_field
                 admit_message(leader_queue_of(route_queue(b, i)), publish, cost_bytes);
         return;
     }
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct queue *q = t->subscriptions[i]->queue;
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct queue *q = t->readers[i]->queue;
         if (q != NULL && subscription_is_selected(t, i, lq->matches))
             admit_message(leader_queue_of(q), publish, cost_bytes);
     }
@@ -474,9 +474,9 @@ clear_admitted(const struct commit *x)
         x->queues[i]->admitted = (struct admitted){0};
         if (topic_is_exchange(x->queues[i]->queue))
             continue;
-        for (uint32_t k = 0; t != NULL && k < t->subscription_count; k++)
-            if (t->subscriptions[k]->queue != NULL)
-                leader_queue_of(t->subscriptions[k]->queue)->admitted = (struct admitted){0};
+        for (uint32_t k = 0; t != NULL && k < t->reader_count; k++)
+            if (t->readers[k]->queue != NULL)
+                leader_queue_of(t->readers[k]->queue)->admitted = (struct admitted){0};
     }
 }
 

@@ -299,7 +299,7 @@ trim_search_next(const struct broker *b, struct trim_search *search, const struc
     if (after == NULL)
         search->steps = 0;
     else
-        search->steps += WORK_VISIT_STEPS * (4 + after->topic->subscription_count);
+        search->steps += WORK_VISIT_STEPS * (4 + after->topic->reader_count);
     if (q == NULL || search->steps <= b->work.limits[WORK_STORAGE].turn_steps / 4)
         return q;
     search->next = q->number;
@@ -435,8 +435,8 @@ count_missed(struct broker *b, const struct queue *topic)
     struct cursor first = topic_seek(t, 0);
     if (queue_is_frozen(topic) || queue_is_importing(topic))
         return;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         struct subscription_position position = sub->fields.position;
         if (!position.is_paused || position.cursor.sequence >= first.sequence ||
             sub->queue == NULL || queue_is_importing(sub->queue))

@@ -238,26 +238,28 @@ loses_subscription(const struct state *s,
                                                 : subscription_level(s, &search->before, sub));
 }
 
-/* Returns false if the turn has ended first. Only removed subscriptions have been listed by then. */
+/* Returns false if the turn has ended first. */
 static bool
 search_subscriptions(struct broker *b, struct grants_search *search, const struct topic *t)
 {
-    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
-    for (uint32_t i = t->subscription_count; search->removes && i > 0; i--) {
-        const struct subscription *sub = t->subscriptions[i - 1];
-        if (!loses_subscription(b->state, search, sub) || is_being_moved(sub))
-            continue;
-        add_route(search, "subscription", sub->topic, subscription_queue_name(sub), true);
-        broker_unbind(b, sub);
-        work_charge(b, WORK_DECISION_STEPS);
-        if (!work_may_continue(b))
+    const struct subscription *next =
+        topic_subscription_from(t, slice_from_text(search->next_destination), false);
+    while (next != NULL) {
+        const struct subscription *sub = next;
+        next = topic_subscription_next(t, sub);
+        bool is_lost = loses_subscription(b->state, search, sub);
+        bool removes = is_lost && search->removes && !is_being_moved(sub);
+        if (removes || (is_lost && search->lists_rest))
+            add_route(search, "subscription", sub->topic, subscription_queue_name(sub), removes);
+        if (removes)
+            broker_unbind(b, sub);
+        work_charge(b, removes ? WORK_DECISION_STEPS : WORK_VISIT_STEPS);
+        if (next != NULL && !work_may_continue(b)) {
+            memcpy(search->next_destination, next->fields.queue.data, next->fields.queue.size + 1);
             return false;
+        }
     }
-    for (uint32_t i = 0; search->lists_rest && i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
-        if (loses_subscription(b->state, search, sub))
-            add_route(search, "subscription", sub->topic, subscription_queue_name(sub), false);
-    }
+    search->next_destination[0] = '\0';
     return true;
 }
 
@@ -333,6 +335,8 @@ bool
 grants_search_step(struct broker *b, struct grants_search *search)
 {
     const struct queue *q = state_queue_resume(b->state, search->next);
+    if (q == NULL || q->number != search->next)
+        search->next_destination[0] = '\0';
     while (q != NULL && (q->topic == NULL || search_subscriptions(b, search, q->topic))) {
         work_charge(b, WORK_DECISION_STEPS);
         search_target(b, search, q);

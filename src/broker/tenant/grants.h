@@ -59,6 +59,8 @@ struct grants_search {
     bool removes;    /* If set, the search removes each route whose ends are not being moved. */
     bool lists_rest; /* If set, it reports the routes that remain, and the schedules. */
     uint64_t next;   /* The number of the queue at which it continues, or 0. */
+    /* If that is a topic, the destination of the subscription at which it continues, or empty. */
+    char next_destination[STORED_NAME_BYTES + 1];
     uint64_t removed, kept, schedules;
     uint32_t listed_count;
     struct dependent listed[GRANTS_LISTED_MAX];

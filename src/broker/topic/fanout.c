@@ -20,6 +20,7 @@
 #include "broker/topic/backfill.h"
 #include "broker/topic/route.h"
 #include "broker/topic/spool.h"
+#include "filter/binding_index.h"
 #include "queue/import.h"
 #include "queue/message/message_source.h"
 #include "queue/tenant/tenant.h"
@@ -41,10 +42,10 @@
 static inline __attribute__((always_inline)) void
 prefetch_after(const struct topic *t, uint32_t index)
 {
-    if (index + 2 * PREFETCH_DISTANCE >= t->subscription_count)
+    if (index + 2 * PREFETCH_DISTANCE >= t->reader_count)
         return;
-    const struct subscription *far = t->subscriptions[index + 2 * PREFETCH_DISTANCE];
-    const char *predicate = (const char *)t->subscriptions[index + PREFETCH_DISTANCE]->predicate;
+    const struct subscription *far = t->readers[index + 2 * PREFETCH_DISTANCE];
+    const char *predicate = (const char *)t->readers[index + PREFETCH_DISTANCE]->predicate;
     __builtin_prefetch(&far->predicate);
     __builtin_prefetch(&far->fields.position.is_behind);
     if (predicate != NULL) {
@@ -85,11 +86,39 @@ is_out_of_pace(const struct broker *b, const struct subscription *sub)
                                work_turn_steps(b) > 4 * FILTER_STEPS_MAX);
 }
 
-/* Evaluates the subscription's filter, and adds the work to view->steps unless a JMS subscriber
- * pays for it. Returns FANOUT_UNKNOWN if is_out_of_pace(). */
-static enum fanout_match
-match_filter(const struct broker *b, struct subscription *sub, struct filter_view *view)
+static bool
+set_bit_cb(void *ctx, const struct slice *owner)
 {
+    uint8_t *bits = ctx;
+    unsigned slot = subscription_of_owner(owner)->fields.slot;
+    bits[slot / 8] |= (uint8_t)(1u << slot % 8);
+    return true;
+}
+
+/* If the topic has bindings, fills a bitmap of the slots whose bindings match. */
+static void
+match_bindings(const struct topic *t, struct filter_view *view, uint8_t bound[MATCHES_BYTES])
+{
+    if (t->bindings == NULL)
+        return;
+    memset(bound, 0, MATCHES_BYTES);
+    binding_index_search(t->bindings, view, set_bit_cb, bound);
+}
+
+/* Evaluates the subscription's filter, and adds the work to view->steps unless a JMS subscriber
+ * pays for it. Returns FANOUT_UNKNOWN if is_out_of_pace(). `bound` is from match_bindings(). */
+static enum fanout_match
+match_filter(const struct broker *b,
+             struct subscription *sub,
+             struct filter_view *view,
+             const uint8_t *bound)
+{
+    if (!sub->is_compiled && sub->fields.options.language == FILTER_BINDINGS) {
+        unsigned slot = sub->fields.slot;
+        bool is_bound =
+            sub->topic->topic->bindings != NULL && (bound[slot / 8] >> slot % 8 & 1) != 0;
+        return is_bound || view->is_exhausted ? FANOUT_MATCH : FANOUT_NO_MATCH;
+    }
     const struct predicate *p = sub->is_compiled ? sub->predicate : subscription_predicate(sub);
     uint64_t *pace_ns = subscriber_pace(sub);
     if (pace_ns == NULL || view->is_exhausted)
@@ -133,19 +162,21 @@ fanout_match_behind(const struct broker *b,
     struct filter_view view;
     enum fanout_match result = FANOUT_NO_MATCH;
     filter_view_init(&view, source_of(b, publish->body, publish->fields, &labels));
-    for (uint32_t i = 0; i < t->subscription_count && result != FANOUT_MATCH; i++) {
-        struct subscription *sub = t->subscriptions[i];
+    uint8_t bound[MATCHES_BYTES];
+    match_bindings(t, &view, bound);
+    for (uint32_t i = 0; i < t->reader_count && result != FANOUT_MATCH; i++) {
+        struct subscription *sub = t->readers[i];
         if (!sub->fields.position.is_behind)
             continue;
         if (t->filter_slots[i] == TOPIC_UNFILTERED) {
             result = FANOUT_MATCH;
             break;
         }
-        enum fanout_match match = match_filter(b, sub, &view);
+        enum fanout_match match = match_filter(b, sub, &view, bound);
         if (match != FANOUT_NO_MATCH)
             result = view.is_exhausted ? FANOUT_UNKNOWN : match;
     }
-    work_charge(b, view.steps + WORK_VISIT_STEPS * t->subscription_count);
+    work_charge(b, view.steps + WORK_VISIT_STEPS * t->reader_count);
     filter_view_fini(&view);
     return result;
 }
@@ -164,18 +195,20 @@ match_filters(const struct broker *b,
     const struct topic *t = lq->queue->topic;
     struct filter_view view;
     filter_view_init(&view, source_of(b, body, *requested, labels));
+    uint8_t bound[MATCHES_BYTES];
+    match_bindings(t, &view, bound);
     if (lq->matches == NULL)
         lq->matches = mem_alloc(MATCHES_BYTES);
     memset(lq->matches, 0, MATCHES_BYTES);
     lq->unknown_matches = 0;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        struct subscription *sub = t->readers[i];
         if (t->filter_slots[i] == TOPIC_UNFILTERED)
             continue;
         prefetch_after(t, i);
         if (sub->fields.position.is_behind)
             continue;
-        enum fanout_match match = match_filter(b, sub, &view);
+        enum fanout_match match = match_filter(b, sub, &view, bound);
         if (match == FANOUT_NO_MATCH || subscriber_rejects_publisher(b, sub))
             continue;
         /* leave_full_ones_behind() defers an unknown match to a catch-up. */
@@ -184,7 +217,7 @@ match_filters(const struct broker *b,
         lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
     }
     uint64_t steps = view.steps;
-    work_charge(b, steps + WORK_VISIT_STEPS * t->subscription_count);
+    work_charge(b, steps + WORK_VISIT_STEPS * t->reader_count);
     filter_view_fini(&view);
     lq->matched_body = body;
     return steps;
@@ -193,7 +226,7 @@ match_filters(const struct broker *b,
 static bool
 has_filters(const struct topic *t)
 {
-    for (uint32_t i = 0; i < t->subscription_count; i++)
+    for (uint32_t i = 0; i < t->reader_count; i++)
         if (t->filter_slots[i] != TOPIC_UNFILTERED)
             return true;
     return false;
@@ -215,7 +248,7 @@ check_filters(const struct broker *b,
         match_filters(b, leader_queue_of(lq->queue), publish->body, &publish->fields, &labels);
     bool is_exhausted = steps > FILTER_STEPS_MAX;
     uint64_t free_steps = (uint64_t)publish->body->size * FREE_STEPS_PER_BYTE +
-                          (uint64_t)t->subscription_count * FREE_STEPS_PER_SUBSCRIPTION;
+                          (uint64_t)t->reader_count * FREE_STEPS_PER_SUBSCRIPTION;
     filter_pace_charge(&tenant->publish_filter_pace_ns, now_ms,
                        is_exhausted ? steps : excess_u64(steps, free_steps));
     return is_exhausted ? FAILURE_FILTER_WORK : 0;
@@ -225,8 +258,7 @@ check_filters(const struct broker *b,
 static inline uint32_t
 receiver_count(const struct broker *b, const struct leader_queue *lq)
 {
-    return topic_is_exchange(lq->queue) ? route_latest(b)->count
-                                        : lq->queue->topic->subscription_count;
+    return topic_is_exchange(lq->queue) ? route_latest(b)->count : lq->queue->topic->reader_count;
 }
 
 /* Returns the queue that gets a copy at one of these places, or NULL. */
@@ -237,7 +269,7 @@ receiver_at(const struct broker *b, const struct leader_queue *lq, uint32_t i)
     if (t->routing.type != ROUTING_NONE)
         return route_queue(b, i);
     return subscription_is_selected(t, i, lq->matches)
-               ? subscription_destination(b->state, t->subscriptions[i])
+               ? subscription_destination(b->state, t->readers[i])
                : NULL;
 }
 
@@ -248,7 +280,7 @@ needs_copy(const struct broker *b, const struct leader_queue *lq, uint32_t i)
 {
     return receiver_at(b, lq, i) != NULL &&
            (topic_is_exchange(lq->queue) ||
-            !subscription_prefers_archive(lq->queue->topic->subscriptions[i]));
+            !subscription_prefers_archive(lq->queue->topic->readers[i]));
 }
 
 /* The copies share their memory, but each needs its full size on disk if its queue pages it out.
@@ -311,8 +343,8 @@ fanout_check(const struct broker *b,
     if (code == 0 && is_exchange)
         return route_result(b);
     bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
-    for (uint32_t i = 0; code == 0 && !has_archive && i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; code == 0 && !has_archive && i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL && !can_catch_up(sub))
             code = subscription_admit(b, sub, how->mode, publish_length_bytes(publish));
     }
@@ -325,7 +357,7 @@ fanout_check(const struct broker *b,
 uint64_t
 fanout_max_bytes(const struct queue *topic, unsigned count)
 {
-    uint64_t subscriptions = topic->topic->subscription_count;
+    uint64_t subscriptions = topic->topic->reader_count;
     if (topic_is_exchange(topic))
         return count * (BATCH_RECORD_FIXED_BYTES +
                         ROUTE_ENTRY_BYTES * min_u64(topic->state->queue_count, LIMIT_ROUTE_QUEUES));
@@ -378,8 +410,8 @@ leave_full_ones_behind(struct broker *b,
     /* Copies that nobody needs yet must not use up the publisher's memory. */
     bool has_spare = memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
     uint64_t order = 1;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         if (!subscription_is_selected(t, i, lq->matches))
             continue;
         /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
@@ -500,9 +532,9 @@ static uint64_t
 retained_from(const struct broker *b, const struct topic *t, uint32_t delay_secs)
 {
     uint64_t from = TOPIC_NOT_NEEDED;
-    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    work_charge(b, WORK_VISIT_STEPS * t->reader_count);
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         if (!sub->fields.position.is_behind || sub->queue == NULL)
             continue;
         uint64_t delay_ms = 1000 * max_u64(delay_secs, sub->queue->settings[SETTING_DELAY_SECS]);

@@ -8,18 +8,18 @@
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/exchanges.h"
-#include "filter/bindings.h"
+#include "filter/binding_index.h"
 #include "queue/message/message_source.h"
 #include "queue/topic/subscription.h"
 #include "rpc/declaration.h"
 
+#include <stdlib.h>
+
 /* Costs in the steps of filter/view.h. */
-#define BINDING_STEPS  16
-#define MASKS_PER_STEP 4
-#define NAME_STEPS     256 /* Looking up a queue, whose stored name can need a hash. */
+#define NAME_STEPS 256 /* Looking up a queue, whose stored name can need a hash. */
 /* The work of a walk that is not charged to the publisher's rate limit (broker/tenant/filter_pace.h),
  * in addition to WORK_VISIT_STEPS for each destination. */
-#define FREE_STEPS     8192
+#define FREE_STEPS 8192
 
 struct router {
     struct broker *b;
@@ -38,7 +38,8 @@ struct walk {
     const struct admission *how;
     const struct publish_fields *publish;
     struct filter_view view;
-    uint64_t masks[2]; /* The message's mask without and with patterns, or 0 if not yet known. */
+    uint32_t delay_ms; /* The delay that the topics up to the visited one have added. */
+    bool has_match;    /* True if a binding of the visited topic matches. */
     unsigned code;     /* The error that has ended the walk, or 0. */
 };
 
@@ -174,31 +175,38 @@ spend(struct walk *w, uint64_t steps)
     return w->code == 0;
 }
 
+static bool
+match_cb(void *ctx, const struct slice *owner)
+{
+    struct walk *w = ctx;
+    w->has_match = true;
+    go_to(w, subscription_receiver(subscription_of_owner(owner)), w->delay_ms);
+    return w->code == 0;
+}
+
+static int
+compare_topics(const void *left, const void *right)
+{
+    const struct route_destination *a = left, *b = right;
+    return strcmp(a->queue->name, b->queue->name);
+}
+
+/* The first path to a queue determines its delay, so the next topics are put in the order of their
+ * names, whichever patterns lead to them. */
 static void
 visit(struct walk *w, struct route_destination at)
 {
     const struct topic *t = at.queue->topic;
-    bool has_patterns = t->routing.type == ROUTING_PATTERN;
-    bool has_match = false;
-    if (w->masks[has_patterns] == 0)
-        w->masks[has_patterns] = bindings_message_mask(&w->view, has_patterns);
-    const uint64_t mask = w->masks[has_patterns];
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        if ((t->key_masks[i] & mask) == 0)
-            continue;
-        struct subscription *sub = t->subscriptions[i];
-        if (!sub->is_compiled)
-            work_charge(w->r->b, sub->fields.options.filter.size);
-        bool is_match = predicate_matches(subscription_predicate(sub), &w->view);
-        if (!spend(w, BINDING_STEPS))
-            return;
-        if (is_match)
-            go_to(w, subscription_receiver(sub), at.delay_ms);
-        has_match |= is_match;
-    }
-    if (!has_match && t->routing.alternate.size > 0)
+    struct bytes *topics = &w->r->topics;
+    const size_t known_bytes = topics->size;
+    w->delay_ms = at.delay_ms;
+    w->has_match = false;
+    binding_index_search(t->bindings, &w->view, match_cb, w);
+    if (topics->size > known_bytes + sizeof at)
+        qsort(topics->data + known_bytes, (topics->size - known_bytes) / sizeof at, sizeof at,
+              compare_topics);
+    if (spend(w, WORK_VISIT_STEPS) && !w->has_match && t->routing.alternate.size > 0)
         go_to(w, exchange_alternate(w->r->b, at.queue), at.delay_ms);
-    (void)spend(w, WORK_VISIT_STEPS + t->subscription_count / MASKS_PER_STEP);
 }
 
 /* Empties the latest route. Returns false, with w->code, if the publisher has to wait. */

@@ -39,8 +39,8 @@ spool_needed_from(const struct queue *topic)
 {
     const struct topic *t = topic->topic;
     uint64_t from = TOPIC_NOT_NEEDED;
-    for (uint32_t i = 0; t->may_have_lag && i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; t->may_have_lag && i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         if (sub->fields.position.is_behind)
             from = min_u64(from, sub->fields.position.cursor.position);
     }
@@ -100,8 +100,8 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
     uint64_t from = t->end.position;
     if (queue_is_importing(topic))
         return 0; /* Its subscriptions are imported last. */
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         if (sub->fields.position.is_behind && !is_abandoned(b, sub))
             from = min_u64(from, sub->fields.position.cursor.position);
     }

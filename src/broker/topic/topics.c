@@ -20,7 +20,7 @@
 #include "broker/tenant/quota.h"
 #include "broker/topic/exchanges.h"
 #include "broker/topic/rewind.h"
-#include "filter/bindings.h"
+#include "filter/binding_index.h"
 #include "queue/record/record_check.h"
 
 #include <assert.h>
@@ -100,16 +100,16 @@ is_blocked(const struct queue *q, bool is_import)
 }
 
 /* Stores the options and their cost in `fields`. If `payer` is NULL, the account stays the same.
- * Returns 0 or an error code. */
+ * matcher_bytes is the memory of the compiled filter or of the indexed bindings. Returns 0 or an error code. */
 static unsigned
 charge_options(const struct broker *b,
                const struct subscription_options *options,
-               size_t predicate_bytes,
+               uint64_t matcher_bytes,
                const struct tenant *payer,
                struct subscription_fields *fields)
 {
     uint64_t cost_bytes =
-        SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size + predicate_bytes;
+        SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size + matcher_bytes;
     uint64_t account = payer != NULL ? payer->account : fields->account;
     unsigned code =
         admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
@@ -118,6 +118,40 @@ charge_options(const struct broker *b,
     fields->options = *options;
     fields->account = account;
     fields->cost_bytes = (uint32_t)cost_bytes;
+    return 0;
+}
+
+/* Returns 0 unless one of these new bindings of `queue` would by itself lead a message to too many
+ * queues. */
+static unsigned
+check_crowding(const struct queue *topic, struct slice queue, struct binding_run added)
+{
+    return binding_index_has_room(topic->topic->bindings, queue, added, LIMIT_ROUTE_QUEUES)
+               ? 0
+               : FAILURE_ROUTE_SIZE;
+}
+
+/* Validates the filter for a SUBSCRIPTION_SET record, and stores the matcher_bytes of
+ * charge_options(). Returns 0 or an error code. */
+static unsigned
+check_filter(const struct broker *b,
+             const struct subscription_options *options,
+             const struct record *record,
+             uint64_t *ret_bytes)
+{
+    if (options->language == FILTER_BINDINGS) {
+        if (!bindings_are_valid(options->filter))
+            return FAILURE_TOPIC_FILTER;
+        const struct binding_run all = bindings_all(options->filter);
+        *ret_bytes = binding_index_bytes(all);
+        return check_crowding(state_queue(b->state, record->queue), record->subscription.queue,
+                              all);
+    }
+    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
+    if (predicate == NULL)
+        return FAILURE_TOPIC_FILTER;
+    *ret_bytes = options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate);
+    predicate_free(predicate);
     return 0;
 }
 
@@ -146,17 +180,11 @@ set_options(const struct broker *b,
         options->filter.size + options->notes.size > 0)
         code = change_rate_admit(b, state_queue_by_name(b->state, fields->queue),
                                  options->filter.size + options->notes.size);
-    if (code != 0)
-        return code;
-    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
-    if (predicate == NULL)
-        return FAILURE_TOPIC_FILTER;
-    size_t predicate_bytes = options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate);
-    predicate_free(predicate);
-    /* Edits use the same measure, so that removing a binding never raises the cost. */
-    if (options->language == FILTER_BINDINGS)
-        predicate_bytes = bindings_predicate_bytes(options->filter);
-    code = charge_options(b, options, predicate_bytes, operate_creator(b), fields);
+    uint64_t matcher_bytes = 0;
+    if (code == 0)
+        code = check_filter(b, options, record, &matcher_bytes);
+    if (code == 0)
+        code = charge_options(b, options, matcher_bytes, operate_creator(b), fields);
     if (code != 0)
         return code;
     return api_code_of(record_check(record, b->state->format_version));
@@ -164,14 +192,14 @@ set_options(const struct broker *b,
 
 /* Returns the lowest unused slot, which is the number that identifies a subscription
  * within its topic. The topic must have fewer than LIMIT_SUBSCRIPTIONS
- * subscriptions. */
+ * readers. */
 static uint16_t
 free_slot(const struct topic *t)
 {
     bool is_used[LIMIT_SUBSCRIPTIONS] = {false};
     uint16_t slot = 0;
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        is_used[t->subscriptions[i]->fields.slot] = true;
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        is_used[t->readers[i]->fields.slot] = true;
     while (is_used[slot])
         slot++;
     return slot;
@@ -215,7 +243,7 @@ plan_subscription(struct broker *b,
         return FAILURE_NO_TOPIC;
     if (subscription_find(topic, queue) != NULL)
         return FAILURE_BOUND;
-    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS ||
+    if (topic->topic->reader_count >= LIMIT_SUBSCRIPTIONS ||
         topics_count_subscriptions(b->state, queue) >= LIMIT_QUEUE_SUBSCRIPTIONS)
         return FAILURE_SUBSCRIPTIONS;
     if (from_ms != 0 && !topic_reaches_back(b, topic, from_ms))
@@ -338,8 +366,8 @@ topics_import_binding(struct broker *b,
      * The id contains the subscription's slot number in the topic, so that slot must be
      * free. */
     bool is_slot_free = true;
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        is_slot_free = is_slot_free && t->subscriptions[i]->fields.slot != from->slot;
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        is_slot_free = is_slot_free && t->readers[i]->fields.slot != from->slot;
     if (is_slot_free) {
         fields->slot = from->slot;
         fields->id = from->id;
@@ -378,28 +406,19 @@ broker_set_subscription(struct broker *b,
     return 0;
 }
 
-/* Reduces the filter in `fields` to the part in which it differs from `old`. */
+/* Adds and applies a SUBSCRIPTION_EDIT record that replaces `removed`, which is a part of the
+ * subscription's filter, with `added`. */
 static void
-reduce_to_edit(struct slice old, struct subscription_fields *fields)
+store_edit(struct broker *b,
+           const struct subscription *sub,
+           struct slice removed,
+           struct slice added,
+           struct record *record)
 {
-    struct slice text = fields->options.filter;
-    size_t common = min_u64(old.size, text.size);
-    size_t head = 0;
-    size_t tail = 0;
-    while (head < common && old.data[head] == text.data[head])
-        head++;
-    while (head + tail < common && old.data[old.size - 1 - tail] == text.data[text.size - 1 - tail])
-        tail++;
-    fields->edit = (struct filter_edit){(uint32_t)head, (uint32_t)(old.size - head - tail),
-                                        crc32c(0, old.data, old.size)};
-    fields->options.filter = slice_of(text.data + head, text.size - head - tail);
-}
-
-/* Adds and applies a SUBSCRIPTION_EDIT record, which has the entire new filter until then. */
-static void
-store_edit(struct broker *b, const struct subscription *sub, struct record *record)
-{
-    reduce_to_edit(sub->fields.options.filter, &record->subscription);
+    const struct slice old = sub->fields.options.filter;
+    record->subscription.edit = (struct filter_edit){
+        (uint32_t)(removed.data - old.data), (uint32_t)removed.size, crc32c(0, old.data, old.size)};
+    record->subscription.options.filter = added;
     batch_apply(b, NULL, true, record);
     catch_up_update(b, sub);
 }
@@ -410,19 +429,26 @@ topics_edit_filter(struct broker *b, const struct subscription *sub, struct slic
     struct record record = {
         .type = RECORD_SUBSCRIPTION_EDIT, .queue = sub->topic->number, .subscription = sub->fields};
     struct subscription_options options = sub->fields.options;
-    struct slice old = options.filter;
+    const struct slice old = options.filter;
     if (is_blocked(sub->topic, false) || is_blocked(subscription_receiver(sub), false))
         return FAILURE_MOVING;
+    const struct binding_change change = bindings_compare(old, text);
+    const uint64_t matcher_bytes =
+        excess_u64(sub->fields.cost_bytes + binding_index_bytes(change.added),
+                   SUBSCRIPTION_COST_BYTES + old.size + options.notes.size +
+                       binding_index_bytes(change.removed));
     options.filter = text;
-    unsigned code =
-        charge_options(b, &options, bindings_predicate_bytes(text),
-                       text.size > old.size ? operate_creator(b) : NULL, &record.subscription);
+    unsigned code = check_crowding(sub->topic, sub->fields.queue, change.added);
+    if (code == 0)
+        code =
+            charge_options(b, &options, matcher_bytes,
+                           text.size > old.size ? operate_creator(b) : NULL, &record.subscription);
     if (code != 0)
         return code;
     if (text.size > old.size)
         record.subscription.creator = grants_creator(b);
     batch_pin(b);
-    store_edit(b, sub, &record);
+    store_edit(b, sub, change.removed.list, change.added.list, &record);
     audit_subscription(b, sub, EVENT_FILTER);
     batch_unpin(b);
     return 0;
@@ -434,7 +460,8 @@ topics_set_creator(struct broker *b, const struct subscription *sub, struct slic
     struct record record = {
         .type = RECORD_SUBSCRIPTION_EDIT, .queue = sub->topic->number, .subscription = sub->fields};
     record.subscription.creator = creator;
-    store_edit(b, sub, &record);
+    const struct slice nothing = slice_of(sub->filter, 0);
+    store_edit(b, sub, nothing, nothing, &record);
 }
 
 /* Prepares the removal of a subscription. */
@@ -502,8 +529,8 @@ _Static_assert(LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <
 void
 topic_stop_backfills(struct broker *b, const struct queue *topic)
 {
-    for (uint32_t i = 0; i < topic->topic->subscription_count; i++)
-        stop_reading(b, topic->topic->subscriptions[i]);
+    for (uint32_t i = 0; i < topic->topic->reader_count; i++)
+        stop_reading(b, topic->topic->readers[i]);
 }
 
 /* --- Dedicated queues --- */

@@ -27,7 +27,8 @@ unsigned topics_check_owner(struct slice queue) MUST_USE;
  * - FAILURE_NO_TOPIC, or FAILURE_NAME for an invalid name of the queue or the fallback queue.
  * - FAILURE_NO_QUEUE if the queue is missing and options->outlives_queue is not set.
  * - FAILURE_BOUND if the subscription exists.
- * - FAILURE_TOPIC_FILTER if predicate_compile() rejects the filter.
+ * - FAILURE_TOPIC_FILTER if the filter is invalid.
+ * - FAILURE_ROUTE_SIZE if one of its bindings already has LIMIT_ROUTE_QUEUES destinations.
  * - FAILURE_ARGUMENT for an unknown form or notes that are too long.
  * - FAILURE_RANGE if the archive lacks from_ms, or an error of trim_check_keeps().
  * - FAILURE_SUBSCRIPTIONS, FAILURE_QUOTA_QUEUES, FAILURE_QUOTA_STORED_BYTES, FAILURE_NO_MEMORY or

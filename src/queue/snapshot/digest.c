@@ -159,8 +159,9 @@ sum_queue(const struct queue *q)
     for (const struct schedule *x = schedule_after(q, 0); x != NULL;
          x = schedule_after(q, x->number))
         sum += digest_schedule(x);
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
-        sum += digest_subscription(q->topic->subscriptions[i]);
+    for (const struct subscription *sub = NULL;
+         q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;)
+        sum += digest_subscription(sub);
     return sum;
 }
 

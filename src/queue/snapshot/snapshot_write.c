@@ -561,14 +561,15 @@ visit_subscription(struct snapshot *snapshot, struct queue *q)
     struct bytes *name = &snapshot->last_name;
     if (q->topic == NULL)
         return false;
-    uint32_t at = snapshot->has_last
-                      ? topic_subscription_from(q->topic, slice_of(name->data, name->size), true)
-                      : 0;
-    if (at == q->topic->subscription_count)
+    struct subscription *sub =
+        snapshot->has_last
+            ? topic_subscription_from(q->topic, slice_of(name->data, name->size), true)
+            : topic_subscription_next(q->topic, NULL);
+    if (sub == NULL)
         return false;
     bytes_clear(name);
-    bytes_put_slice(name, q->topic->subscriptions[at]->fields.queue);
-    snapshot_touch_subscription(snapshot, q->topic->subscriptions[at]);
+    bytes_put_slice(name, sub->fields.queue);
+    snapshot_touch_subscription(snapshot, sub);
     return true;
 }
 

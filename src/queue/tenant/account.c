@@ -272,10 +272,9 @@ recount_queue(struct accounts *all, const struct queue *q)
                 (uint64_t)(q->topic->count - q->topic->first) * ARCHIVE_SEGMENT_COST_BYTES);
     for (uint32_t i = q->topic->first; i < q->topic->count; i++)
         charges_apply(all, q->topic->segments[i].charges, ACCOUNT_ARCHIVE, 1);
-    for (uint32_t i = 0; i < q->topic->subscription_count; i++) {
-        const struct subscription_fields *fields = &q->topic->subscriptions[i]->fields;
-        account_add(all, fields->account, ACCOUNT_SUBSCRIPTIONS, fields->cost_bytes);
-    }
+    for (const struct subscription *sub = NULL;
+         (sub = topic_subscription_next(q->topic, sub)) != NULL;)
+        account_add(all, sub->fields.account, ACCOUNT_SUBSCRIPTIONS, sub->fields.cost_bytes);
 }
 
 /* The data that copies of a topic message share (ACCOUNT_SHARED) stays charged while

@@ -1,16 +1,16 @@
 /* Stores, finds and encodes subscriptions. queue/topic/subscription_copy.c copies messages to their
  * queues.
  *
- * Each subscription is in two indexes: its topic's array, which a publish traverses, and the
- * state's tree, which finds the subscriptions of a queue name. A third index has those with a
- * fallback. */
+ * Each subscription is in its topic's tree, and in the state's tree, which finds the subscriptions
+ * of a queue name. Further indexes have those with a fallback, the readers of an ordinary topic, and
+ * the bindings. All are derived from the subscriptions, so they need no records of their own. */
 #include "queue/topic/subscription.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/reserved_name.h"
-#include "filter/bindings.h"
+#include "filter/binding_index.h"
 #include "queue/events.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
@@ -24,6 +24,8 @@
 
 #include <assert.h>
 #include <string.h>
+
+#define INDEX_BYTE_STEPS 8 /* The work of indexing one byte of bindings, or of removing it. */
 
 /* --- Lookups --- */
 
@@ -67,41 +69,51 @@ compare_fallback_nodes(const struct tree_node *x, const struct tree_node *y)
     return order != 0 ? order : compare_nodes(&a->in_state, &b->in_state);
 }
 
-uint32_t
+static struct subscription *
+member_of(const struct tree_node *node)
+{
+    return node == NULL ? NULL : CONTAINER_OF(node, struct subscription, in_topic);
+}
+
+static int
+compare_member(const void *key, const struct tree_node *node)
+{
+    return slice_compare(*(const struct slice *)key,
+                         CONTAINER_OF(node, struct subscription, in_topic)->fields.queue);
+}
+
+static int
+compare_member_nodes(const struct tree_node *x, const struct tree_node *y)
+{
+    return compare_member(&CONTAINER_OF(x, struct subscription, in_topic)->fields.queue, y);
+}
+
+struct subscription *
 topic_subscription_from(const struct topic *t, struct slice queue, bool strictly)
 {
-    uint32_t low = 0;
-    uint32_t high = t->subscription_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = slice_compare(t->subscriptions[middle]->fields.queue, queue);
-        if (order < 0 || (order == 0 && strictly))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return member_of(tree_lower(&t->subscriptions, &queue, strictly, compare_member));
+}
+
+struct subscription *
+topic_subscription_next(const struct topic *t, const struct subscription *after)
+{
+    return member_of(after == NULL ? tree_first(&t->subscriptions) : tree_next(&after->in_topic));
 }
 
 struct subscription *
 subscription_find(const struct queue *topic, struct slice queue)
 {
     const struct topic *t = topic == NULL ? NULL : topic->topic;
-    if (t == NULL)
-        return NULL;
-    uint32_t at = topic_subscription_from(t, queue, false);
-    return at < t->subscription_count && slice_equal(t->subscriptions[at]->fields.queue, queue)
-               ? t->subscriptions[at]
-               : NULL;
+    return t == NULL ? NULL : member_of(tree_find(&t->subscriptions, &queue, compare_member));
 }
 
 struct subscription *
 subscription_find_id(const struct queue *topic, const struct uuid *id)
 {
     const struct topic *t = topic == NULL ? NULL : topic->topic;
-    for (uint32_t i = 0; t != NULL && i < t->subscription_count; i++)
-        if (uuid_compare(&t->subscriptions[i]->fields.id, id) == 0)
-            return t->subscriptions[i];
+    for (uint32_t i = 0; t != NULL && i < t->reader_count; i++)
+        if (uuid_compare(&t->readers[i]->fields.id, id) == 0)
+            return t->readers[i];
     return NULL;
 }
 
@@ -186,8 +198,8 @@ uint64_t
 queue_lag(const struct state *s, const struct queue *q)
 {
     uint64_t lag = 0;
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
-        lag += subscription_lag(q->topic->subscriptions[i]);
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->reader_count; i++)
+        lag += subscription_lag(q->topic->readers[i]);
     if (q->subscription_count == 0)
         return lag;
     const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
@@ -208,8 +220,8 @@ topic_needed_from_except(const struct topic *t,
                          void *ctx)
 {
     uint64_t from = TOPIC_NOT_NEEDED;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription *sub = t->readers[i];
         const struct queue_task *replay =
             sub->queue == NULL ? NULL : task_running(sub->queue, TASK_REPLAY);
         if (sub->fields.position.is_behind && (skips_cb == NULL || !skips_cb(ctx, sub)))
@@ -325,44 +337,84 @@ set_receiver(struct subscription *sub, struct queue *q)
     sub->next_topic = sub->queue == NULL ? q : NULL;
 }
 
-/* Gives the topic's arrays room for twice its subscriptions. */
+/* Gives the topic's arrays room for twice its readers. */
 static void
-resize_subscriptions(struct topic *t)
+resize_readers(struct topic *t)
 {
-    t->subscription_capacity = t->subscription_count < 2 ? 4 : 2 * t->subscription_count;
-    t->subscriptions =
-        mem_realloc(t->subscriptions, t->subscription_capacity * sizeof(struct subscription *));
-    t->filter_slots =
-        mem_realloc(t->filter_slots, t->subscription_capacity * sizeof *t->filter_slots);
-    t->key_masks = mem_realloc(t->key_masks, t->subscription_capacity * sizeof *t->key_masks);
+    t->reader_capacity = t->reader_count < 2 ? 4 : 2 * t->reader_count;
+    t->readers = mem_realloc(t->readers, t->reader_capacity * sizeof(struct subscription *));
+    t->filter_slots = mem_realloc(t->filter_slots, t->reader_capacity * sizeof *t->filter_slots);
 }
 
-static uint64_t
-key_mask_of(const struct subscription *sub)
+/* Returns the index in t->readers at which the subscription is or belongs. */
+static uint32_t
+reader_index(const struct topic *t, const struct subscription *sub)
 {
-    const struct subscription_options *options = &sub->fields.options;
-    return options->language == FILTER_BINDINGS ? bindings_mask(options->filter) : UINT64_MAX;
+    uint32_t low = 0;
+    uint32_t high = t->reader_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (slice_compare(t->readers[middle]->fields.queue, sub->fields.queue) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void
+add_reader(struct topic *t, struct subscription *sub)
+{
+    uint32_t at = reader_index(t, sub);
+    if (t->reader_count == t->reader_capacity)
+        resize_readers(t);
+    uint32_t later = t->reader_count++ - at;
+    memmove(t->readers + at + 1, t->readers + at, later * sizeof(struct subscription *));
+    memmove(t->filter_slots + at + 1, t->filter_slots + at, later * sizeof *t->filter_slots);
+    t->readers[at] = sub;
+    t->filter_slots[at] =
+        sub->fields.options.language == FILTER_NONE ? TOPIC_UNFILTERED : sub->fields.slot;
+    t->may_have_lag |= sub->fields.position.is_behind;
+}
+
+/* Does nothing if the subscription is not a reader. */
+static void
+remove_reader(struct topic *t, const struct subscription *sub)
+{
+    uint32_t at = reader_index(t, sub);
+    if (at == t->reader_count || t->readers[at] != sub)
+        return;
+    uint32_t later = --t->reader_count - at;
+    memmove(t->readers + at, t->readers + at + 1, later * sizeof(struct subscription *));
+    memmove(t->filter_slots + at, t->filter_slots + at + 1, later * sizeof *t->filter_slots);
+    if (t->reader_count < t->reader_capacity / 8)
+        resize_readers(t);
+}
+
+/* Updates the topic's index when the subscription's filter changes. Either text may be empty. */
+static void
+index_bindings(struct state *s, struct subscription *sub, struct slice old, struct slice now)
+{
+    if (sub->fields.options.language != FILTER_BINDINGS)
+        return;
+    const struct binding_change change = bindings_compare(old, now);
+    struct binding_index **index = &sub->topic->topic->bindings;
+    if (change.added.list.size > 0)
+        binding_index_add(index, &sub->fields.queue, change.added);
+    binding_index_remove(index, &sub->fields.queue, change.removed);
+    s->work_steps += INDEX_BYTE_STEPS * (change.added.list.size + change.removed.list.size);
 }
 
 static void
 link_subscription(struct state *s, struct subscription *sub)
 {
     struct topic *t = sub->topic->topic;
-    uint32_t at = topic_subscription_from(t, sub->fields.queue, false);
-    if (t->subscription_count == t->subscription_capacity)
-        resize_subscriptions(t);
-    memmove(t->filter_slots + at + 1, t->filter_slots + at,
-            (t->subscription_count - at) * sizeof *t->filter_slots);
-    t->filter_slots[at] =
-        sub->fields.options.language == FILTER_NONE ? TOPIC_UNFILTERED : sub->fields.slot;
-    memmove(t->key_masks + at + 1, t->key_masks + at,
-            (t->subscription_count - at) * sizeof *t->key_masks);
-    t->key_masks[at] = key_mask_of(sub);
-    t->may_have_lag |= sub->fields.position.is_behind;
-    memmove(t->subscriptions + at + 1, t->subscriptions + at,
-            (t->subscription_count++ - at) * sizeof(struct subscription *));
-    t->subscriptions[at] = sub;
-    sub->in_state = sub->in_fallbacks = (struct tree_node){0};
+    sub->in_topic = sub->in_state = sub->in_fallbacks = (struct tree_node){0};
+    tree_insert(&t->subscriptions, &sub->in_topic);
+    t->subscription_count++;
+    if (!topic_is_exchange(sub->topic))
+        add_reader(t, sub);
+    index_bindings(s, sub, slice_from_text(""), sub->fields.options.filter);
     tree_insert(&s->subscriptions, &sub->in_state);
     if (sub->fields.options.fallback.size > 0)
         tree_insert(&s->fallbacks, &sub->in_fallbacks);
@@ -374,19 +426,20 @@ static void
 unlink_subscription(struct state *s, struct subscription *sub)
 {
     struct topic *t = sub->topic->topic;
-    uint32_t at = topic_subscription_from(t, sub->fields.queue, false);
-    memmove(t->subscriptions + at, t->subscriptions + at + 1,
-            (--t->subscription_count - at) * sizeof(struct subscription *));
-    memmove(t->filter_slots + at, t->filter_slots + at + 1,
-            (t->subscription_count - at) * sizeof *t->filter_slots);
-    memmove(t->key_masks + at, t->key_masks + at + 1,
-            (t->subscription_count - at) * sizeof *t->key_masks);
-    if (t->subscription_count < t->subscription_capacity / 8)
-        resize_subscriptions(t);
+    tree_remove(&t->subscriptions, &sub->in_topic);
+    t->subscription_count--;
+    remove_reader(t, sub);
+    index_bindings(s, sub, sub->fields.options.filter, slice_from_text(""));
     tree_remove(&s->subscriptions, &sub->in_state);
     if (sub->fields.options.fallback.size > 0)
         tree_remove(&s->fallbacks, &sub->in_fallbacks);
     add_counts(s, sub, UINT64_MAX);
+}
+
+void
+subscriptions_init_topic(struct topic *t)
+{
+    tree_init(&t->subscriptions, compare_member_nodes);
 }
 
 void
@@ -434,8 +487,8 @@ fits(const struct queue *topic, const struct subscription_fields *fields)
     const struct topic *t = topic->topic;
     if (t == NULL)
         return false;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct subscription_fields *other = &t->subscriptions[i]->fields;
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct subscription_fields *other = &t->readers[i]->fields;
         if (other->slot == fields->slot && !slice_equal(other->queue, fields->queue))
             return false;
     }
@@ -473,14 +526,13 @@ splice_filter(struct state *s, struct subscription *sub, const struct subscripti
     if (inserted.size > 0)
         at = mempcpy(at, inserted.data, inserted.size);
     memcpy(at, sub->filter + end, tail_bytes + 1);
+    index_bindings(s, sub, sub->fields.options.filter, slice_of(text, size));
     mem_free(sub->filter);
     sub->filter = text;
     sub->fields.options.filter = slice_of(text, size);
     predicate_free(sub->predicate);
     sub->predicate = NULL;
     sub->is_compiled = false;
-    struct topic *t = sub->topic->topic;
-    t->key_masks[topic_subscription_from(t, sub->fields.queue, false)] = key_mask_of(sub);
     add_counts(s, sub, UINT64_MAX);
     set_creator(sub, edit->creator);
     sub->fields.account = edit->account;
@@ -586,7 +638,7 @@ subscriptions_release(struct state *s, struct queue *q)
 {
     struct topic *t = q->topic;
     while (t != NULL && t->subscription_count > 0) {
-        struct subscription *last = t->subscriptions[t->subscription_count - 1];
+        struct subscription *last = member_of(tree_last(&t->subscriptions));
         bookmark_leave(s, last);
         subscription_delete(s, last);
     }
@@ -616,6 +668,17 @@ queue_dedicate(struct queue *q)
     q->is_dedicated = true;
 }
 
+static uint64_t
+count_bindings(const struct subscription *sub)
+{
+    struct slice rest = bindings_list(sub->fields.options.filter);
+    uint64_t count = 0;
+    for (struct binding binding;
+         sub->fields.options.language == FILTER_BINDINGS && bindings_next(&rest, &binding);)
+        count++;
+    return count;
+}
+
 const char *
 subscriptions_find_fault(const struct state *s)
 {
@@ -623,6 +686,7 @@ subscriptions_find_fault(const struct state *s)
     uint64_t connected = 0;
     uint64_t subscribers = 0;
     uint64_t cost_bytes = 0;
+    uint64_t unindexed = 0;
     for (struct tree_node *n = tree_first(&s->subscriptions); n != NULL; n = tree_next(n)) {
         const struct subscription *sub = subscription_of(n);
         if (sub->topic->is_deleted || subscription_find(sub->topic, sub->fields.queue) != sub)
@@ -634,12 +698,16 @@ subscriptions_find_fault(const struct state *s)
         connected += sub->queue != NULL;
         subscribers += sub->is_subscriber;
         cost_bytes += sub->fields.cost_bytes;
+        unindexed += count_bindings(sub);
     }
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         in_topics += q->topic == NULL ? 0 : q->topic->subscription_count;
         connected -= q->subscription_count;
+        unindexed -= q->topic == NULL ? 0 : binding_index_count(q->topic->bindings);
     }
+    if (unindexed != 0)
+        return "the index of a topic differs from its bindings";
     return in_topics == s->subscriptions.count && connected == 0 &&
                    subscribers == s->subscriber_count && cost_bytes == s->subscriptions_bytes
                ? NULL

@@ -36,7 +36,7 @@
 #include "queue/topic/topic.h"
 
 /* The memory that is charged for a subscription in addition to its texts and its compiled
- * filter. */
+ * filter or its part of the index of bindings. */
 #define SUBSCRIPTION_COST_BYTES 1024
 
 /* A SUBSCRIPTION_SET record replaces the whole object, so a pointer to a subscription is valid
@@ -54,6 +54,7 @@ struct subscription {
     struct queue *next_topic; /* The destination if it is a topic. `queue` is then NULL. */
     char *filter;
     struct tenant *tenant;         /* A reference to fields.owner, or NULL. */
+    struct tree_node in_topic;     /* The node in topic->subscriptions. */
     struct tree_node in_state;     /* The node in state->subscriptions. */
     struct tree_node in_fallbacks; /* The node in state->fallbacks, if there is a fallback. */
     uint32_t snapshot_generation;  /* See message.snapshot_generation. */
@@ -61,7 +62,7 @@ struct subscription {
     char texts[];
 };
 
-/* --- Lookups. A topic lists its subscriptions in topic->subscriptions --- */
+/* --- Lookups --- */
 
 /* Returns the name of the subscription's queue, also if that queue is missing. */
 static inline const char *
@@ -77,13 +78,24 @@ subscription_receiver(const struct subscription *sub)
     return sub->queue != NULL ? sub->queue : sub->next_topic;
 }
 
-/* Returns the index in t->subscriptions of the first subscription whose queue name sorts at or
- * after `queue`, or t->subscription_count if there is none. If `strictly` is true, skips an exact
- * match. */
-uint32_t topic_subscription_from(const struct topic *t, struct slice queue, bool strictly);
+/* Returns the subscription that is this owner in topic->bindings (filter/binding_index.h). */
+static inline struct subscription *
+subscription_of_owner(const struct slice *owner)
+{
+    return CONTAINER_OF(owner, struct subscription, fields.queue);
+}
+
+/* Returns the topic's first subscription whose queue name sorts at or after `queue`, or NULL. If
+ * `strictly` is true, skips an exact match. */
+struct subscription *
+topic_subscription_from(const struct topic *t, struct slice queue, bool strictly);
+/* Returns the topic's subscription that follows `after`, or the first if that is NULL. Returns NULL
+ * at the end. */
+struct subscription *topic_subscription_next(const struct topic *t,
+                                             const struct subscription *after);
 /* Returns the subscription of the named queue to the topic, or NULL. `topic` may be NULL. */
 struct subscription *subscription_find(const struct queue *topic, struct slice queue);
-/* Returns the topic's subscription with this id, or NULL. O(subscriptions of the topic). */
+/* Returns the topic's reader with this id, or NULL. O(readers of the topic). */
 struct subscription *subscription_find_id(const struct queue *topic, const struct uuid *id);
 /* Returns the first subscription of the named queue, or NULL. The queue need not exist. */
 struct subscription *subscription_first_of(const struct state *s, struct slice queue);
@@ -108,7 +120,7 @@ uint64_t queue_lag(const struct state *s, const struct queue *q);
 /* Returns the dedicated queue whose dead-letter queue is q, or NULL if there is none. */
 struct queue *queue_of_dlq(const struct state *s, const struct queue *q);
 
-/* Returns true if t->subscriptions[index] receives a message that is published now. `matches` is a
+/* Returns true if t->readers[index] receives a message that is published now. `matches` is a
  * bitmap of MATCHES_BYTES bytes, indexed by subscription_fields.slot. A set bit means that the
  * subscription's filter matches. */
 static inline bool
@@ -116,7 +128,7 @@ subscription_is_selected(const struct topic *t, uint32_t index, const uint8_t *m
 {
     unsigned slot = t->filter_slots[index];
     return (slot == TOPIC_UNFILTERED || (matches[slot / 8] >> slot % 8 & 1) != 0) &&
-           !t->subscriptions[index]->fields.position.is_behind;
+           !t->readers[index]->fields.position.is_behind;
 }
 
 /* Returns the queue that would receive a message of the subscription now. That is its own queue,
@@ -126,11 +138,13 @@ struct queue *subscription_destination(const struct state *s, const struct subsc
 /* Returns the id that the subscription's queue gives to its copy of the topic message with the
  * id publish_id. */
 struct uuid subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id);
-/* Returns the compiled filter of a subscription that has a filter, and compiles it at the first
+/* Returns the compiled filter of a subscription without bindings, and compiles it at the first
  * call. Returns NULL if this version of Holdfast cannot compile the stored text. The subscription
  * then receives every message, so that none is lost. Only the leader may call this function,
  * because the outcome of applying a record must not depend on it. */
 const struct predicate *subscription_predicate(struct subscription *sub);
+/* Works like predicate_matches() for a subscription's filter in any language. Leader only. */
+bool subscription_matches(struct subscription *sub, struct filter_view *view);
 /* Returns the number of topic messages that the subscription has not yet reached,
  * whether or not they match its filter. */
 uint64_t subscription_lag(const struct subscription *sub);
@@ -138,7 +152,7 @@ uint64_t subscription_lag(const struct subscription *sub);
 #define TOPIC_NOT_NEEDED UINT64_MAX
 /* Returns the archive position from which the topic's paused, lagging or replaying
  * subscriptions need the archive, or TOPIC_NOT_NEEDED if there are none. The position is the
- * start of a segment or the end of the archive. O(subscriptions of the topic). */
+ * start of a segment or the end of the archive. O(readers of the topic). */
 uint64_t topic_needed_from(const struct topic *t);
 /* Like topic_needed_from(), but ignores the lag of each subscription for which skips_cb, which
  * may be NULL, returns true. */
@@ -222,6 +236,8 @@ struct undo_record;
 
 /* Initializes the empty set of subscriptions in s. */
 void subscriptions_init(struct state *s);
+/* Initializes the empty set of subscriptions in a new topic. */
+void subscriptions_init_topic(struct topic *t);
 /* Frees the last subscription of a state that has at least one, and no uncommitted changes. */
 void subscriptions_free_last(struct state *s);
 /* Connects the subscriptions that name q to it if is_present is true, and otherwise disconnects

@@ -8,6 +8,7 @@
 
 #include "base/minmax.h"
 #include "base/topic_name.h"
+#include "filter/bindings.h"
 #include "queue/backlog/stored_message.h"
 #include "queue/index.h"
 #include "queue/message/capacity.h"
@@ -90,8 +91,8 @@ prepare_copy(struct record_publish *copy,
 static bool
 has_sns_form(const struct topic *t)
 {
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        if (t->subscriptions[i]->fields.options.form == FORM_SNS)
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        if (t->readers[i]->fields.options.form == FORM_SNS)
             return true;
     return false;
 }
@@ -178,8 +179,8 @@ subscriptions_deliver(struct state *s,
     }
     struct blob *blob = NULL;
     uint64_t fallbacks = 0;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        struct subscription *sub = t->readers[i];
         if (!subscription_is_selected(t, i, t->matches))
             continue;
         struct queue *q = subscription_destination(s, sub);
@@ -214,6 +215,14 @@ subscription_rejects_container(const struct subscription *sub, const struct uuid
     char notes[NO_LOCAL_BYTES];
     return container != NULL && subscription_is_no_local(sub) &&
            slice_equal(sub->fields.options.notes, subscription_no_local_notes(container, notes));
+}
+
+bool
+subscription_matches(struct subscription *sub, struct filter_view *view)
+{
+    return sub->fields.options.language == FILTER_BINDINGS
+               ? bindings_match(sub->fields.options.filter, view)
+               : predicate_matches(subscription_predicate(sub), view);
 }
 
 /* A filter that exceeds its work limit lets the message pass, because the message has already
@@ -253,7 +262,7 @@ subscription_wants(struct subscription *sub,
     };
     struct filter_view view;
     filter_view_init(&view, source);
-    bool passes = predicate_matches(subscription_predicate(sub), &view);
+    bool passes = subscription_matches(sub, &view);
     *steps += view.steps;
     filter_view_fini(&view);
     return passes;

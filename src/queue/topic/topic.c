@@ -170,6 +170,7 @@ topic_create(struct state *s, struct queue *q)
            "the queue is already a topic or a dedicated queue");
     s->has_had_topic = true;
     q->topic = mem_calloc(1, sizeof *q->topic);
+    subscriptions_init_topic(q->topic);
     subscriptions_connect(s, q, true);
     topic_load_routing(q);
     q->topic->account = q->tenant->account;
@@ -204,9 +205,8 @@ topic_free(struct state *s, struct topic *t)
     for (uint32_t i = 0; i < t->count; i++)
         mem_free(t->segments[i].charges);
     mem_free(t->segments);
-    mem_free(t->subscriptions);
+    mem_free(t->readers);
     mem_free(t->filter_slots);
-    mem_free(t->key_masks);
     blob_put(t->route);
     mem_free(t);
 }

@@ -25,6 +25,7 @@
  * beyond it. */
 #define ARCHIVE_SEGMENT_BYTES (16u << 20)
 
+struct binding_index;
 struct subscription;
 
 struct archive_segment {
@@ -48,19 +49,22 @@ struct archive_segment {
 struct topic {
     struct topic_routing routing; /* Derived from the metadata. */
     /* The subscriptions, ordered by the name of their queue. The topic owns them. */
-    struct subscription **subscriptions;
-    /* For each element of `subscriptions`, its bit number in `matches` if it has a filter, and
+    struct tree subscriptions;
+    struct binding_index *bindings; /* The bindings of all subscriptions, or NULL. */
+    /* The subscriptions that can read the topic's messages later, in the same order. These are all
+     * subscriptions of an ordinary topic, and none of an exchange, which can have very many. */
+    struct subscription **readers;
+    /* For each element of `readers`, its bit number in `matches` if it has a filter, and
      * otherwise TOPIC_UNFILTERED. With this array, a publish can skip a subscription that does not
      * match without loading it from memory. */
     uint16_t *filter_slots;
-    /* For each element of `subscriptions`, the bindings_mask() of its filter. */
-    uint64_t *key_masks;
     /* The contents of a ROUTE record, until its PUBLISH record is applied. Otherwise NULL. */
     struct blob *route;
     bool is_changed;   /* True if the topic is in state->changed_topics. */
     bool may_have_lag; /* False if no subscription has been behind. Not replicated. */
     uint32_t subscription_count;
-    uint32_t subscription_capacity;
+    uint32_t reader_count;
+    uint32_t reader_capacity;
     /* The bitmap of a MATCHES record, until the PUBLISH record that follows it in the same log
      * entry is applied. Otherwise all zero. */
     uint8_t matches[MATCHES_BYTES];

@@ -92,14 +92,14 @@ struct subscription_fields {
     struct slice queue; /* The stored name of the queue or topic that receives the messages. */
     struct uuid id;     /* queue/topic/envelope.h describes its structure. */
     /* A number below LIMIT_SUBSCRIPTIONS that is unique in the topic. It is the subscription's
-     * bit in MATCHES records. */
+     * bit in MATCHES records. An exchange has no such records, so its slots can be equal. */
     uint16_t slot;
     /* The id of the tenant whose max-queues quota the subscription counts against
      * (queue/tenant/tenant.h), or empty. */
     struct slice owner;
     struct slice creator; /* The id of an access key (broker/tenant/grants.h), or empty. */
     uint64_t account;     /* The account that is charged cost_bytes (queue/tenant/account.h). */
-    /* The memory that the subscription uses with its compiled filter, as the leader
+    /* The memory that the subscription uses with its compiled filter or index, as the leader
      * measured it. */
     uint32_t cost_bytes;
     struct filter_edit edit;

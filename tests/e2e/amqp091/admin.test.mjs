@@ -135,6 +135,24 @@ test("the bindings of one pair may exceed a page and a request", async () => {
   }
 });
 
+test("a list of bindings continues within an exchange, also after a deleted destination", async () => {
+  const ch = await channel("/");
+  const all = ["pg1 a 1", "pg1 a 2", "pg1 b 1", "pg1 c 1", "pg2 a 1"];
+  for (const [source, queue, key] of all.map((row) => row.split(" ")).reverse()) {
+    await ch.assertExchange(source, "direct");
+    await ch.assertQueue(queue);
+    await ch.bindQueue(queue, source, key);
+  }
+  const listed = [];
+  for (let after = []; after !== null;) {
+    const { bindings, next } = ctl("binding", "list", "--prefix=pg", "--count=1", ...after);
+    listed.push(...bindings.map((b) => `${b.source} ${b.destination} ${b.routing_key}`));
+    if (bindings[0]?.destination === "b") await ch.deleteQueue("b");
+    after = next === undefined ? null : ["--after", next];
+  }
+  assert.deepEqual(listed, all);
+});
+
 test("a binding between hosts can be exported and applied, whatever its names are", async () => {
   const [shop, other] = [await channel("shop"), await channel("/")];
   await shop.assertExchange("x", "direct");

@@ -99,9 +99,9 @@ is_id_in_use(const struct state *s, const struct uuid *id)
 static bool
 fit_copies(const struct state *s, const struct topic *t, struct record_publish *p)
 {
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        const struct queue *q = subscription_destination(s, t->subscriptions[i]);
-        struct uuid id = subscription_copy_id(t->subscriptions[i], &p->id);
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        const struct queue *q = subscription_destination(s, t->readers[i]);
+        struct uuid id = subscription_copy_id(t->readers[i], &p->id);
         if (q != NULL && (!fit_order(q, &p->order) || is_id_in_use(s, &id)))
             return false;
     }
@@ -161,8 +161,8 @@ fit_subscription(const struct state *s,
     }
     if (type != RECORD_SUBSCRIPTION_SET)
         return old != NULL;
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        if (t->subscriptions[i] != old && t->subscriptions[i]->fields.slot == fields->slot)
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        if (t->readers[i] != old && t->readers[i]->fields.slot == fields->slot)
             return false;
     return true;
 }

@@ -89,8 +89,8 @@ __wrap_topic_publish(struct state *state,
         p->sequence = q->topic->end.sequence;
         p->id = publish->id;
         sim_log_client(s, "n%u is message %" PRIu64 " of %s", p->number, p->sequence, q->name);
-        for (uint32_t i = 0; i < q->topic->subscription_count; i++)
-            expect(state, p, q->topic->subscriptions[i]);
+        for (uint32_t i = 0; i < q->topic->reader_count; i++)
+            expect(state, p, q->topic->readers[i]);
     }
     __real_topic_publish(state, q, publish, waits_cb, ctx);
 }

@@ -250,8 +250,8 @@ static void
 delete_topic(struct sim *s, struct broker *b, const struct queue *topic)
 {
     uint64_t batch;
-    for (uint32_t i = 0; i < topic->topic->subscription_count; i++)
-        excuse_lag(s, topic->topic->subscriptions[i]);
+    for (uint32_t i = 0; i < topic->topic->reader_count; i++)
+        excuse_lag(s, topic->topic->readers[i]);
     (void)!broker_delete_queue(b, slice_from_text(bound_topic_name(BOUND_DELETED)), &batch);
 }
 
@@ -287,8 +287,8 @@ resume_all(struct sim_node *n)
 {
     for (enum bound_topic name = 0; name < BOUND_TOPICS; name++) {
         const struct topic *t = find(n, bound_topic_name(name))->topic;
-        for (uint32_t i = 0; i < t->subscription_count; i++)
-            broker_set_paused(replica_broker(n->replica), t->subscriptions[i], false);
+        for (uint32_t i = 0; i < t->reader_count; i++)
+            broker_set_paused(replica_broker(n->replica), t->readers[i], false);
     }
 }
 

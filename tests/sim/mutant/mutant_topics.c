@@ -63,8 +63,8 @@ __wrap_subscriptions_deliver(struct state *s,
 {
     const struct topic *t = topic->topic;
     struct record_publish changed = *publish;
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        struct subscription *sub = t->subscriptions[i];
+    for (uint32_t i = 0; i < t->reader_count; i++) {
+        struct subscription *sub = t->readers[i];
         if (!sub->fields.position.is_paused || sub->queue == NULL ||
             !mutant_breaks(BROKEN_OVERTAKE))
             continue;
@@ -73,9 +73,9 @@ __wrap_subscriptions_deliver(struct state *s,
             changed.order = sub->queue->next_order;
     }
     __real_subscriptions_deliver(s, topic, &changed, waits_cb, ctx);
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        if (t->subscriptions[i]->fields.position.is_paused)
-            t->subscriptions[i]->fields.position.is_behind = true;
+    for (uint32_t i = 0; i < t->reader_count; i++)
+        if (t->readers[i]->fields.position.is_paused)
+            t->readers[i]->fields.position.is_behind = true;
 }
 
 void

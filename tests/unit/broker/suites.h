@@ -59,6 +59,7 @@ Suite *suite_lag(void);
 Suite *suite_bindings(void);
 Suite *suite_route(void);
 Suite *suite_exchanges(void);
+Suite *suite_large_exchanges(void);
 Suite *suite_transaction(void);
 Suite *suite_client_batch(void);
 Suite *suite_replay(void);

@@ -338,8 +338,8 @@ START_TEST(a_topic_frees_the_slots_of_deleted_subscriptions)
             0);
     }
     while (q->topic->subscription_count > 0)
-        broker_unbind(n.w.b, q->topic->subscriptions[0]);
-    ck_assert_uint_le(q->topic->subscription_capacity, 8);
+        broker_unbind(n.w.b, q->topic->readers[0]);
+    ck_assert_uint_le(q->topic->reader_capacity, 8);
 }
 END_TEST
 

@@ -287,8 +287,8 @@ START_TEST(starved_queues_leave_disk_space_to_the_publisher)
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         broker_set_free_space(w.b, kind, (struct disk_space){disk_bytes, 1u << 20});
     for (uint32_t i = 0; i < COUNT; i++) {
-        for (uint32_t k = 0; i % 10 == 0 && k < t->subscription_count; k++) {
-            struct slice name = t->subscriptions[k]->fields.queue;
+        for (uint32_t k = 0; i % 10 == 0 && k < t->reader_count; k++) {
+            struct slice name = t->readers[k]->fields.queue;
             rpc_free(&await_reply(&w, api_request_new(API_RECEIVE, 2, name, 1))->rpc);
         }
         publish_large(i, 1, NULL, HOUR_SECS);

@@ -1,8 +1,7 @@
-/* Tests the editing and matching of lists of bindings. */
+/* Tests the editing, indexing and matching of lists of bindings. */
 #include "encoding/amqp091_block.h"
 #include "encoding/sqs_block.h"
-#include "filter/bindings.h"
-#include "filter/predicate.h"
+#include "filter/binding_index.h"
 #include "suites.h"
 
 #include <stdio.h>
@@ -60,22 +59,42 @@ message(const char *key, struct slice headers)
                                    .body_type = BODY_RAW_TEXT};
 }
 
-/* Also checks that the masks hide no match. */
+static bool
+count_cb(void *ctx, const struct slice *owner)
+{
+    (void)owner;
+    ++*(unsigned *)ctx;
+    return true;
+}
+
+/* Returns the number of owners that the index reports, and sets `steps`. */
+static unsigned
+search(struct binding_index *index, struct message_source source)
+{
+    struct filter_view view;
+    unsigned count = 0;
+    filter_view_init(&view, source);
+    binding_index_search(index, &view, count_cb, &count);
+    steps = view.steps;
+    filter_view_fini(&view);
+    return count;
+}
+
+/* Checks that the index and the plain matcher agree, and returns their result. */
 static bool
 matches(struct message_source source)
 {
+    const struct slice owner = TABLE("q");
+    struct binding_index *index = NULL;
     struct filter_view view;
-    struct predicate *p = predicate_compile(FILTER_BINDINGS, current(), NULL);
+    binding_index_add(&index, &owner, bindings_all(current()));
+    bool is_match = search(index, source) > 0;
+    binding_index_remove(&index, &owner, bindings_all(current()));
     filter_view_init(&view, source);
-    bool is_match = predicate_matches(p, &view);
-    steps = view.steps;
-    uint64_t mask = bindings_message_mask(&view, text.data[0] == MATCH_PATTERN);
-    if (p == NULL || (is_match && (bindings_mask(current()) & mask) == 0))
-        ck_abort_msg("the filter is invalid, or its mask hides a match");
-    if (predicate_size_bytes(p) > bindings_predicate_bytes(current()))
-        ck_abort_msg("the predicate is larger than its bound");
+    if (!bindings_are_valid(current()) || index != NULL ||
+        bindings_match(current(), &view) != is_match)
+        ck_abort_msg("the bindings are invalid, or the index is wrong");
     filter_view_fini(&view);
-    predicate_free(p);
     return is_match;
 }
 
@@ -104,15 +123,15 @@ START_TEST(invalid_and_oversized_bindings_are_rejected)
     static const uint8_t zeros[BINDINGS_TEXT_BYTES / 2];
     ck_assert_int_eq(edit(MATCH_HEADERS, "", TABLE("\7x-matchS\0\0\0\3one")), ST_INVALID);
     ck_assert_int_eq(edit(MATCH_KEY, "", TABLE(N_2 "\1n?")), ST_INVALID);
-    ck_assert_ptr_null(predicate_compile(FILTER_BINDINGS, TABLE("\2\1z\0\0\0\0\1y\0\0\0\0"), NULL));
-    ck_assert_ptr_null(predicate_compile(FILTER_BINDINGS, TABLE("\2\1z\0\0\0"), NULL));
+    ck_assert(!bindings_are_valid(TABLE("\2\1z\0\0\0\0\1y\0\0\0\0")));
+    ck_assert(!bindings_are_valid(TABLE("\2\1z\0\0\0")));
     amqp091_put_bytes(&block, "large", slice_of(zeros, sizeof zeros));
     bind_only(MATCH_KEY, "a", slice_of(block.data, block.size));
     ck_assert_int_eq(edit(MATCH_KEY, "b", slice_of(block.data, block.size)), ST_FULL);
 }
 END_TEST
 
-START_TEST(exact_keys_need_logarithmic_work)
+START_TEST(exact_keys_need_constant_work)
 {
     char key[16];
     bind_only(MATCH_KEY, "#", NONE);
@@ -121,7 +140,7 @@ START_TEST(exact_keys_need_logarithmic_work)
         if (i < 200 && i % 3 != 0)
             ck_assert_int_eq(edit(MATCH_KEY, key, NONE), ST_OK);
         else if (i >= 200)
-            ck_assert(matches(message(key, NONE)) == (i % 200 % 3 != 0) && steps < 20);
+            ck_assert(matches(message(key, NONE)) == (i % 200 % 3 != 0) && steps < 30);
     }
 }
 END_TEST
@@ -178,7 +197,60 @@ START_TEST(many_wildcards_need_little_work)
     pattern[254] = 'b';
     bind_only(MATCH_PATTERN, pattern, NONE);
     ck_assert(!matches(message(key, NONE)));
-    ck_assert_uint_lt(steps, 1000);
+    ck_assert_uint_lt(steps, 128 * 25); /* The work is linear in the 128 words. */
+}
+END_TEST
+
+/* Adds or removes the binding of one user, whose number stands between `before` and `after`. */
+static void
+index_user(struct binding_index **index, int user, const char *const form[2], bool is_added)
+{
+    static const struct slice owner = {(const uint8_t *)"q", 1};
+    struct bytes arguments = {0};
+    char key[32];
+    if (form[0] == NULL) {
+        amqp091_put_string(&arguments, "t", TABLE("pdf"));
+        amqp091_put_integer(&arguments, "user", user);
+        bind_only(MATCH_HEADERS, "", slice_of(arguments.data, arguments.size));
+    } else {
+        (void)snprintf(key, sizeof key, "%s%d%s", form[0], user, form[1]);
+        bind_only(MATCH_PATTERN, key, NONE);
+    }
+    (is_added ? binding_index_add : binding_index_remove)(index, &owner, bindings_all(current()));
+    bytes_fini(&arguments);
+}
+
+START_TEST(bindings_that_do_not_match_add_no_work)
+{
+    static const char *const forms[][2] = {{"a.", ".b"}, {"a.", ".*"}, {"*.", ".b"},
+                                           {"#.", ".b"}, {"#.", ".#"}, {"#.*.#.", ".#"},
+                                           {NULL, NULL}};
+    struct binding_index *index = NULL;
+    const struct message_source source = message("a.0.b", TABLE("\4userb\0" T_PDF));
+    index_user(&index, 0, forms[_i], true);
+    index_user(&index, 1, forms[_i], true);
+    ck_assert_uint_eq(search(index, source), 1);
+    const uint64_t few_steps = steps;
+    for (int user = 2; user < 500; user++)
+        index_user(&index, user, forms[_i], true);
+    ck_assert_uint_eq(search(index, source), 1);
+    ck_assert_uint_eq(steps, few_steps);
+    for (int user = 0; user < 500; user++)
+        index_user(&index, user, forms[_i], false);
+    ck_assert_ptr_null(index);
+}
+END_TEST
+
+START_TEST(a_change_consists_of_the_binding_that_differs)
+{
+    const struct slice old = TABLE("\2\2aa\0\0\0\0\2ac\0\0\0\0");
+    const struct slice now = TABLE("\2\2aa\0\0\0\0\2ab\0\0\0\0\2ac\0\0\0\0");
+    struct binding_change change = bindings_compare(old, now);
+    ck_assert(change.removed.list.size == 0 &&
+              slice_equal(change.added.list, TABLE("\2ab\0\0\0\0")));
+    change = bindings_compare(now, old);
+    ck_assert(change.added.list.size == 0 &&
+              slice_equal(change.removed.list, TABLE("\2ab\0\0\0\0")));
 }
 END_TEST
 
@@ -241,9 +313,11 @@ bindings_suite(void)
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_test(c, a_binding_is_identified_by_its_key_and_unordered_arguments);
     tcase_add_test(c, invalid_and_oversized_bindings_are_rejected);
-    tcase_add_test(c, exact_keys_need_logarithmic_work);
+    tcase_add_test(c, exact_keys_need_constant_work);
     tcase_add_test(c, all_patterns_of_four_words_agree_with_their_definition);
     tcase_add_test(c, many_wildcards_need_little_work);
+    tcase_add_loop_test(c, bindings_that_do_not_match_add_no_work, 0, 7);
+    tcase_add_test(c, a_change_consists_of_the_binding_that_differs);
     tcase_add_test(c, headers_are_compared_as_typed_values);
     tcase_add_test(c, short_headers_are_charged_by_their_number);
     tcase_add_test(c, other_protocols_route_by_subject_and_attributes);

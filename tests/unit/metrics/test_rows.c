@@ -271,6 +271,26 @@ START_TEST(subscriptions_and_quotas_are_bounded_and_keep_their_alerts)
 }
 END_TEST
 
+START_TEST(a_collection_pauses_among_the_subscriptions_of_a_topic)
+{
+    struct queue_spec spec;
+    unsigned turns = 1;
+    world_spec(&spec, "news");
+    ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
+    for (int i = 0; i < 100; i++)
+        ck_assert_uint_eq(broker_bind(w.b, state_topic_by_name(w.state, spec.name),
+                                      slice_from_text(queues[i]->name),
+                                      &(struct subscription_options){0}, 0),
+                          0);
+    world_commit(&w);
+    w.b->work.limits[WORK_MONITOR].turn_steps = 10 * WORK_CHANGE_STEPS;
+    while (!step("topics/"))
+        turns++;
+    ck_assert_uint_ge(turns, 10);
+    ck_assert_uint_eq(m->subscription_count, 100);
+}
+END_TEST
+
 Suite *
 suite_rows(void)
 {
@@ -285,6 +305,7 @@ suite_rows(void)
     tcase_add_test(tc, the_first_rejection_of_the_only_topic_is_counted);
     tcase_add_test(tc, a_subscription_has_one_row_if_its_queue_is_deleted_during_a_scrape);
     tcase_add_test(tc, subscriptions_and_quotas_are_bounded_and_keep_their_alerts);
+    tcase_add_test(tc, a_collection_pauses_among_the_subscriptions_of_a_topic);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -628,8 +628,8 @@ static bool
 has_dependants(const struct item *item, const struct queue *q)
 {
     const struct queue *dlq = dead_letters_queue(item->state, q);
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
-        const struct subscription *sub = q->topic->subscriptions[i];
+    for (const struct subscription *sub = NULL;
+         q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;) {
         if (!item->is_dry_run || name_is_reserved(sub->fields.queue) ||
             (subscription_receiver(sub) != NULL && subscription_receiver(sub)->is_transient) ||
             !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))

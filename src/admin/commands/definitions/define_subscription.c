@@ -109,7 +109,7 @@ change(struct item *item, const struct subscription *old, const struct subscript
         return item_fail(item, EXIT_USAGE,
                          "the topic is an exchange, or has bindings to this queue: use the section "
                          "\"bindings\"");
-    uint32_t count = topic.queue != NULL ? topic.queue->topic->subscription_count : 0;
+    uint32_t count = topic.queue != NULL ? topic.queue->topic->reader_count : 0;
     if (old == NULL && count + item_tally(item, TALLY_SIBLINGS, 1) > LIMIT_SUBSCRIPTIONS)
         return item_check_code(item, FAILURE_SUBSCRIPTIONS);
     if (item->is_dry_run && old == NULL)

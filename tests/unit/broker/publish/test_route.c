@@ -340,20 +340,29 @@ START_TEST(other_queues_add_little_work_and_copies_share_one_body)
 }
 END_TEST
 
-START_TEST(expensive_bindings_reach_the_work_limit_and_then_the_rate_limit)
+/* Binds Z with `count` arguments, and gives the next messages 1,000 headers that meet them. */
+static void
+bind_expensively(int count)
 {
-    static const uint8_t zeros[100000];
     struct bytes arguments = {0};
     declare(Z, "headers", NULL, NULL);
-    amqp091_put_string(&arguments, "x-match", slice_from_text("any"));
-    for (int i = 0; i < 300; i++)
-        amqp091_put_integer(&arguments, "n", i);
+    for (int i = 0; i < 1000; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "%d", i);
+        amqp091_put_bool(&headers, name, true);
+        if (i < count)
+            amqp091_put_bool(&arguments, name, true);
+    }
     struct binding_spec spec = {.source = slice_from_text("z"),
                                 .destination = slice_from_text("demo"),
                                 .arguments = {arguments.data, arguments.size}};
     ck_assert_uint_eq(exchange_bind(w->b, &spec), 0);
     bytes_fini(&arguments);
-    amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
+}
+
+START_TEST(expensive_bindings_reach_the_work_limit_and_then_the_rate_limit)
+{
+    bind_expensively(300);
     for (int i = 0; i < 2; i++) {
         add(Z, "1");
         ck_assert_str_eq(commit(), "F");
@@ -421,18 +430,7 @@ END_TEST
 
 START_TEST(a_transaction_with_too_much_routing_work_fails_for_good)
 {
-    static const uint8_t zeros[100000];
-    struct bytes arguments = {0};
-    declare(Z, "headers", NULL, NULL);
-    amqp091_put_string(&arguments, "x-match", slice_from_text("any"));
-    for (int i = 0; i < 50; i++)
-        amqp091_put_integer(&arguments, "n", i);
-    struct binding_spec spec = {.source = slice_from_text("z"),
-                                .destination = slice_from_text("demo"),
-                                .arguments = {arguments.data, arguments.size}};
-    ck_assert_uint_eq(exchange_bind(w->b, &spec), 0);
-    bytes_fini(&arguments);
-    amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
+    bind_expensively(50);
     t->is_plain_publish = false;
     for (int i = 0; i < 6; i++)
         add(Z, "1");

@@ -6,7 +6,7 @@
  * of mutations depends only on the files, so the same command reproduces a failure. */
 #include "base/file.h"
 #include "base/mem.h"
-#include "fuzz.h"
+#include "tests/fuzz/fuzz.h"
 
 #include <string.h>
 #include <time.h>

@@ -1,0 +1,189 @@
+/* Tests exchanges with more destinations than one message may reach. */
+#include "broker/api/declare.h"
+#include "broker/internal.h"
+#include "broker/jobs/schedules.h"
+#include "broker/topic/exchanges.h"
+#include "broker/topic/topics.h"
+#include "filter/binding_index.h"
+#include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/support/routed_requests.h"
+
+#include <stdio.h>
+
+#define USERS (LIMIT_ROUTE_QUEUES + 1)
+
+static struct news n;
+
+static void
+declare(struct api_request *r)
+{
+    ck_assert_uint_eq(declare_execute(n.w.b, r), 0);
+    rpc_free(&r->rpc);
+}
+
+/* The result is valid until the next call. */
+static const char *
+user_queue(int user)
+{
+    static char name[16];
+    (void)snprintf(name, sizeof name, "u%d", user);
+    return name;
+}
+
+static unsigned
+bind_user(int user, const char *key)
+{
+    const struct binding_spec spec = routed_binding("x", user_queue(user), key);
+    return exchange_bind(n.w.b, &spec);
+}
+
+/* Gives each user a queue with the pattern "USER.#". */
+static void
+bind_users(int first, int end)
+{
+    char key[16];
+    for (int user = first; user < end; user++) {
+        (void)snprintf(key, sizeof key, "%d.#", user);
+        create_queue(&n.w, user_queue(user));
+        ck_assert_uint_eq(bind_user(user, key), 0);
+    }
+    world_commit(&n.w);
+}
+
+static void
+setup(void)
+{
+    memset(&n, 0, sizeof n);
+    fixture_begin(&n.w);
+}
+
+static void
+teardown(void)
+{
+    world_commit(&n.w);
+    ck_assert_pstr_eq(world_check(&n.w), NULL);
+    fixture_end(&n.w);
+}
+
+/* Returns the work of binding a new queue, publishing to it, unbinding it and deleting it. */
+static uint64_t
+steps_of_a_visitor(void)
+{
+    const struct binding_spec spec = routed_binding("x", "visitor", "*.visitor");
+    uint64_t batch;
+    create_queue(&n.w, "visitor");
+    work_begin_iteration(n.w.b);
+    ck_assert_uint_eq(exchange_bind(n.w.b, &spec), 0);
+    ck_assert_uint_eq(news_publish_to(&n, "topics/x", "", "a.visitor", 1), 0);
+    ck_assert_uint_eq(news_queue(&n, "visitor")->counts.messages, 1);
+    ck_assert_uint_eq(exchange_unbind(n.w.b, &spec), 0);
+    ck_assert_uint_eq(exchange_bind(n.w.b, &spec), 0);
+    ck_assert_int_eq(broker_delete_queue(n.w.b, spec.destination, &batch), ST_OK);
+    return work_report(n.w.b).steps;
+}
+
+START_TEST(other_users_add_no_work_also_after_a_failover)
+{
+    declare(routed_exchange("x", "topic", NULL));
+    bind_users(0, 10);
+    const uint64_t few_steps = steps_of_a_visitor();
+    bind_users(10, USERS);
+    (void)news_check_snapshot(&n);
+    ck_assert_uint_eq(bind_user(0, "*.visitor"), 0); /* The failover rolls this back. */
+    world_fail_over(&n.w);
+    ck_assert_uint_lt(steps_of_a_visitor(), few_steps + USERS / 8);
+    ck_assert_uint_eq(news_queue(&n, "u0")->counts.messages, 0);
+
+    struct schedule_fields f = {.name = slice_from_text("s"),
+                                .definition = {.every_secs = 1,
+                                               .skips_overlap = true,
+                                               .subject = slice_from_text("7"),
+                                               .body = slice_from_text("1")}};
+    f.progress.done_ms = f.progress.next_ms = broker_cluster_time_ms(n.w.b);
+    f.progress.next_ms = occurrence_after(n.w.b, &f, f.progress.done_ms);
+    schedules_change(n.w.b, news_queue(&n, "topics/x"), EVENT_SCHEDULE_CREATE, &f);
+    news_advance(&n, 35);
+    ck_assert_uint_eq(news_queue(&n, "u7")->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(a_bind_or_import_cannot_take_one_pattern_beyond_the_copies_of_a_message)
+{
+    static const char *const types[] = {"fanout", "topic"};
+    declare(routed_exchange("x", types[_i], NULL));
+    for (int user = 0; user < USERS; user++) {
+        create_queue(&n.w, user_queue(user));
+        ck_assert_uint_eq(bind_user(user, "#.*"), user < USERS - 1 ? 0 : FAILURE_ROUTE_SIZE);
+    }
+    ck_assert_uint_eq(bind_user(0, "*.#"), 0);
+    const struct queue *x = news_queue(&n, "topics/x");
+    struct subscription_fields fields = subscription_find(x, slice_from_text("u1"))->fields;
+    fields.queue = slice_from_text("demo");
+    ck_assert_uint_eq(topics_import_binding(n.w.b, x, &fields), FAILURE_ROUTE_SIZE);
+    ck_assert_uint_eq(bind_user(USERS - 1, "other"), _i == 0 ? FAILURE_ROUTE_SIZE : 0);
+    ck_assert_uint_eq(bind_user(USERS - 1, "*.#.#"), FAILURE_ROUTE_SIZE);
+    broker_unbind(n.w.b, subscription_find(x, slice_from_text("u0")));
+    ck_assert_uint_eq(bind_user(USERS - 1, "#.*"), 0);
+}
+END_TEST
+
+START_TEST(any_other_excess_fails_a_publish_and_keeps_a_dead_letter)
+{
+    declare(routed_exchange("x", "topic", NULL));
+    declare(routed_exchange("x-front", "direct", "x"));
+    struct api_request *r = routed_queue("delay", "x", "k");
+    declaration_set(r, SETTING_MESSAGE_TTL_MS, 1);
+    declare(r);
+    for (int user = 0; user < USERS; user++) {
+        create_queue(&n.w, user_queue(user));
+        ck_assert_uint_eq(bind_user(user, user % 2 == 0 ? "k" : "*"), 0);
+    }
+    ck_assert_uint_eq(news_publish_to(&n, "topics/x", "", "k", 1), FAILURE_ROUTE_SIZE);
+    ck_assert_uint_eq(news_publish_to(&n, "topics/x-front", "", "k", 1), FAILURE_ROUTE_SIZE);
+    struct transaction *t = routed_publish("", "delay", slice_from_text("m"), slice_of(NULL, 0));
+    world_send(&n.w, transaction_request_new(t, 9, slice_of(NULL, 0)));
+    news_advance(&n, 5);
+    ck_assert_uint_eq(news_queue(&n, "delay")->counts.dead, 1);
+    ck_assert_uint_eq(news_queue(&n, "u1")->counts.messages, 0);
+    broker_unbind(n.w.b, subscription_find(news_queue(&n, "topics/x"), slice_from_text("u0")));
+    for (int i = 0; i < 70; i++) {
+        world_tick(&n.w, 900);
+        news_advance(&n, 1);
+    }
+    ck_assert_uint_eq(news_queue(&n, "delay")->counts.messages, 0);
+    ck_assert_uint_eq(news_queue(&n, "u1")->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(a_subscription_is_charged_for_its_part_of_the_index)
+{
+    const struct binding_spec spec = routed_binding("x", "u0", "a.*.c.#");
+    declare(routed_exchange("x", "topic", NULL));
+    bind_users(0, 1);
+    const uint64_t before_bytes = n.w.state->subscriptions_bytes;
+    ck_assert_uint_eq(exchange_bind(n.w.b, &spec), 0);
+    const struct slice text =
+        subscription_first_of(n.w.state, spec.destination)->fields.options.filter;
+    ck_assert_uint_eq(n.w.state->subscriptions_bytes, SUBSCRIPTION_COST_BYTES + text.size +
+                                                          binding_index_bytes(bindings_all(text)));
+    ck_assert_uint_eq(exchange_unbind(n.w.b, &spec), 0);
+    ck_assert_uint_eq(n.w.state->subscriptions_bytes, before_bytes);
+}
+END_TEST
+
+Suite *
+suite_large_exchanges(void)
+{
+    Suite *s = suite_create("large_exchanges");
+    TCase *c = tcase_create("large_exchanges");
+    tcase_add_checked_fixture(c, setup, teardown);
+    tcase_set_timeout(c, 60);
+    tcase_add_test(c, other_users_add_no_work_also_after_a_failover);
+    tcase_add_loop_test(c, a_bind_or_import_cannot_take_one_pattern_beyond_the_copies_of_a_message,
+                        0, 2);
+    tcase_add_test(c, any_other_excess_fails_a_publish_and_keeps_a_dead_letter);
+    tcase_add_test(c, a_subscription_is_charged_for_its_part_of_the_index);
+    suite_add_tcase(s, c);
+    return s;
+}
