@@ -662,8 +662,9 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
         list_remove(&c->consumer->in_congested); /* consumer_update() renews congested_ms. */
     client_set_unresponsive(c, signal->is_unresponsive);
     /* Unsent bytes include the deliveries that wait for a commit. A link that reads therefore needs
-     * the window of a publisher to keep up with one (decision 230). */
-    if (has_read)
+     * the window of a publisher to keep up with one (decision 230). The first bytes prove nothing,
+     * because the socket buffers accept them. */
+    if (has_read && c->sent >= LIMIT_LINK_UNSENT_BYTES)
         c->consumer->has_large_window = !c->consumer->is_presettled && !broker_is_contended(b);
     if (c->consumer->is_presettled)
         client_set_presettled_bytes(b, c, unsent_bytes(c));

@@ -519,6 +519,17 @@ START_TEST(a_link_that_reads_gets_as_much_per_commit_as_a_publisher)
 }
 END_TEST
 
+/* The socket buffers accept the first _i deliveries even if the client reads nothing. */
+START_TEST(a_link_that_never_reads_keeps_the_small_window)
+{
+    uint64_t sent_bytes = 0;
+    publish_large(100);
+    attach(FIRST, 100);
+    (void)read_deliveries(&sent_bytes, 0);
+    ck_assert_uint_eq(read_deliveries(&sent_bytes, (uint64_t)_i), (uint64_t)_i);
+}
+END_TEST
+
 START_TEST(presettled_links_that_do_not_read_share_a_pool)
 {
     publish_large(30);
@@ -545,6 +556,7 @@ suite_link(void)
     tcase_add_test(tc, a_drain_delivers_waiting_messages_and_cancels_the_remaining_credit);
     tcase_add_test(tc, a_drain_waits_for_a_slow_socket);
     tcase_add_loop_test(tc, a_link_that_reads_gets_as_much_per_commit_as_a_publisher, 0, 2);
+    tcase_add_loop_test(tc, a_link_that_never_reads_keeps_the_small_window, 2, 8);
     tcase_add_test(tc, detach_requeues_sent_messages_at_the_tail_and_unsent_in_place);
     tcase_add_test(tc, a_new_leader_requeues_the_messages_of_links_immediately);
     tcase_add_test(tc, a_presettled_delivery_is_sent_only_after_its_removal_commits);
