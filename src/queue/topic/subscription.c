@@ -25,8 +25,6 @@
 #include <assert.h>
 #include <string.h>
 
-#define INDEX_BYTE_STEPS 8 /* The work of indexing one byte of bindings, or of removing it. */
-
 /* --- Lookups --- */
 
 static struct subscription *
@@ -402,7 +400,8 @@ index_bindings(struct state *s, struct subscription *sub, struct slice old, stru
     if (change.added.list.size > 0)
         binding_index_add(index, &sub->fields.queue, change.added);
     binding_index_remove(index, &sub->fields.queue, change.removed);
-    s->work_steps += INDEX_BYTE_STEPS * (change.added.list.size + change.removed.list.size);
+    s->work_steps +=
+        (binding_index_bytes(change.added) + binding_index_bytes(change.removed)) / WORK_STEP_BYTES;
 }
 
 static void

@@ -172,6 +172,26 @@ START_TEST(a_subscription_is_charged_for_its_part_of_the_index)
 }
 END_TEST
 
+/* Each empty word has only one byte, but needs a node of the index. */
+START_TEST(the_work_budget_counts_each_word_of_a_pattern)
+{
+    enum { WORDS = 250 };
+    char pattern[WORDS + 1] = {[WORDS - 1] = '#'};
+    memset(pattern, '.', WORDS - 1);
+    const struct binding_spec spec = routed_binding("x", "u0", pattern);
+    declare(routed_exchange("x", "topic", NULL));
+    create_queue(&n.w, "u0");
+    if (_i == 1) /* The changes are then edits of a subscription. */
+        ck_assert_uint_eq(bind_user(0, "other"), 0);
+    work_begin_iteration(n.w.b);
+    ck_assert_uint_eq(exchange_bind(n.w.b, &spec), 0);
+    ck_assert_uint_gt(work_report(n.w.b).steps, WORDS * WORK_VISIT_STEPS);
+    work_begin_iteration(n.w.b);
+    ck_assert_uint_eq(exchange_unbind(n.w.b, &spec), 0);
+    ck_assert_uint_gt(work_report(n.w.b).steps, WORDS * WORK_VISIT_STEPS);
+}
+END_TEST
+
 Suite *
 suite_large_exchanges(void)
 {
@@ -184,6 +204,7 @@ suite_large_exchanges(void)
                         0, 2);
     tcase_add_test(c, any_other_excess_fails_a_publish_and_keeps_a_dead_letter);
     tcase_add_test(c, a_subscription_is_charged_for_its_part_of_the_index);
+    tcase_add_loop_test(c, the_work_budget_counts_each_word_of_a_pattern, 0, 2);
     suite_add_tcase(s, c);
     return s;
 }
