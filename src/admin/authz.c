@@ -61,6 +61,12 @@ caller_admit(struct command *command, const struct command_permission *needed)
 }
 
 bool
+caller_uses_control_connection(const struct command *command)
+{
+    return command->actor.via == VIA_WSS && command->own_queue == NULL;
+}
+
+bool
 caller_has(const struct command *command, uint8_t permissions, const char *name)
 {
     /* Every listing calls this for each queue, also for those that it omits. */

@@ -24,6 +24,9 @@ bool caller_admit(struct command *command, const struct command_permission *need
 /* Returns true if the command's caller has at least one of the given permissions on the
  * given queue name. */
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
+/* Returns true if the command has arrived on a WebSocket control connection, as those of the client
+ * libraries do. */
+bool caller_uses_control_connection(const struct command *command);
 /* Returns false if the caller's access ends at some time, which a queue password would outlast. */
 bool caller_may_get_passwords(const struct command *command);
 /* Returns login_secret.issuer for a password that the command generates. */

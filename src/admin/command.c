@@ -222,6 +222,8 @@ read_actor(struct command *command, const struct json_object *o)
         command_set_login(command, &login);
     else if (user != NULL && user->type == JSON_STRING)
         actor_set(&command->actor, ACTOR_USER, VIA_CONTROL, user->value);
+    if (json_find(o, "wss") != NULL)
+        command->actor.via = VIA_WSS;
     if (address != NULL && address->type == JSON_STRING)
         command->actor.address = actor_address_of(address->value);
     if (person != NULL && person->type == JSON_STRING)
@@ -267,6 +269,8 @@ command_write(const struct command *command, struct bytes *out)
     }
     if (command->actor.kind == ACTOR_USER)
         json_put_text(&w, "user", slice_of(command->actor.name, command->actor.name_size));
+    if (command->actor.via == VIA_WSS)
+        json_put_bool(&w, "wss", true);
     if (command->actor.person[0] != '\0')
         json_put_string(&w, "person", command->actor.person);
     if (command->actor.address.size > 0)

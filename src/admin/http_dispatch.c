@@ -321,6 +321,8 @@ run(struct http_job *job)
     job->command = command;
     command->progress_cb = progress_cb;
     command_set_login(command, &q->login);
+    if (job->form == ADMIN_REQUEST_CONTROL)
+        command->actor.via = VIA_WSS;
     command->actor.address = q->address;
     memcpy(command->actor.person, q->sign_in.person, sizeof command->actor.person);
     command->login->groups = q->sign_in.groups;

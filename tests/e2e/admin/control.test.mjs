@@ -83,6 +83,20 @@ test("topics and subscriptions can be declared, and only a topic may have the na
   refused(await declare(c, "queue", "odd", { settings: { "max-retrys": 1 } }), 661);
 });
 
+test("the audit log names the interface, and omits the cancellations of a publisher that can also manage", async () => {
+  for (const node of [leader, follower]) {
+    const [c, queue] = [await control(undefined, node), `audited-${node}`];
+    await result(declare(c, "queue", queue));
+    ctl("pub", queue, "x", "--job-id", "a");
+    assert.equal((await result(c.ask({ cmd: "job cancel", queue, job: "a", "request-id": "r" }))).result, "cancelled");
+    const { events } = await new Api(cluster, leader).ok("admin/events", { request: { cmd: "audit", count: 1000 } });
+    assert.deepEqual(
+      events.filter((e) => e.name === queue).map((e) => [e.action, e.via]),
+      [["queue.create", "wss"]],
+    );
+  }
+});
+
 test("concurrent declarations all succeed, and only the creation is audited", async () => {
   const workers = await Promise.all(Array.from({ length: 30 }, (_, i) => control(undefined, (i % 3) + 1)));
   const results = await Promise.all(workers.map((c) => result(declare(c, "queue", "shared"))));

@@ -134,9 +134,9 @@ handle_job_show(struct command *command)
 static bool
 is_application(const struct command *command, const struct queue *q)
 {
-    bool uses_library = command->actor.via == VIA_WSS && command->own_queue == NULL;
     return caller_has(command, ACCESS_PUBLISH, q->name) &&
-           (uses_library || !caller_has(command, ACCESS_MANAGE, q->name));
+           (caller_uses_control_connection(command) ||
+            !caller_has(command, ACCESS_MANAGE, q->name));
 }
 
 /* Reschedules the job to at_ms, or cancels it if at_ms is 0. */
