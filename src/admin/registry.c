@@ -117,7 +117,9 @@ void
 command_run(struct command *command)
 {
     const struct command_def *def = command_definition(command);
-    command->allows_frozen = def != NULL && def->allows_frozen;
+    /* The libraries keep their control connections, and follow a move only after an error. */
+    command->allows_frozen =
+        def != NULL && def->allows_frozen && !caller_uses_control_connection(command);
     if (def == NULL) { /* holdfastctl matches this message to detect an older node. */
         command_fail(command, EXIT_USAGE, "there is no command '%s %s'",
                      command->argc > 0 ? command->argv[0] : "",

@@ -243,6 +243,26 @@ test("a moved job keeps its id and its time, and cannot be changed behind the fe
   assert.equal(target.ctl(1, "pub", "pending", "y", "--job-id", "b").job, "kept");
 });
 
+test("a control connection that only reads learns that its queue has moved", async () => {
+  const { nodes, access_key: key } = source.info;
+  source.ctl(1, "queue", "create", "polled");
+  const control = await Client.open(`${nodes[0].url}$control`, source.ca);
+  await control.ask({ username: key.id, password: key.secret });
+  const reads = [
+    { cmd: "queue show", name: "polled" },
+    { cmd: "job show", queue: "polled", job: "a" },
+    { cmd: "schedule show", queue: "polled", name: "a" },
+    { cmd: "schedule list", queue: "polled" },
+  ];
+  assert.equal((await control.ask(reads[0])).result.messages, 0);
+  succeeds(move("queue", "polled", "--keys", "ignore"));
+  const codes = [];
+  for (const read of reads) codes.push((await control.ask(read)).code);
+  await control.drop();
+  assert.deepEqual(codes, [508, 508, 508, 508]);
+  assert.equal(show(source, "polled").move_phase, "moved");
+});
+
 test("a move that is not safe is rejected and changes nothing", () => {
   source.ctl(1, "queue", "create", "shared");
   for (const name of ["a", "b"]) source.ctl(1, "queue", "create", name, "dead-letter-queue=shared");
