@@ -66,7 +66,7 @@ unsigned api_code_of(enum status status);
 /* Calls api_reply() with required_batch if `code` is 0, and otherwise api_refuse(). */
 void
 api_finish(struct broker *b, struct api_request *request, unsigned code, uint64_t required_batch);
-/* Returns the batch for which the reply to a declaration, bind or unbind must wait. A request that
+/* Returns the batch for which the reply to a lookup, declaration or binding must wait. A request that
  * has changed nothing does not wait for messages, although its counts include them. */
 uint64_t api_definition_batch(const struct broker *b, const struct api_request *request);
 /* Compares the settings and the metadata changes of a request to create a queue or topic with the

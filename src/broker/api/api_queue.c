@@ -200,7 +200,7 @@ create(struct broker *b, const struct queue *q, struct api_request *request)
         code = api_queue_compare(q, request);
         if (code == 0 && request->target_size > 0)
             grants_repeat_target(b, q);
-        batch = batch_required_for_read(b);
+        batch = api_definition_batch(b, request);
     } else if (is_target_denied(b, NULL, request)) {
         code = FAILURE_REDRIVE_DENIED;
     } else {
@@ -284,7 +284,7 @@ get(struct broker *b, const struct queue *q, struct api_request *request)
     request->info = info;
     if (request->wants_metadata && q->metadata != NULL)
         request->metadata = blob_get(q->metadata);
-    api_reply(b, request, batch_required_for_read(b));
+    api_reply(b, request, api_definition_batch(b, request));
 }
 
 static void delete (struct broker *b, struct api_request *request)
@@ -335,7 +335,7 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
         if (request->info != NULL)
             describe(b, q, &request->info[request->listed_count++]);
     }
-    api_reply(b, request, batch_required_for_read(b));
+    api_reply(b, request, api_definition_batch(b, request));
 }
 
 void

@@ -276,6 +276,15 @@ serve(struct broker *b, const struct queue *q, struct api_request *request)
                                                  : lease_messages(b, q, request));
 }
 
+/* An empty receive promises nothing about messages, so it does not wait for their commits. */
+static void
+reply_empty(struct broker *b, struct api_request *request)
+{
+    api_reply(b, request,
+              request->operation == API_RECEIVE ? api_definition_batch(b, request)
+                                                : batch_required_for_read(b));
+}
+
 /* --- Long polls --- */
 
 static struct poll *
@@ -376,7 +385,7 @@ poll_end(struct broker *b, struct poll *poll)
     if (is_repeated(b, poll->lq->queue, poll->request))
         poll_serve(b, poll);
     else
-        api_reply(b, poll_take(b, poll), batch_required_for_read(b));
+        reply_empty(b, poll_take(b, poll));
 }
 
 void
@@ -596,7 +605,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     else if (has_messages || allowed_secs > 0 || (wait_secs == 0 && expects_token(b, lq, request)))
         poll_begin(b, lq, request, &lq->polls, allowed_secs);
     else if (wait_secs == 0)
-        api_reply(b, request, batch_required_for_read(b));
+        reply_empty(b, request);
     else
         api_refuse(b, request, quota_reject(t, QUOTA_LONG_POLLS, 1));
     if (is_paged)

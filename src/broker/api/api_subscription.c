@@ -429,8 +429,7 @@ execute(struct broker *b, const struct queue *topic, struct api_request *request
 void
 api_subscription(struct broker *b, const struct queue *topic, struct api_request *request)
 {
-    bool is_binding = request->operation >= API_BIND;
-    unsigned code = is_binding ? exchange_execute(b, request) : execute(b, topic, request);
-    api_finish(b, request, code,
-               is_binding ? api_definition_batch(b, request) : batch_required_for_read(b));
+    unsigned code =
+        request->operation >= API_BIND ? exchange_execute(b, request) : execute(b, topic, request);
+    api_finish(b, request, code, api_definition_batch(b, request));
 }

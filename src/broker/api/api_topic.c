@@ -89,13 +89,13 @@ list(const struct broker *b, struct api_request *request)
 void
 api_topic(struct broker *b, const struct queue *topic, struct api_request *request)
 {
-    uint64_t batch = batch_required_for_read(b);
+    uint64_t batch = api_definition_batch(b, request);
     unsigned code = 0;
     if (request->operation == API_TOPIC_LIST) {
         list(b, request);
     } else if (request->operation == API_TOPIC_CREATE) {
         code = topic != NULL ? api_queue_compare(topic, request) : create_new(b, request);
-        batch = batch_required_for_read(b);
+        batch = api_definition_batch(b, request);
     } else if (topic == NULL) {
         code = FAILURE_NO_TOPIC;
     } else if (request->operation == API_TOPIC_GET) {

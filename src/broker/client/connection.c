@@ -186,6 +186,9 @@ void
 connection_retry(struct broker *b, struct connection *c)
 {
     struct request *r = c->login;
+    /* A registration is not in the log. Its reply only must not precede the close of a holder. */
+    uint64_t batch =
+        find_holder(b, &c->container) != NULL ? batch_required_for_read(b) : BATCH_NONE;
     bool is_accepted = !(r->login->link.options & LINK_SOLE_CONNECTION) || claim(b, c);
     if (!is_accepted && b->clock.mono_ms < c->deadline_ms) {
         timer_set(b, &c->retry, b->clock.time_ms + RETRY_MS);
@@ -196,7 +199,7 @@ connection_retry(struct broker *b, struct connection *c)
         /* The gateway stores the container digest in reattach_state.session, and sends
          * it to the next leader after a failover. */
         r->reply.id = c->container;
-        reply_ok(b, NULL, r, REPLY_STATUS, batch_required_for_read(b));
+        reply_ok(b, NULL, r, REPLY_STATUS, batch);
     } else {
         reply_refuse(b, NULL, r, FAILURE_CLIENT_ID, batch_required_for_read(b));
         connection_free(b, c);

@@ -284,7 +284,10 @@ link_attach(struct broker *b, struct request *login)
         session_set_identity(b, c, &login->login->identity);
     }
     login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES];
-    reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));
+    /* A consumer needs its session in the log to survive a failover. A publisher needs its queue. */
+    bool needs_only_queue = c->role == ROLE_PUBLISHER && login->login->node.request == NODE_NAMED;
+    reply_ok(b, c, login, REPLY_STATUS,
+             needs_only_queue ? b->batches.last_definition : batch_required_for_read(b));
 }
 
 /* Credit is not replicated. The gateway sends confirmed credit to the next leader, ahead of the

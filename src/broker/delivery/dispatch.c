@@ -207,9 +207,12 @@ client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsign
 {
     struct drained *drained = mem_alloc(sizeof *drained);
     *drained = (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code, 0};
+    /* A browser reads the queue, and a passive link reports its length. Any other drain promises
+     * nothing about the messages that it has not delivered. */
+    bool is_read = c->link_options & (LINK_IS_BROWSER | LINK_IS_PASSIVE);
     if (c->link_options & LINK_IS_PASSIVE)
         drained->ready_count = delays_count_ready(b, c->lq) + queue_lag(b->state, c->lq->queue);
-    outbox_post(b, c, &drained->rpc, batch_required_for_read(b));
+    outbox_post(b, c, &drained->rpc, is_read ? batch_required_for_read(b) : BATCH_NONE);
 }
 
 /* Completes an AMQP drain and discards the remaining credit. */

@@ -114,6 +114,17 @@ wait_days(unsigned days)
     }
 }
 
+START_TEST(a_free_client_id_does_not_wait_for_a_commit)
+{
+    struct mail_list out = {NULL, NULL};
+    (void)broker_barrier(w.b);
+    claim_client_id(1);
+    broker_take_rpcs(w.b, &out);
+    ck_assert_ptr_nonnull(out.first);
+    rpc_list_free(&out);
+}
+END_TEST
+
 START_TEST(a_client_id_is_refused_only_after_the_wait)
 {
     claim_client_id(1);
@@ -250,6 +261,7 @@ suite_nodes(void)
     Suite *suite = suite_create("nodes");
     TCase *tc = tcase_create("nodes");
     tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, a_free_client_id_does_not_wait_for_a_commit);
     tcase_add_test(tc, a_client_id_is_refused_only_after_the_wait);
     tcase_add_loop_test(tc, a_waiting_connection_gets_the_client_id_of_a_lost_one, 0, 3);
     tcase_add_test(tc, a_late_reattach_cannot_take_back_a_client_id);

@@ -311,6 +311,46 @@ START_TEST(hidden_queues_add_no_work_to_a_listing)
 }
 END_TEST
 
+/* Returns true if the request has its reply without a further commit. */
+static bool
+replies_at_once(struct api_request *request)
+{
+    struct mail_list out = {NULL, NULL};
+    broker_handle(w.b, &request->rpc);
+    broker_take_rpcs(w.b, &out);
+    bool has_reply = out.first != NULL;
+    ck_assert(!has_reply || (out.first == &request->rpc.mail && request->code == 0));
+    rpc_list_free(&out);
+    return has_reply;
+}
+
+static const enum api_operation lookups[] = {API_QUEUE_CREATE,  API_QUEUE_GET, API_QUEUE_LIST,
+                                             API_QUEUE_SOURCES, API_RECEIVE,   API_TOPIC_CREATE,
+                                             API_TOPIC_GET,     API_TOPIC_LIST};
+
+static struct api_request *
+lookup_request(enum api_operation operation)
+{
+    const char *name = operation >= API_TOPIC_CREATE ? "topics/news" : "other";
+    return api_request_new(operation, 9, slice_from_text(name), operation == API_RECEIVE);
+}
+
+START_TEST(a_request_that_changes_nothing_waits_for_definitions_but_not_for_messages)
+{
+    enum api_operation creation =
+        lookups[_i] >= API_TOPIC_CREATE ? API_TOPIC_CREATE : API_QUEUE_CREATE;
+    ck_assert(!replies_at_once(lookup_request(creation)));
+    ck_assert(!replies_at_once(lookup_request(lookups[_i])));
+    world_commit(&w);
+    ck_assert_uint_eq(world_drain(&w), 2);
+
+    struct api_request *send = demo_request(API_SEND, 8, 1);
+    fill_send(&send->send[0], "a");
+    ck_assert(!replies_at_once(send));
+    ck_assert(replies_at_once(lookup_request(lookups[_i])));
+}
+END_TEST
+
 Suite *
 suite_queues(void)
 {
@@ -328,6 +368,9 @@ suite_queues(void)
     tcase_add_test(tc, a_replaced_state_is_freed_a_few_queues_at_a_time);
     tcase_add_test(tc, source_queues_are_sorted_by_name_and_not_by_age);
     tcase_add_test(tc, hidden_queues_add_no_work_to_a_listing);
+    tcase_add_loop_test(tc,
+                        a_request_that_changes_nothing_waits_for_definitions_but_not_for_messages,
+                        0, sizeof lookups / sizeof lookups[0]);
     suite_add_tcase(suite, tc);
     return suite;
 }

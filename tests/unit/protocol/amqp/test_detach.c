@@ -1,4 +1,4 @@
-/* Tests which commits a detach or end waits for, and which other frames wait with it.
+/* Tests which commits an attach, drain, detach or end waits for, and which frames wait with it.
  *
  * Each test starts with two sessions. Each has the producer 0, and the first also has the consumer 1,
  * which has received one message. */
@@ -23,6 +23,27 @@ setup(void)
     (void)receive_frames();
     ck_assert_uint_eq(demo()->counts.in_flight, 1);
 }
+
+START_TEST(a_producer_waits_only_for_the_creation_of_its_queue)
+{
+    send_frames_on(1, "TRANSFER(0 0) DATA<b>; ATTACH('t' 2 no _ _ _ TARGET('demo'))");
+    EXPECT_OF(received_so_far(), "ATTACH('t' *); FLOW(*)");
+    send_frames("ATTACH('u' 2 no _ _ _ TARGET('new')); ATTACH('v' 3 no _ _ _ TARGET('new'))");
+    EXPECT_OF(received_so_far(), "");
+}
+END_TEST
+
+START_TEST(a_drain_waits_only_for_its_own_deliveries)
+{
+    send_frames("ATTACH('t' 2 no _ _ _ TARGET('other'))");
+    (void)receive_frames();
+    send_frames("TRANSFER(2 1) DATA<b>; FLOW(1 100000 0 0 1 1 10 _ yes)");
+    EXPECT_OF(received_so_far(), "FLOW(* 1 11 0 _ yes)");
+    send_frames("TRANSFER(0 2 _ _ yes) HEADER(yes) DATA<c>; FLOW(1 100000 0 0 1 11 10 _ yes)");
+    EXPECT_OF(received_so_far(), "");
+    EXPECT("DISPOSITION(*); TRANSFER(*) DATA<c>; FLOW(* 1 21 0 _ yes)");
+}
+END_TEST
 
 START_TEST(the_reply_does_not_wait_for_another_session)
 {
@@ -111,6 +132,8 @@ suite_detach(void)
     Suite *suite = suite_create("detach");
     TCase *tc = tcase_create("detach");
     tcase_add_checked_fixture(tc, setup, client_teardown);
+    tcase_add_test(tc, a_producer_waits_only_for_the_creation_of_its_queue);
+    tcase_add_test(tc, a_drain_waits_only_for_its_own_deliveries);
     tcase_add_loop_test(tc, the_reply_does_not_wait_for_another_session, 0, 2);
     tcase_add_loop_test(tc, the_reply_waits_for_its_outcomes_while_another_session_continues, 0, 2);
     tcase_add_test(tc, other_links_of_the_session_continue_during_a_detach);
