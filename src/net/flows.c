@@ -29,7 +29,8 @@ track_median(uint64_t estimate, uint64_t sample)
 void
 flows_add_sync(struct sync_estimate *e, uint64_t took_us, uint64_t size_bytes, uint64_t now_ms)
 {
-    if (size_bytes <= SMALL_SYNC_BYTES || took_us < e->small_us)
+    e->all_us = track_median(e->all_us, took_us);
+    if (size_bytes <= SMALL_SYNC_BYTES)
         e->small_us = track_median(e->small_us, took_us);
     recent_min_add(&e->fixed_us, excess_u64(took_us, size_bytes / DISK_BYTES_PER_US), now_ms);
 }
@@ -39,7 +40,7 @@ flows_add_sync(struct sync_estimate *e, uint64_t took_us, uint64_t size_bytes, u
 uint64_t
 flows_target_us(const struct sync_estimate *e, uint64_t commit_us)
 {
-    uint64_t sync_us = max_u64(e->small_us, e->fixed_us.value);
+    uint64_t sync_us = max_u64(min_u64(e->small_us, e->all_us), e->fixed_us.value);
     return TARGET_WORK_US + 2 * max_u64(commit_us, sync_us) + 2 * sync_us;
 }
 

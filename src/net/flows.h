@@ -77,7 +77,8 @@ struct flows {
 
 /* Estimates how long an fsync takes without a flood (F4). A zeroed struct has no samples. */
 struct sync_estimate {
-    uint64_t small_us; /* The median time of small fsyncs. A large one can only lower it. */
+    uint64_t small_us; /* The median time of small fsyncs. A flood leaves it without samples. */
+    uint64_t all_us; /* The median time of all fsyncs. It reveals a disk that has become faster. */
     /* The shortest time of any fsync, less the time that its size explains. It reveals a disk that
      * has become slower during a flood. */
     struct recent_min fixed_us;

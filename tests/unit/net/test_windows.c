@@ -63,7 +63,9 @@ START_TEST(window_follows_the_target_delay)
     static const uint64_t syncs_us[] = {200, 4000, 200};
     struct request_flow *f = flows_get(&flows, 1, 1, true);
     for (size_t i = 0; i < 3; i++) {
-        flows.target_us = flows_target_us(&(struct sync_estimate){.small_us = syncs_us[i]}, 100);
+        struct sync_estimate e = {0};
+        flows_add_sync(&e, syncs_us[i], REQUEST_BYTES, 0);
+        flows.target_us = flows_target_us(&e, 100);
         uint64_t delay_us = flood(f, syncs_us[i], 5);
         ck_assert_uint_gt(delay_us, flows.target_us * 3 / 4);
         ck_assert_uint_lt(delay_us, flows.target_us * 5 / 4);
@@ -106,6 +108,21 @@ START_TEST(window_grows_on_a_disk_that_is_slow_by_itself)
     uint64_t window_bytes = flood_disk(flows_get(&flows, 1, 1, true), &e, 50000);
     ck_assert_uint_gt(window_bytes, UINT64_C(2) * FLOW_MIN_BYTES);
     ck_assert_uint_le(flows.target_us, 5 * 50000);
+}
+END_TEST
+
+/* The fsyncs of a flood take 2 to 38 ms. The disk then becomes faster. */
+START_TEST(target_follows_the_typical_fsync_and_not_the_fastest)
+{
+    struct sync_estimate e = {0};
+    uint64_t now_ms = 0;
+    flows_add_sync(&e, 20000, REQUEST_BYTES, now_ms);
+    for (uint64_t i = 0; i < 6000; i++)
+        flows_add_sync(&e, 2000 + i * 16 % 37 * 1000, FLOW_MIN_BYTES, now_ms += 100);
+    ck_assert_uint_gt(flows_target_us(&e, 100), UINT64_C(2) * 20000);
+    for (uint64_t i = 0; i < 20; i++)
+        flows_add_sync(&e, 1000, FLOW_MIN_BYTES, now_ms += 100);
+    ck_assert_uint_lt(flows_target_us(&e, 100), 10000);
 }
 END_TEST
 
@@ -590,6 +607,7 @@ suite_windows(void)
     tcase_add_test(t, window_follows_the_target_delay);
     tcase_add_test(t, flood_that_slows_the_disk_does_not_raise_its_own_target);
     tcase_add_loop_test(t, window_grows_on_a_disk_that_is_slow_by_itself, 0, 2);
+    tcase_add_test(t, target_follows_the_typical_fsync_and_not_the_fastest);
     tcase_add_test(t, unused_window_does_not_grow);
     tcase_add_test(t, full_flow_blocks_no_other_queue_tenant_or_ack);
     tcase_add_test(t, busy_flows_of_a_tenant_share_one_minimum);
