@@ -27,7 +27,7 @@
 #include "rpc/rpc.h"
 
 /* The minimum window of a tenant on one node. Settlements and receives get two thirds of it,
- * because they cause deliveries. docs/performance.md shows the effect of other sizes. */
+ * because they cause deliveries. Decision 186 has the effect of other sizes. */
 #define FLOW_MIN_BYTES    (576u << 10)
 /* No window is smaller. A flow that has this much pending is busy. */
 #define FLOW_BUSY_BYTES   (4u << 10)
