@@ -26,7 +26,9 @@
 #include <assert.h>
 #include <string.h>
 
-#define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
+#define SUFFIX_BYTES      (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
+/* The most memory for the bindings to one destination, which its deletion frees in one turn. */
+#define DESTINATION_BYTES (16u << 20)
 
 unsigned
 topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32_t count)
@@ -99,6 +101,22 @@ is_blocked(const struct queue *q, bool is_import)
     return q != NULL && queue_is_frozen(q) && !(is_import && queue_is_importing(q));
 }
 
+/* Returns true if the bindings to the named destination may use growth_bytes more. */
+static bool
+destination_has_room(const struct broker *b, struct slice queue, uint64_t growth_bytes)
+{
+    if (growth_bytes == 0 || b->state->subscriptions_bytes + growth_bytes <= DESTINATION_BYTES)
+        return true;
+    uint64_t size_bytes = growth_bytes;
+    const struct subscription *sub = subscription_first_of(b->state, queue);
+    for (; sub != NULL; sub = subscription_next_of(sub)) { /* bound: LIMIT_QUEUE_SUBSCRIPTIONS */
+        if (sub->fields.options.language == FILTER_BINDINGS)
+            size_bytes += sub->fields.cost_bytes;
+        work_charge(b, WORK_VISIT_STEPS);
+    }
+    return size_bytes <= DESTINATION_BYTES;
+}
+
 /* Stores the options and their cost in `fields`. If `payer` is NULL, the account stays the same.
  * matcher_bytes is the memory of the compiled filter or of the indexed bindings. Returns 0 or an error code. */
 static unsigned
@@ -110,6 +128,10 @@ charge_options(const struct broker *b,
 {
     uint64_t cost_bytes =
         SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size + matcher_bytes;
+    uint64_t old_bytes = fields->options.language == FILTER_BINDINGS ? fields->cost_bytes : 0;
+    if (options->language == FILTER_BINDINGS &&
+        !destination_has_room(b, fields->queue, excess_u64(cost_bytes, old_bytes)))
+        return FAILURE_SUBSCRIPTIONS;
     uint64_t account = payer != NULL ? payer->account : fields->account;
     unsigned code =
         admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));

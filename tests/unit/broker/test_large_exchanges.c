@@ -1,5 +1,6 @@
 /* Tests exchanges with more destinations than one message may reach. */
 #include "broker/api/declare.h"
+#include "broker/backlog/parked.h"
 #include "broker/internal.h"
 #include "broker/jobs/schedules.h"
 #include "broker/topic/exchanges.h"
@@ -192,6 +193,58 @@ START_TEST(the_work_budget_counts_each_word_of_a_pattern)
 }
 END_TEST
 
+/* Binds a pattern of 250 words that shares no node with those of other numbers. */
+static unsigned
+bind_long(const char *source, int user, int number)
+{
+    char pattern[256] = {0};
+    (void)snprintf(pattern, sizeof pattern, "%05d", number);
+    memset(pattern + 5, '.', 249);
+    pattern[254] = '#';
+    const struct binding_spec spec = routed_binding(source, user_queue(user), pattern);
+    return exchange_bind(n.w.b, &spec);
+}
+
+START_TEST(a_large_exchange_is_deleted_in_bounded_turns)
+{
+    enum { LONG_PATTERNS = 300 };
+    declare(routed_exchange("x", "topic", NULL));
+    bind_users(0, USERS);
+    for (int user = 0; user < LONG_PATTERNS; user++)
+        ck_assert_uint_eq(bind_long("x", user, user), 0);
+    world_commit(&n.w);
+    struct api_request *r =
+        declaration_new(API_UNDECLARE, 0, slice_from_text(""), slice_from_text("x"), true);
+    r->key = KEY_NONE;
+    work_begin_iteration(n.w.b);
+    api_declare(n.w.b, r);
+    for (int i = 0; i < 100 && n.w.state->subscriptions.count > 0; i++) {
+        ck_assert_uint_lt(work_report(n.w.b).largest_steps, 3 * WORK_TURN_STEPS);
+        world_commit(&n.w);
+        work_begin_iteration(n.w.b);
+        parked_retry(n.w.b);
+    }
+    ck_assert_uint_lt(work_report(n.w.b).largest_steps, 3 * WORK_TURN_STEPS);
+    ck_assert_ptr_null(state_queue_by_name(n.w.state, slice_from_text("topics/x")));
+}
+END_TEST
+
+START_TEST(the_bindings_to_one_destination_have_a_memory_limit)
+{
+    int count = 0;
+    declare(routed_exchange("x", "topic", NULL));
+    declare(routed_exchange("x2", "topic", NULL));
+    bind_users(0, 2);
+    while (count < 500 && bind_long(count % 2 == 0 ? "x" : "x2", 0, count) == 0)
+        count++;
+    ck_assert_int_gt(count, 400);
+    ck_assert_uint_eq(bind_long("x", 0, count), FAILURE_SUBSCRIPTIONS);
+    ck_assert_uint_eq(bind_long("x", 1, count), 0);
+    const struct binding_spec spec = routed_binding("x", "u0", "0.#");
+    ck_assert_uint_eq(exchange_unbind(n.w.b, &spec), 0);
+}
+END_TEST
+
 Suite *
 suite_large_exchanges(void)
 {
@@ -205,6 +258,8 @@ suite_large_exchanges(void)
     tcase_add_test(c, any_other_excess_fails_a_publish_and_keeps_a_dead_letter);
     tcase_add_test(c, a_subscription_is_charged_for_its_part_of_the_index);
     tcase_add_loop_test(c, the_work_budget_counts_each_word_of_a_pattern, 0, 2);
+    tcase_add_test(c, a_large_exchange_is_deleted_in_bounded_turns);
+    tcase_add_test(c, the_bindings_to_one_destination_have_a_memory_limit);
     suite_add_tcase(s, c);
     return s;
 }
