@@ -2,6 +2,7 @@
  * needs. */
 #include "broker/client/client_batch.h"
 
+#include "broker/delivery/forward.h"
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -57,6 +58,7 @@ static void
 handle_acks(struct broker *b, struct client *c, struct request *r)
 {
     uint64_t required_batch = BATCH_NONE;
+    bool is_ack = r->batch->outcome == OUTCOME_ACK;
     settle_record_response(b, c);
     for (uint32_t i = 0; i < r->batch->count; i++) {
         struct client_batch_entry *entry = &r->batch->entries[i];
@@ -69,6 +71,8 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
     }
     reply_ok(b, c, r, REPLY_STATUS, required_batch);
     consumer_update(b, c->consumer);
+    if (!is_ack)
+        forward_now(b, c->lq);
     dispatch(b, c->lq);
 }
 

@@ -411,3 +411,13 @@ forward_step(struct broker *b, struct leader_queue *lq)
             temporary_forwarded(lq);
     }
 }
+
+/* A pass or a waiting route could use up the turn of every request, so they are left to the timer. */
+void
+forward_now(struct broker *b, struct leader_queue *lq)
+{
+    const struct forwarder *f = lq->forwarder;
+    if (f != NULL && f->pass == PASS_NONE && f->held_count == 0 && !queue_is_frozen(lq->queue) &&
+        work_may_continue(b))
+        forward_step(b, lq);
+}

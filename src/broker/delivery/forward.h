@@ -1,7 +1,8 @@
 /* Publishes the dead letters of a queue to its dead-letter exchange (decision 217).
  *
- * A message first becomes a dead letter in its own queue. A timer then routes it, and one log entry
- * deletes it and publishes its successor. The dead letters are thus the only replicated state.
+ * A message first becomes a dead letter in its own queue. It is routed after the request that has
+ * rejected it, or else by a timer. One log entry then deletes it and publishes its successor. The
+ * dead letters are thus the only replicated state.
  *
  * - Dead letters leave in the order in which they arose. Those that were paged out, exceed the
  *   leader's list, come from an earlier leader or have waited leave in the order of their ids.
@@ -29,6 +30,9 @@ void forward_all(struct broker *b, struct leader_queue *lq);
 void forward_retry(struct broker *b, struct leader_queue *lq);
 /* Forwards for one turn when TIMER_FORWARD fires. */
 void forward_step(struct broker *b, struct leader_queue *lq);
+/* Forwards new dead letters in the rest of the current turn, so that the client's next request finds
+ * them. Does nothing if the queue has a backlog of them. The request must already have its reply. */
+void forward_now(struct broker *b, struct leader_queue *lq);
 /* Returns true if the queue's messages are meant to wait for their expiry, because it forwards them
  * and has never had a consumer's ack. Also works on a follower. */
 bool forward_is_delay_queue(const struct queue *q);

@@ -7,6 +7,7 @@
 #include "broker/client/client.h"
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/retry.h"
@@ -252,9 +253,12 @@ settle_handle(struct broker *b, struct client *c, struct request *r)
         consumer_update(b, c->consumer);
         return;
     }
+    bool is_ack = r->settle.outcome == OUTCOME_ACK;
     uint64_t required_batch = settle_apply(b, c, m, &r->settle);
     reply_id(b, c, r, &r->settle.id, required_batch);
     consumer_update(b, c->consumer);
+    if (!is_ack)
+        forward_now(b, c->lq);
     dispatch(b, c->lq);
 }
 

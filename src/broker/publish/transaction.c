@@ -16,6 +16,7 @@
 #include "broker/client/client.h"
 #include "broker/client/connection.h"
 #include "broker/client/link.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/settle.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -755,6 +756,8 @@ dispatch_all(const struct commit *x, bool is_committed)
     const struct transaction *t = x->t;
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         struct client *c = consumer_client(x, i);
+        if (c != NULL && t->settlements[i].settle.outcome != OUTCOME_ACK)
+            forward_now(x->b, c->lq);
         if (c == NULL || (i > 0 && t->settlements[i].client == t->settlements[i - 1].client))
             continue;
         settle_record_response(x->b, c);

@@ -200,6 +200,34 @@ END_TEST
 
 /* --- Waiting channels --- */
 
+/* The reject is alone, follows a publish, or is in a transaction. */
+START_TEST(a_get_after_a_reject_finds_the_forwarded_message)
+{
+    struct bytes arguments = {0};
+    amqp091_put_string(&arguments, "x-dead-letter-exchange", LITERAL("x"));
+    amqp091_put_string(&arguments, "x-dead-letter-routing-key", LITERAL("key"));
+    SEND(r, 1, QUEUE_DECLARE, .queue = TEXT("work"), .no_wait = true,
+         .arguments = slice_of(arguments.data, arguments.size));
+    bytes_fini(&arguments);
+    rig091_publish(r, 1, "", "work", "a");
+    SEND(r, 1, BASIC_GET, .queue = TEXT("work"));
+    EXPECT("1:basic.get-ok(2) 'a'");
+    if (_i == 1)
+        rig091_publish(r, 1, "", "work", "b");
+    if (_i == 2)
+        SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_REJECT, .delivery_tag = 2);
+    if (_i == 2)
+        SEND(r, 1, TX_COMMIT);
+    SEND(r, 1, BASIC_GET, OUT);
+    while (rig_step(r)) /* No timer fires here. */
+        continue;
+    ck_assert_uint_eq(out()->counts.messages, 1);
+    EXPECT(_i == 2 ? "1:tx.select-ok 1:tx.commit-ok 1:basic.get-ok(3) 'a'"
+                   : "1:basic.get-ok(3) 'a'");
+}
+END_TEST
+
 START_TEST(a_waiting_channel_delays_no_other)
 {
     SEND(r, 2, QUEUE_DECLARE, .queue = TEXT("new"));
@@ -273,6 +301,7 @@ suite_order(void)
     tcase_add_test(tc, an_ack_shares_the_request_of_the_publish_before_it);
     tcase_add_loop_test(tc, an_ack_is_retried_with_the_publish_before_it, 0, 2);
     tcase_add_loop_test(tc, a_get_or_a_close_shares_the_commit_of_an_ack, 0, 2);
+    tcase_add_loop_test(tc, a_get_after_a_reject_finds_the_forwarded_message, 0, 3);
     tcase_add_test(tc, a_waiting_channel_delays_no_other);
     tcase_add_test(tc, channels_close_in_the_same_commit);
     tcase_add_test(tc, held_frames_stop_the_input_at_the_limit_of_the_connection);
