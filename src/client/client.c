@@ -130,6 +130,7 @@ client_create(const struct holdfast_options *options,
     c->grace_by_ms = CLIENT_NEVER;
     c->close_by_ms = CLIENT_NEVER;
     list_init(&c->publishers);
+    list_init(&c->controls);
     list_init(&c->orphans);
     (void)pthread_mutex_init(&c->lock, NULL);
     (void)pthread_cond_init(&c->cancelled, NULL);

@@ -15,7 +15,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#define CLIENT_NEVER UINT64_MAX
+#define CLIENT_NEVER           UINT64_MAX
+/* A publisher or control connection is closed after this many idle heartbeat intervals. */
+#define CLIENT_IDLE_HEARTBEATS 15
 
 struct wsclient;
 
@@ -48,6 +50,9 @@ struct holdfast {
     /* Broadcast when a message is cancelled. holdfast_sleep() waits for it. */
     pthread_cond_t cancelled;
     struct list publishers; /* One publisher for each queue that is in use. */
+    struct list controls;   /* The idle control connections, most recently used first. */
+    /* Before this time, a control connection is closed after its call. */
+    uint64_t keeps_controls_from_ms;
     /* The messages (struct client_delivery) whose handler returned HOLDFAST_KEEP and
      * whose consumer has since ended. They stay valid until the application settles
      * them or closes the client. */

@@ -7,6 +7,7 @@
 
 #include "base/now.h"
 #include "client/connect.h"
+#include "client/control.h"
 #include "client/publisher.h"
 #include "client/tls.h"
 #include "client/wsclient.h"
@@ -497,8 +498,10 @@ back_off(struct connection *l, enum status status)
     l->next_address++;
     l->client->last_status = status;
     l->client->last_failure = l->reason;
-    if (l->reason.code == HOLDFAST_QUOTA_CONNECTIONS)
+    if (l->reason.code == HOLDFAST_QUOTA_CONNECTIONS) {
         publisher_close_idle(l->client, 0);
+        control_close_idle(l->client);
+    }
     if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE && !is_control(l) && !l->is_adopted) {
         if (++l->missing_reports < MISSING_REPORTS_MIN ||
             client_has_just_declared(l->client, l->queue))
@@ -528,6 +531,8 @@ use_connection(struct connection *l)
     client_unlock(l->client);
     wsclient_free(ws);
     client_lock(l->client);
+    /* The loss of an idle control connection is no outage. */
+    l->is_over |= is_control(l) && !l->is_needed;
     if (l->is_over)
         return;
     /* An oversized message caused this close. The node is healthy, so this is not an

@@ -1,6 +1,6 @@
 /* An authenticated connection that reconnects automatically and runs on its own
  * thread. It handles addresses, backoff, pings and timeouts. Its role, which is a
- * publisher, a consumer or a control request, handles the requests and replies.
+ * publisher, a consumer or a control connection, handles the requests and replies.
  *
  *   idle ──needed──► connecting ──► logging in ──► logged in
  *     ▲                  │              │              │
@@ -65,6 +65,8 @@ struct connection {
     bool logs_failure; /* If true, a permanent failure is logged. */
     /* A ping is sent if nothing has been sent for this long. 0 disables that. */
     uint64_t send_interval_ms;
+    /* The deadline of the current outage, or 0 if there is none. Only lost_cb may set it. */
+    uint64_t fail_at_ms;
 
     /* The role may read the following fields. */
     struct wsclient *ws; /* NULL while disconnected. */
@@ -91,14 +93,12 @@ struct connection {
     uint64_t pause_ms; /* The next backoff delay, before jitter. */
     uint64_t retry_at_ms;
     unsigned missing_reports; /* The attempts since the last login that found no such queue. */
-    /* The deadline of the current outage, or 0 if there is none. */
-    uint64_t fail_at_ms;
-    size_t pending;         /* The number of requests that wait for a reply. */
-    uint64_t reply_by_ms;   /* The deadline for the next reply if pending > 0. */
-    uint64_t tick_at_ms;    /* When the next tick of silence is counted. */
-    unsigned silent_ticks;  /* The ticks since the last input. */
-    unsigned waiting_ticks; /* Those of them at which a request was pending. */
-    bool has_served;        /* True if the socket has received a reply after its login. */
+    size_t pending;           /* The number of requests that wait for a reply. */
+    uint64_t reply_by_ms;     /* The deadline for the next reply if pending > 0. */
+    uint64_t tick_at_ms;      /* When the next tick of silence is counted. */
+    unsigned silent_ticks;    /* The ticks since the last input. */
+    unsigned waiting_ticks;   /* Those of them at which a request was pending. */
+    bool has_served;          /* True if the socket has received a reply after its login. */
     /* True if a socket was left early before it had served. The network may just be slow, so no
      * socket is left early until one that has served ends. */
     bool is_patient;
@@ -108,8 +108,8 @@ struct connection {
     struct holdfast_error reason; /* The last failure. */
 };
 
-/* Starts the connection's thread. The caller must first set l->client, l->role and
- * l->is_needed. queue is copied and may be NULL. Returns 0, HOLDFAST_INVALID for an
+/* Starts the connection's thread. The caller must first set l->client and
+ * l->role. queue is copied and may be NULL. Returns 0, HOLDFAST_INVALID for an
  * invalid queue name, or HOLDFAST_SYSTEM. Do not call connection_join() after a
  * failure. */
 int connection_start(struct connection *l, const char *queue, struct holdfast_error *error);

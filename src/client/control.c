@@ -1,27 +1,28 @@
 /* Implements the login check of holdfast_connect(), the declarations and holdfast_promote().
  *
- * Each call opens its own control connection, sends at most one request and closes the
- * connection. Applications declare their queues only at startup, so a permanent
- * connection would be idle. Declarations are idempotent, which makes it safe to repeat
- * one after a lost connection or a temporary error. */
+ * A call takes an idle control connection or opens one, and sends one request. After the reply,
+ * the connection waits in client->controls for the next call, and ends if its socket closes. All
+ * commands are idempotent, so one is repeated after a lost connection or a temporary error. */
 #include "client/control.h"
 
+#include "base/mem.h"
 #include "base/now.h"
 #include "base/text/text.h"
 #include "client/connection.h"
 
 #include <string.h>
 
-#define SPACES        " \t\n"
-#define NUMBER_DIGITS 18    /* A longer value might not fit in 64 bits. */
-#define SETTING_BYTES 64    /* The size limit of a setting's name, with its NUL. */
-#define REQUEST_BYTES 16384 /* The server closes a control connection at a longer message. */
+#define SPACES         " \t\n"
+#define NUMBER_DIGITS  18    /* A longer value might not fit in 64 bits. */
+#define SETTING_BYTES  64    /* The size limit of a setting's name, with its NUL. */
+#define REQUEST_BYTES  16384 /* The server closes a control connection at a longer message. */
+/* This exceeds the longest backoff of a login that waits for the quota max-connections. */
+#define QUOTA_PAUSE_MS 5000
 
+/* One call. It lives on the stack of the application's thread. */
 struct control {
-    struct connection connection;
     struct slice request; /* Empty if the login is the only request. */
     bool is_sent;
-    uint64_t deadline_ms;
     /* The settings in which an existing object differs from the declaration, as a JSON
      * object. Empty if the reply reports none. */
     struct bytes differences;
@@ -29,51 +30,62 @@ struct control {
     struct holdfast_error error;
 };
 
-static struct control *
+struct control_connection {
+    struct connection connection;
+    struct list_node in_idle;
+    struct control *call; /* NULL while the connection is idle. */
+    uint64_t deadline_ms; /* The end of the call's timeout, or else of the idle timeout. */
+};
+
+static struct control_connection *
 control_of(struct connection *l)
 {
-    return CONTAINER_OF(l, struct control, connection);
+    return CONTAINER_OF(l, struct control_connection, connection);
 }
 
 static void
 fail_cb(struct connection *l, const struct holdfast_error *reason)
 {
-    control_of(l)->error = *reason;
+    if (control_of(l)->call != NULL)
+        control_of(l)->call->error = *reason;
     l->is_over = true;
 }
 
-/* Fails the request if its deadline passes while the socket is open. While there is no
+/* Ends the connection if its deadline passes while the socket is open. While there is no
  * socket, connection.c enforces the timeout instead, because its error can state why
  * connecting has failed. */
 static uint64_t
 tick_cb(struct connection *l, uint64_t now_ms)
 {
-    struct control *c = control_of(l);
-    if (l->is_logged_in && c->request.size == 0)
+    const struct control_connection *k = control_of(l);
+    if (l->is_logged_in && k->call != NULL && k->call->request.size == 0)
         l->is_over = true;
     if (l->is_over || l->ws == NULL)
         return CLIENT_NEVER;
-    if (now_ms >= c->deadline_ms) {
-        (void)client_fail(&c->error, HOLDFAST_TIMEOUT, "no reply for %g s",
+    if (now_ms >= k->deadline_ms) {
+        struct holdfast_error reason;
+        (void)client_fail(&reason, HOLDFAST_TIMEOUT, "no reply for %g s",
                           (double)l->client->options.connect_timeout_ms / 1000);
-        l->is_over = true;
+        fail_cb(l, &reason);
     }
-    return c->deadline_ms;
+    return k->deadline_ms;
 }
 
 static void
 feed_cb(struct connection *l)
 {
-    struct control *c = control_of(l);
-    if (!c->is_sent)
-        connection_request(l, c->request);
+    struct control *c = control_of(l)->call;
+    if (c == NULL || c->is_sent)
+        return;
+    connection_request(l, c->request);
     c->is_sent = true;
 }
 
 static bool
 handle_frame_cb(struct connection *l, const struct fields *frame)
 {
-    struct control *c = control_of(l);
+    struct control_connection *k = control_of(l);
+    struct control *c = k->call;
     struct holdfast_error error;
     struct fields result;
     if (fields_find(frame, "status", JSON_STRING) == NULL)
@@ -90,7 +102,11 @@ handle_frame_cb(struct connection *l, const struct fields *frame)
         raw = fields_find(&result, "differences", JSON_OBJECT);
     if (raw != NULL && fields_parse(&result, *raw) && result.count > 0)
         bytes_put_slice(&c->differences, *raw);
-    l->is_over = true;
+    k->call = NULL;
+    k->deadline_ms =
+        now_monotonic_ms() + (uint64_t)CLIENT_IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
+    l->is_needed = false;
+    connection_announce(l);
     return true;
 }
 
@@ -98,10 +114,59 @@ static void
 lost_cb(struct connection *l, uint16_t close_code)
 {
     (void)close_code;
-    control_of(l)->is_sent = false;
+    control_of(l)->call->is_sent = false;
+    l->fail_at_ms = control_of(l)->deadline_ms;
 }
 
-/* Opens a control connection, sends c->request and waits for the reply. Returns 0 or an
+/* Ends and frees a connection. Releases the lock meanwhile. */
+static void
+free_connection(struct control_connection *k)
+{
+    struct holdfast *client = k->connection.client;
+    k->connection.is_over = true;
+    connection_wake(&k->connection);
+    client_unlock(client);
+    connection_join(&k->connection);
+    mem_free(k);
+    client_lock(client);
+}
+
+/* Returns the most recently used connection that is still open, or NULL. */
+static struct control_connection *
+take_idle(struct holdfast *client)
+{
+    struct list_node *node;
+    while ((node = list_pop_front(&client->controls)) != NULL) {
+        struct control_connection *k = CONTAINER_OF(node, struct control_connection, in_idle);
+        if (!k->connection.is_over)
+            return k;
+        free_connection(k);
+    }
+    return NULL;
+}
+
+void
+control_close_idle(struct holdfast *client)
+{
+    client->keeps_controls_from_ms = now_monotonic_ms() + QUOTA_PAUSE_MS;
+    LIST_FOREACH (node, &client->controls) {
+        struct control_connection *k = CONTAINER_OF(node, struct control_connection, in_idle);
+        k->connection.is_over = true;
+        connection_wake(&k->connection);
+    }
+}
+
+void
+control_close_all(struct holdfast *client)
+{
+    struct control_connection *k;
+    client_lock(client);
+    while ((k = take_idle(client)) != NULL)
+        free_connection(k);
+    client_unlock(client);
+}
+
+/* Sends c->request on an idle or new control connection and waits for the reply. Returns 0 or an
  * error code. The caller frees c->differences. */
 static int
 execute(struct holdfast *client, struct control *c)
@@ -117,13 +182,28 @@ execute(struct holdfast *client, struct control *c)
         return client_fail(&c->error, HOLDFAST_TOO_LARGE,
                            "the request has %zu bytes, but the limit is %d", c->request.size,
                            REQUEST_BYTES);
-    c->connection = (struct connection){.client = client, .role = &role, .is_needed = true};
-    c->deadline_ms = now_monotonic_ms() + client->options.connect_timeout_ms;
     client_lock(client);
-    int code = connection_start(&c->connection, NULL, &c->error);
+    struct control_connection *k = take_idle(client);
+    if (k == NULL) {
+        k = mem_calloc(1, sizeof *k);
+        k->connection = (struct connection){.client = client, .role = &role};
+        if (connection_start(&k->connection, NULL, &c->error) != 0) {
+            client_unlock(client);
+            mem_free(k);
+            return c->error.code;
+        }
+    }
+    k->call = c;
+    k->deadline_ms = now_monotonic_ms() + client->options.connect_timeout_ms;
+    k->connection.is_needed = true;
+    connection_wake(&k->connection);
+    while (k->call != NULL && !k->connection.has_ended)
+        (void)connection_await(&k->connection, CLIENT_NEVER);
+    if (k->connection.is_over || now_monotonic_ms() < client->keeps_controls_from_ms)
+        free_connection(k);
+    else
+        list_push_front(&client->controls, &k->in_idle);
     client_unlock(client);
-    if (code == 0)
-        connection_join(&c->connection);
     return c->error.code;
 }
 

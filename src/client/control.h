@@ -14,5 +14,10 @@ int control_run_command(struct holdfast *client,
                         struct slice request,
                         struct bytes *result,
                         struct holdfast_error *error);
+/* Tells the idle control connections to end, and keeps no others for a few seconds. Requires the
+ * lock. */
+void control_close_idle(struct holdfast *client);
+/* Ends and frees all control connections. No call may be running. Call it without the lock. */
+void control_close_all(struct holdfast *client);
 
 #endif

@@ -95,6 +95,7 @@ holdfast_close(struct holdfast *client, struct holdfast_error *error)
         return 0;
     holdfast_stop(client);
     publisher_close_all(client);
+    control_close_all(client);
     LIST_FOREACH_SAFE (node, &client->orphans)
         client_delivery_finish(delivery_of_node(node));
     bool has_left_undone = client->has_left_undone;

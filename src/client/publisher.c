@@ -29,8 +29,6 @@
 #include <sys/param.h>
 
 #define PENDING_MAX_BYTES   (64u << 20)
-/* A publisher is closed when it has been idle for this many heartbeat intervals. */
-#define IDLE_HEARTBEATS     15
 #define IDLE_PUBLISHERS_MAX 256 /* With this many publishers, a new one replaces an idle one. */
 
 struct publish {
@@ -220,7 +218,7 @@ is_idle(const struct publisher *p)
 static uint64_t
 idle_timeout_ms(const struct connection *l)
 {
-    return (uint64_t)IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
+    return (uint64_t)CLIENT_IDLE_HEARTBEATS * l->client->options.heartbeat_ms;
 }
 
 static uint64_t

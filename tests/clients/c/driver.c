@@ -47,6 +47,12 @@ number_or_zero(const char *name)
     return option(name) != NULL && number(name) == 0 ? HOLDFAST_ZERO : (int)number(name);
 }
 
+static bool
+is_gate_open(void)
+{
+    return access(option("gate"), F_OK) == 0;
+}
+
 /* --- Events --- */
 
 struct event {
@@ -221,6 +227,14 @@ call_schedule(const char *verb, const char *name, struct event *e, struct holdfa
 static int
 call_one(const char *verb, const char *name, struct event *e, struct holdfast_error *error)
 {
+    if (strcmp(verb, "wait") == 0) {
+        while (!is_gate_open())
+            (void)usleep(POLL_US);
+        return 0;
+    }
+    if (strcmp(verb, "publish") == 0)
+        return holdfast_publish(client, queues[0], &(struct holdfast_publication){.text = name},
+                                NULL, error);
     if (strcmp(verb, "job") == 0)
         return get_job(name, e, error);
     if (strcmp(verb, "cancel") == 0)
@@ -427,12 +441,6 @@ static bool
 begins_with(const struct holdfast_message *m, const char *word)
 {
     return slice_begins_with(slice_of(m->body, m->size), word);
-}
-
-static bool
-is_gate_open(void)
-{
-    return access(option("gate"), F_OK) == 0;
 }
 
 /* Applies the words "snooze", "later" and "reject". Returns HOLDFAST_ACK for other messages. */
