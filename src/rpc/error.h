@@ -140,7 +140,7 @@ enum failure_kind {
     X(FAILURE_BINDING, 240, 1, REQUEST,                                                \
       "Invalid binding. Its arguments are too large or have an unknown x-match.")      \
     X(FAILURE_BINDINGS, 241, 1, CONFLICT,                                              \
-      "The bindings from one exchange to one destination may use at most 512 KiB.")                                              \
+      "A destination may have 512 KiB of bindings per exchange, and 32 MiB of memory for all.") \
     X(FAILURE_TOPIC_INTERNAL, 242, 1, REQUEST,                                         \
       "Cannot publish: the exchange is internal. Publish to an exchange that is "      \
       "bound to it.")                                                                  \

@@ -27,8 +27,9 @@
 #include <string.h>
 
 #define SUFFIX_BYTES      (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
-/* The most memory for the bindings to one destination, which its deletion frees in one turn. */
-#define DESTINATION_BYTES (16u << 20)
+/* The most memory for the bindings to one destination, which its deletion frees in one turn.
+ * BINDINGS_TEXT_BYTES of ordinary patterns need up to 25 MiB. FAILURE_BINDINGS names the value. */
+#define DESTINATION_BYTES (32u << 20)
 
 unsigned
 topics_check_queue(const struct broker *b, const struct queue_spec *spec, uint32_t count)
@@ -131,7 +132,7 @@ charge_options(const struct broker *b,
     uint64_t old_bytes = fields->options.language == FILTER_BINDINGS ? fields->cost_bytes : 0;
     if (options->language == FILTER_BINDINGS &&
         !destination_has_room(b, fields->queue, excess_u64(cost_bytes, old_bytes)))
-        return FAILURE_SUBSCRIPTIONS;
+        return FAILURE_BINDINGS;
     uint64_t account = payer != NULL ? payer->account : fields->account;
     unsigned code =
         admit_bytes(b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));

@@ -235,13 +235,35 @@ START_TEST(the_bindings_to_one_destination_have_a_memory_limit)
     declare(routed_exchange("x", "topic", NULL));
     declare(routed_exchange("x2", "topic", NULL));
     bind_users(0, 2);
-    while (count < 500 && bind_long(count % 2 == 0 ? "x" : "x2", 0, count) == 0)
+    while (count < 1000 && bind_long(count % 2 == 0 ? "x" : "x2", 0, count) == 0)
         count++;
-    ck_assert_int_gt(count, 400);
-    ck_assert_uint_eq(bind_long("x", 0, count), FAILURE_SUBSCRIPTIONS);
+    ck_assert_int_gt(count, 800);
+    ck_assert_uint_eq(bind_long("x", 0, count), FAILURE_BINDINGS);
     ck_assert_uint_eq(bind_long("x", 1, count), 0);
     const struct binding_spec spec = routed_binding("x", "u0", "0.#");
     ck_assert_uint_eq(exchange_unbind(n.w.b, &spec), 0);
+}
+END_TEST
+
+START_TEST(ordinary_patterns_can_fill_the_bindings_from_one_exchange)
+{
+    static const char *const parts[][2] = {
+        {"device.", ".*"}, {"*.", ".status.#"}, {"org.1.site.", ".sensor.*"}, {"*.*.", ".*.#"}};
+    struct bytes text = {0};
+    declare(routed_exchange("x", "topic", NULL));
+    bind_users(0, 1);
+    const struct queue *x = state_queue_by_name(n.w.state, slice_from_text("topics/x"));
+    bytes_put_u8(&text, MATCH_PATTERN);
+    for (int number = 10000; text.size + 64 < BINDINGS_TEXT_BYTES; number++) {
+        char key[32];
+        (void)snprintf(key, sizeof key, "%s%d%s", parts[_i][0], number, parts[_i][1]);
+        bytes_put_u8(&text, (uint8_t)strlen(key));
+        bytes_put_text(&text, key);
+        bytes_put_u32(&text, 0);
+    }
+    const struct subscription *sub = subscription_find(x, slice_from_text("u0"));
+    ck_assert_uint_eq(topics_edit_filter(n.w.b, sub, slice_of(text.data, text.size)), 0);
+    bytes_fini(&text);
 }
 END_TEST
 
@@ -260,6 +282,7 @@ suite_large_exchanges(void)
     tcase_add_loop_test(c, the_work_budget_counts_each_word_of_a_pattern, 0, 2);
     tcase_add_test(c, a_large_exchange_is_deleted_in_bounded_turns);
     tcase_add_test(c, the_bindings_to_one_destination_have_a_memory_limit);
+    tcase_add_loop_test(c, ordinary_patterns_can_fill_the_bindings_from_one_exchange, 0, 4);
     suite_add_tcase(s, c);
     return s;
 }
