@@ -10,7 +10,6 @@
 #include "admin/page.h"
 #include "base/text/plural.h"
 #include "broker/delivery/dead_letters.h"
-#include "broker/topic/exchanges.h"
 #include "queue/senders.h"
 
 #include <string.h>
@@ -268,10 +267,6 @@ cancel_import(struct command *command, const struct queue *q, struct queue_task 
     uint64_t batch = 0;
     if (!caller_require(command, ACCESS_ADMIN, name))
         return;
-    if (exchange_shed_bindings(b, q)) {
-        command_yield(command);
-        return;
-    }
     task.state = TASK_CANCELLED;
     task.ended_ms = broker_cluster_time_ms(b);
     json_write_begin(&w, &command->json);
