@@ -133,8 +133,9 @@ struct known *checker_pick(struct checker *k, struct sim *s, bool is_dead);
 void checker_redriven(struct sim *s, struct known *m);
 /* Records that a client is about to send the request that `op` describes. */
 void checker_try(struct checker *k, const struct op *op);
-/* Records that an RPC message has reached a broker. */
-void checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc);
+/* Records that an RPC message has reached a broker. is_late is true if the client's node already
+ * follows another leader. */
+void checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc, bool is_late);
 /* Records that a reply that the checker has already seen was lost when its leader
  * failed, so the request will be retried. */
 void checker_on_retry(struct sim *s, const struct sim_conn *conn, const struct op *op);

@@ -48,12 +48,12 @@ checker_fencing(struct sim *s, struct sim_node *n)
 /* --- Retried requests --- */
 
 void
-checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
+checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc, bool is_late)
 {
     const struct request *r = (const struct request *)(const void *)rpc;
     union sim_single single;
     for (uint32_t i = 0; rpc->kind == RPC_BATCH && i < r->batch->count; i++)
-        checker_on_request(k, s, &batches_single(r, i, &single)->rpc);
+        checker_on_request(k, s, &batches_single(r, i, &single)->rpc, is_late);
     struct sim_conn *conn = sim_conn_find(s, rpc->conn);
     const struct blob *body = rpc->kind == RPC_PUBLISH ? r->publish.body
                               : rpc->kind == RPC_LOGIN ? r->login->publish.body
@@ -65,8 +65,11 @@ checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
      * leader, so the resume can take effect after its client has given up. */
     if (rpc->kind == RPC_LOGIN && session != NULL && session->doubt_conn == conn->number)
         session->doubt_epoch = conn->epoch;
-    if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
-        copy_on_request(s, conn, body);
+    if (body != NULL && kind == CLIENT_COPY_PUBLISHER) {
+        s->epochs[conn->epoch].has_copied = true;
+        if (!is_late)
+            copy_on_request(conn, body);
+    }
     if (body == NULL || kind == CLIENT_COPY_PUBLISHER || kind == CLIENT_LINK)
         return;
     struct known *m = checker_by_body(k, s, body);

@@ -151,7 +151,7 @@ void
 outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *rpc)
 {
     struct sim_conn *c = conn_at(s, b, rpc);
-    checker_on_request(s->checker, s, rpc);
+    checker_on_request(s->checker, s, rpc, c == NULL);
     if (c != NULL && rpc->kind == RPC_CLOSED)
         sim_conn_learned(s, c);
     if (c == NULL || !sim_conn_is_open(c) || !rpc_is_request(rpc->kind))

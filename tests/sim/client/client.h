@@ -171,7 +171,7 @@ void client_redrive(struct sim *s, struct sim_client *c);
 /* client_copy.c */
 void copy_wake(struct sim *s, struct sim_client *c);
 /* Records that a copy publish has reached the leader. */
-void copy_on_request(struct sim *s, struct sim_conn *conn, const struct blob *body);
+void copy_on_request(struct sim_conn *conn, const struct blob *body);
 /* Checks a copy delivery when the broker sends it. */
 void copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
 

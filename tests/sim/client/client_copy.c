@@ -36,11 +36,10 @@ read_body(const struct blob *body, struct copy_mark *ret_mark, uint32_t *ret_cli
 }
 
 void
-copy_on_request(struct sim *s, struct sim_conn *conn, const struct blob *body)
+copy_on_request(struct sim_conn *conn, const struct blob *body)
 {
     struct copy_mark mark;
     uint32_t from;
-    s->epochs[conn->epoch].has_copied = true;
     if (conn->copy_epoch != conn->epoch && read_body(body, &mark, &from)) {
         conn->copy_epoch = conn->epoch;
         conn->first_copy = mark.number;
