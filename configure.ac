@@ -34,8 +34,6 @@ AC_ARG_WITH([chartjs],
   [], [with_chartjs=/usr/share/javascript/chart.js/chart.min.js])
 AC_ARG_ENABLE([sanitizers],
   [AS_HELP_STRING([--enable-sanitizers=LIST], [build with -fsanitize=LIST (address,undefined or thread)])])
-AC_ARG_ENABLE([werror],
-  [AS_HELP_STRING([--enable-werror], [make warnings errors])])
 AC_ARG_ENABLE([fuzz],
   [AS_HELP_STRING([--enable-fuzz], [build the libFuzzer targets (needs CC=clang)])])
 
@@ -55,7 +53,10 @@ AC_DEFUN([hf_TRY_CFLAG], [
 
 HF_CFLAGS="-std=gnu11 -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes"
 HF_CFLAGS="$HF_CFLAGS -Wswitch-enum -Wvla -Wformat=2"
-AS_IF([test "x$enable_werror" = xyes], [HF_CFLAGS="$HF_CFLAGS -Werror"])
+# `make WERROR=-Werror` makes warnings errors, without another run of configure. The sanitized builds ignore it, because
+# gcc reports false positives at their optimization levels.
+AC_SUBST([WERROR])
+AS_IF([test -z "$enable_sanitizers" && test "x$enable_fuzz" != xyes], [HF_CFLAGS="$HF_CFLAGS \$(WERROR)"])
 
 HF_HARDEN="-fPIE"
 HF_LDFLAGS="-pie -Wl,-z,relro,-z,now"
