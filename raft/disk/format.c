@@ -8,10 +8,10 @@
 #include <assert.h>
 #include <string.h>
 
-static const uint8_t segment_magic[8] = "HFSEGMNT";
-static const uint8_t meta_magic[8] = "HFMETADT";
-static const uint8_t boot_magic[8] = "HFBOOTID";
-static const uint8_t snapshot_magic[8] = "HFSNAPSH";
+static const uint8_t segment_magic[] = "HFSEGMNT";
+static const uint8_t meta_magic[] = "HFMETADT";
+static const uint8_t boot_magic[] = "HFBOOTID";
+static const uint8_t snapshot_magic[] = "HFSNAPSH";
 
 /* Checks the magic number, checksum and version of a file header. Returns ST_CORRUPT if
  * the magic number or checksum is wrong, and otherwise ST_VERSION if the version is

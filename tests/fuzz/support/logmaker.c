@@ -57,7 +57,7 @@ put_record(struct logmaker *m, struct record_header *header, const uint8_t *payl
 static void
 run_script(struct logmaker *m, struct slice script)
 {
-    static const uint8_t payload[32] = "thirty-one bytes of some payload";
+    static const uint8_t payload[] = "thirty-one bytes of some payload";
     uint64_t index = 0;
     uint64_t term = 1;
     for (size_t i = 0; i < script.size && m->count < MAKER_RECORDS; i++) {

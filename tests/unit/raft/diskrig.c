@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const uint8_t cluster_id[16] = "0123456789abcdef";
+static const uint8_t cluster_id[] = "0123456789abcdef";
 
 static void
 wakeup(void *ctx)

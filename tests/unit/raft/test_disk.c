@@ -71,7 +71,7 @@ END_TEST
 
 START_TEST(init_rejects_a_used_directory_and_open_rejects_a_foreign_one)
 {
-    uint8_t id[16] = "0123456789abcdef";
+    uint8_t id[] = "0123456789abcdef";
     struct rlog_members members = {.count = 1};
     struct disk_error e;
     struct disk *d;
@@ -105,7 +105,7 @@ START_TEST(an_interrupted_init_cannot_be_opened_but_can_be_repeated)
     diskrig_close(&g, true);
     diskrig_write(&g, "initialising", "", 0);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_NOTFOUND);
-    uint8_t id[16] = "0123456789abcdef";
+    uint8_t id[] = "0123456789abcdef";
     struct rlog_members members = {.count = 1};
     members.members[0] = (struct rlog_member){.id = 1, .is_voter = true};
     snprintf(members.members[0].address, 128, "node1:7000");
@@ -116,7 +116,7 @@ END_TEST
 
 START_TEST(the_bootstrap_entry_is_the_same_on_every_node)
 {
-    uint8_t id[16] = "0123456789abcdef";
+    uint8_t id[] = "0123456789abcdef";
     struct rlog_members members = {.count = 3};
     uint8_t first[256];
     for (uint64_t i = 0; i < 3; i++) {

@@ -23,7 +23,7 @@
 static struct diskrig g;
 static uint32_t member_count;
 static uint8_t snapshot[SNAPSHOT_BYTES];
-static const uint8_t BACKUP_ID[DISK_BACKUP_ID_BYTES] = "made of this one";
+static const uint8_t BACKUP_ID[] = "made of this one";
 
 static void
 setup(void)
