@@ -27,11 +27,18 @@ view_of(uint64_t queue)
     return &ITEMS(struct queue_view, &views)[queue];
 }
 
-/* A migration keeps the clocks of a message, but not its order. */
 static unsigned
 likeness(const struct listed *x, const struct listed *m)
 {
     return 2u * (memcmp(&x->clocks, &m->clocks, sizeof m->clocks) == 0) + (x->order == m->order);
+}
+
+/* A migration keeps the clocks of two copies with one id, but renumbers their orders. It presents
+ * the earlier copy first. */
+static bool
+is_likelier(const struct listed *x, const struct listed *y, const struct listed *m)
+{
+    return likeness(x, m) != likeness(y, m) ? likeness(x, m) > likeness(y, m) : x->order < y->order;
 }
 
 /* Removes a message that equals m, or only has its id unless is_exact is true. */
@@ -42,7 +49,7 @@ take(struct bytes *messages, const struct listed *m, bool is_exact, struct liste
     EACH (struct listed, x, messages)
         if (x->id == m->id && x->serial == m->serial &&
             (!is_exact || (x->state == m->state && x->ready_ms == m->ready_ms)) &&
-            (found == NULL || likeness(x, m) > likeness(found, m)))
+            (found == NULL || is_likelier(x, found, m)))
             found = x;
     if (found == NULL)
         return false;
