@@ -118,6 +118,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         return;
     if (line_is(l, "node")) {
         model.has_small_disk = line_has(l, "disk");
+        model.disk_bytes = line_number(l, "disk", UNLIMITED);
         model.memory_bytes = line_number(l, "memory", UNLIMITED);
         model.segment_bytes = line_number(l, "segment", UNLIMITED);
         model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);

@@ -262,7 +262,7 @@ may_be_overdrawn(const struct key *k)
             bytes += c->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES;
     EACH_ARCHIVED (a)
         bytes += a->topic != NULL ? a->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES : 0;
-    return model.has_small_disk || (k != NULL && bytes / 2 > k->max_stored_bytes);
+    return bytes > model.disk_bytes / 2 || (k != NULL && bytes / 2 > k->max_stored_bytes);
 }
 
 /* Returns true if a quota may stop a dead letter of q that has several of these

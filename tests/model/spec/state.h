@@ -302,6 +302,7 @@ extern struct model {
     bool has_memory_limit; /* Also true for a small disk. */
     uint64_t disk_full_ms; /* With has_full_disk, the time since which nothing is paged out. */
     uint64_t memory_bytes; /* The memory budget. */
+    uint64_t disk_bytes;
     uint64_t segment_bytes, archive_segment_bytes;
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
