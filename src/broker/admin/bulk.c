@@ -60,10 +60,10 @@ struct found {
  * of them, because a body can become corrupt between the time when a record is logged
  * and the time when a node applies it after a restart. */
 static bool
-leader_selects(const struct broker *b, const struct found *found, const struct message *m)
+leader_selects(struct broker *b, const struct found *found, const struct message *m)
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
-           (!found->is_unforwarded || forward_is_stuck(found->lq, m)) &&
+           (!found->is_unforwarded || forward_is_stuck(b, m)) &&
            (found->source == NULL || dead_letters_include(found->source, m)) &&
            msg_history_has_text(m, found->text) && match_message(b, found->match, m);
 }
@@ -94,6 +94,10 @@ add_match_cb(void *ctx, struct message *m)
     if (found->fields.is_redrive && !search->is_dry && found->count > 0 &&
         uuid_compare(&m->id, &found->fields.last) == 0)
         return SCAN_PAGE_IN;
+    /* The cost of routing depends on the bindings, and not only on the message. */
+    if (search->has_budget && found->is_unforwarded && search->examined > 0 &&
+        uuid_compare(&m->id, &search->budget.last) != 0 && !work_may_continue(search->b))
+        return SCAN_STOP;
     if ((search->is_dry ? search->examined : search->result->count) == LIMIT_BULK_MESSAGES ||
         search->result->count == search->max ||
         (search->has_budget && !match_budget_admits(&search->budget, m)))
@@ -148,7 +152,8 @@ find_matches(struct broker *b,
                             bulk->max == 0 ? UINT64_MAX : bulk->max,
                             .is_dry = is_dry,
                             .b = b,
-                            .has_budget = message_match_is_set(&bulk->match),
+                            .has_budget =
+                                message_match_is_set(&bulk->match) || bulk->is_unforwarded,
                             .bulk = bulk};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
@@ -286,7 +291,7 @@ check_bulk_record(const struct queue *q, const struct record_bulk *fields)
 }
 
 static bool
-may_change(const struct broker *b, const struct found *found, const struct message *m)
+may_change(struct broker *b, const struct found *found, const struct message *m)
 {
     return leader_selects(b, found, m) &&
            !(found->fields.is_redrive && job_index_is_taken(m->queue, m));

@@ -69,8 +69,7 @@ bulk(struct broker *b, struct leader_queue *lq)
         return;
     }
     bool is_dead = purge->dead_until_ms != 0;
-    if (b->clock.time_ms < purge->dead_until_ms &&
-        (forward_is_running(lq) || forward_has_untried(lq))) {
+    if (b->clock.time_ms < purge->dead_until_ms && forward_is_running(lq)) {
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
         return;
     }
@@ -112,6 +111,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     if (begins_dead) {
         purge->last = scan_max_id(lq->queue, true);
         purge->dead_until_ms = b->clock.time_ms + FORWARD_WAIT_MS;
+        forward_try_again(b, lq);
     }
     if (result.has_more || begins_dead)
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);

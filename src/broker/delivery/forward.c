@@ -37,7 +37,7 @@ struct forward_cursor {
     uint64_t route;      /* See successor.route. */
     struct uuid seen;    /* The pass continues after this id. */
     bool has_read_error; /* If set, the rest of the pass omits paged-out messages. */
-    bool is_short;       /* True if the route has last waited for SUCCESSOR_SHORT, and not FULL. */
+    bool is_full;        /* True if the route has last waited for SUCCESSOR_FULL. */
     uint64_t pause_ms;   /* The last pause, or 0 after progress. */
     uint64_t due_ms;     /* The end of that pause. */
 };
@@ -177,35 +177,17 @@ forward_is_running(const struct leader_queue *lq)
     return false;
 }
 
-/* Returns true if m may belong to a route that waits for memory, disk space or a quota. All messages
- * of a route come after its cursor. f may be NULL. */
-static bool
-may_be_short(const struct forwarder *f, const struct message *m)
+void
+forward_try_again(struct broker *b, struct leader_queue *lq)
 {
-    for (unsigned i = 0; f != NULL && i < f->held_count; i++)
-        if (f->held[i].is_short && uuid_compare(&m->id, &f->held[i].seen) > 0)
-            return true;
-    return false;
-}
-
-bool
-forward_has_untried(const struct leader_queue *lq)
-{
-    const struct forwarder *f = lq->forwarder;
-    return f != NULL && (f->pass == PASS_BACKLOG || f->listed.size > 0);
-}
-
-bool
-forward_is_stuck(const struct leader_queue *lq, const struct message *m)
-{
-    const struct forwarder *f = lq->forwarder;
-    if (!successor_is_wanted(m) || may_be_short(f, m) ||
-        (f != NULL && f->pass == PASS_BACKLOG && uuid_compare(&m->id, &f->main.seen) > 0))
-        return false;
-    if (f == NULL || f->listed.size == 0)
-        return true;
-    const struct message *oldest = queue_message(lq->queue, (const void *)f->listed.data);
-    return oldest != NULL && oldest->state == MESSAGE_DEAD && m->dead_ms < oldest->dead_ms;
+    for (unsigned i = 0; lq->forwarder != NULL && i <= lq->forwarder->held_count; i++) {
+        struct forward_cursor *c = cursor_at(lq->forwarder, i);
+        if (c != NULL) {
+            c->is_full = false;
+            c->pause_ms = c->due_ms = 0;
+            timer_set_due(b, queue_timer(lq, TIMER_FORWARD));
+        }
+    }
 }
 
 bool
@@ -235,6 +217,28 @@ is_held_cb(void *ctx, uint64_t route)
     return c != NULL && c != a->cursor;
 }
 
+static bool
+hold_all_cb(void *ctx, uint64_t route)
+{
+    (void)ctx;
+    (void)route;
+    return true;
+}
+
+/* If a full destination has a slow consumer, it has space for one message now and then. The cursor of
+ * the route knows that the others will not fit. */
+bool
+forward_is_stuck(struct broker *b, const struct message *m)
+{
+    const struct forwarder *f = leader_queue_of(m->queue)->forwarder;
+    struct successor s;
+    enum successor_verdict verdict = successor_admit(b, m, hold_all_cb, NULL, &s);
+    const struct forward_cursor *c =
+        verdict == SUCCESSOR_HELD && f != NULL ? find_held(f, s.route) : NULL;
+    return verdict == SUCCESSOR_UNROUTABLE || verdict == SUCCESSOR_FULL ||
+           (c != NULL && c->is_full);
+}
+
 /* Leaves the message to the cursor of its route. Returns false if a->cursor must wait for it. */
 static bool
 hold(struct attempt *a)
@@ -252,7 +256,7 @@ hold(struct attempt *a)
         *c = (struct forward_cursor){a->successor.route, .seen = before};
     }
     if (a->verdict != SUCCESSOR_HELD)
-        c->is_short = a->verdict == SUCCESSOR_SHORT;
+        c->is_full = a->verdict == SUCCESSOR_FULL;
     if (c != a->cursor && uuid_compare(&before, &c->seen) < 0)
         c->seen = before;
     return c != a->cursor;

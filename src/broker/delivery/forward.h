@@ -40,12 +40,11 @@ bool forward_is_delay_queue(const struct queue *q);
 void forward_drop(struct leader_queue *lq);
 /* Returns true if the queue has dead letters to try whose destinations have not been full for long. */
 bool forward_is_running(const struct leader_queue *lq);
-/* Returns true if the queue may have dead letters that have not been tried yet. */
-bool forward_has_untried(const struct leader_queue *lq);
-/* Returns true if the queue's dead letter m is known to have been tried, and had no destination or
- * one at its own limit. Returns false if m or an earlier one waits for memory, disk space or a
- * quota. m may be a copy of a paged-out message. */
-bool forward_is_stuck(const struct leader_queue *lq, const struct message *m);
+/* Ends the pauses of the queue's waiting dead letters, and forgets which destinations were full. */
+void forward_try_again(struct broker *b, struct leader_queue *lq);
+/* Returns true if the dead letter m has no destination, or one at its own limit. Routes m to find
+ * that out, and charges the work. m may be a copy of a paged-out message. */
+bool forward_is_stuck(struct broker *b, const struct message *m);
 /* Returns true if the queue's dead letters are about to leave, so that they are no problem. */
 bool forward_is_flowing(const struct queue *q);
 

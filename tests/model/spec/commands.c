@@ -168,7 +168,7 @@ commands_delete(const struct copy *c)
         return is_dead_letter_of(c, queue_of(l)) && is_selected(l, c);
     if (line_is(l, "purge") && l->by == BY_AMQP091 && c->state == DEAD)
         return c->queue == queue_of(l) && c->queue->exchange != NULL && !c->is_killed &&
-               (c->was_stuck || may_be_stuck(c));
+               may_be_stuck(c);
     return (line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "msg delete") ||
             line_is(l, "job cancel")) &&
            c->queue == queue_of(l) && (c->state == WAITING || (c->state == IN_FLIGHT && is_all)) &&
@@ -220,12 +220,11 @@ purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    /* The dead letters may stay if a limit prevents the attempt to forward one of them. */
-    bool may_wait = model.has_shortage;
+    /* A dead letter that has a destination may stay if that is not full at this moment. */
     EACH_COPY (c, q)
-        may_wait |= has_quotas() && c->state == DEAD && q->exchange != NULL && may_forward(c);
-    EACH_COPY (c, q)
-        c->promises &= c->state == DEAD && may_wait ? ~(unsigned)TO_DELETE : UINT32_MAX;
+        if (c->state == DEAD && q->exchange != NULL && may_forward(c) &&
+            (model.has_shortage || has_quotas()))
+            c->promises &= ~(unsigned)TO_DELETE;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||
                     model.result->lag >= lag_of(q, b->from),
@@ -306,11 +305,9 @@ commands_begin(const struct line *l)
         return;
     }
     EACH_OBJECT (o)
-        EACH_COPY (c, o) {
-            c->was_stuck = c->state == DEAD && (c->was_stuck || may_be_stuck(c));
+        EACH_COPY (c, o)
             if (commands_delete(c))
                 mark_copy(l, c, TO_DELETE);
-        }
     if (line_is(l, "restore")) {
         restore_messages(object_named(line_text(l, "as")), q);
     } else if (line_is(l, "purge") || line_is(l, "msg purge")) {

@@ -152,7 +152,6 @@ struct copy {
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
     enum death death;  /* As a dead letter, the reason. */
     bool is_killed;    /* An operator has dead-lettered it. */
-    bool was_stuck;    /* As a dead letter, it may have lacked a destination with space. */
     bool is_operator_work;
     /* With x-expires, the time of the last request before which it had no destination. */
     uint64_t unroutable_ms;

@@ -177,7 +177,7 @@ START_TEST(a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded)
 }
 END_TEST
 
-/* The full destination has a slow consumer, or it moves before the last dead letter is tried. */
+/* The full destination has a slow consumer. If it moves instead, it may have space afterwards. */
 START_TEST(a_purge_deletes_stuck_dead_letters_while_forwarding_continues)
 {
     const bool is_moving = _i & 2;
@@ -202,8 +202,9 @@ START_TEST(a_purge_deletes_stuck_dead_letters_while_forwarding_continues)
         run_for(100, 10);
     }
     demo()->fence.phase = FENCE_NONE;
-    ck_assert_uint_eq(named("work")->counts.messages, is_moving);
-    ck_assert_uint_ge(ledger_removed(named("work"), REMOVED_DELETED), is_moving ? 90 : 20);
+    uint64_t deleted = ledger_removed(named("work"), REMOVED_DELETED);
+    ck_assert_uint_eq(named("work")->counts.messages, is_moving ? 91 : 0);
+    ck_assert(is_moving ? deleted == 0 : deleted >= 20);
 }
 END_TEST
 
