@@ -171,13 +171,16 @@ find_matches(struct broker *b,
         result->seen = progress.seen;
     if (search.code != 0 && result->count == 0)
         return search.code == FAILURE_TARGET_EXPIRES ? ST_DENIED : ST_RANGE;
-    if (status != ST_OK || q->counts.paged + range.queue->counts.paged == paged)
+    /* If the second of two copies with one id did not fit into memory, the next step visits both. */
+    bool is_split = bulk->is_redrive && !is_dry && result->count > 0 && result->has_more &&
+                    uuid_compare(&found[IN_QUEUE].fields.last, &result->seen) > 0;
+    if (status != ST_OK || (!is_split && q->counts.paged + range.queue->counts.paged == paged))
         return status;
     /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message,
      * so find the matches again. */
     range.is_resident_only = true;
     range.may_page_in = false;
-    struct uuid last = scan_copy_bound(&result->seen, true);
+    struct uuid last = is_split ? result->seen : scan_copy_bound(&result->seen, true);
     range.last = &last;
     result->count = 0;
     search.has_budget = false; /* The first scan has limited the range. */
@@ -192,7 +195,7 @@ find_matches(struct broker *b,
         if (uuid_compare(&progress.seen, &result->seen) < 0)
             result->seen = progress.seen;
     }
-    return status;
+    return is_split && result->count == 0 ? ST_NOMEM : status;
 }
 
 /* Returns true if the operation is a purge that selects messages only by state and id
