@@ -114,21 +114,29 @@ is_frozen(const struct broker *b, const struct queue *q, const struct api_reques
             fence_blocks_name(b->state, slice_of(request->target, request->target_size)));
 }
 
-/* Handles a request that needs no existing queue. Returns false for any other request. */
-static bool
-handle_management(struct broker *b, const struct queue *q, struct api_request *request)
+/* Handles a request that concerns the messages of q. */
+static void
+handle_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    if (request->operation >= API_QUEUE_CREATE && request->operation <= API_QUEUE_SOURCES)
-        api_queue(b, q, request);
-    else if (api_is_declaration(request))
-        api_declare(b, request);
-    else if (request->operation >= API_SUBSCRIPTION_CREATE)
-        api_subscription(b, q, request);
-    else if (request->operation >= API_TOPIC_CREATE)
-        api_topic(b, q, request);
+    struct leader_queue *lq = leader_queue_of(q);
+    enum api_operation operation = request->operation;
+    lq->used_ms = b->clock.time_ms;
+    if (operation == API_SEND)
+        contention_record(&b->contention, q->number, b->work.turn.account, true, b->clock.mono_ms);
+    else if (operation == API_DELETE)
+        broker_record_consumer(b, q, b->work.turn.account);
+    if (operation == API_SEND)
+        api_send(b, lq, request);
+    else if (operation == API_RECEIVE || operation == API_PEEK)
+        api_receive(b, lq, request);
+    else if (operation == API_DELETE || operation == API_EXTEND)
+        api_settle(b, lq, request);
+    else if (operation == API_PURGE)
+        api_purge(b, lq, request);
+    else if (operation >= API_MOVE_START && operation <= API_MOVE_CANCEL)
+        api_move(b, lq, request);
     else
-        return false;
-    return true;
+        api_refuse(b, request, FAILURE_COMMAND);
 }
 
 void
@@ -140,62 +148,18 @@ api_handle(struct broker *b, struct api_request *request)
     request->rpc.is_chained = false; /* A parked request does not depend on later publishes. */
     if (code == 0 && is_frozen(b, q, request))
         code = FAILURE_MOVING;
-    if (code != 0) {
+    if (code != 0)
         api_refuse(b, request, code);
-        return;
-    }
-    if (handle_management(b, q, request))
-        return;
-    if (q == NULL || (q->topic != NULL && request->operation != API_SEND)) {
+    else if (request->operation >= API_QUEUE_CREATE && request->operation <= API_QUEUE_SOURCES)
+        api_queue(b, q, request);
+    else if (api_is_declaration(request))
+        api_declare(b, request);
+    else if (request->operation >= API_SUBSCRIPTION_CREATE)
+        api_subscription(b, q, request);
+    else if (request->operation >= API_TOPIC_CREATE)
+        api_topic(b, q, request);
+    else if (q == NULL || (q->topic != NULL && request->operation != API_SEND))
         api_refuse(b, request, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
-        return;
-    }
-    leader_queue_of(q)->used_ms = b->clock.time_ms;
-    if (request->operation == API_SEND)
-        contention_record(&b->contention, q->number, b->work.turn.account, true, b->clock.mono_ms);
-    else if (request->operation == API_DELETE)
-        broker_record_consumer(b, q, b->work.turn.account);
-    switch (request->operation) {
-    case API_SEND:
-        api_send(b, leader_queue_of(q), request);
-        return;
-    case API_RECEIVE:
-    case API_PEEK:
-        api_receive(b, leader_queue_of(q), request);
-        return;
-    case API_DELETE:
-    case API_EXTEND:
-        api_settle(b, leader_queue_of(q), request);
-        return;
-    case API_PURGE:
-        api_purge(b, leader_queue_of(q), request);
-        return;
-    case API_MOVE_START:
-    case API_MOVE_LIST:
-    case API_MOVE_CANCEL:
-        api_move(b, leader_queue_of(q), request);
-        return;
-    case API_QUEUE_CREATE:
-    case API_QUEUE_SET:
-    case API_QUEUE_GET:
-    case API_QUEUE_DELETE:
-    case API_QUEUE_LIST:
-    case API_QUEUE_SOURCES:
-    case API_DECLARE:
-    case API_UNDECLARE:
-    case API_TOPIC_CREATE:
-    case API_TOPIC_SET:
-    case API_TOPIC_GET:
-    case API_TOPIC_DELETE:
-    case API_TOPIC_LIST:
-    case API_SUBSCRIPTION_CREATE:
-    case API_SUBSCRIPTION_SET:
-    case API_SUBSCRIPTION_GET:
-    case API_SUBSCRIPTION_DELETE:
-    case API_BIND:
-    case API_UNBIND:
-    case API_SUBSCRIPTION_LIST:
-        break;
-    }
-    api_refuse(b, request, FAILURE_COMMAND);
+    else
+        handle_messages(b, q, request);
 }

@@ -69,6 +69,9 @@ api_finish(struct broker *b, struct api_request *request, unsigned code, uint64_
 /* Returns the batch for which the reply to a lookup, declaration or binding must wait. A request that
  * has changed nothing does not wait for messages, although its counts include them. */
 uint64_t api_definition_batch(const struct broker *b, const struct api_request *request);
+/* Creates the queue or topic that the request describes, with its metadata in the same log entry.
+ * Returns 0 or an error code. */
+unsigned api_create(struct broker *b, struct api_request *request) MUST_USE;
 /* Compares the settings and the metadata changes of a request to create a queue or topic with the
  * existing one, q. Returns 0 if they match. Otherwise describes the difference in the request's
  * reply fields and returns FAILURE_QUEUE_DIFFERS. */

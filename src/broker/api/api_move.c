@@ -55,8 +55,5 @@ api_move(struct broker *b, struct leader_queue *lq, struct api_request *request)
         code = cancel(b, lq->queue, request);
     else
         list(lq->queue, request);
-    if (code != 0)
-        api_refuse(b, request, code);
-    else
-        api_reply(b, request, batch_barrier(b));
+    api_finish(b, request, code, batch_barrier(b));
 }

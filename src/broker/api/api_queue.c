@@ -13,6 +13,7 @@
 #include "broker/tenant/access.h"
 #include "broker/tenant/grants.h"
 #include "broker/tenant/name_walk.h"
+#include "broker/topic/topics.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -163,50 +164,53 @@ api_queue_compare(const struct queue *q, struct api_request *request)
 }
 
 static unsigned
-create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
+create_queue(struct broker *b, const struct queue_spec *spec)
 {
+    uint64_t batch;
+    enum status st = broker_create_queue(b, spec, &batch);
+    return st == ST_RANGE    ? FAILURE_QUEUES
+           : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
+                             : api_code_of(st);
+}
+
+unsigned
+api_create(struct broker *b, struct api_request *request)
+{
+    bool is_topic = request->operation == API_TOPIC_CREATE;
     struct queue_spec spec = {.name = api_queue_name(request), .tier = TIER_STANDARD};
     struct bytes map = {0};
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     for (unsigned i = 0; i < request->setting_count; i++)
         spec.settings[request->settings[i].id] = request->settings[i].value;
-    unsigned code = prepare_metadata(b, NULL, request, &map);
+    unsigned code =
+        is_in_range(request) ? prepare_metadata(b, NULL, request, &map) : FAILURE_SETTING;
     if (code == 0) {
+        uint64_t number = b->state->next_queue;
         batch_pin(b);
-        enum status st = broker_create_queue(b, &spec, ret_batch);
-        if (st == ST_OK)
-            (void)broker_metadata_store(b, state_queue_by_name(b->state, spec.name),
+        code = is_topic ? broker_create_topic(b, &spec) : create_queue(b, &spec);
+        if (code == 0)
+            (void)broker_metadata_store(b, state_queue(b->state, number),
                                         slice_of(map.data, map.size));
         batch_unpin(b);
-        code = st == ST_RANGE    ? FAILURE_QUEUES
-               : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
-                                 : api_code_of(st);
     }
     bytes_fini(&map);
     request->is_new = code == 0;
     return code;
 }
 
-static void
+static unsigned
 create(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    uint64_t batch = 0;
-    unsigned code;
-    if (!add_target(b, request)) {
-        code = FAILURE_NO_TARGET;
-    } else if (!is_in_range(request)) {
-        code = FAILURE_SETTING;
-    } else if (q != NULL) {
-        code = api_queue_compare(q, request);
-        if (code == 0 && request->target_size > 0)
-            grants_repeat_target(b, q);
-        batch = api_definition_batch(b, request);
-    } else if (is_target_denied(b, NULL, request)) {
-        code = FAILURE_REDRIVE_DENIED;
-    } else {
-        code = create_new(b, request, &batch);
-    }
-    api_finish(b, request, code, batch);
+    if (!add_target(b, request))
+        return FAILURE_NO_TARGET;
+    if (!is_in_range(request))
+        return FAILURE_SETTING;
+    if (q == NULL)
+        return is_target_denied(b, NULL, request) ? FAILURE_REDRIVE_DENIED : api_create(b, request);
+    unsigned code = api_queue_compare(q, request);
+    if (code == 0 && request->target_size > 0)
+        grants_repeat_target(b, q);
+    return code;
 }
 
 unsigned
@@ -341,18 +345,20 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
 void
 api_queue(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    if (request->operation == API_QUEUE_CREATE)
-        create(b, q, request);
-    else if (request->operation == API_QUEUE_LIST)
+    if (request->operation == API_QUEUE_CREATE) {
+        unsigned code = create(b, q, request);
+        api_finish(b, request, code, api_definition_batch(b, request));
+    } else if (request->operation == API_QUEUE_LIST) {
         list(b, NULL, request);
-    else if (q == NULL)
+    } else if (q == NULL) {
         api_refuse(b, request, FAILURE_NO_QUEUE);
-    else if (request->operation == API_QUEUE_SET)
+    } else if (request->operation == API_QUEUE_SET) {
         set(b, q, request);
-    else if (request->operation == API_QUEUE_GET)
+    } else if (request->operation == API_QUEUE_GET) {
         get(b, q, request);
-    else if (request->operation == API_QUEUE_DELETE)
+    } else if (request->operation == API_QUEUE_DELETE) {
         delete (b, request);
-    else
+    } else {
         list(b, q, request);
+    }
 }

@@ -120,7 +120,7 @@ repeat_messages(struct broker *b, const struct queue *q, struct api_request *req
     for (unsigned i = 0; i < count; i++) {
         uint64_t batch = lease_extend(b, messages[i], secs, false, api_credential(request));
         messages[i]->poller = poller;
-        required_batch = batch > required_batch ? batch : required_batch;
+        required_batch = max_u64(required_batch, batch);
         if (has_reply_space(request))
             describe(b, messages[i], &request->messages[request->message_count++]);
     }
@@ -156,7 +156,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         uint64_t batch =
             lease_begin(b, m, secs, api_credential(request), attempts_lease_value(request));
         m->poller = poller;
-        required_batch = batch > required_batch ? batch : required_batch;
+        required_batch = max_u64(required_batch, batch);
         describe(b, m, &request->messages[request->message_count++]);
     }
     if (request->attempt != 0 && request->message_count > 0)
@@ -289,12 +289,6 @@ reply_empty(struct broker *b, struct api_request *request)
 
 /* --- Long polls --- */
 
-static struct poll *
-poll_of(struct map_node *node)
-{
-    return CONTAINER_OF(node, struct poll, in_polls);
-}
-
 static bool
 is_of_conn(const void *key, const struct map_node *node)
 {
@@ -395,7 +389,7 @@ poll_forget(struct broker *b, const struct rpc_msg *closed)
 {
     struct map_node *node;
     while ((node = map_find(&b->polls, map_hash_u64(closed->conn), closed, is_of_conn)) != NULL)
-        rpc_free(&poll_take(b, poll_of(node))->rpc);
+        rpc_free(&poll_take(b, CONTAINER_OF(node, struct poll, in_polls))->rpc);
 }
 
 /* Takes the polls that came through the gateway `origin` out of the list `from`, and
@@ -590,8 +584,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
 {
     const struct queue *q = lq->queue;
     uint64_t wait_secs = request->has_wait ? request->wait_secs : q->settings[SETTING_WAIT_SECS];
-    if (wait_secs > LIMIT_WAIT_SECS)
-        wait_secs = LIMIT_WAIT_SECS;
+    wait_secs = min_u64(wait_secs, LIMIT_WAIT_SECS);
     if (wait_secs == 0 && request->operation == API_RECEIVE)
         broker_record_consumer(b, q, b->work.turn.account);
     lq->polled_ms = b->clock.time_ms;

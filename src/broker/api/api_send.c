@@ -107,10 +107,8 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
         /* If an ordered queue was too full for a message, a smaller one must not overtake it. */
         if (i > 0 && is_atomic && q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED)
             request->results[i].code = request->results[i - 1].code;
-        if (request->results[i].code == 0) {
-            uint64_t batch = send_one(b, lq, request, i);
-            required_batch = batch > required_batch ? batch : required_batch;
-        }
+        if (request->results[i].code == 0)
+            required_batch = max_u64(required_batch, send_one(b, lq, request, i));
         if (request->results[i].code != 0)
             rejections_add(b, lq->queue, request->results[i].code, 1);
     }

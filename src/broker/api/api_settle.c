@@ -290,7 +290,7 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
             batch = extend(b, m, request, i);
         else
             batch = finish(b, lq, m, identity_name(&request->identity));
-        required_batch = batch > required_batch ? batch : required_batch;
+        required_batch = max_u64(required_batch, batch);
     }
     api_reply(b, request, required_batch);
     dispatch(b, lq);

@@ -4,40 +4,12 @@
 
 #include "base/mem.h"
 #include "base/topic_name.h"
-#include "broker/admin/metadata.h"
 #include "broker/internal.h"
 #include "broker/tenant/name_walk.h"
-#include "broker/topic/topics.h"
+#include "queue/metadata_fields.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
-
-static unsigned
-create_new(struct broker *b, struct api_request *request)
-{
-    struct queue_spec spec = {.name = api_queue_name(request), .tier = TIER_STANDARD};
-    struct bytes map = {0};
-    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
-    for (unsigned i = 0; i < request->setting_count; i++) {
-        const struct api_setting *setting = &request->settings[i];
-        const struct setting_info *info = setting_info(setting->id);
-        if (setting->value < info->min || setting->value > info->max)
-            return FAILURE_SETTING;
-        spec.settings[setting->id] = setting->value;
-    }
-    unsigned code = broker_metadata_prepare(
-        b, NULL, slice_of(request->changes.data, request->changes.size), &map);
-    if (code == 0) {
-        batch_pin(b);
-        code = broker_create_topic(b, &spec);
-        if (code == 0)
-            (void)broker_metadata_store(b, state_topic_by_name(b->state, spec.name),
-                                        slice_of(map.data, map.size));
-        batch_unpin(b);
-    }
-    bytes_fini(&map);
-    request->is_new = code == 0;
-    return code;
-}
 
 static unsigned
 describe(const struct broker *b, const struct queue *topic, struct api_request *request)
@@ -94,7 +66,7 @@ api_topic(struct broker *b, const struct queue *topic, struct api_request *reque
     if (request->operation == API_TOPIC_LIST) {
         list(b, request);
     } else if (request->operation == API_TOPIC_CREATE) {
-        code = topic != NULL ? api_queue_compare(topic, request) : create_new(b, request);
+        code = topic != NULL ? api_queue_compare(topic, request) : api_create(b, request);
         batch = api_definition_batch(b, request);
     } else if (topic == NULL) {
         code = FAILURE_NO_TOPIC;
