@@ -26,7 +26,6 @@
 #include "broker/tenant/authz.h"
 #include "broker/timer.h"
 #include "queue/message/bulk.h"
-#include "queue/record/record_check.h"
 
 #include <assert.h>
 #include <string.h>
@@ -232,28 +231,15 @@ admin_settings_changed(struct broker *b, struct leader_queue *lq)
 static void
 set_config(struct broker *b, struct client *c, struct request *r)
 {
+    struct slice name = slice_from_text(c->lq->queue->name);
+    uint64_t batch = 0;
     unsigned code = r->code != 0 ? r->code : check_settings(r);
-    if (code != 0) {
+    if (code == 0)
+        code = api_code_of(broker_set_settings(b, name, &r->admin->settings, &batch));
+    if (code != 0)
         refuse(b, c, r, code);
-        return;
-    }
-    struct record record;
-    record.type = RECORD_SETTINGS_SET;
-    record.queue = c->lq->queue->number;
-    record.settings = r->admin->settings;
-    code = api_code_of(record_check(&record, b->state->format_version));
-    if (code != 0) {
-        refuse(b, c, r, code);
-        return;
-    }
-    stats_end_intervals(b, c->lq->queue, &record.settings);
-    uint64_t timestamp_ms = batch_begin(b, true);
-    audit_record(b, &record);
-    state_apply_record(b->state, &record, timestamp_ms);
-    batch_add(b, c->lq, &record);
-    batch_set_config(b);
-    admin_settings_changed(b, c->lq);
-    reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));
+    else
+        reply_ok(b, c, r, REPLY_STATUS, batch);
 }
 
 void
@@ -350,97 +336,6 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
     remote->queue_number = c->lq->queue->number;
     memcpy(remote->queue, c->lq->queue->name, strlen(c->lq->queue->name) + 1);
     reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
-}
-
-static bool
-changes_queue(enum admin_command command)
-{
-    return command == ADMIN_ADDMSG || command == ADMIN_SETCFG || command == ADMIN_DELMSG ||
-           command == ADMIN_MOVETODLQ || command == ADMIN_DELDLQMSG || command == ADMIN_REDRIVE ||
-           command == ADMIN_PURGE;
-}
-
-/* Returns 0, or the reason why the request cannot cover all dead letters of the client's queue.
- * A history request is limited to that queue instead, because it also applies to live messages. */
-static unsigned
-check_dead_letters(struct broker *b, const struct client *c, struct admin_fields *fields)
-{
-    const struct queue *q = c->lq->queue;
-    const struct queue *dlq = dead_letters_shared_queue(b->state, q);
-    if (!authz_covers_shared(fields))
-        return 0;
-    bool is_allowed =
-        authz_allow_shared(b, client_credential(c), q, authz_needed_for(fields->command));
-    if (fields->command == ADMIN_HISTORY) {
-        fields->is_detailed = is_allowed;
-        return 0;
-    }
-    if (!is_allowed)
-        return FAILURE_DENIED;
-    if (dlq != NULL && queue_is_frozen(dlq) && changes_queue(fields->command))
-        return FAILURE_MOVING;
-    struct json_writer w;
-    bytes_clear(&fields->members); /* A request that waits for the disk is checked again. */
-    json_write_begin(&w, &fields->members);
-    dead_letters_report_left(b->state, q, &w, "", NULL);
-    return dead_letters_are_foreign(b->state, q) ? FAILURE_IS_DLQ : 0;
-}
-
-void
-admin_handle(struct broker *b, struct client *c, struct request *r)
-{
-    if (!authz_allow(b, c, r->admin->command)) {
-        refuse(b, c, r, lowest(r, FAILURE_DENIED));
-        return;
-    }
-    if (queue_is_frozen(c->lq->queue) && changes_queue(r->admin->command)) {
-        refuse(b, c, r, lowest(r, FAILURE_MOVING));
-        return;
-    }
-    unsigned code = check_dead_letters(b, c, r->admin);
-    if (code != 0) {
-        refuse(b, c, r, lowest(r, code));
-        return;
-    }
-    switch (r->admin->command) {
-    case ADMIN_REMOTE:
-        pass_to_node(b, c, r);
-        return;
-    case ADMIN_GETLIVESTATS:
-        live_stats(b, c, r);
-        return;
-    case ADMIN_ADDMSG:
-        add_message(b, c, r);
-        return;
-    case ADMIN_SETCFG:
-        set_config(b, c, r);
-        return;
-    case ADMIN_DELMSG:
-    case ADMIN_MOVETODLQ:
-    case ADMIN_DELDLQMSG:
-        handle_removal(b, c, r);
-        return;
-    case ADMIN_REDRIVE:
-    case ADMIN_PURGE:
-        admin_bulk(b, c, r);
-        return;
-    case ADMIN_AUDIT:
-    case ADMIN_NOTIFICATIONS:
-    case ADMIN_HISTORY:
-    case ADMIN_GETSTATS:
-    case ADMIN_GETUSAGE:
-    case ADMIN_GETMSGS:
-    case ADMIN_GETMSG:
-    case ADMIN_GETDLQMSGS:
-    case ADMIN_GETDLQMSG:
-    case ADMIN_GETCFG:
-        break;
-    }
-    code = read_command(b, c, r);
-    if (code != 0)
-        refuse_or_park(b, c, r, code);
-    else
-        reply_ok(b, c, r, r->reply.shape, batch_barrier(b));
 }
 
 /* --- Redrive and purge --- */
@@ -544,8 +439,8 @@ run_bulk(struct broker *b, struct client *c, struct request *r, uint64_t *ret_re
     return ST_OK;
 }
 
-void
-admin_bulk(struct broker *b, struct client *c, struct request *r)
+static void
+handle_bulk(struct broker *b, struct client *c, struct request *r)
 {
     uint64_t required_batch = 0;
     bool needs_task = r->admin->command == ADMIN_REDRIVE && !r->admin->bulk.is_dry &&
@@ -557,4 +452,97 @@ admin_bulk(struct broker *b, struct client *c, struct request *r)
         refuse_or_park(b, c, r, code);
     else
         reply_ok(b, c, r, REPLY_BULK, required_batch);
+}
+
+/* --- Dispatch --- */
+
+static bool
+changes_queue(enum admin_command command)
+{
+    return command == ADMIN_ADDMSG || command == ADMIN_SETCFG || command == ADMIN_DELMSG ||
+           command == ADMIN_MOVETODLQ || command == ADMIN_DELDLQMSG || command == ADMIN_REDRIVE ||
+           command == ADMIN_PURGE;
+}
+
+/* Returns 0, or the reason why the request cannot cover all dead letters of the client's queue.
+ * A history request is limited to that queue instead, because it also applies to live messages. */
+static unsigned
+check_dead_letters(struct broker *b, const struct client *c, struct admin_fields *fields)
+{
+    const struct queue *q = c->lq->queue;
+    const struct queue *dlq = dead_letters_shared_queue(b->state, q);
+    if (!authz_covers_shared(fields))
+        return 0;
+    bool is_allowed =
+        authz_allow_shared(b, client_credential(c), q, authz_needed_for(fields->command));
+    if (fields->command == ADMIN_HISTORY) {
+        fields->is_detailed = is_allowed;
+        return 0;
+    }
+    if (!is_allowed)
+        return FAILURE_DENIED;
+    if (dlq != NULL && queue_is_frozen(dlq) && changes_queue(fields->command))
+        return FAILURE_MOVING;
+    struct json_writer w;
+    bytes_clear(&fields->members); /* A request that waits for the disk is checked again. */
+    json_write_begin(&w, &fields->members);
+    dead_letters_report_left(b->state, q, &w, "", NULL);
+    return dead_letters_are_foreign(b->state, q) ? FAILURE_IS_DLQ : 0;
+}
+
+void
+admin_handle(struct broker *b, struct client *c, struct request *r)
+{
+    if (!authz_allow(b, c, r->admin->command)) {
+        refuse(b, c, r, lowest(r, FAILURE_DENIED));
+        return;
+    }
+    if (queue_is_frozen(c->lq->queue) && changes_queue(r->admin->command)) {
+        refuse(b, c, r, lowest(r, FAILURE_MOVING));
+        return;
+    }
+    unsigned code = check_dead_letters(b, c, r->admin);
+    if (code != 0) {
+        refuse(b, c, r, lowest(r, code));
+        return;
+    }
+    switch (r->admin->command) {
+    case ADMIN_REMOTE:
+        pass_to_node(b, c, r);
+        return;
+    case ADMIN_GETLIVESTATS:
+        live_stats(b, c, r);
+        return;
+    case ADMIN_ADDMSG:
+        add_message(b, c, r);
+        return;
+    case ADMIN_SETCFG:
+        set_config(b, c, r);
+        return;
+    case ADMIN_DELMSG:
+    case ADMIN_MOVETODLQ:
+    case ADMIN_DELDLQMSG:
+        handle_removal(b, c, r);
+        return;
+    case ADMIN_REDRIVE:
+    case ADMIN_PURGE:
+        handle_bulk(b, c, r);
+        return;
+    case ADMIN_AUDIT:
+    case ADMIN_NOTIFICATIONS:
+    case ADMIN_HISTORY:
+    case ADMIN_GETSTATS:
+    case ADMIN_GETUSAGE:
+    case ADMIN_GETMSGS:
+    case ADMIN_GETMSG:
+    case ADMIN_GETDLQMSGS:
+    case ADMIN_GETDLQMSG:
+    case ADMIN_GETCFG:
+        break;
+    }
+    code = read_command(b, c, r);
+    if (code != 0)
+        refuse_or_park(b, c, r, code);
+    else
+        reply_ok(b, c, r, r->reply.shape, batch_barrier(b));
 }

@@ -44,9 +44,4 @@ void admin_dead_letter_damaged(struct broker *b, const struct queue *q);
  * the pushes. */
 void admin_subscribe(struct broker *b, struct client *c, uint32_t secs);
 
-struct request;
-
-/* Runs a redrive or purge request and replies to it. Takes ownership of r. */
-void admin_bulk(struct broker *b, struct client *c, struct request *r);
-
 #endif

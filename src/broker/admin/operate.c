@@ -48,23 +48,21 @@ broker_is_host_label(struct slice name)
     return name.size <= LIMIT_HOST_LABEL_BYTES;
 }
 
-static enum status
-check_name(struct slice stored)
+static bool
+is_valid_name(struct slice stored)
 {
     struct slice name = name_plain(stored);
     for (size_t i = 0; i < name.size; i++)
         if (!name_allows_byte(name.data[i]))
-            return ST_INVALID;
-    if (name.size == 0 ||
-        name.size > (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES))
-        return ST_INVALID;
-    return ST_OK;
+            return false;
+    return name.size > 0 &&
+           name.size <= (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES);
 }
 
 bool
 operate_is_queue_name(struct slice name)
 {
-    return !name_is_topic(name) && check_name(name) == ST_OK;
+    return !name_is_topic(name) && is_valid_name(name);
 }
 
 /* Returns true if the record concerns a transient queue or topic. */
@@ -169,8 +167,7 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
     const struct state *s = b->state;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    enum status status = check_name(spec->name);
-    if (status != ST_OK || (name_is_reserved(spec->name) && !spec->may_be_reserved))
+    if (!is_valid_name(spec->name) || (name_is_reserved(spec->name) && !spec->may_be_reserved))
         return ST_INVALID;
     if (state_queue_by_name(s, spec->name) != NULL)
         return ST_EXISTS;
@@ -178,7 +175,7 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
         return ST_RANGE;
     struct record record;
     init_create_record(b, spec, &record);
-    status = record_check(&record, s->format_version);
+    enum status status = record_check(&record, s->format_version);
     if (status != ST_OK)
         return status;
     return b->is_full ? ST_FULL : ST_OK;

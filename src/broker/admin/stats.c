@@ -45,8 +45,7 @@ leader_queue_live(const struct broker *b,
 static uint64_t
 period_secs(const struct leader_queue *lq, enum setting_id id)
 {
-    uint64_t secs = lq->queue->settings[id];
-    return secs > 0 ? secs : 1;
+    return max_u64(lq->queue->settings[id], 1);
 }
 
 static void
@@ -71,9 +70,7 @@ is_missing(const struct broker *b,
            enum setting_id id)
 {
     uint64_t period_ms = 1000 * period_secs(lq, id);
-    uint64_t last_ms = 1000 * stats_history_last(rows).at_secs;
-    if (last_ms < lq->queue->created_ms)
-        last_ms = lq->queue->created_ms;
+    uint64_t last_ms = max_u64(1000 * stats_history_last(rows).at_secs, lq->queue->created_ms);
     return b->clock.time_ms % period_ms < MISSED_MS &&
            last_ms / period_ms < b->clock.time_ms / period_ms;
 }

@@ -167,15 +167,12 @@ task_runners_drop(struct broker *b, struct leader_queue *lq)
 static void
 decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
 {
-    struct record record;
-    record.type = RECORD_TASK_SET;
-    record.queue = lq->queue->number;
-    record.task = *task;
+    const struct record record = {
+        .type = RECORD_TASK_SET, .queue = lq->queue->number, .task = *task};
     /* Use the current time, so that messages dead-lettered after this record do not get
      * a timestamp from before it. */
     batch_begin_now(b, true);
-    task_set(b->state, lq->queue, task);
-    batch_add(b, lq, &record);
+    batch_apply(b, lq, true, &record);
 }
 
 /* Counts the messages that a move leaves in q. */
@@ -685,15 +682,10 @@ limited_queue(const struct broker *b, const struct queue *q, enum task_kind kind
 static void
 store_daily(struct broker *b, const struct queue *q, const struct daily_tasks *counts)
 {
-    if (memcmp(counts, &q->daily_tasks, sizeof *counts) == 0)
-        return;
-    struct record record;
-    record.type = RECORD_DAILY_TASKS;
-    record.queue = q->number;
-    record.daily_tasks = *counts;
-    batch_begin(b, true);
-    task_set_daily(b->state, leader_queue_of(q)->queue, counts);
-    batch_add(b, leader_queue_of(q), &record);
+    const struct record record = {
+        .type = RECORD_DAILY_TASKS, .queue = q->number, .daily_tasks = *counts};
+    if (memcmp(counts, &q->daily_tasks, sizeof *counts) != 0)
+        batch_apply(b, leader_queue_of(q), true, &record);
 }
 
 unsigned
@@ -729,7 +721,7 @@ plan_replay(const struct broker *b,
         return FAILURE_PAUSED;
     const struct topic *t = sub->topic->topic;
     task->topic = sub->topic->number;
-    uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
+    uint64_t now_ms = max_u64(b->clock.time_ms, t->last_ms);
     if (spec->before_ms == 0 || spec->before_ms > now_ms)
         task->before_ms = now_ms + 1;
     task->from_ms = topic_start_ms(b, sub->topic, spec->from_ms);

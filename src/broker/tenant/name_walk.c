@@ -48,8 +48,7 @@ compare_target(const struct name_walk *w, const struct name_entry *e)
 {
     if (w->index != NAMES_OF_DEAD_SOURCES)
         return 0;
-    uint64_t target = e->queue->settings[SETTING_DEAD_LETTER_QUEUE];
-    return (w->dead_target > target) - (w->dead_target < target);
+    return compare_u64(w->dead_target, e->queue->settings[SETTING_DEAD_LETTER_QUEUE]);
 }
 
 static int
@@ -60,7 +59,7 @@ compare_cb(const void *key, const struct tree_node *node)
     int order = compare_target(w, &e);
     if (order == 0)
         order = slice_compare(w->at.name, e.name);
-    return order != 0 ? order : (w->at.part > e.part) - (w->at.part < e.part);
+    return order != 0 ? order : compare_u64(w->at.part, e.part);
 }
 
 /* Returns the first node that sorts after the name and the part, or NULL. */

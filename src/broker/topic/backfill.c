@@ -265,15 +265,11 @@ subscription_move(struct broker *b,
                   bool is_sync)
 {
     struct leader_queue *lq = sub->queue == NULL ? NULL : leader_queue_of(sub->queue);
-    struct record record;
-    record.type = RECORD_SUBSCRIPTION_SEEK;
-    record.queue = sub->topic->number;
-    record.subscription =
-        (struct subscription_fields){.queue = sub->fields.queue, .position = *position};
-    batch_begin(b, is_sync);
-    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue),
-                      &record.subscription.position);
-    batch_add(b, lq, &record);
+    const struct record record = {
+        .type = RECORD_SUBSCRIPTION_SEEK,
+        .queue = sub->topic->number,
+        .subscription = {.queue = sub->fields.queue, .position = *position}};
+    batch_apply(b, lq, is_sync, &record);
     if (lq != NULL)
         notifications_schedule(b, lq);
     catch_up_update(b, sub);
@@ -359,7 +355,7 @@ request_read(struct broker *b, struct backfill *f, uint64_t position, bool is_dr
     const struct queue *topic = state_queue(b->state, f->topic);
     const struct archive_segment *segment = topic_segment_at(topic->topic, position);
     uint32_t offset = (uint32_t)(position - segment->start.position);
-    uint32_t wanted = f->need_bytes > ARCHIVE_READ_BYTES ? f->need_bytes : ARCHIVE_READ_BYTES;
+    uint64_t wanted = max_u64(f->need_bytes, ARCHIVE_READ_BYTES);
     f->read.class = class;
     f->read.timer = f->timer;
     f->read.batch =

@@ -513,13 +513,8 @@ uint64_t
 fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
 {
     uint64_t before = topic_archive_bytes(q->topic);
-    struct record record;
-    record.type = RECORD_TOPIC_TRIM;
-    record.queue = q->number;
-    record.count = count;
-    batch_begin(b, true);
-    topic_trim(b->state, q, count);
-    batch_add(b, leader_queue_of(q), &record);
+    const struct record record = {.type = RECORD_TOPIC_TRIM, .queue = q->number, .count = count};
+    batch_apply(b, leader_queue_of(q), true, &record);
     uint64_t dropped_bytes = before - topic_archive_bytes(q->topic);
     b->disk.archived_bytes -= (int64_t)dropped_bytes;
     return dropped_bytes;

@@ -54,14 +54,12 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     unsigned code = topics_check_queue(b, &stored, 1);
     if (code != 0)
         return code;
-    struct record record;
     batch_pin(b);
-    record.type = RECORD_TOPIC_CREATE;
-    record.queue = operate_create_queue(b, &stored)->number;
-    operate_apply(b, &record);
-    audit_creation(b, state_queue(b->state, record.queue));
-    if (topic_is_exchange(state_queue(b->state, record.queue)))
-        grants_record_target(b, state_queue(b->state, record.queue));
+    const struct queue *q = operate_create_queue(b, &stored);
+    operate_apply(b, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = q->number});
+    audit_creation(b, q);
+    if (topic_is_exchange(q))
+        grants_record_target(b, q);
     batch_unpin(b);
     return 0;
 }
@@ -599,7 +597,6 @@ create_dedicated(struct broker *b, const struct subscription_spec *spec, bool is
     char dlq_name[LIMIT_QUEUE_NAME_BYTES];
     struct queue_spec queue = spec->queue;
     struct record subscribe;
-    struct record dedicate;
     unsigned code = name_is_topic(queue.name) ? FAILURE_NAME : topics_check_queue(b, &queue, 1);
     if (code != 0)
         return code;
@@ -618,13 +615,12 @@ create_dedicated(struct broker *b, const struct subscription_spec *spec, bool is
         return code;
     batch_pin(b);
     queue.settings[SETTING_DEAD_LETTER_QUEUE] = operate_create_queue(b, &dlq)->number;
-    dedicate.type = RECORD_QUEUE_DEDICATE;
-    dedicate.queue = operate_create_queue(b, &queue)->number;
-    operate_apply(b, &dedicate);
+    const struct queue *q = operate_create_queue(b, &queue);
+    operate_apply(b, &(struct record){.type = RECORD_QUEUE_DEDICATE, .queue = q->number});
     if (is_bound)
         store_new(b, &subscribe, true);
     else
-        audit_creation(b, state_queue(b->state, dedicate.queue));
+        audit_creation(b, q);
     batch_unpin(b);
     return 0;
 }

@@ -59,9 +59,7 @@ compare_nodes(const struct tree_node *x, const struct tree_node *y)
     const struct subscription *a = CONTAINER_OF(x, struct subscription, in_state);
     const struct subscription *b = CONTAINER_OF(y, struct subscription, in_state);
     int order = slice_compare(a->fields.queue, b->fields.queue);
-    return order != 0
-               ? order
-               : (a->topic->number > b->topic->number) - (a->topic->number < b->topic->number);
+    return order != 0 ? order : compare_u64(a->topic->number, b->topic->number);
 }
 
 static int
