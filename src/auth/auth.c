@@ -7,6 +7,7 @@
 #include "base/container/heap.h"
 #include "base/container/map.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #include <assert.h>
 #include <string.h>
@@ -17,8 +18,8 @@ struct pending_failure {
 };
 
 struct auth {
-    struct throttle *sources;
-    struct throttle *names;
+    struct throttle sources;
+    struct throttle names;
     struct heap failures; /* Ordered by the time at which the reply is due. */
     uint64_t failure_count;
 };
@@ -27,8 +28,6 @@ struct auth *
 auth_new(void)
 {
     struct auth *a = mem_calloc(1, sizeof *a);
-    a->sources = throttle_new();
-    a->names = throttle_new();
     heap_init(&a->failures);
     return a;
 }
@@ -42,8 +41,6 @@ auth_free(struct auth *a)
     while (auth_pop_failure(a, UINT64_MAX, &conn))
         continue;
     heap_fini(&a->failures);
-    throttle_free(a->sources);
-    throttle_free(a->names);
     mem_free(a);
 }
 
@@ -62,12 +59,12 @@ static void
 add_failure(struct auth *a, const struct verify *v, uint64_t now_ms)
 {
     uint64_t source_ms =
-        throttle_failed(a->sources, map_hash(v->source, LOGIN_SOURCE_BYTES), now_ms);
-    uint64_t name_ms = throttle_failed(a->names, name_key(v), now_ms);
+        throttle_failed(&a->sources, map_hash(v->source, LOGIN_SOURCE_BYTES), now_ms);
+    uint64_t name_ms = throttle_failed(&a->names, name_key(v), now_ms);
     struct pending_failure *failure = mem_calloc(1, sizeof *failure);
     failure->conn = v->conn;
     a->failure_count++;
-    heap_insert(&a->failures, &failure->node, now_ms + (source_ms > name_ms ? source_ms : name_ms));
+    heap_insert(&a->failures, &failure->node, now_ms + max_u64(source_ms, name_ms));
 }
 
 enum status

@@ -17,14 +17,11 @@
 #define THROTTLE_SLOTS   4096 /* Must be a power of two. */
 
 /* Keys that share a slot are counted together. This only delays their failures slightly
- * more, and the table needs no maintenance. */
+ * more, and the table needs no maintenance. A zeroed throttle has no recorded failures. */
 struct throttle {
     uint64_t empty_ms[THROTTLE_SLOTS]; /* The time at which the bucket is empty. */
 };
 
-/* Creates a throttle with no recorded failures. */
-struct throttle *throttle_new(void);
-void throttle_free(struct throttle *t); /* Frees the throttle. Accepts NULL. */
 /* Records a failed login and returns the delay of its reply in ms, measured from the
  * arrival of the request. key is a keyed hash of the address or username. now_ms is
  * monotonic and greater than 0. */

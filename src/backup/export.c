@@ -174,9 +174,8 @@ compare_keys(const void *x, const void *y)
 {
     const struct merge_key *a = x;
     const struct merge_key *b = y;
-    if (a->ready_ms != b->ready_ms)
-        return a->ready_ms < b->ready_ms ? -1 : 1;
-    return (a->order > b->order) - (a->order < b->order);
+    int order = compare_u64(a->ready_ms, b->ready_ms);
+    return order != 0 ? order : compare_u64(a->order, b->order);
 }
 
 static int
@@ -194,7 +193,7 @@ compare_cursors(const struct tree_node *x, const struct tree_node *y)
     const struct segment_cursor *a = CONTAINER_OF(x, struct segment_cursor, in_cursors);
     const struct segment_cursor *b = CONTAINER_OF(y, struct segment_cursor, in_cursors);
     int order = compare_keys(&a->key, &b->key);
-    return order != 0 ? order : (a->end > b->end) - (a->end < b->end);
+    return order != 0 ? order : compare_u64(a->end, b->end);
 }
 
 /* Writes a message of e->queues[index], whose stored form is `encoded`.

@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "raft/disk/format.h"
 
 #include <assert.h>
@@ -222,10 +223,9 @@ parse_header(struct backup_reader *r, struct slice s)
 static enum status
 parse_chunk_header(struct backup_reader *r, struct slice s)
 {
-    uint64_t want = r->left < SNAPSHOT_CHUNK_BYTES ? r->left : SNAPSHOT_CHUNK_BYTES;
     memcpy(r->chunk_header, s.data, sizeof r->chunk_header);
     r->chunk_bytes = get_u32(s.data);
-    if (r->chunk_bytes != want)
+    if (r->chunk_bytes != min_u64(r->left, SNAPSHOT_CHUNK_BYTES))
         return fail(r, ST_CORRUPT, "corrupt chunk: its size is wrong");
     r->part = PART_CHUNK;
     return ST_OK;
@@ -268,68 +268,43 @@ parse_end(struct backup_reader *r, struct slice s)
     return ST_OK;
 }
 
-static size_t
-part_size(const struct backup_reader *r)
-{
-    switch (r->part) {
-    case PART_HEADER:
-        return BACKUP_HEADER_BYTES;
-    case PART_CHUNK_HEADER:
-        return SNAPSHOT_CHUNK_HEADER;
-    case PART_CHUNK:
-        return r->chunk_bytes;
-    case PART_END:
-        return BACKUP_END_BYTES;
-    case PART_NOTHING:
-        break;
-    }
-    return 0;
-}
+static const struct {
+    size_t size_bytes; /* 0 for a chunk, whose header gives its size. */
+    enum status (*parse)(struct backup_reader *r, struct slice s);
+} PARTS[PART_NOTHING] = {
+    [PART_HEADER] = {BACKUP_HEADER_BYTES, parse_header},
+    [PART_CHUNK_HEADER] = {SNAPSHOT_CHUNK_HEADER, parse_chunk_header},
+    [PART_CHUNK] = {0, parse_chunk},
+    [PART_END] = {BACKUP_END_BYTES, parse_end},
+};
 
-static enum status
+/* Stores any error in r->status. */
+static void
 parse_part(struct backup_reader *r, struct slice s)
 {
-    enum status st = ST_CORRUPT;
-    switch (r->part) {
-    case PART_HEADER:
-        st = parse_header(r, s);
-        break;
-    case PART_CHUNK_HEADER:
-        st = parse_chunk_header(r, s);
-        break;
-    case PART_CHUNK:
-        st = parse_chunk(r, s);
-        break;
-    case PART_END:
-        st = parse_end(r, s);
-        break;
-    case PART_NOTHING:
-        break;
-    }
+    (void)PARTS[r->part].parse(r, s);
     r->crc = crc32c(r->crc, s.data, s.size);
     r->offset += s.size;
-    return st;
 }
 
 enum status
 backup_reader_feed(struct backup_reader *r, struct slice chunk)
 {
     while (r->status == ST_OK && chunk.size > 0) {
-        size_t size = part_size(r);
-        if (size == 0)
+        if (r->part == PART_NOTHING)
             return fail(r, ST_CORRUPT, "unexpected data follows the end record");
-        size_t missing = size - r->pending.size;
-        size_t part = chunk.size < missing ? chunk.size : missing;
+        size_t size = r->part == PART_CHUNK ? r->chunk_bytes : PARTS[r->part].size_bytes;
+        size_t part = min_u64(chunk.size, size - r->pending.size);
         if (r->pending.size == 0 && part == size) {
-            (void)parse_part(r, slice_of(chunk.data, size));
+            parse_part(r, slice_of(chunk.data, size));
         } else {
             bytes_put(&r->pending, chunk.data, part);
             if (r->pending.size == size) {
-                (void)parse_part(r, slice_of(r->pending.data, size));
+                parse_part(r, slice_of(r->pending.data, size));
                 bytes_clear(&r->pending);
             }
         }
-        chunk = slice_of(chunk.data + part, chunk.size - part);
+        chunk = slice_after(chunk, part);
     }
     return r->status;
 }

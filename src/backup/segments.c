@@ -152,13 +152,14 @@ compare_cb(const void *a, const void *b)
     return segment_name_compare(*(const struct segment_name *)a, *(const struct segment_name *)b);
 }
 
-static const struct carried *
-find(const struct loaded_backup *l, enum store_kind kind, struct segment_name name)
+uint64_t
+backup_segment_offset(const struct loaded_backup *l, enum store_kind kind, struct segment_name name)
 {
     const struct bytes *offsets = &l->segment_offsets[kind];
     size_t count = offsets->size / sizeof(struct carried);
-    return count == 0 ? NULL
-                      : bsearch(&name, offsets->data, count, sizeof(struct carried), compare_cb);
+    const struct carried *carried =
+        count == 0 ? NULL : bsearch(&name, offsets->data, count, sizeof *carried, compare_cb);
+    return carried == NULL ? 0 : carried->offset;
 }
 
 /* Returns the archive position from which the backup must contain the segments of topic q. */
@@ -177,7 +178,7 @@ backup_check_segments(const struct backup_options *o, const struct loaded_backup
         unsigned long long messages = 0;
         for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
              g = backlog_file_after(q, g->id)) {
-            if (find(l, STORE_BACKLOG, backlog_listed(g).name) != NULL)
+            if (backup_segment_offset(l, STORE_BACKLOG, backlog_listed(g).name) != 0)
                 continue;
             segments++;
             messages += backlog_message_count(g);
@@ -199,19 +200,13 @@ backup_check_segments(const struct backup_options *o, const struct loaded_backup
     return EXIT_DONE;
 }
 
-uint64_t
-backup_segment_offset(const struct loaded_backup *l, enum store_kind kind, struct segment_name name)
-{
-    const struct carried *carried = find(l, kind, name);
-    return carried == NULL ? 0 : carried->offset;
-}
-
 uint32_t
 backup_first_archive_segment(const struct loaded_backup *l, const struct queue *q)
 {
     uint32_t first = q->topic->count;
     while (first > 0 &&
-           find(l, STORE_ARCHIVE, archive_listed(q, &q->topic->segments[first - 1]).name) != NULL)
+           backup_segment_offset(l, STORE_ARCHIVE,
+                                 archive_listed(q, &q->topic->segments[first - 1]).name) != 0)
         first--;
     return first;
 }
@@ -256,7 +251,7 @@ backup_each_segment(const struct backup_options *o,
         const struct listed_segment *s = &listing.segments[i];
         bytes_clear(&buffer);
         uint8_t *data = bytes_extend(&buffer, s->size_bytes);
-        if (fseeko(l->file, (off_t)find(l, kind, s->name)->offset, SEEK_SET) == 0 &&
+        if (fseeko(l->file, (off_t)backup_segment_offset(l, kind, s->name), SEEK_SET) == 0 &&
             fread(data, s->size_bytes, 1, l->file) == 1 && crc32c(0, data, s->size_bytes) == s->crc)
             code = put(ctx, s, slice_of(data, s->size_bytes));
         else

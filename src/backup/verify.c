@@ -4,6 +4,7 @@
 #include "backup/load.h"
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
+#include "base/file.h"
 #include "queue/backlog/backlog.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/topic.h"
@@ -73,7 +74,6 @@ struct extractor {
     const struct backup_options *options;
     struct backup_writer writer;
     struct bytes out;
-    struct backup_info *info;
     uint32_t archive_segments;
     int fd;
 };
@@ -92,17 +92,8 @@ measure(void *ctx, struct slice chunk)
 static int
 write_out(struct extractor *c)
 {
-    const uint8_t *at = c->out.data;
-    size_t left = c->out.size;
-    while (left > 0) {
-        ssize_t n = write(c->fd, at, left);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to, strerror(errno));
-        at += n;
-        left -= (size_t)n;
-    }
+    if (!file_write_all(c->fd, slice_of(c->out.data, c->out.size)))
+        return backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to, strerror(errno));
     bytes_clear(&c->out);
     return 0;
 }
@@ -139,7 +130,7 @@ static int
 write_extract(struct extractor *c, const struct loaded_backup *l)
 {
     struct state *s = l->state;
-    backup_put_header(&c->writer, c->info, &c->out);
+    backup_put_header(&c->writer, &l->info, &c->out);
     int code = write_out(c);
     if (code == 0)
         code = backup_each_chunk(s, put_chunk, c);
@@ -187,7 +178,7 @@ backup_extract(const struct backup_options *options)
     if (code == EXIT_DONE)
         code = backup_check_segments(options, &l);
     if (code == EXIT_DONE) {
-        struct extractor c = {.options = options, .info = &l.info};
+        struct extractor c = {.options = options};
         if (options->has_no_secrets)
             drop_secrets(l.state);
         c.archive_segments = backup_trim_archives(&l);

@@ -9,6 +9,7 @@
  * Files are rarely deleted alone. If one has shrunk or disappeared, a size check therefore
  * visits all files, without reading them. */
 #include "base/crc32c.h"
+#include "base/minmax.h"
 #include "store/internal.h"
 
 #define SCRUB_BYTES_PER_MS 4096
@@ -22,9 +23,7 @@
 static bool
 read_next(struct segment_store *k, struct verification *v)
 {
-    uint32_t size = v->listed.size_bytes - v->offset;
-    if (size > sizeof k->buffer)
-        size = sizeof k->buffer;
+    uint32_t size = (uint32_t)min_u64(v->listed.size_bytes - v->offset, sizeof k->buffer);
     if (size > 0 &&
         k->files.read(k->files.ctx, v->listed.name, v->offset, size, k->buffer) != ST_OK)
         return false;

@@ -12,6 +12,7 @@
  * If no peer has an intact copy, the node requests the partial copies of all peers and
  * merges them (merge.c). */
 #include "base/crc32c.h"
+#include "base/minmax.h"
 #include "store/internal.h"
 
 #define REPLY_MS      1000
@@ -35,7 +36,8 @@
 /* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a chunk must fit in the read buffer");
 
-void
+/* Asks the core thread to send a frame to a peer. */
+static void
 fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame)
 {
     struct store_job *job = store_job_new(STORE_JOB_SEND);
@@ -85,9 +87,7 @@ static void
 reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
 {
     struct store_frame reply = *want;
-    uint32_t size = want->segment.size_bytes - want->offset;
-    if (size > STORE_CHUNK_BYTES)
-        size = STORE_CHUNK_BYTES;
+    uint32_t size = (uint32_t)min_u64(want->segment.size_bytes - want->offset, STORE_CHUNK_BYTES);
     reply.type = want->type == STORE_FRAME_WANT ? STORE_FRAME_NONE : STORE_FRAME_NO_COPY;
     if (read_chunk(k, want, size)) {
         reply.type = STORE_FRAME_CHUNK;

@@ -357,8 +357,6 @@ struct blob *check_and_read(struct segment_store *k, const struct segment_read *
  * scrub, which is the slow periodic verification of all files. */
 uint64_t check_step(struct segment_store *k);
 
-/* Asks the core thread to send a frame to a peer. */
-void fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame);
 /* Requests the last byte of a segment, which is the cheapest way to ask whether the peer replies
  * and knows the segment. */
 void fetch_probe(struct segment_store *k, uint64_t peer, const struct listed_segment *listed);

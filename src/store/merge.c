@@ -4,6 +4,7 @@
  * Each message contains its own location and checksums, so it can be found after a gap.
  * The result is then verified against the manifest. */
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "store/internal.h"
 
 #include <string.h>
@@ -15,12 +16,10 @@ merge_read(struct segment_store *k,
            uint32_t size_bytes,
            uint8_t *out)
 {
-    uint64_t end = (uint64_t)offset + size_bytes;
-    if (end > s->file_bytes)
-        end = s->file_bytes;
+    uint64_t end = min_u64((uint64_t)offset + size_bytes, s->file_bytes);
     memset(out, 0, size_bytes);
     for (uint32_t at = offset, size; at < end; at += size, out += size) {
-        size = (uint32_t)(end - at < STORE_CHUNK_BYTES ? end - at : STORE_CHUNK_BYTES);
+        size = (uint32_t)min_u64(end - at, STORE_CHUNK_BYTES);
         if (k->files.read(k->files.ctx, s->listed.name, at, size, out) != ST_OK)
             memset(out, 0, size);
     }

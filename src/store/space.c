@@ -31,8 +31,7 @@
 uint64_t
 space_margin_bytes(const struct segment_store *k)
 {
-    uint64_t part = k->space.total_bytes / MARGIN_DIVISOR;
-    return part < STORE_MARGIN_BYTES ? part : STORE_MARGIN_BYTES;
+    return min_u64(k->space.total_bytes / MARGIN_DIVISOR, STORE_MARGIN_BYTES);
 }
 
 /* Returns true if at least sixteenths / 16 of space_margin_bytes() would remain free
@@ -74,7 +73,7 @@ space_small_bytes(const struct segment_store *k)
 bool
 space_allows_fetch(const struct segment_store *k, const struct stored_segment *s)
 {
-    uint64_t size_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
+    uint64_t size_bytes = excess_u64(s->end, s->file_bytes);
     /* The Raft log cannot be trimmed until the failed write is repaired, so this fetch
      * may use all free space. */
     if (s->has_failed_write && !k->rules->may_evict)
@@ -106,7 +105,7 @@ space_capacity_bytes(const struct segment_store *k)
         return UINT64_MAX;
     if (!k->rules->may_evict)
         margin = margin / 16 * FULL_SIXTEENTHS;
-    return all > margin ? all - margin : 0;
+    return excess_u64(all, margin);
 }
 
 uint64_t

@@ -2,6 +2,7 @@
 #include "store/store.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "store/internal.h"
 
 struct segment_store *
@@ -129,10 +130,7 @@ segment_store_step(struct segment_store *k, uint64_t now_ms)
     k->now_ms = now_ms;
     /* The steps are ordered by urgency. If a step needs to run again immediately, the
      * later steps are skipped in this call. */
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++) {
-        uint64_t at_ms = steps[i](k);
-        if (at_ms < next_ms)
-            next_ms = at_ms;
-    }
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++)
+        next_ms = min_u64(next_ms, steps[i](k));
     return next_ms;
 }

@@ -1,6 +1,7 @@
 /* Writes committed bytes to segment files and makes them durable. The consecutive bytes of
  * one job for one segment form a single write. */
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "store/internal.h"
 
 #include <string.h>
@@ -85,12 +86,10 @@ count_present(struct segment_store *k,
               uint32_t offset,
               struct slice bytes)
 {
-    uint64_t max = s->file_bytes > offset ? s->file_bytes - offset : 0;
+    uint64_t max = min_u64(excess_u64(s->file_bytes, offset), bytes.size);
     uint32_t done = 0;
-    if (max > bytes.size)
-        max = bytes.size;
     while (done < max) {
-        uint32_t size = (uint32_t)(max - done < sizeof k->buffer ? max - done : sizeof k->buffer);
+        uint32_t size = (uint32_t)min_u64(max - done, sizeof k->buffer);
         if (k->files.read(k->files.ctx, s->listed.name, offset + done, size, k->buffer) != ST_OK ||
             memcmp(k->buffer, bytes.data + done, size) != 0)
             break;

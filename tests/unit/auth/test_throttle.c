@@ -2,6 +2,7 @@
  * immediately, later failures are delayed, and no attempt is refused. */
 #include "auth/throttle.h"
 
+#include "base/mem.h"
 #include "suites.h"
 
 #define NOW 1000000
@@ -11,13 +12,13 @@ static struct throttle *t;
 static void
 set_up(void)
 {
-    t = throttle_new();
+    t = mem_calloc(1, sizeof *t);
 }
 
 static void
 tear_down(void)
 {
-    throttle_free(t);
+    mem_free(t);
 }
 
 START_TEST(first_failures_are_not_delayed)
