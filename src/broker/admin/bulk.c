@@ -350,6 +350,8 @@ apply_found(struct broker *b,
     uint64_t dead = q->counts.dead;
     if (found->count > 0)
         decide(b, found->lq, found, !bulk->is_expiry);
+    else if (dropped > 0)
+        batch_begin(b, true); /* A page-in may have closed the batch that dropped the segments. */
     /* Of several matches with one job id, only the first was redriven. */
     uint64_t taken = bulk->is_redrive ? found->count - (dead - q->counts.dead) : 0;
     uint64_t count = found->count + dropped - taken;

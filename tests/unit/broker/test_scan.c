@@ -779,6 +779,28 @@ make_dead_letters(enum task_kind kind, uint32_t count)
     return kind == TASK_MOVE ? "dlq" : "demo";
 }
 
+/* The dry run leaves the messages in the scan cache. One step can then drop a segment of the queue,
+ * and page in more from the dead-letter queue than one log entry takes. */
+START_TEST(a_purge_audits_dropped_segments_after_a_large_page_in)
+{
+    segments_page_out(&w, named(make_dead_letters(TASK_REDRIVE, 2)), 10, NULL);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, named("dlq")->number);
+    publish_many(8, LIMIT_ENTRY_CLOSE_BYTES / 4);
+    for (uint32_t i = 2; i < id_count; i++)
+        ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[i]), 0);
+    advance(1);
+    segments_page_out(&w, named("dlq"), 4, NULL);
+    const struct slice name = slice_from_text("demo");
+    const struct bulk bulk = {.states = BULK_STATE_DEAD, .has_last = true, .last = ids[8]};
+    struct bulk_result result;
+    for (int ms = 0; broker_bulk(w.b, name, &bulk, true, &result) != ST_OK; ms++, advance(1))
+        ck_assert_int_lt(ms, WAIT_MAX_MS);
+    ck_assert_int_eq(broker_bulk(w.b, name, &bulk, false, &result), ST_OK);
+    ck_assert_uint_eq(result.count, 9);
+    ck_assert_uint_eq(broker_event_totals(w.b)->added[EVENT_DLQ_PURGE], 1);
+}
+END_TEST
+
 /* There are more dead letters than fit into one window. */
 START_TEST(a_filtered_task_survives_a_failover_and_pages_in_only_matches)
 {
@@ -891,6 +913,7 @@ suite_scan(void)
     tcase_add_loop_test(tc, a_filtered_task_survives_a_failover_and_pages_in_only_matches,
                         TASK_REDRIVE, TASK_MOVE + 1);
     tcase_add_loop_test(tc, a_new_leader_keeps_the_count_and_the_text_filter_of_a_redrive, 0, 2);
+    tcase_add_test(tc, a_purge_audits_dropped_segments_after_a_large_page_in);
     tcase_add_test(tc, a_move_pages_in_no_more_than_its_target_accepts);
     tcase_add_test(tc, a_task_fails_if_a_segment_remains_unreadable);
     suite_add_tcase(s, tc);
