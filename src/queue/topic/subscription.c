@@ -493,6 +493,7 @@ subscriptions_free_step(struct state *s, uint64_t size_bytes)
             binding_index_remove(&dropped->bindings, &sub->fields.queue,
                                  bindings_all(sub->fields.options.filter));
         size_bytes = excess_u64(size_bytes, sub->fields.cost_bytes);
+        s->work_steps += sub->fields.cost_bytes / WORK_STEP_BYTES;
         subscription_free(s, sub);
         if (dropped->subscriptions.count == 0) {
             s->dropped_subscriptions = dropped->next;

@@ -313,6 +313,23 @@ START_TEST(the_bindings_of_a_deleted_exchange_are_freed_in_steps_or_by_new_bindi
 }
 END_TEST
 
+START_TEST(a_small_binding_is_charged_for_the_large_one_that_it_frees)
+{
+    declare(routed_exchange("x", "topic", NULL));
+    create_queue(&n.w, user_queue(0));
+    for (int number = 0; number < LONG_PATTERNS; number++)
+        ck_assert_uint_eq(bind_long("x", 0, number), 0);
+    const uint64_t size_bytes = n.w.state->subscriptions_bytes;
+    request_deletion();
+    world_commit(&n.w);
+    declare(routed_exchange("x", "topic", NULL));
+    work_begin_iteration(n.w.b);
+    ck_assert_uint_eq(bind_user(0, "a"), 0);
+    ck_assert_ptr_null(n.w.state->dropped_subscriptions);
+    ck_assert_uint_ge(work_report(n.w.b).steps, size_bytes / WORK_STEP_BYTES);
+}
+END_TEST
+
 START_TEST(a_step_that_frees_a_replaced_state_counts_subscriptions)
 {
     enum { PAIRS = 10 };
@@ -395,6 +412,7 @@ suite_large_exchanges(void)
     tcase_add_test(c, a_rollback_restores_an_exchange_whose_name_and_queues_were_used_again);
     tcase_add_loop_test(c, a_snapshot_in_progress_keeps_the_bindings_of_a_deleted_exchange, 0, 2);
     tcase_add_test(c, the_bindings_of_a_deleted_exchange_are_freed_in_steps_or_by_new_bindings);
+    tcase_add_test(c, a_small_binding_is_charged_for_the_large_one_that_it_frees);
     tcase_add_test(c, a_step_that_frees_a_replaced_state_counts_subscriptions);
     tcase_add_test(c, the_bindings_to_one_destination_have_a_memory_limit);
     tcase_add_loop_test(c, ordinary_patterns_can_fill_the_bindings_from_one_exchange, 0, 4);
