@@ -83,17 +83,9 @@ log_enabled(enum log_level level)
 const char *
 log_level_name(enum log_level level)
 {
-    switch (level) {
-    case LOG_ERROR:
-        return "error";
-    case LOG_WARN:
-        return "warn";
-    case LOG_INFO:
-        return "info";
-    case LOG_DEBUG:
-        return "debug";
-    }
-    return "unknown";
+    static const char *const names[] = {
+        [LOG_ERROR] = "error", [LOG_WARN] = "warn", [LOG_INFO] = "info", [LOG_DEBUG] = "debug"};
+    return (unsigned)level <= LOG_DEBUG ? names[level] : "unknown";
 }
 
 enum status
@@ -111,13 +103,7 @@ log_level_parse(const char *text, enum log_level *ret_level)
 const char *
 log_format_name(enum log_format format)
 {
-    switch (format) {
-    case LOG_LOGFMT:
-        return "logfmt";
-    case LOG_JSON:
-        return "json";
-    }
-    return "unknown";
+    return format == LOG_JSON ? "json" : "logfmt";
 }
 
 enum status

@@ -54,7 +54,7 @@ escape_size(struct slice s)
     if (s.size < 6)
         return 0;
     for (size_t i = 2; i < 6; i++)
-        if (strchr("0123456789abcdefABCDEF", s.data[i]) == NULL || s.data[i] == '\0')
+        if (ascii_hex_value(s.data[i]) < 0)
             return 0;
     return 6;
 }
@@ -100,7 +100,7 @@ put_quoted(struct log_line *l, struct slice s, bool is_escaped, bool is_truncate
     put_text(l, "\"");
     while (s.size > 0) {
         size_t size = put_character(l, s, is_escaped);
-        s = slice_of(s.data + size, s.size - size);
+        s = slice_after(s, size);
     }
     put_text(l, is_truncated ? ELLIPSIS "\"" : "\"");
 }
@@ -165,13 +165,13 @@ parse_quoted(struct slice *rest, bool *ret_is_truncated)
 {
     size_t i = 0;
     while (i < rest->size && rest->data[i] != '"') {
-        size_t size = escape_size(slice_of(rest->data + i, rest->size - i));
+        size_t size = escape_size(slice_after(*rest, i));
         i += size > 0 ? size : 1;
     }
     struct slice value = slice_of(rest->data, i);
     *ret_is_truncated = i == rest->size;
     i += i < rest->size;
-    *rest = slice_of(rest->data + i, rest->size - i);
+    *rest = slice_after(*rest, i);
     return value;
 }
 
@@ -182,7 +182,7 @@ parse_until(struct slice *rest, bool (*is_end)(uint8_t c))
     while (i < rest->size && !is_end(rest->data[i]))
         i++;
     struct slice taken = slice_of(rest->data, i);
-    *rest = slice_of(rest->data + i, rest->size - i);
+    *rest = slice_after(*rest, i);
     return taken;
 }
 
@@ -192,27 +192,21 @@ ends_key(uint8_t c)
     return is_space(c) || c == '=';
 }
 
-static void
-skip(struct slice *rest, size_t count)
-{
-    *rest = slice_of(rest->data + count, rest->size - count);
-}
-
 void
 log_fields_put(struct log_line *l, struct slice raw, bool is_truncated)
 {
     while (raw.size > 0) {
         struct field f = {.key = {NULL, 0}};
         if (is_space(raw.data[0])) {
-            skip(&raw, 1);
+            raw = slice_after(raw, 1);
             continue;
         }
         f.key = parse_until(&raw, ends_key);
         if (raw.size > 0 && raw.data[0] == '=') {
-            skip(&raw, 1);
+            raw = slice_after(raw, 1);
             f.is_quoted = raw.size > 0 && raw.data[0] == '"';
             if (f.is_quoted) {
-                skip(&raw, 1);
+                raw = slice_after(raw, 1);
                 f.value = parse_quoted(&raw, &f.is_truncated);
             } else {
                 f.value = parse_until(&raw, is_space);

@@ -1,42 +1,27 @@
 /* The names of the status codes, for logs and test output. */
 #include "base/status.h"
 
+static const char *const NAMES[] = {
+    [ST_OK] = "ok",
+    [ST_AGAIN] = "try again",
+    [ST_NOMEM] = "out of memory",
+    [ST_INVALID] = "invalid",
+    [ST_RANGE] = "out of range",
+    [ST_EXISTS] = "already exists",
+    [ST_NOTFOUND] = "not found",
+    [ST_NOTLEADER] = "not the leader",
+    [ST_CLOSED] = "closed",
+    [ST_TIMEOUT] = "timed out",
+    [ST_DENIED] = "denied",
+    [ST_FULL] = "no space left",
+    [ST_CORRUPT] = "corrupt",
+    [ST_CONFLICT] = "conflict",
+    [ST_VERSION] = "unknown version",
+    [ST_IO] = "input/output error",
+};
+
 const char *
 status_name(enum status status)
 {
-    switch (status) {
-    case ST_OK:
-        return "ok";
-    case ST_AGAIN:
-        return "try again";
-    case ST_NOMEM:
-        return "out of memory";
-    case ST_INVALID:
-        return "invalid";
-    case ST_RANGE:
-        return "out of range";
-    case ST_EXISTS:
-        return "already exists";
-    case ST_NOTFOUND:
-        return "not found";
-    case ST_NOTLEADER:
-        return "not the leader";
-    case ST_CLOSED:
-        return "closed";
-    case ST_TIMEOUT:
-        return "timed out";
-    case ST_DENIED:
-        return "denied";
-    case ST_FULL:
-        return "no space left";
-    case ST_CORRUPT:
-        return "corrupt";
-    case ST_CONFLICT:
-        return "conflict";
-    case ST_VERSION:
-        return "unknown version";
-    case ST_IO:
-        return "input/output error";
-    }
-    return "unknown status";
+    return (unsigned)status < sizeof NAMES / sizeof NAMES[0] ? NAMES[status] : "unknown status";
 }

@@ -203,6 +203,13 @@ move_buckets(struct map *m, int count)
 }
 
 static void
+finish_resize(struct map *m)
+{
+    while (m->old != NULL)
+        move_buckets(m, MOVE_STEP);
+}
+
+static void
 start_shrinking(struct map *m)
 {
     size_t size = (m->mask + 1) / SHRINK_DIVISOR;
@@ -226,22 +233,6 @@ map_insert(struct map *m, struct map_node *node, uint64_t hash)
     m->count++;
 }
 
-/* Moves all nodes from an old bucket array to the current array, and frees the old
- * array. */
-static void
-move_all(struct map *m, struct map_node **from, size_t size)
-{
-    for (size_t i = 0; i < size; i++) {
-        struct map_node *node = from[i];
-        while (node != NULL) {
-            struct map_node *next = node->next;
-            push(&m->buckets[node->hash & m->mask], node);
-            node = next;
-        }
-    }
-    mem_free(from);
-}
-
 void
 map_reserve(struct map *m, size_t count)
 {
@@ -250,16 +241,9 @@ map_reserve(struct map *m, size_t count)
         size *= 2;
     if (m->buckets != NULL && size <= m->mask + 1)
         return;
-    struct map before = *m;
-    m->old = NULL;
-    m->any = 0;
-    m->buckets = mem_calloc(size, sizeof(struct map_node *));
-    assert(size <= UINT32_MAX);
-    m->mask = (uint32_t)(size - 1);
-    if (before.buckets != NULL)
-        move_all(m, before.buckets, before.mask + 1);
-    if (before.old != NULL)
-        move_all(m, before.old, before.old_mask + 1);
+    finish_resize(m);
+    start_resize(m, mem_calloc(size, sizeof(struct map_node *)), size);
+    finish_resize(m);
 }
 
 void
@@ -308,8 +292,7 @@ map_any(struct map *m)
     /* All remaining nodes are in the old array. Finish the move now, so that later
      * calls do not have to search that array. */
     assert(m->old != NULL);
-    while (m->old != NULL)
-        move_buckets(m, MOVE_STEP);
+    finish_resize(m);
     while (m->buckets[m->any] == NULL)
         m->any++;
     return m->buckets[m->any];

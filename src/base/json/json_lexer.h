@@ -39,22 +39,14 @@ json_accept(struct json_lexer *l, uint8_t c)
     return true;
 }
 
-/* Returns true if c is a hexadecimal digit. */
-static inline bool
-json_is_hex(uint8_t c)
-{
-    return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'f');
-}
-
 /* Parses four hexadecimal digits. */
 static inline bool
 json_parse_hex4(struct json_lexer *l)
 {
-    if (l->end - l->at < 4)
-        return false;
-    const uint8_t *p = l->at;
-    l->at += 4;
-    return json_is_hex(p[0]) && json_is_hex(p[1]) && json_is_hex(p[2]) && json_is_hex(p[3]);
+    for (int i = 0; i < 4; i++)
+        if (l->at == l->end || ascii_hex_value(*l->at++) < 0)
+            return false;
+    return true;
 }
 
 /* Parses an escape whose backslash has been consumed. */
@@ -63,21 +55,8 @@ json_parse_escape(struct json_lexer *l)
 {
     if (l->at == l->end)
         return false;
-    switch (*l->at++) {
-    case '"':
-    case '\\':
-    case '/':
-    case 'b':
-    case 'f':
-    case 'n':
-    case 'r':
-    case 't':
-        return true;
-    case 'u':
-        return json_parse_hex4(l);
-    default:
-        return false;
-    }
+    uint8_t c = *l->at++;
+    return c == 'u' ? json_parse_hex4(l) : c != '\0' && strchr("\"\\/bfnrt", c) != NULL;
 }
 
 /* Parses a string whose opening quote has been consumed. */

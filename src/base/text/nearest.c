@@ -2,14 +2,9 @@
  * insertions, substitutions and swaps of adjacent letters. */
 #include "base/text/nearest.h"
 
-#include <string.h>
+#include "base/minmax.h"
 
-static size_t
-min(size_t a, size_t b, size_t c)
-{
-    size_t d = a < b ? a : b;
-    return d < c ? d : c;
-}
+#include <string.h>
 
 static size_t
 distance(struct slice a, struct slice b)
@@ -22,7 +17,8 @@ distance(struct slice a, struct slice b)
     for (size_t i = 1; i <= a.size; i++)
         for (size_t j = 1; j <= b.size; j++) {
             size_t other = a.data[i - 1] != b.data[j - 1];
-            rows[i][j] = min(rows[i - 1][j] + 1, rows[i][j - 1] + 1, rows[i - 1][j - 1] + other);
+            rows[i][j] =
+                min_u64(min_u64(rows[i - 1][j], rows[i][j - 1]) + 1, rows[i - 1][j - 1] + other);
             if (i > 1 && j > 1 && a.data[i - 1] == b.data[j - 2] &&
                 a.data[i - 2] == b.data[j - 1] && rows[i - 2][j - 2] < rows[i][j])
                 rows[i][j] = rows[i - 2][j - 2] + 1;

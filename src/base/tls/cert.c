@@ -295,9 +295,7 @@ cert_make_node(uint64_t id,
         st = cert_read_file(ca_key_file, reason, &key);
     if (st == ST_OK)
         st = cert_make(&request, cert, key, reason, ret_pair);
-    if (key != NULL)
-        OPENSSL_cleanse(key, strlen(key));
-    mem_free(key);
+    mem_free_secret(key);
     mem_free(cert);
     return st;
 }
@@ -332,9 +330,7 @@ cert_is_trusted(const char *ca_cert_pem, const char *trusted_pem)
 void
 cert_pair_fini(struct cert_pair *pair)
 {
-    if (pair->key_pem != NULL)
-        OPENSSL_cleanse(pair->key_pem, strlen(pair->key_pem));
-    mem_free(pair->key_pem);
+    mem_free_secret(pair->key_pem);
     mem_free(pair->cert_pem);
     *pair = (struct cert_pair){0};
 }
