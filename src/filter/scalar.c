@@ -3,6 +3,8 @@
  * 500,000 numbers. */
 #include "filter/scalar.h"
 
+#include "base/text/ip.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -128,55 +130,17 @@ parse_ipv4(struct reader r, uint8_t *out)
     return r.at == r.end;
 }
 
-/* Parses one to four hexadecimal digits, and stores their two bytes in out. */
+/* Parses text as an IPv6 address. An IPv4-mapped address stays an IPv6 address. */
 static bool
-take_group(struct reader *r, uint8_t *out)
+parse_ipv6(struct slice text, uint8_t out[16])
 {
-    int value = 0;
-    size_t count = 0;
-    for (; count < 4 && r->at < r->end; count++, r->at++) {
-        int c = *r->at;
-        if (c >= '0' && c <= '9')
-            value = value * 16 + c - '0';
-        else if ((c | 0x20) >= 'a' && (c | 0x20) <= 'f')
-            value = value * 16 + (c | 0x20) - 'a' + 10;
-        else
-            break;
-    }
-    out[0] = (uint8_t)(value >> 8);
-    out[1] = (uint8_t)value;
-    return count > 0;
-}
-
-/* Parses all of r as an IPv6 address (RFC 4291, section 2.2). */
-static bool
-parse_ipv6(struct reader r, uint8_t out[16])
-{
-    size_t size = 0;
-    size_t gap = SIZE_MAX; /* The number of bytes before "::", if there is one. */
-    if (accept_byte(&r, ':')) {
-        if (!accept_byte(&r, ':'))
-            return false;
-        gap = 0;
-    }
-    while (r.at < r.end) {
-        if (size <= 12 && parse_ipv4(r, out + size)) {
-            size += 4;
-            break;
-        }
-        if (size == 16 || !take_group(&r, out + size))
-            return false;
-        size += 2;
-        if (r.at < r.end && (!accept_byte(&r, ':') || r.at == r.end))
-            return false;
-        if (gap == SIZE_MAX && accept_byte(&r, ':'))
-            gap = size;
-    }
-    if (gap == SIZE_MAX)
-        return size == 16;
-    memmove(out + 16 - (size - gap), out + gap, size - gap);
-    memset(out + gap, 0, 16 - size);
-    return size < 16;
+    struct ip_address address;
+    if (!ip_parse(text, &address))
+        return false;
+    const uint8_t *b = address.bytes;
+    const uint8_t mapped[16] = {[10] = 0xff, 0xff, b[0], b[1], b[2], b[3]};
+    memcpy(out, address.version == 4 ? mapped : b, sizeof mapped);
+    return true;
 }
 
 struct scalar_address
@@ -187,7 +151,7 @@ scalar_parse_address(struct slice text)
         return address;
     if (parse_ipv4(reader_of(text), address.bytes))
         address.size = 4;
-    else if (parse_ipv6(reader_of(text), address.bytes))
+    else if (parse_ipv6(text, address.bytes))
         address.size = 16;
     return address;
 }
