@@ -180,6 +180,13 @@ fault_of_session(const struct queue *q, const struct session *x)
                                                              : "has a capacity above the limit";
 }
 
+/* Reports the fault that another module's check has returned, unless it is NULL. */
+static bool
+check_module(const struct walk *walk, const char *fault)
+{
+    return fault == NULL || fails(walk, "%s", fault);
+}
+
 /* Reports a fault unless a stored counter equals the actual count. */
 static bool
 check_count(const struct walk *walk, const char *text, uint64_t stored, uint64_t is)
@@ -235,15 +242,6 @@ check_leased(const struct walk *walk)
         if (m->state != MESSAGE_LEASED || m->queue != q || m->delivery.lease == 0)
             return fails_message(walk, m, "is wrongly in the lease tree");
     return check_count(walk, "leased messages", q->leased.count, walk->counts.leased);
-}
-
-static bool
-check_keys(const struct walk *walk)
-{
-    const char *text = keys_check(walk->queue);
-    if (text == NULL)
-        text = key_plan_check(walk->queue);
-    return text == NULL || fails(walk, "%s", text);
 }
 
 static bool
@@ -314,20 +312,6 @@ check_dedups(struct walk *walk)
 }
 
 static bool
-check_jobs(struct walk *walk)
-{
-    const char *fault = job_index_find_fault(walk->queue);
-    return fault == NULL || fails(walk, "%s", fault);
-}
-
-static bool
-check_producers(struct walk *walk)
-{
-    const char *fault = producers_find_fault(walk->queue);
-    return fault == NULL || fails(walk, "%s", fault);
-}
-
-static bool
 check_queue(const struct state *s, const struct queue *q, char *fault)
 {
     struct walk walk = {.fault = fault, .queue = q};
@@ -338,9 +322,10 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
     if (state_queue(s, q->number) != q || state_queue_by_name(s, slice_from_text(q->name)) != q)
         return fails(&walk, "the queue cannot be found by its number or name");
     return check_messages(&walk, &q->messages, false) && check_messages(&walk, &q->dead, true) &&
-           check_waiting(&walk) && check_leased(&walk) && check_keys(&walk) &&
-           check_sessions(&walk) && check_dedups(&walk) && check_producers(&walk) &&
-           check_segments(&walk) && check_counts(&walk) && check_jobs(&walk) &&
+           check_waiting(&walk) && check_leased(&walk) && check_module(&walk, keys_check(q)) &&
+           check_module(&walk, key_plan_check(q)) && check_sessions(&walk) && check_dedups(&walk) &&
+           check_module(&walk, producers_find_fault(q)) && check_segments(&walk) &&
+           check_counts(&walk) && check_module(&walk, job_index_find_fault(q)) &&
            (ledger_is_balanced(q) || fails(&walk, "the ledger is not balanced"));
 }
 
@@ -379,12 +364,9 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         if (!check_queue(s, q, ret_fault))
             return false;
     }
-    const char *fault = subscriptions_find_fault(s);
-    if (fault == NULL)
-        fault = accounts_find_fault(s);
-    if (fault != NULL)
-        return fails(&walk, "%s", fault);
-    return check_count(&walk, "queues", s->queue_count, count) &&
+    return check_module(&walk, subscriptions_find_fault(s)) &&
+           check_module(&walk, accounts_find_fault(s)) &&
+           check_count(&walk, "queues", s->queue_count, count) &&
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
            check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&
            check_count(&walk, "producers of all queues", s->producers, producers) &&

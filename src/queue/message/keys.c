@@ -634,12 +634,6 @@ unpark(struct keys *keys, const struct backlog_segment *shared)
     }
 }
 
-static int
-compare_with_id(const void *id, const struct tree_node *node)
-{
-    return uuid_compare(id, &CONTAINER_OF(node, struct message, in_ids)->id);
-}
-
 bool
 keys_are_indexed(const struct queue *q)
 {
@@ -652,7 +646,7 @@ keys_index_earlier(const struct queue *q)
     struct keys *keys = q->keys;
     if (keys_are_indexed(q))
         return true;
-    struct tree_node *n = tree_lower(&q->messages, &keys->examined, false, compare_with_id);
+    struct tree_node *n = message_ids_lower(&q->messages, &keys->examined, false);
     for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES; i++, n = tree_next(n)) {
         struct message *m = CONTAINER_OF(n, struct message, in_ids);
         struct waiting_changes *changes = q->waiting_changes;

@@ -121,37 +121,6 @@ apply_message(struct state *s, struct queue *q, const struct record *record, uin
 }
 
 static void
-apply_lease(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
-{
-    struct message *m = need_message(q, &record->lease.id);
-    if (record->type == RECORD_LEASE)
-        message_lease(s, m, &record->lease, now_ms);
-    else
-        message_extend(s, m, &record->lease);
-}
-
-static void
-apply_return(struct state *s, struct queue *q, const struct record_return *back, uint64_t now_ms)
-{
-    struct requeue how = {.now_ms = now_ms};
-    message_return(s, need_message(q, &back->id), back, &how);
-}
-
-static void
-apply_leases_over(struct state *s,
-                  struct queue *q,
-                  const struct record_leases_over *over,
-                  uint64_t now_ms)
-{
-    struct requeue how = {
-        .now_ms = now_ms,
-        .order = over->order,
-        .dead_order = over->dead_order,
-    };
-    queue_end_leases(s, q, over->count, &how);
-}
-
-static void
 apply_session(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     const struct record_session *fields = &record->session;
@@ -180,8 +149,9 @@ apply_session(struct state *s, struct queue *q, const struct record *record, uin
     }
 }
 
+/* q is NULL unless the record changes an existing queue. */
 static void
-apply_in_queue(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
+apply_fields(struct state *s, struct queue *q, const struct record *record, uint64_t now_ms)
 {
     switch (record->type) {
     case RECORD_QUEUE_DELETE:
@@ -245,11 +215,14 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         apply_session(s, q, record, now_ms);
         break;
     case RECORD_LEASE:
+        message_lease(s, need_message(q, &record->lease.id), &record->lease, now_ms);
+        break;
     case RECORD_EXTEND:
-        apply_lease(s, q, record, now_ms);
+        message_extend(s, need_message(q, &record->lease.id), &record->lease);
         break;
     case RECORD_RETURN:
-        apply_return(s, q, &record->back, now_ms);
+        message_return(s, need_message(q, &record->back.id), &record->back,
+                       &(struct requeue){.now_ms = now_ms});
         break;
     case RECORD_REDRIVE:
         queue_redrive(s, q, &record->bulk, now_ms);
@@ -258,7 +231,10 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
         queue_purge(s, q, &record->bulk);
         break;
     case RECORD_LEASES_OVER:
-        apply_leases_over(s, q, &record->over, now_ms);
+        queue_end_leases(s, q, record->over.count,
+                         &(struct requeue){.now_ms = now_ms,
+                                           .order = record->over.order,
+                                           .dead_order = record->over.dead_order});
         break;
     case RECORD_DEDUPS_FORGET:
         dedups_forget(s, q, record->count);
@@ -343,21 +319,46 @@ apply_in_queue(struct state *s, struct queue *q, const struct record *record, ui
     case RECORD_HISTORY_TRIM:
         queue_trim(s, q, record->trim_usage != 0, record->before_day);
         break;
-    case RECORD_NOOP:
-    case RECORD_EPOCH:
-    case RECORD_TRANSFER:
-    case RECORD_TIME_OFFSET:
-    case RECORD_BACKUP_STATUS:
-    case RECORD_FORMAT_VERSION:
-    case RECORD_EVENT:
-    case RECORD_LOGGED_REPLIES:
-    case RECORD_ACCESS_SET:
-    case RECORD_ACCESS_DELETE:
-    case RECORD_ACCESS_USED:
     case RECORD_QUEUE_CREATE:
+        queue_create(s, record->queue, &record->create, now_ms);
+        break;
+    case RECORD_EPOCH:
+        state_epoch(s, record->leader, now_ms);
+        if (!s->is_transferring)
+            s->failover_epoch = s->epoch_floor_ms;
+        s->is_transferring = false;
+        break;
+    case RECORD_TRANSFER:
+        s->is_transferring = record->is_transferring;
+        break;
+    case RECORD_TIME_OFFSET:
+        state_set_time_offset(s, record->time_offset);
+        break;
+    case RECORD_BACKUP_STATUS:
+        state_set_backup_status(s, record->backup);
+        break;
+    case RECORD_FORMAT_VERSION:
+        state_raise_format_version(s, record->format_version);
+        break;
+    case RECORD_EVENT:
+        (void)events_add(s, &record->event);
+        break;
+    case RECORD_LOGGED_REPLIES:
+        if (s->logged_replies_cb != NULL)
+            s->logged_replies_cb(s->logged_replies_ctx, &record->logged_replies);
+        break;
+    case RECORD_ACCESS_SET:
+        access_set(s, &record->access);
+        break;
+    case RECORD_ACCESS_DELETE:
+        access_delete(s, record->access.id);
+        break;
+    case RECORD_ACCESS_USED:
+        access_set_used(s, record->access.id, record->access.used_ms);
+        break;
+    case RECORD_NOOP:
     case RECORD_TYPE_COUNT:
-        assert(record->type == RECORD_TYPE_COUNT + 1 &&
-               "this record type does not apply to a queue");
+        assert(record->type == RECORD_NOOP);
     }
 }
 
@@ -384,54 +385,8 @@ message_id_of(const struct record *record)
 void
 state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms)
 {
-    if (record->type == RECORD_LOGGED_REPLIES) {
-        if (s->logged_replies_cb != NULL)
-            s->logged_replies_cb(s->logged_replies_ctx, &record->logged_replies);
-        return;
-    }
-    if (record->type == RECORD_NOOP)
-        return;
-    if (record->type == RECORD_TRANSFER) {
-        s->is_transferring = record->is_transferring;
-        return;
-    }
-    if (record->type == RECORD_EPOCH) {
-        state_epoch(s, record->leader, timestamp_ms);
-        if (!s->is_transferring)
-            s->failover_epoch = s->epoch_floor_ms;
-        s->is_transferring = false;
-        return;
-    }
-    if (record->type == RECORD_TIME_OFFSET) {
-        state_set_time_offset(s, record->time_offset);
-        return;
-    }
-    if (record->type == RECORD_BACKUP_STATUS) {
-        state_set_backup_status(s, record->backup);
-        return;
-    }
-    if (record->type == RECORD_FORMAT_VERSION) {
-        state_raise_format_version(s, record->format_version);
-        return;
-    }
-    if (record->type == RECORD_EVENT) {
-        (void)events_add(s, &record->event);
-        return;
-    }
-    if (record->type == RECORD_ACCESS_SET) {
-        access_set(s, &record->access);
-        return;
-    }
-    if (record->type == RECORD_ACCESS_USED) {
-        access_set_used(s, record->access.id, record->access.used_ms);
-        return;
-    }
-    if (record->type == RECORD_ACCESS_DELETE) {
-        access_delete(s, record->access.id);
-        return;
-    }
-    if (record->type == RECORD_QUEUE_CREATE) {
-        queue_create(s, record->queue, &record->create, timestamp_ms);
+    if (!record_has_queue(record->type) || record->type == RECORD_QUEUE_CREATE) {
+        apply_fields(s, NULL, record, timestamp_ms);
         return;
     }
     struct queue *q = state_queue(s, record->queue);
@@ -441,7 +396,7 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     if (record->type != RECORD_STATS_ROW && record->type != RECORD_USAGE_ROW)
         queue_request_scan(q);
     s->outcomes.entry_ms = timestamp_ms;
-    apply_in_queue(s, q, record, timestamp_ms);
+    apply_fields(s, q, record, timestamp_ms);
 }
 
 /* Sets the index and timestamp of the last applied log entry. If there is an undo log,

@@ -236,27 +236,15 @@ load_header(struct snapshot_loader *l, struct slice unit)
     return ST_OK;
 }
 
+/* Loads a frame of three times, which appears at most once and is omitted if all are 0. */
 static enum status
-load_backup_status(struct backup_status *status, struct reader *r)
+load_times(struct reader *r, uint64_t *first_ms, uint64_t *second_ms, uint64_t *third_ms)
 {
-    bool is_first = (status->last_ms | status->max_age_ms | status->expected_ms) == 0;
-    status->last_ms = read_u64(r);
-    status->max_age_ms = read_u64(r);
-    status->expected_ms = read_u64(r);
-    uint64_t max_ms = max_u64(status->last_ms, max_u64(status->max_age_ms, status->expected_ms));
-    bool is_valid = max_ms != 0 && max_ms < RECORD_TIME_LIMIT;
-    return reader_done(r) && is_first && is_valid ? ST_OK : ST_CORRUPT;
-}
-
-static enum status
-load_time_offset(struct state *s, struct reader *r)
-{
-    struct time_offset *offset = &s->time_offset;
-    bool is_first = (offset->ms | offset->stepped_ms | offset->stepped_to_ms) == 0;
-    offset->ms = read_u64(r);
-    offset->stepped_ms = read_u64(r);
-    offset->stepped_to_ms = read_u64(r);
-    uint64_t max_ms = max_u64(offset->ms, max_u64(offset->stepped_ms, offset->stepped_to_ms));
+    bool is_first = (*first_ms | *second_ms | *third_ms) == 0;
+    *first_ms = read_u64(r);
+    *second_ms = read_u64(r);
+    *third_ms = read_u64(r);
+    uint64_t max_ms = max_u64(*first_ms, max_u64(*second_ms, *third_ms));
     bool is_valid = max_ms != 0 && max_ms < RECORD_TIME_LIMIT;
     return reader_done(r) && is_first && is_valid ? ST_OK : ST_CORRUPT;
 }
@@ -575,12 +563,10 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
 static enum status
 load_frame(struct snapshot_loader *l, struct slice unit)
 {
+    struct state *s = l->state;
     uint8_t type = unit.data[0];
-    struct reader r = reader_of(
-        slice_of(unit.data + SNAPSHOT_FRAME_HEADER_BYTES, unit.size - SNAPSHOT_FRAME_HEADER_BYTES));
-    r.version = (uint8_t)l->state->format_version;
-    if (l->has_trailer)
-        return ST_CORRUPT;
+    struct reader r = reader_of(slice_after(unit, SNAPSHOT_FRAME_HEADER_BYTES));
+    r.version = (uint8_t)s->format_version;
     switch ((enum snapshot_frame)type) {
     case SNAPSHOT_QUEUE:
         return load_queue(l, &r);
@@ -589,18 +575,18 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_OUTCOMES:
         return load_outcomes(l, &r);
     case SNAPSHOT_HORIZON:
-        return load_horizon(l->state, &r);
+        return load_horizon(s, &r);
     case SNAPSHOT_HISTORY:
         return load_history(l, &r);
     case SNAPSHOT_MESSAGE:
     case SNAPSHOT_COPY:
         return load_message(l, &r, type == SNAPSHOT_COPY);
     case SNAPSHOT_TOPIC:
-        return snapshot_topic_get(l->state, l->queue, &r);
+        return snapshot_topic_get(s, l->queue, &r);
     case SNAPSHOT_SEGMENT:
         return snapshot_segment_get(l->queue, &r);
     case SNAPSHOT_SUBSCRIPTION:
-        return snapshot_subscription_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
+        return snapshot_subscription_get(s, read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_SCHEDULE:
         return snapshot_schedule_get(read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_DEDICATED:
@@ -618,29 +604,30 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_DELIVERY:
         return load_delivery(l, &r);
     case SNAPSHOT_EVENT:
-        return snapshot_event_get(l->state, &r);
+        return snapshot_event_get(s, &r);
     case SNAPSHOT_NOTIFIED:
         return snapshot_notified_get(l->queue, &r);
     case SNAPSHOT_METADATA:
-        return snapshot_metadata_get(l->state, l->queue, &r);
+        return snapshot_metadata_get(s, l->queue, &r);
     case SNAPSHOT_BACKUP:
-        return load_backup_status(&l->state->backup, &r);
+        return load_times(&r, &s->backup.last_ms, &s->backup.max_age_ms, &s->backup.expected_ms);
     case SNAPSHOT_TIME_OFFSET:
-        return load_time_offset(l->state, &r);
+        return load_times(&r, &s->time_offset.ms, &s->time_offset.stepped_ms,
+                          &s->time_offset.stepped_to_ms);
     case SNAPSHOT_NEXT_KEY:
-        return load_next_key(l->state, &r);
+        return load_next_key(s, &r);
     case SNAPSHOT_ACCESS:
         return load_access(l, &r);
     case SNAPSHOT_DEDUP:
-        return snapshot_dedup_get(l->state, &r, &l->objects_digest);
+        return snapshot_dedup_get(s, &r, &l->objects_digest);
     case SNAPSHOT_JOB:
-        return snapshot_job_get(l->state, &r, &l->objects_digest);
+        return snapshot_job_get(s, &r, &l->objects_digest);
     case SNAPSHOT_BACKLOG:
-        return snapshot_backlog_get(l->state, &r, &l->objects_digest);
+        return snapshot_backlog_get(s, &r, &l->objects_digest);
     case SNAPSHOT_PRODUCER:
-        return snapshot_producer_get(l->state, read_queue(l, &r), &r, &l->objects_digest);
+        return snapshot_producer_get(s, read_queue(l, &r), &r, &l->objects_digest);
     case SNAPSHOT_TASK:
-        return snapshot_task_get(l->state, l->queue, &r);
+        return snapshot_task_get(s, l->queue, &r);
     }
     return ST_CORRUPT;
 }
@@ -662,6 +649,8 @@ unit_size(const struct snapshot_loader *l, struct slice have)
 static enum status
 load_unit(struct snapshot_loader *l, struct slice unit)
 {
+    if (l->has_trailer)
+        return ST_CORRUPT;
     return l->has_header ? load_frame(l, unit) : load_header(l, unit);
 }
 
