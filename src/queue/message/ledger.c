@@ -54,8 +54,7 @@ ledger_take_volatile(struct queue *q)
 void
 ledger_add(struct state *s, struct queue *q, const struct ledger *change)
 {
-    if (s->snapshot != NULL)
-        snapshot_touch_queue(s->snapshot, q);
+    snapshot_touch_queue(s->snapshot, q);
     struct undo_record *undo = undo_log_add(s, UNDO_LEDGER);
     if (undo != NULL) {
         undo->ledger.queue = q;
