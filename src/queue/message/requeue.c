@@ -103,7 +103,7 @@ jitter_hash(const struct message *m, uint32_t nth)
 }
 
 /* Returns the delay after a message's nth failure. The delay starts at secs and doubles
- * with each failure up to retry-delay-max-secs.
+ * with each failure up to retry-delay-max-secs. That maximum never shortens retry-delay-secs.
  *
  * Jitter adds up to a quarter. Near the maximum, its range moves down instead, but never below
  * secs. The jitter is a hash, because every node must compute the same delay. */
@@ -112,8 +112,10 @@ doubled_delay_ms(const struct message *m, uint64_t secs, uint32_t nth)
 {
     if (secs == 0)
         return 0;
+    const uint64_t *settings = m->queue->settings;
     uint64_t max_secs =
-        min_u64(m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS], LIMIT_RETRY_DELAY_SECS);
+        min_u64(max_u64(settings[SETTING_RETRY_DELAY_MAX_SECS], settings[SETTING_RETRY_DELAY_SECS]),
+                LIMIT_RETRY_DELAY_SECS);
     uint64_t first_ms = 1000 * min_u64(secs, max_secs);
     uint64_t delay_ms = first_ms;
     for (uint32_t times = 1; times < nth && delay_ms < 1000 * max_secs; times++)

@@ -202,8 +202,8 @@ const ROWS = [
   [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
   [{ "retry-delay-secs": 3600 }, failing(async (_, q) => (await dueInMs(q)) > HOUR_MS / 2)],
   [
-    { "retry-delay-max-secs": 36000, "retry-delay-secs": 36000 },
-    failing(async (_, q) => (await dueInMs(q)) > 2 * HOUR_MS),
+    { "retry-delay-max-secs": 72000, "retry-delay-secs": 36000 },
+    failing(async (_, q) => (await dueInMs(q)) > 10 * HOUR_MS), // Only a higher maximum allows jitter.
   ],
 ];
 

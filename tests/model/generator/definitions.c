@@ -120,7 +120,7 @@ add_failure_settings(const char *name, unsigned percent)
     if (chance(RETRIES, percent)) {
         unsigned secs = duration(3600);
         add("retry-delay-secs=%u retry-delay-max-secs=%u", secs,
-            compare_is_on() ? secs : secs * (1 + below(3)));
+            compare_is_on() ? secs : 1 + below(3 * secs));
     }
     if (chance(RETRIES, percent / 2))
         add("on-%s=%s", one_of("exhausted reject"), one_of("dead discard auto"));

@@ -507,7 +507,7 @@ see_return(struct copy *c, const struct observation *o)
         REQUIRE(c->attempts_min < settings[MAX_DELIVERIES] || settings[EXHAUST_ON] == ON_DELIVERY,
                 "Honest", "message %u of %s is retried beyond max-deliveries", SERIAL(c),
                 c->queue->name);
-        min_ms += MIN_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
+        min_ms += settings[RETRY_DELAY];
     }
     if (HAS_SENT(c, SETTLE_FAIL) && !c->is_polled && c->snooze_ms > 0) /* It has named a delay. */
         min_ms = max_ms = model.now_ms + c->snooze_ms;
