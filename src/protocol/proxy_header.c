@@ -4,6 +4,7 @@
 #include "protocol/proxy_header.h"
 
 #include "base/minmax.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 
 #include <string.h>
@@ -17,21 +18,10 @@ enum { V2_LOCAL = 0x20, V2_PROXY = 0x21 };
 /* A transport has the address family in its high four bits, and the socket type in the others. */
 enum { V2_TCP4 = 0x11, V2_TCP6 = 0x21, V2_FAMILY_MAX = 3, V2_TYPE_MAX = 2 };
 
-/* Consumes a word and the space after it. Returns an empty slice if line has no space. */
-static struct slice
-next_word(struct slice *line)
-{
-    const uint8_t *space = memchr(line->data, ' ', line->size);
-    struct slice word = slice_of(line->data, space == NULL ? 0 : (size_t)(space - line->data));
-    if (space != NULL)
-        *line = slice_of(space + 1, line->size - word.size - 1);
-    return word;
-}
-
 static bool
 next_address(struct slice *line, bool is_v6, struct ip_address *ret_address)
 {
-    struct slice word = next_word(line);
+    struct slice word = split_next(line, ' ');
     return ip_parse(word, ret_address) && (memchr(word.data, ':', word.size) != NULL) == is_v6;
 }
 
@@ -50,7 +40,7 @@ parse_v1(struct slice data, struct proxy_header *h)
     uint64_t port, destination_port;
     if ((!is_v6 && !slice_skip_prefix(&line, V1_SIGNATURE "TCP4 ")) ||
         !next_address(&line, is_v6, &h->client) || !next_address(&line, is_v6, &destination) ||
-        !decimal_parse(next_word(&line), UINT16_MAX, &port) ||
+        !decimal_parse(split_next(&line, ' '), UINT16_MAX, &port) ||
         !decimal_parse(line, UINT16_MAX, &destination_port))
         return ST_INVALID;
     h->client.port = (uint16_t)port;

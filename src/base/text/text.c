@@ -173,25 +173,27 @@ base64_value(uint8_t c)
     return base64_values[c] - 1u;
 }
 
-/* Computes the decoded size from the length and padding. Returns false if the length is
- * not a multiple of 4. */
-static bool
-base64_decoded_size(struct slice s, size_t *ret_size)
+void
+base64_put(struct bytes *out, struct slice s)
 {
-    if (s.size % 4 != 0)
-        return false;
+    if (s.size > 0)
+        base64_encode(s, bytes_extend(out, base64_encoded_size(s.size)));
+}
+
+size_t
+base64_decoded_size(struct slice s)
+{
     size_t size = s.size / 4 * 3;
-    if (s.size > 0 && s.data[s.size - 1] == '=')
+    if (size > 0 && s.data[s.size - 1] == '=')
         size -= s.data[s.size - 2] == '=' ? 2 : 1;
-    *ret_size = size;
-    return true;
+    return size;
 }
 
 bool
 base64_is_valid(struct slice s)
 {
-    size_t size;
-    if (!base64_decoded_size(s, &size))
+    size_t size = base64_decoded_size(s);
+    if (s.size % 4 != 0)
         return false;
     size_t digits = size / 3 * 4 + (size % 3 == 0 ? 0 : size % 3 + 1);
     uint32_t all = 0;
@@ -230,9 +232,9 @@ base64_encode(struct slice s, uint8_t *out)
 enum status
 base64_decode(struct slice s, struct bytes *out)
 {
-    size_t size;
+    size_t size = base64_decoded_size(s);
     size_t before = out->size;
-    if (!base64_decoded_size(s, &size))
+    if (s.size % 4 != 0)
         return ST_INVALID;
     uint8_t *to = bytes_extend(out, size);
     const uint8_t *p = s.data;

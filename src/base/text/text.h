@@ -21,6 +21,13 @@ ascii_to_lower(uint8_t c)
     return c >= 'A' && c <= 'Z' ? (uint8_t)(c + ('a' - 'A')) : c;
 }
 
+/* Returns true if c is an ASCII letter or a decimal digit. */
+static inline bool
+ascii_is_alnum(uint8_t c)
+{
+    return ascii_is_digit(c) || (ascii_to_lower(c) >= 'a' && ascii_to_lower(c) <= 'z');
+}
+
 /* Returns the value of a hexadecimal digit in either case, or -1 for any other byte. */
 static inline int
 ascii_hex_value(uint8_t c)
@@ -53,6 +60,10 @@ bool base64_is_valid(struct slice s);
 size_t base64_encoded_size(size_t size_bytes);
 /* Encodes s into out, which must have space for base64_encoded_size(s.size) bytes. */
 void base64_encode(struct slice s, uint8_t *out);
+/* Appends the encoding of s, which must not point into out. */
+void base64_put(struct bytes *out, struct slice s);
+/* Returns the number of bytes that s encodes. The result is approximate if s is not base64. */
+size_t base64_decoded_size(struct slice s);
 
 /* Decodes s and appends the result to out. Returns ST_INVALID if s is not base64. */
 enum status base64_decode(struct slice s, struct bytes *out) MUST_USE;

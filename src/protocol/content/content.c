@@ -105,8 +105,7 @@ static void
 set_binary(struct content *c, struct slice bytes)
 {
     c->type = BODY_BINARY;
-    if (bytes.size > 0)
-        base64_encode(bytes, bytes_extend(&c->body_buffer, base64_encoded_size(bytes.size)));
+    base64_put(&c->body_buffer, bytes);
 }
 
 static bool
@@ -129,7 +128,7 @@ is_textual(struct slice content_type)
     for (size_t i = 0, size = 0; i < content_type.size; i++) {
         uint8_t c = content_type.data[i];
         if (c > ' ' && c != '"')
-            type[size++] = (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+            type[size++] = (char)ascii_to_lower(c);
     }
     if (strstr(type, ";charset=") != NULL)
         return strstr(type, ";charset=utf-8") != NULL || strstr(type, ";charset=utf8") != NULL ||
@@ -328,7 +327,7 @@ put_json_string(struct bytes *out, struct slice text, bool is_binary)
 {
     bytes_put_u8(out, '"');
     if (is_binary || !utf8_is_valid(text))
-        base64_encode(text, bytes_extend(out, base64_encoded_size(text.size)));
+        base64_put(out, text);
     else
         json_escape(out, text);
     bytes_put_u8(out, '"');

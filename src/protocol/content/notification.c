@@ -44,8 +44,8 @@ put_attribute(struct bytes *out, bool is_first, const struct sqs_block_attribute
     put_joined(out, "\"Type\":\"", a->type, "\",\"Value\":\"");
     if (!a->is_binary)
         json_escape(out, a->value);
-    else if (a->value.size > 0)
-        base64_encode(a->value, bytes_extend(out, base64_encoded_size(a->value.size)));
+    else
+        base64_put(out, a->value);
     bytes_put_text(out, "\"}");
 }
 

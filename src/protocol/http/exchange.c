@@ -1,6 +1,7 @@
 /* Provides header lookup and query decoding for HTTP handlers. */
 #include "protocol/http/exchange.h"
 
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/http/header.h"
 #include "protocol/stream.h"
@@ -45,6 +46,16 @@ http_decode(struct slice text, bool is_form, struct bytes *out)
     return ST_OK;
 }
 
+void
+http_put_encoded(struct bytes *out, uint8_t c)
+{
+    static const char digits[] = "0123456789ABCDEF";
+    if (ascii_is_alnum(c) || c == '-' || c == '_' || c == '.' || c == '~')
+        bytes_put_u8(out, c);
+    else
+        bytes_put(out, (char[]){'%', digits[c >> 4], digits[c & 15]}, 3);
+}
+
 bool
 http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_value)
 {
@@ -52,14 +63,8 @@ http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_val
         *rest = slice_of(rest->data + 1, rest->size - 1);
     if (rest->size == 0)
         return false;
-    const uint8_t *end = memchr(rest->data, '&', rest->size);
-    struct slice item = slice_of(rest->data, end == NULL ? rest->size : (size_t)(end - rest->data));
-    const uint8_t *equals = memchr(item.data, '=', item.size);
-    size_t name = equals == NULL ? item.size : (size_t)(equals - item.data);
-    *ret_name = slice_of(item.data, name);
-    *ret_value =
-        equals == NULL ? slice_of(slice_end(item), 0) : slice_of(equals + 1, item.size - name - 1);
-    *rest = slice_of(slice_end(item), rest->size - item.size);
+    *ret_value = split_next(rest, '&');
+    *ret_name = split_next(ret_value, '=');
     return true;
 }
 

@@ -141,6 +141,8 @@ extern const struct http_handler http_handler_smq;
  * space. Returns ST_INVALID and appends nothing if a percent sign is not followed by
  * two hexadecimal digits. */
 enum status http_decode(struct slice text, bool is_form, struct bytes *out) MUST_USE;
+/* Appends c, and percent-encodes it unless RFC 3986 calls it unreserved. */
+void http_put_encoded(struct bytes *out, uint8_t c);
 /* Returns the next name and value of a query or form, still encoded, and advances rest.
  * Returns false at the end. */
 bool http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_value);

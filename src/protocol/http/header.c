@@ -2,6 +2,7 @@
  * src/protocol/websocket/handshake.c interpret them. */
 #include "protocol/http/header.h"
 
+#include "base/text/split.h"
 #include "base/text/text.h"
 
 #include <string.h>
@@ -12,18 +13,14 @@
 bool
 header_is_token_char(uint8_t c)
 {
-    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
-        return true;
-    return c == '-' || (c != 0 && strchr("!#$%&'*+.^_`|~", c) != NULL);
+    return ascii_is_alnum(c) || c == '-' || (c != 0 && strchr("!#$%&'*+.^_`|~", c) != NULL);
 }
 
 bool
 header_token_equal(struct slice word, const char *lower_case)
 {
     for (size_t i = 0; i < word.size; i++) { /* Usually the first character differs. */
-        uint8_t c = word.data[i];
-        if (c >= 'A' && c <= 'Z')
-            c = (uint8_t)(c + ('a' - 'A'));
+        uint8_t c = ascii_to_lower(word.data[i]);
         if (c != (uint8_t)lower_case[i] || c == 0)
             return false;
     }
@@ -91,32 +88,23 @@ header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_v
 bool
 header_list_has(struct slice list, const char *word)
 {
-    while (list.size > 0) {
-        const uint8_t *comma = memchr(list.data, ',', list.size);
-        size_t size = comma == NULL ? list.size : (size_t)(comma - list.data);
-        if (header_token_equal(header_trim(slice_of(list.data, size)), word))
+    while (list.size > 0)
+        if (header_token_equal(header_trim(split_next(&list, ',')), word))
             return true;
-        size_t step = comma == NULL ? size : size + 1;
-        list = slice_of(list.data + step, list.size - step);
-    }
     return false;
 }
 
 static bool
 is_host_char(uint8_t c)
 {
-    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
-        return true;
-    return c != 0 && strchr("-._~%!$&'()*+,;=", c) != NULL;
+    return ascii_is_alnum(c) || (c != 0 && strchr("-._~%!$&'()*+,;=", c) != NULL);
 }
 
 static bool
 is_port(struct slice s)
 {
-    for (size_t i = 0; i < s.size; i++)
-        if (s.data[i] < '0' || s.data[i] > '9')
-            return false;
-    return s.size <= 5;
+    uint64_t port;
+    return s.size == 0 || (s.size <= 5 && decimal_parse(s, UINT64_MAX, &port));
 }
 
 bool

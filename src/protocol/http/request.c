@@ -1,6 +1,7 @@
 /* Parses the request line and the headers (RFC 9112 sections 3 to 7). */
 #include "protocol/http/request.h"
 
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/http/header.h"
 
@@ -30,16 +31,11 @@ is_visible(struct slice s)
     return s.size > 0;
 }
 
-/* Consumes the text up to and including the next space. Returns false if there is no
- * space, or if the token is empty or is not visible ASCII. */
+/* Consumes the text up to and including the next space. Returns false if the token is empty or is not visible ASCII. */
 static bool
 next_token(struct slice *line, struct slice *ret_token)
 {
-    const uint8_t *blank = line->size == 0 ? NULL : memchr(line->data, ' ', line->size);
-    if (blank == NULL)
-        return false;
-    *ret_token = slice_of(line->data, (size_t)(blank - line->data));
-    *line = slice_of(blank + 1, line->size - ret_token->size - 1);
+    *ret_token = split_next(line, ' ');
     return is_visible(*ret_token);
 }
 
@@ -61,11 +57,8 @@ split_target(struct http_request *r)
     } else if (rest.data[0] != '/' && !slice_equal(rest, slice_of("*", 1))) {
         return false;
     }
-    const uint8_t *mark = memchr(rest.data, '?', rest.size);
-    size_t size = mark == NULL ? rest.size : (size_t)(mark - rest.data);
-    r->path = slice_of(rest.data, size);
-    r->query =
-        mark == NULL ? slice_of(slice_end(rest), 0) : slice_of(mark + 1, rest.size - size - 1);
+    r->path = split_next(&rest, '?');
+    r->query = rest;
     return true;
 }
 
@@ -73,7 +66,7 @@ static unsigned
 read_version(struct slice text, struct http_framing *framing)
 {
     if (text.size != 8 || memcmp(text.data, "HTTP/", 5) != 0 || text.data[6] != '.' ||
-        text.data[5] < '0' || text.data[5] > '9' || text.data[7] < '0' || text.data[7] > '9')
+        !ascii_is_digit(text.data[5]) || !ascii_is_digit(text.data[7]))
         return 400;
     if (text.data[5] != '1')
         return 505;

@@ -285,8 +285,8 @@ put_property(struct list_writer *w, struct smq_property p)
     bytes_put_text(w->out, "<Value>");
     if (p.type != SMQ_TYPE_BINARY)
         xml_put_text(w->out, p.value);
-    else if (p.value.size > 0)
-        base64_encode(p.value, bytes_extend(w->out, base64_encoded_size(p.value.size)));
+    else
+        base64_put(w->out, p.value);
     bytes_printf(w->out, "</Value><Type>%s</Type></%s>", type_names[p.type], w->list->item);
 }
 

@@ -20,6 +20,7 @@
  * Both versions cover the body only through Content-MD5, which is optional. */
 #include "protocol/smq/signature.h"
 
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/http/date.h"
 #include "protocol/http/header.h"
@@ -60,29 +61,17 @@ struct authorization {
     struct slice scope_parts[SCOPE_PARTS];
 };
 
-/* Removes and returns the text before the first separator, and removes that separator. If there is
- * no separator, removes and returns the entire text. */
-static struct slice
-take_until(struct slice *text, char separator)
-{
-    const uint8_t *end = text->size == 0 ? NULL : memchr(text->data, separator, text->size);
-    struct slice taken = end == NULL ? *text : slice_of(text->data, (size_t)(end - text->data));
-    size_t used = taken.size + (end != NULL);
-    *text = slice_of(text->data + used, text->size - used);
-    return taken;
-}
-
 /* Parses " Credential=ID/SCOPE,Signature=SIGNATURE", which follows the name of ret->algorithm. */
 static bool
 read_credential(struct slice value, struct authorization *ret)
 {
     if (!slice_skip_prefix(&value, " Credential="))
         return false;
-    struct slice credential = take_until(&value, ',');
-    ret->id = take_until(&credential, '/');
+    struct slice credential = split_next(&value, ',');
+    ret->id = split_next(&credential, '/');
     ret->scope = credential;
     for (size_t i = 0; i < SCOPE_PARTS - 1; i++)
-        ret->scope_parts[i] = take_until(&credential, '/');
+        ret->scope_parts[i] = split_next(&credential, '/');
     ret->scope_parts[SCOPE_PARTS - 1] = credential;
     (void)slice_skip_prefix(&value, " ");
     if (!slice_skip_prefix(&value, "Signature="))
@@ -98,7 +87,7 @@ read_authorization(struct slice value, struct authorization *ret)
 {
     *ret = (struct authorization){.algorithm = NULL};
     if (slice_skip_prefix(&value, "MNS ")) {
-        ret->id = take_until(&value, ':');
+        ret->id = split_next(&value, ':');
         ret->signature = value;
         return ret->id.size > 0 && ret->signature.size > 0;
     }
@@ -123,12 +112,8 @@ is_signed_header(struct slice name, bool is_v4)
     static const char prefix[] = "x-mns-";
     if (header_token_equal(name, "content-md5") || header_token_equal(name, "content-type"))
         return is_v4;
-    if (name.size < sizeof(prefix) - 1)
-        return false;
-    for (size_t i = 0; i < sizeof(prefix) - 1; i++)
-        if (ascii_to_lower(name.data[i]) != (uint8_t)prefix[i])
-            return false;
-    return true;
+    return name.size >= strlen(prefix) &&
+           header_token_equal(slice_of(name.data, strlen(prefix)), prefix);
 }
 
 static bool
@@ -172,13 +157,6 @@ put_signed_headers(const struct http_request *r, bool is_v4, struct bytes *out)
     }
 }
 
-static bool
-is_unreserved(uint8_t c)
-{
-    return (ascii_to_lower(c) >= 'a' && ascii_to_lower(c) <= 'z') || (c >= '0' && c <= '9') ||
-           c == '-' || c == '_' || c == '.' || c == '~';
-}
-
 /* Decodes a path or a query value, and appends it with every character percent-encoded that RFC
  * 3986 does not call unreserved. A path keeps its slashes. Returns false if text is malformed. */
 static bool
@@ -188,10 +166,10 @@ put_encoded(struct slice text, bool is_path, struct bytes *out)
     bool is_valid = http_decode(text, false, &decoded) == ST_OK;
     for (size_t i = 0; i < decoded.size; i++) {
         uint8_t c = decoded.data[i];
-        if (is_unreserved(c) || (is_path && c == '/'))
+        if (is_path && c == '/')
             bytes_put_u8(out, c);
         else
-            bytes_printf(out, "%%%02X", c);
+            http_put_encoded(out, c);
     }
     bytes_fini(&decoded);
     return is_valid;

@@ -7,6 +7,8 @@
 #include "protocol/smq/internal.h"
 
 #include "base/mem.h"
+#include "base/text/split.h"
+#include "base/text/text.h"
 #include "protocol/http/header.h"
 #include "protocol/smq/signature.h"
 
@@ -51,19 +53,12 @@ is_for(const struct http_request *r)
 static bool
 split_path(struct slice path, struct slice *ret_queue, bool *ret_is_messages)
 {
-    *ret_queue = slice_of(path.data, 0);
-    *ret_is_messages = false;
-    if (slice_equal(path, slice_from_text("/queues")) ||
-        slice_equal(path, slice_from_text("/queues/")))
-        return true;
-    if (!slice_begins_with(path, "/queues/"))
+    if (!slice_skip_prefix(&path, "/queues") || (path.size > 0 && !slice_skip_prefix(&path, "/")))
         return false;
-    path = slice_of(path.data + 8, path.size - 8);
-    const uint8_t *slash = memchr(path.data, '/', path.size);
-    *ret_queue = slice_of(path.data, slash == NULL ? path.size : (size_t)(slash - path.data));
-    *ret_is_messages = slash != NULL;
-    return slash == NULL ||
-           slice_equal(slice_of(slash, path.size - ret_queue->size), slice_from_text("/messages"));
+    size_t size = path.size;
+    *ret_queue = split_next(&path, '/');
+    *ret_is_messages = ret_queue->size < size;
+    return !*ret_is_messages || slice_equal_text(path, "messages");
 }
 
 /* Returns the operation for the method and path, or SMQ_OP_COUNT if there is none. */
@@ -92,8 +87,7 @@ operation_of(const struct http_request *r, bool has_queue, bool is_messages)
 static bool
 is_name_char(uint8_t c, bool is_new)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-           (!is_new && (c == '_' || c == '.'));
+    return ascii_is_alnum(c) || c == '-' || (!is_new && (c == '_' || c == '.'));
 }
 
 /* Decodes and validates the queue name. A new name must follow SMQ's rules. Other

@@ -2,6 +2,9 @@
  * at most FORM_ITEMS parameters, and usually fewer than ten. */
 #include "protocol/sns/params.h"
 
+#include "base/text/split.h"
+#include "base/text/text.h"
+
 #include <string.h>
 
 const char *
@@ -55,13 +58,12 @@ params_rows(const struct params *p,
             struct row *ret_rows,
             size_t max)
 {
-    size_t list_size = strlen(list), count = 0;
+    size_t count = 0;
     for (const struct param *item = p->items; item < p->items + p->count; item++) {
         uint64_t number;
-        if (!slice_begins_with(item->name, list))
-            continue;
-        struct slice rest = slice_of(item->name.data + list_size, item->name.size - list_size);
-        if (!form_read_index(form_next_part(&rest), &number))
+        struct slice rest = item->name;
+        if (!slice_skip_prefix(&rest, list) ||
+            !decimal_parse(split_next(&rest, '.'), UINT64_MAX, &number))
             continue;
         struct row *row = find_or_insert(ret_rows, &count, max, number);
         if (row == NULL)

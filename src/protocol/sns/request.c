@@ -1,9 +1,9 @@
 /* Parses the parameters that several SNS actions share, and creates API requests. */
 #include "base/json/json_walk.h"
+#include "protocol/http/header.h"
 #include "protocol/sns/internal.h"
 
 #include <string.h>
-#include <strings.h>
 
 #define ARN_PARTS    6
 #define LINE_LENGTH  100
@@ -145,10 +145,8 @@ sns_read_attributes(struct sns_exchange *e, size_t *ret_count)
 bool
 sns_parse_bool(struct slice text, bool *ret_value)
 {
-    const char *expected = text.size == strlen("true") ? "true" : "false";
-    *ret_value = expected[0] == 't';
-    return text.size == strlen(expected) &&
-           strncasecmp((const char *)text.data, expected, text.size) == 0;
+    *ret_value = header_token_equal(text, "true");
+    return *ret_value || header_token_equal(text, "false");
 }
 
 bool

@@ -4,6 +4,7 @@
  * them needs no conversion. */
 #include "protocol/sqs/attributes.h"
 
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/http/xml.h"
 
@@ -41,8 +42,7 @@ has_name_characters(struct slice name)
 {
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-              c == '_' || c == '-' || c == '.' || (c >= 0x80 && c != 0xc2)))
+        if (!(ascii_is_alnum(c) || c == '_' || c == '-' || c == '.' || (c >= 0x80 && c != 0xc2)))
             return false;
     }
     return is_message_text(name);
@@ -60,9 +60,7 @@ has_prefix_in_any_case(struct slice name, const char *prefix)
 static bool
 is_type(struct slice type, const char *base)
 {
-    size_t size = strlen(base);
-    return type.size >= size && memcmp(type.data, base, size) == 0 &&
-           (type.size == size || type.data[size] == '.');
+    return slice_equal_text(split_next(&type, '.'), base);
 }
 
 static size_t
@@ -237,26 +235,14 @@ is_binary(const struct sqs_attribute *a)
     return is_type(a->type, "Binary");
 }
 
-/* Returns the decoded size of base64 text. The result is approximate if the text is
- * invalid. */
-static size_t
-decoded_size(struct slice base64)
-{
-    if (base64.size < 4)
-        return 0;
-    size_t size = base64.size / 4 * 3;
-    size -= base64.data[base64.size - 1] == '=' ? 1 : 0;
-    return size - (base64.data[base64.size - 2] == '=' ? 1 : 0);
-}
-
 size_t
 attributes_counted_size(const struct sqs_attribute *items, size_t count)
 {
     size_t size = 0;
     for (size_t i = 0; i < count; i++) {
         const struct sqs_attribute *a = &items[i];
-        size +=
-            a->name.size + a->type.size + (is_binary(a) ? decoded_size(a->base64) : a->text.size);
+        size += a->name.size + a->type.size +
+                (is_binary(a) ? base64_decoded_size(a->base64) : a->text.size);
     }
     return size;
 }
@@ -289,7 +275,7 @@ attributes_put(const struct sqs_attribute *items, size_t count, struct bytes *ou
             put_sized(out, a->text);
             continue;
         }
-        bytes_put_u32be(out, (uint32_t)decoded_size(a->base64));
+        bytes_put_u32be(out, (uint32_t)base64_decoded_size(a->base64));
         /* The caller has validated the text. */
         (void)!base64_decode(a->base64, out);
     }

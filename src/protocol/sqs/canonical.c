@@ -6,31 +6,11 @@
  * decoded. */
 #include "protocol/sqs/canonical.h"
 
+#include "base/text/split.h"
 #include "protocol/http/header.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-static bool
-is_unreserved(uint8_t c)
-{
-    return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_' || c == '.' || c == '~';
-}
-
-static void
-put_encoded(struct bytes *out, uint8_t c)
-{
-    static const char digits[] = "0123456789ABCDEF";
-    if (is_unreserved(c)) {
-        bytes_put_u8(out, c);
-        return;
-    }
-    uint8_t *at = bytes_extend(out, 3);
-    at[0] = '%';
-    at[1] = (uint8_t)digits[c >> 4];
-    at[2] = (uint8_t)digits[c & 15];
-}
 
 /* Removes the last path segment from out, but not the slash before it. The byte at
  * offset begin is the leading slash. */
@@ -48,22 +28,18 @@ static void
 put_path(struct slice path, struct bytes *out)
 {
     size_t begin = out->size;
-    size_t at = 0;
     bytes_put_u8(out, '/');
-    while (at < path.size) {
-        const uint8_t *segment = path.data + at;
-        const uint8_t *end = memchr(segment, '/', path.size - at);
-        size_t size = end == NULL ? path.size - at : (size_t)(end - segment);
-        at += size + 1;
-        if (size == 0 || (size == 1 && segment[0] == '.'))
+    while (path.size > 0) {
+        struct slice segment = split_next(&path, '/');
+        if (segment.size == 0 || slice_equal_text(segment, "."))
             continue;
-        if (size == 2 && segment[0] == '.' && segment[1] == '.') {
+        if (slice_equal_text(segment, "..")) {
             drop_segment(out, begin);
             continue;
         }
-        for (size_t i = 0; i < size; i++)
-            put_encoded(out, segment[i]);
-        if (end != NULL)
+        for (size_t i = 0; i < segment.size; i++)
+            http_put_encoded(out, segment.data[i]);
+        if (slice_end(segment) != slice_end(path))
             bytes_put_u8(out, '/');
     }
 }
@@ -94,7 +70,7 @@ reencode(struct slice part, struct bytes *scratch, struct bytes *text)
     if (http_decode(part, true, scratch) != ST_OK)
         bytes_put_slice(scratch, part);
     for (size_t i = 0; i < scratch->size; i++)
-        put_encoded(text, scratch->data[i]);
+        http_put_encoded(text, scratch->data[i]);
     return slice_of(text->data + begin, text->size - begin);
 }
 
@@ -173,17 +149,14 @@ put_headers(const struct http_request *r, struct slice names, struct bytes *out)
     bool has_host = false;
     bool has_target = !must_be_signed("x-amz-target", r);
     while (names.size > 0) {
-        const uint8_t *end = memchr(names.data, ';', names.size);
-        size_t size = end == NULL ? names.size : (size_t)(end - names.data);
-        struct slice name = slice_of(names.data, size);
+        struct slice name = split_next(&names, ';');
         /* The canonical headers can exceed LIMIT_HTTP_HEADER_BYTES only if the client's
          * list of signed headers repeats a name. Such a request is rejected. */
-        if (size == 0 || !put_header(r, name, out) || out->size - begin > LIMIT_HTTP_HEADER_BYTES)
+        if (name.size == 0 || !put_header(r, name, out) ||
+            out->size - begin > LIMIT_HTTP_HEADER_BYTES)
             return false;
         has_host = has_host || header_token_equal(name, "host");
         has_target = has_target || header_token_equal(name, "x-amz-target");
-        names =
-            end == NULL ? slice_of(slice_end(names), 0) : slice_of(end + 1, names.size - size - 1);
     }
     return has_host && has_target;
 }

@@ -5,8 +5,6 @@
 
 #include <string.h>
 
-#define NUMBER_MAX (UINT64_MAX / 16)
-
 struct form
 form_of(const struct http_request *r, struct bytes *buffer)
 {
@@ -37,27 +35,4 @@ form_next(struct form *form, struct slice *ret_name, struct slice *ret_value)
     else if (!form_decode(form->buffer, ret_name) || !form_decode(form->buffer, ret_value))
         form->error = "A parameter is not valid URL-encoded UTF-8.";
     return form->error == NULL;
-}
-
-struct slice
-form_next_part(struct slice *name)
-{
-    const uint8_t *dot = name->size == 0 ? NULL : memchr(name->data, '.', name->size);
-    size_t size = dot == NULL ? name->size : (size_t)(dot - name->data);
-    struct slice part = slice_of(name->data, size);
-    *name = dot == NULL ? slice_of(slice_end(*name), 0) : slice_of(dot + 1, name->size - size - 1);
-    return part;
-}
-
-bool
-form_read_index(struct slice text, uint64_t *ret_number)
-{
-    uint64_t number = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || number > NUMBER_MAX)
-            return false;
-        number = number * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    *ret_number = number;
-    return text.size > 0;
 }

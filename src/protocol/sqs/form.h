@@ -31,11 +31,4 @@ bool form_next(struct form *form, struct slice *ret_name, struct slice *ret_valu
  * Returns false if the text is malformed or is not UTF-8. */
 bool form_decode(struct bytes *buffer, struct slice *text);
 
-/* Removes the text up to and including the next period from *name, and returns that text
- * without the period. */
-struct slice form_next_part(struct slice *name);
-
-/* Parses the index of a list element. Returns false unless `text` is a decimal number. */
-bool form_read_index(struct slice text, uint64_t *ret_number);
-
 #endif

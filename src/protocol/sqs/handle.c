@@ -66,8 +66,7 @@ task_format(const struct uuid *id, struct slice source_arn, struct bytes *out)
     bytes_printf(&json, "{\"taskId\":\"%.*s\",\"sourceArn\":\"", UUID_TEXT_SIZE, text);
     json_escape(&json, source_arn);
     bytes_put_text(&json, "\"}");
-    base64_encode(slice_of(json.data, json.size),
-                  bytes_extend(out, base64_encoded_size(json.size)));
+    base64_put(out, slice_of(json.data, json.size));
     bytes_fini(&json);
 }
 

@@ -3,6 +3,8 @@
 #include "protocol/sqs/input.h"
 
 #include "base/json/json.h"
+#include "base/text/split.h"
+#include "base/text/text.h"
 #include "protocol/sqs/form.h"
 #include "protocol/sqs/internal.h"
 #include "protocol/sqs/members.h"
@@ -60,7 +62,7 @@ put_numbered(struct sqs_input *in,
 {
     uint64_t number = 0;
     struct slice field = rest;
-    if (form_read_index(form_next_part(&field), &number))
+    if (decimal_parse(split_next(&field, '.'), UINT64_MAX, &number))
         rest = field;
     void *to = member_address(m, in, e);
     if (m->kind == MEMBER_NAMES)
@@ -77,16 +79,16 @@ static void
 put_item(struct sqs_input *in, struct slice name, struct slice value)
 {
     struct sqs_entry *e = &in->pool[SQS_ENTRIES];
-    struct slice header = form_next_part(&name);
+    struct slice header = split_next(&name, '.');
     size_t size = sizeof(ENTRY_NAME) - 1;
     bool is_of_batch =
         header.size > size && memcmp(slice_end(header) - size, ENTRY_NAME, size) == 0;
     if (is_of_batch) {
         uint64_t number;
-        if (!form_read_index(form_next_part(&name), &number))
+        if (!decimal_parse(split_next(&name, '.'), UINT64_MAX, &number))
             return;
         e = input_entry(in, number);
-        header = form_next_part(&name);
+        header = split_next(&name, '.');
     }
     const struct member *m = member_find(header, name.size > 0);
     if (m == NULL) /* Clients also send "Tags.1.Key" and "TagKey". */
@@ -104,8 +106,7 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
 static bool
 is_queue_path(struct slice path)
 {
-    static const char prefix[] = "/" SQS_ACCOUNT "/";
-    return path.size >= sizeof(prefix) && memcmp(path.data, prefix, sizeof(prefix) - 1) == 0;
+    return slice_skip_prefix(&path, "/" SQS_ACCOUNT "/") && path.size > 0;
 }
 
 struct sqs_error

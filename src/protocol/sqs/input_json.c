@@ -23,11 +23,7 @@ struct json_input {
 static struct slice
 plain(struct sqs_input *in, struct slice raw, bool has_escape)
 {
-    if (!has_escape)
-        return raw;
-    size_t begin = in->buffer.size;
-    json_unescape_loosely(raw, &in->buffer);
-    return slice_of(in->buffer.data + begin, in->buffer.size - begin);
+    return has_escape ? json_unescape_loosely(raw, &in->buffer) : raw;
 }
 
 static struct slice
@@ -224,10 +220,9 @@ input_read_json(struct sqs_input *in, const struct http_request *r)
     struct json_input j = {.in = in};
     struct slice target = http_header(r, "x-amz-target");
     input_begin(in, r->body.size + ESCAPE_SLACK_BYTES);
-    if (target.size < sizeof(TARGET) || memcmp(target.data, TARGET, sizeof(TARGET) - 1) != 0)
+    if (!slice_skip_prefix(&target, TARGET) || target.size == 0)
         return sqs_refuse(FAULT_ACTION, NULL);
-    struct sqs_error error = input_find_action(
-        in, slice_of(target.data + sizeof(TARGET) - 1, target.size - sizeof(TARGET) + 1));
+    struct sqs_error error = input_find_action(in, target);
     if (error.fault != FAULT_NONE)
         return error;
     json_walk_begin(&j.walk, r->body);

@@ -3,6 +3,7 @@
 #include "protocol/sqs/policy.h"
 
 #include "base/json/json_walk.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/sqs/internal.h"
 
@@ -46,22 +47,15 @@ refuse_syntax(enum sqs_fault fault, const char *attribute, unsigned max_bytes)
 static struct slice
 queue_in_arn(const struct json_item *item)
 {
-    struct slice fields[ARN_FIELDS] = {{item->raw.data, 0}};
-    unsigned at = 0;
+    struct slice rest = item->raw;
+    struct slice fields[ARN_FIELDS - 1];
     if (item->type != JSON_STRING || item->has_escape)
         return slice_of(NULL, 0);
-    for (size_t i = 0; i < item->raw.size; i++) {
-        if (item->raw.data[i] != ':')
-            fields[at].size++;
-        else if (++at < ARN_FIELDS)
-            fields[at].data = item->raw.data + i + 1;
-        else
-            return slice_of(NULL, 0);
-    }
-    return slice_equal_text(fields[0], "arn") && slice_equal_text(fields[2], "sqs") &&
-                   fields[5].size <= API_NAME_BYTES
-               ? fields[5]
-               : slice_of(NULL, 0);
+    for (size_t i = 0; i < ARN_FIELDS - 1; i++)
+        fields[i] = split_next(&rest, ':');
+    bool is_valid = slice_equal_text(fields[0], "arn") && slice_equal_text(fields[2], "sqs") &&
+                    rest.size <= API_NAME_BYTES && !slice_contains(rest, slice_from_text(":"));
+    return is_valid ? rest : slice_of(NULL, 0);
 }
 
 /* Stores one member of a RedrivePolicy. Returns NULL, or the reason why the member is invalid. */
@@ -194,10 +188,8 @@ check_accounts(const struct sqs_names *accounts)
         return sqs_refusef(FAULT_PARAMETER, "AWSAccountIds must list 1 to %d accounts.", SQS_NAMES);
     for (unsigned i = 0; i < accounts->count; i++) {
         struct slice id = accounts->items[i];
-        size_t digits = 0;
-        while (digits < id.size && id.data[digits] >= '0' && id.data[digits] <= '9')
-            digits++;
-        if (digits != ACCOUNT_DIGITS || id.size != ACCOUNT_DIGITS)
+        uint64_t number;
+        if (id.size != ACCOUNT_DIGITS || !decimal_parse(id, UINT64_MAX, &number))
             return refuse_value("AWSAccountIds", id, "An account id has 12 digits");
     }
     return sqs_no_error();

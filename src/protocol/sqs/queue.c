@@ -98,9 +98,7 @@ request_names(struct request_state *a, enum api_operation operation)
     if (in->prefix.size > API_NAME_BYTES)
         return sqs_request_refuse(FAULT_PARAMETER,
                                   "QueueNamePrefix is longer than any queue name.");
-    bool has_token = slice_begins_with(after, TOKEN_PREFIX);
-    if (has_token)
-        after = slice_of(after.data + strlen(TOKEN_PREFIX), after.size - strlen(TOKEN_PREFIX));
+    bool has_token = slice_skip_prefix(&after, TOKEN_PREFIX);
     if (has_token != (after.size > 0) || after.size > API_NAME_BYTES)
         return sqs_request_refuse(FAULT_PARAMETER,
                                   "NextToken is not a token from an earlier response.");

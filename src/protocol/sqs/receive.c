@@ -315,7 +315,7 @@ body_of(struct response_state *b, const struct content *content)
     if (xml_can_carry(text))
         return body;
     bytes_clear(encoded);
-    base64_encode(text, bytes_extend(encoded, base64_encoded_size(text.size)));
+    base64_put(encoded, text);
     return (struct body){slice_of(encoded->data, encoded->size), true};
 }
 

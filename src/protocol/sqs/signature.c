@@ -7,6 +7,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "protocol/http/date.h"
 #include "protocol/sqs/canonical.h"
@@ -46,32 +47,16 @@ signature_checker_fini(struct signature_checker *c)
     bytes_fini(&c->text);
 }
 
-/* Consumes the text up to and including the next separator, and returns it without the
- * separator. */
-static struct slice
-next_part(struct slice *rest, uint8_t separator)
-{
-    const uint8_t *end = rest->size == 0 ? NULL : memchr(rest->data, separator, rest->size);
-    struct slice part = *rest;
-    if (end == NULL) {
-        *rest = slice_of(slice_end(*rest), 0);
-        return part;
-    }
-    part.size = (size_t)(end - rest->data);
-    *rest = slice_after(*rest, part.size + 1);
-    return part;
-}
-
 /* Parses "AWS4-HMAC-SHA256 Credential=..., SignedHeaders=..., Signature=...". */
 static void
 read_header(struct slice value, struct claim *claim)
 {
     value = slice_after(value, strlen(ALGORITHM));
     while (value.size > 0) {
-        struct slice part = next_part(&value, ',');
+        struct slice part = split_next(&value, ',');
         while (part.size > 0 && part.data[0] == ' ')
             part = slice_after(part, 1);
-        struct slice name = next_part(&part, '=');
+        struct slice name = split_next(&part, '=');
         if (slice_equal_text(name, "Credential"))
             claim->credential = part;
         else if (slice_equal_text(name, "SignedHeaders"))
@@ -129,7 +114,7 @@ read_claim(struct signature_checker *c,
     }
     struct slice credential = claim->credential;
     for (int i = 0; i < SCOPE_PARTS; i++)
-        claim->scope[i] = next_part(&credential, '/');
+        claim->scope[i] = split_next(&credential, '/');
     const struct slice *scope = claim->scope;
     if (claim->signature.size != (size_t)2 * SHA256_BYTES || claim->signed_headers.size == 0 ||
         credential.size > 0 || scope[1].size != SIGNATURE_DAY_BYTES || scope[2].size == 0 ||

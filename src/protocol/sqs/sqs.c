@@ -6,6 +6,7 @@
  * representation of parameters (input.h) and one response writer (output.h). The only
  * state between requests is the caches and buffers in struct sqs_thread_context. */
 #include "base/mem.h"
+#include "base/text/text.h"
 #include "protocol/http/exchange.h"
 #include "protocol/http/header.h"
 #include "protocol/http/xml.h"
@@ -99,8 +100,7 @@ sqs_is_word(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-              c == '_' || c == '-'))
+        if (!ascii_is_alnum(c) && c != '_' && c != '-')
             return false;
     }
     return text.size > 0;

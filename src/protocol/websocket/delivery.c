@@ -34,7 +34,7 @@ put_quoted(struct bytes *out, struct slice text, bool is_binary)
 {
     bytes_put_u8(out, '"');
     if (is_binary)
-        base64_encode(text, bytes_extend(out, base64_encoded_size(text.size)));
+        base64_put(out, text);
     else
         json_escape(out, text);
     bytes_put_u8(out, '"');

@@ -4,17 +4,13 @@
 #include "protocol/websocket/handshake.h"
 
 #include <string.h>
+#include <strings.h>
 
 /* Returns true if the names are equal, ignoring case. */
 static bool
-is_same_name(struct slice a, struct slice b)
+is_same_name(struct slice a, const char *b)
 {
-    if (a.size != b.size)
-        return false;
-    for (size_t i = 0; i < a.size; i++)
-        if (ascii_to_lower(a.data[i]) != ascii_to_lower(b.data[i]))
-            return false;
-    return true;
+    return a.size == strlen(b) && strncasecmp((const char *)a.data, b, a.size) == 0;
 }
 
 /* Returns true for an IP address, which is in brackets or ends in an all-digit label.
@@ -42,13 +38,13 @@ count_dots(struct slice host)
 /* Returns true if the host's first label, which is label_size bytes long, names a
  * queue. */
 static bool
-names_queue(struct slice host, size_t label_size, struct slice domain)
+names_queue(struct slice host, size_t label_size, const char *domain)
 {
     if (is_same_name(host, domain))
         return false;
     if (count_dots(host) >= 2)
         return true;
-    return domain.size > 0 && label_size < host.size &&
+    return domain[0] != '\0' && label_size < host.size &&
            is_same_name(slice_of(host.data + label_size + 1, host.size - label_size - 1), domain);
 }
 
@@ -67,8 +63,7 @@ http_queue_name(struct slice host, const char *domain, char out[64], size_t *ret
         host.size--; /* Remove the trailing dot of a fully qualified name. */
     const uint8_t *dot = host.size == 0 ? NULL : memchr(host.data, '.', host.size);
     size_t size = dot == NULL ? host.size : (size_t)(dot - host.data);
-    struct slice under = slice_from_text(domain == NULL ? "" : domain);
-    if (is_address(host) || !names_queue(host, size, under)) {
+    if (is_address(host) || !names_queue(host, size, domain == NULL ? "" : domain)) {
         *ret_size = 0;
         return ST_OK;
     }

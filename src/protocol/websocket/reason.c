@@ -2,6 +2,7 @@
  * people and may change. Programs should use the code. */
 #include "protocol/websocket/reason.h"
 
+#include "base/text/calendar.h"
 #include "protocol/websocket/reply.h"
 
 const char *
@@ -10,22 +11,13 @@ reason_setting_name(enum setting_id id)
     return id < SETTING_BASE_COUNT ? setting_info(id)->name : "messages-memory-used";
 }
 
-/* Appends a time in the form "2026-11-30T12:00:00Z". The date is computed by counting
- * days in eras of 400 years that begin on 1 March. */
+/* Appends a time in the form "2026-11-30T12:00:00Z". */
 static void
 put_time(struct bytes *out, uint64_t secs)
 {
-    uint64_t days = secs / 86400 + 719468; /* Days since 1 March of the year 0. */
-    uint64_t of_era = days % 146097;
-    uint64_t year_of_era = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    uint64_t of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    uint64_t month = (5 * of_year + 2) / 153; /* Month 0 is March. */
-    uint64_t day = of_year - (153 * month + 2) / 5 + 1;
-    uint64_t year = days / 146097 * 400 + year_of_era + (month >= 10 ? 1 : 0);
-    month = month >= 10 ? month - 9 : month + 3;
-    bytes_printf(out, "%04u-%02u-%02uT%02u:%02u:%02uZ", (unsigned)year, (unsigned)month,
-                 (unsigned)day, (unsigned)(secs / 3600 % 24), (unsigned)(secs / 60 % 60),
-                 (unsigned)(secs % 60));
+    struct calendar_time t = calendar_time_of(secs);
+    bytes_printf(out, "%04u-%02u-%02uT%02u:%02u:%02uZ", t.year, t.month, t.day, t.hour, t.minute,
+                 t.second);
 }
 
 static bool

@@ -156,8 +156,7 @@ put_damaged(const struct message_view *view, struct bytes *out)
     put_id_field(out, "{\"id\":\"", &view->id, "\",\"damaged\":true");
     if (view->body != NULL) {
         bytes_put_text(out, ",\"file\":\"");
-        struct slice file = blob_slice(view->body);
-        base64_encode(file, bytes_extend(out, base64_encoded_size(file.size)));
+        base64_put(out, blob_slice(view->body));
         bytes_put_u8(out, '"');
     }
     bytes_put_u8(out, '}');
@@ -178,7 +177,7 @@ put_properties(const struct message_view *view, struct bytes *out)
         json_escape(out, a->name);
         bytes_put_text(out, "\":\"");
         if (a->type == ATTRIBUTE_BINARY)
-            base64_encode(a->value, bytes_extend(out, base64_encoded_size(a->value.size)));
+            base64_put(out, a->value);
         else
             json_escape(out, a->value);
         bytes_put_u8(out, '"');

@@ -111,9 +111,7 @@ find_members(const struct json_object *o)
 static bool
 is_key_char(uint8_t c)
 {
-    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
-        return true;
-    return c != 0 && strchr("-_.:/+=", c) != NULL;
+    return ascii_is_alnum(c) || (c != 0 && strchr("-_.:/+=", c) != NULL);
 }
 
 /* Returns true if a control character (U+0000 to U+001F, or U+007F to U+009F) starts at
@@ -152,16 +150,6 @@ read_base64(struct request_parser *p, struct slice *body, uint16_t *code)
     return true;
 }
 
-/* Returns the number of bytes that valid base64 encodes. */
-static size_t
-decoded_size(struct slice base64)
-{
-    size_t size = base64.size;
-    while (size > 0 && base64.data[size - 1] == '=')
-        size--;
-    return size * 3 / 4;
-}
-
 /* Reads the body in its stored form, and adds its decoded size to *counted_bytes.
  * Returns false if out of memory. */
 static bool
@@ -184,7 +172,7 @@ read_body(struct request_parser *p,
     *ret_body = m->value;
     if (type == BODY_BINARY && !read_base64(p, ret_body, code))
         return false;
-    *counted_bytes += type == BODY_BINARY ? decoded_size(*ret_body) : size;
+    *counted_bytes += type == BODY_BINARY ? base64_decoded_size(*ret_body) : size;
     return true;
 }
 
