@@ -601,8 +601,7 @@ is_for(const struct http_request *r)
 const struct http_handler *
 admin_http_handler(void)
 {
-    static const struct http_handler protocol = {.name = "admin",
-                                                 .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
+    static const struct http_handler protocol = {.max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
                                                  .is_for = is_for,
                                                  .step = step,
                                                  .refuse = refuse};
@@ -612,8 +611,7 @@ admin_http_handler(void)
 const struct http_handler *
 admin_management_handler(void)
 {
-    static const struct http_handler protocol = {.name = "admin",
-                                                 .max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
+    static const struct http_handler protocol = {.max_body_bytes = LIMIT_CONTROL_LINE_BYTES,
                                                  .is_for = is_for,
                                                  .step = step_management,
                                                  .refuse = refuse};

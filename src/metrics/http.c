@@ -179,7 +179,6 @@ is_for(const struct http_request *r)
 }
 
 static const struct http_handler HANDLER = {
-    .name = "metrics",
     .max_body_bytes = LIMIT_METRICS_BODY_BYTES,
     .is_for = is_for,
     .step = step,

@@ -66,11 +66,8 @@ refuse(struct http_exchange *x)
     bytes_put_text(&x->response.body, "refused");
 }
 
-static const struct http_handler protocol = {.name = "fuzz",
-                                             .is_for = is_for,
-                                             .build_request = build_request,
-                                             .build_response = reply,
-                                             .refuse = refuse};
+static const struct http_handler protocol = {
+    .is_for = is_for, .build_request = build_request, .build_response = reply, .refuse = refuse};
 static const struct http_handler *const protocols[] = {&protocol};
 
 /* Replies to API requests immediately. */

@@ -8,6 +8,8 @@
 
 #include <string.h>
 
+#define RETAINED_BYTES (256u << 10)
+
 struct slice
 http_header(const struct http_request *r, const char *name)
 {
@@ -21,6 +23,15 @@ http_header(const struct http_request *r, const char *name)
         found = r->headers[i].value;
     }
     return found;
+}
+
+bool
+http_has_header(const struct http_request *r, const char *name)
+{
+    for (size_t i = 0; i < r->header_count; i++)
+        if (header_token_equal(r->headers[i].name, name))
+            return true;
+    return false;
 }
 
 enum status
@@ -66,6 +77,13 @@ http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_val
     *ret_value = split_next(rest, '&');
     *ret_name = split_next(ret_value, '=');
     return true;
+}
+
+void
+http_trim_buffer(struct bytes *b)
+{
+    if (b->capacity > RETAINED_BYTES)
+        bytes_fini(b);
 }
 
 void

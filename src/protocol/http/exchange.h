@@ -45,6 +45,8 @@ struct http_request {
  * Returns an empty slice with NULL data if the header is missing or occurs more than
  * once. */
 struct slice http_header(const struct http_request *r, const char *name);
+/* Returns true if the request has the header at least once. name must be in lower case. */
+bool http_has_header(const struct http_request *r, const char *name);
 
 struct http_response {
     unsigned status;
@@ -90,7 +92,6 @@ void http_auth_failed(const struct http_exchange *x,
                       const char *reason);
 
 struct http_handler {
-    const char *name;
     /* The maximum size of a request body, or 0 for LIMIT_HTTP_BODY_BYTES. The first
      * handler's value applies to all handlers. */
     size_t max_body_bytes;
@@ -146,5 +147,8 @@ void http_put_encoded(struct bytes *out, uint8_t c);
 /* Returns the next name and value of a query or form, still encoded, and advances rest.
  * Returns false at the end. */
 bool http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_value);
+
+/* Frees a handler's scratch buffer if a large message has enlarged it. */
+void http_trim_buffer(struct bytes *b);
 
 #endif

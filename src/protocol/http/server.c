@@ -552,26 +552,13 @@ parse_body(struct http_conn *c, struct slice *data)
     return size == left ? ST_OK : ST_AGAIN;
 }
 
-static unsigned
-status_of_body(enum status status)
-{
-    switch ((unsigned)status) {
-    case ST_OK:
-        return 0;
-    case ST_RANGE:
-        return 413;
-    default:
-        return 400;
-    }
-}
-
 static bool
 step_body(struct http_conn *c, struct slice *data, struct http_io *io)
 {
     enum status status = parse_body(c, data);
     if (status == ST_AGAIN)
         return false;
-    use_partial(c, status_of_body(status), io);
+    use_partial(c, status == ST_OK ? 0 : status == ST_RANGE ? 413 : 400, io);
     return true;
 }
 

@@ -1,6 +1,8 @@
 /* Writes XML values. The reader is in xml_read.c. */
 #include "protocol/http/xml.h"
 
+#include "base/text/text.h"
+
 /* Returns true for U+FFFE and U+FFFF, which are valid UTF-8 but are not allowed in
  * XML. */
 static bool
@@ -51,6 +53,12 @@ bool
 xml_can_carry(struct slice text)
 {
     return carried_size(text) == text.size;
+}
+
+bool
+xml_is_text(struct slice bytes)
+{
+    return utf8_is_valid(bytes) && xml_can_carry(bytes);
 }
 
 static const char *

@@ -20,6 +20,8 @@
 /* Returns true if XML can represent the text. XML cannot represent U+FFFE, U+FFFF, or
  * control characters other than tab, LF and CR. */
 bool xml_can_carry(struct slice text);
+/* Returns true if the bytes are valid UTF-8 that XML can represent. SQS allows the same texts. */
+bool xml_is_text(struct slice bytes);
 /* Appends valid UTF-8, escaped for use as element text or an attribute value. A CR is
  * escaped so that it survives parsing. Characters that XML cannot represent become
  * U+FFFD. */

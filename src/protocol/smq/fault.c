@@ -56,54 +56,50 @@ code_of_other(uint16_t failure)
     return failure >= FAILURE_LATER_FIRST ? by_kind[failure_kind(failure)] : SMQ_INTERNAL;
 }
 
+/* Returns an error that has the failure's own text. */
+static struct smq_fault
+fault_with_text(enum smq_code code, uint16_t failure)
+{
+    struct smq_fault fault = {.code = code};
+    snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
+    return fault;
+}
+
 struct smq_fault
 smq_fault_of(uint16_t failure)
 {
-    struct smq_fault fault = {.code = SMQ_NONE};
     switch (failure) {
     case 0:
-        break;
+        return (struct smq_fault){.code = SMQ_NONE};
     case FAILURE_NO_QUEUE:
-        fault.code = SMQ_NO_QUEUE;
-        break;
+        return (struct smq_fault){.code = SMQ_NO_QUEUE};
     case FAILURE_QUEUE_DIFFERS:
-        fault.code = SMQ_OTHER_QUEUE;
-        break;
+        return (struct smq_fault){.code = SMQ_OTHER_QUEUE};
     case FAILURE_NO_LEASE:
     case FAILURE_GONE:
-        fault.code = SMQ_NO_MESSAGE;
-        break;
+        return (struct smq_fault){.code = SMQ_NO_MESSAGE};
     case FAILURE_BODY_SIZE:
-        fault.code = SMQ_ARGUMENT;
-        snprintf(fault.text, sizeof(fault.text),
-                 "The MessageBody and the properties together are longer than the queue's "
-                 "MaximumMessageSize.");
-        break;
+        return (struct smq_fault){SMQ_ARGUMENT, "The MessageBody and the properties together are "
+                                                "longer than the queue's MaximumMessageSize."};
     case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:
-        fault.code = SMQ_DENIED;
-        break;
+        return (struct smq_fault){.code = SMQ_DENIED};
     case FAILURE_REQUEST_SIZE:
     case FAILURE_LABELS:
     case FAILURE_FILTER_WORK:
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:
     case FAILURE_FORMAT_VERSION:
-        fault.code = SMQ_ARGUMENT;
-        snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
-        break;
+        return fault_with_text(SMQ_ARGUMENT, failure);
     case FAILURE_QUEUES:
     case FAILURE_QUOTA_QUEUES:
-        fault.code = SMQ_QUEUES;
-        snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
-        break;
+        return fault_with_text(SMQ_QUEUES, failure);
+    case FAILURE_FILTER_RATE:
+    case FAILURE_CHANGE_RATE:
+    case FAILURE_MEMORY_SHARE:
+        return fault_with_text(SMQ_THROTTLED, failure);
     default:
-        fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE ||
-                             failure == FAILURE_CHANGE_RATE || failure == FAILURE_MEMORY_SHARE
-                         ? SMQ_THROTTLED
-                         : code_of_other(failure);
-        snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
-        break;
+        return fault_with_text(failure_is_quota(failure) ? SMQ_THROTTLED : code_of_other(failure),
+                               failure);
     }
-    return fault;
 }

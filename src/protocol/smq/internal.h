@@ -151,14 +151,11 @@ void smq_change_respond(struct smq_response_state *a, struct api_request *api_re
 /* Writes the response to CreateQueue. */
 void smq_queue_create_respond(struct smq_response_state *a, struct api_request *api_request);
 
-/* Writes the response to SetQueueAttributes. */
-void smq_queue_set_respond(struct smq_response_state *a, struct api_request *api_request);
+/* Writes the response to SetQueueAttributes or DeleteQueue, which has no body. */
+void smq_nothing_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to GetQueueAttributes. */
 void smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_request);
-
-/* Writes the response to DeleteQueue. */
-void smq_queue_delete_respond(struct smq_response_state *a, struct api_request *api_request);
 
 /* Writes the response to ListQueue. */
 void smq_queue_list_respond(struct smq_response_state *a, struct api_request *api_request);
@@ -180,9 +177,6 @@ bool smq_properties_read(struct smq_request_state *a,
 void smq_properties_put(const struct content *content, struct bytes *out);
 
 /* --- reply.c --- */
-
-/* Returns true if the bytes are valid UTF-8 that XML can represent. */
-bool smq_is_text(struct slice bytes);
 
 /* Sets the status and the common headers. If has_body is true, also writes the XML
  * declaration. */

@@ -6,7 +6,7 @@
 #include "base/text/text.h"
 #include "protocol/content/system_attributes.h"
 
-#include <string.h>
+#include <stdio.h>
 
 #define HANDLE_TEXT_BYTES 255
 
@@ -46,9 +46,7 @@ count_entries(struct smq_request_state *a, const struct xml_document *d, const c
     if (found >= 1 && found <= API_ENTRIES)
         return (uint8_t)found;
     char text[32];
-    memcpy(text, "number of ", 10);
-    size_t size = strlen(name);
-    memcpy(text + 10, name, size + 1);
+    (void)snprintf(text, sizeof text, "number of %s", name);
     a->fault = smq_fault_range(&(struct smq_range){text, 1, API_ENTRIES, ""});
     return 0;
 }
@@ -212,7 +210,7 @@ put_md5(const uint8_t *md5, struct bytes *out)
 static void
 put_group(struct slice key, struct bytes *out)
 {
-    if (key.size > 0 && smq_is_text(key))
+    if (key.size > 0 && xml_is_text(key))
         xml_put_element(out, "MessageGroupId", key);
 }
 

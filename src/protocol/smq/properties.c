@@ -269,11 +269,11 @@ struct list_writer {
 static void
 put_property(struct list_writer *w, struct smq_property p)
 {
-    if ((p.type == SMQ_TYPE_SYSTEM) != w->list->is_system || !smq_is_text(p.name))
+    if ((p.type == SMQ_TYPE_SYSTEM) != w->list->is_system || !xml_is_text(p.name))
         return;
     if (p.type == SMQ_TYPE_NUMBER && !is_number(p.value))
         p.type = SMQ_TYPE_STRING;
-    if (p.type != SMQ_TYPE_BINARY && !smq_is_text(p.value))
+    if (p.type != SMQ_TYPE_BINARY && !xml_is_text(p.value))
         p.type = SMQ_TYPE_BINARY;
     if (w->list->is_system && p.type == SMQ_TYPE_BINARY)
         return;

@@ -105,7 +105,7 @@ smq_queue_create_respond(struct smq_response_state *a, struct api_request *api_r
 }
 
 void
-smq_queue_set_respond(struct smq_response_state *a, struct api_request *api_request)
+smq_nothing_respond(struct smq_response_state *a, struct api_request *api_request)
 {
     (void)api_request;
     smq_reply_begin(a, 204, false);
@@ -142,13 +142,6 @@ smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_requ
     put_description(slice_of(api_request->queue, api_request->queue_size), api_request->info,
                     &a->x->response.body);
     smq_reply_close(a, "Queue");
-}
-
-void
-smq_queue_delete_respond(struct smq_response_state *a, struct api_request *api_request)
-{
-    (void)api_request;
-    smq_reply_begin(a, 204, false);
 }
 
 /* --- Listing --- */

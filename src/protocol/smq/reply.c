@@ -2,14 +2,6 @@
  * namespace, and errors. */
 #include "protocol/smq/internal.h"
 
-#include "base/text/text.h"
-
-bool
-smq_is_text(struct slice bytes)
-{
-    return utf8_is_valid(bytes) && xml_can_carry(bytes);
-}
-
 void
 smq_reply_put_host(const struct smq_response_state *a, struct bytes *out)
 {
@@ -42,19 +34,13 @@ smq_reply_begin(struct smq_response_state *a, unsigned status, bool has_body)
 void
 smq_reply_open(struct smq_response_state *a, const char *name)
 {
-    struct bytes *body = &a->x->response.body;
-    bytes_put_u8(body, '<');
-    bytes_put_text(body, name);
-    bytes_put_text(body, " xmlns=\"" SMQ_NAMESPACE "\">");
+    bytes_printf(&a->x->response.body, "<%s xmlns=\"" SMQ_NAMESPACE "\">", name);
 }
 
 void
 smq_reply_close(struct smq_response_state *a, const char *name)
 {
-    struct bytes *body = &a->x->response.body;
-    bytes_put_text(body, "</");
-    bytes_put_text(body, name);
-    bytes_put_text(body, ">\n");
+    bytes_printf(&a->x->response.body, "</%s>\n", name);
 }
 
 void

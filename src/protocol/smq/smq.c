@@ -14,8 +14,6 @@
 
 #include <string.h>
 
-#define STORED_BYTES (256u << 10)
-
 static const struct {
     struct api_request *(*request)(struct smq_request_state *a);
     void (*respond)(struct smq_response_state *a, struct api_request *api_request);
@@ -27,10 +25,10 @@ static const struct {
     [SMQ_OP_DELETE] = {smq_delete_request, smq_delete_respond, ACCESS_CONSUME},
     [SMQ_OP_CHANGE] = {smq_change_request, smq_change_respond, ACCESS_CONSUME},
     [SMQ_OP_QUEUE_CREATE] = {smq_queue_create_request, smq_queue_create_respond, ACCESS_ADMIN},
-    [SMQ_OP_QUEUE_SET] = {smq_queue_create_request, smq_queue_set_respond,
+    [SMQ_OP_QUEUE_SET] = {smq_queue_create_request, smq_nothing_respond,
                           ACCESS_MANAGE | ACCESS_ADMIN},
     [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ACCESS_ANY},
-    [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_queue_delete_respond, ACCESS_ADMIN},
+    [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_nothing_respond, ACCESS_ADMIN},
     [SMQ_OP_QUEUE_LIST] = {smq_queue_list_request, smq_queue_list_respond, 0},
 };
 
@@ -222,10 +220,8 @@ build_api_request(struct smq_request_state *a, struct smq_saved *saved)
 static void
 trim_scratch(struct smq_thread_context *thread_context)
 {
-    if (thread_context->text.capacity > STORED_BYTES)
-        bytes_fini(&thread_context->text);
-    if (thread_context->block.capacity > STORED_BYTES)
-        bytes_fini(&thread_context->block);
+    http_trim_buffer(&thread_context->text);
+    http_trim_buffer(&thread_context->block);
 }
 
 static struct api_request *
@@ -295,7 +291,6 @@ thread_context_free(void *context)
 }
 
 const struct http_handler http_handler_smq = {
-    .name = "smq",
     .state_new = thread_context_new,
     .state_free = thread_context_free,
     .is_for = is_for,

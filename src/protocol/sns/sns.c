@@ -11,9 +11,6 @@
 
 #include <assert.h>
 
-/* A larger buffer is freed after the exchange. */
-#define RETAINED_BYTES (256u << 10)
-
 static bool
 sns_nothing_respond(struct sns_exchange *e, const struct api_request *request)
 {
@@ -137,19 +134,12 @@ request_action(struct sns_exchange *e)
 }
 
 static void
-trim_buffer(struct bytes *b)
-{
-    if (b->capacity > RETAINED_BYTES)
-        bytes_fini(b);
-}
-
-static void
 trim_buffers(struct sns_thread_context *thread_context)
 {
-    trim_buffer(&thread_context->params.buffer);
-    trim_buffer(&thread_context->scratch);
-    trim_buffer(&thread_context->block);
-    trim_buffer(&thread_context->text);
+    http_trim_buffer(&thread_context->params.buffer);
+    http_trim_buffer(&thread_context->scratch);
+    http_trim_buffer(&thread_context->block);
+    http_trim_buffer(&thread_context->text);
 }
 
 /* The signature of a request for an unsupported service is not verified, because some
@@ -232,7 +222,6 @@ thread_context_new(void)
 }
 
 const struct http_handler http_handler_sns = {
-    .name = "sns",
     .state_new = thread_context_new,
     .state_free = thread_context_free,
     .is_for = is_for,

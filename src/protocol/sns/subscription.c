@@ -4,6 +4,7 @@
 #include "base/text/calendar.h"
 #include "base/text/text.h"
 #include "filter/predicate.h"
+#include "protocol/http/xml.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 #include "rpc/api_subscription.h"
@@ -22,7 +23,7 @@ static bool
 parse_queue_arn(struct slice text, struct slice *ret_queue)
 {
     struct arn arn;
-    if (text.size > ARN_BYTES || !is_message_text(text) || !arn_parse(text, &arn) ||
+    if (text.size > ARN_BYTES || !xml_is_text(text) || !arn_parse(text, &arn) ||
         !slice_equal_text(arn.service, "sqs"))
         return false;
     *ret_queue = arn.resource;

@@ -4,6 +4,7 @@
  * the topic's metadata (queue/metadata_fields.h), and are returned as the client gave them. */
 #include "base/json/json.h"
 #include "base/text/calendar.h"
+#include "protocol/http/xml.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 
@@ -94,7 +95,7 @@ is_empty_or(struct slice text, const char *first, const char *second)
 static const char *
 set_text(const struct assignment *a)
 {
-    return a->value.size <= TEXT_BYTES && is_message_text(a->value)
+    return a->value.size <= TEXT_BYTES && xml_is_text(a->value)
                ? store(a)
                : "The value must be text of at most 2048 bytes.";
 }

@@ -19,17 +19,11 @@
 #define EXPONENT_MIN  (-128)
 #define EXPONENT_MAX  126
 
-bool
-is_message_text(struct slice text)
-{
-    return utf8_is_valid(text) && xml_can_carry(text);
-}
-
 struct sqs_error
 sqs_trace_header(const struct http_request *r, struct slice *ret_trace)
 {
     *ret_trace = http_header(r, "x-amzn-trace-id");
-    if (ret_trace->size == 0 || (ret_trace->size <= SQS_TRACE_BYTES && is_message_text(*ret_trace)))
+    if (ret_trace->size == 0 || (ret_trace->size <= SQS_TRACE_BYTES && xml_is_text(*ret_trace)))
         return sqs_no_error();
     return sqs_refuse(FAULT_PARAMETER,
                       "The header X-Amzn-Trace-Id must be text of at most 4096 bytes.");
@@ -45,7 +39,7 @@ has_name_characters(struct slice name)
         if (!(ascii_is_alnum(c) || c == '_' || c == '-' || c == '.' || (c >= 0x80 && c != 0xc2)))
             return false;
     }
-    return is_message_text(name);
+    return xml_is_text(name);
 }
 
 static bool
@@ -147,7 +141,7 @@ attribute_find_problem(const struct sqs_attribute *a)
     if (a->type.size == 0)
         return ATTRIBUTE_TYPE_MISSING;
     if ((!has_bytes && !has_number && !is_type(a->type, "String")) || a->type.size > TYPE_BYTES ||
-        !is_message_text(a->type))
+        !xml_is_text(a->type))
         return ATTRIBUTE_TYPE_INVALID;
     if (a->has_list)
         return ATTRIBUTE_VALUE_LIST;
@@ -155,7 +149,7 @@ attribute_find_problem(const struct sqs_attribute *a)
         return ATTRIBUTE_VALUE_MISSING;
     if (a->base64.size > 0 && a->text.size > 0)
         return ATTRIBUTE_VALUE_BOTH;
-    if (has_bytes ? !base64_is_valid(a->base64) : !is_message_text(a->text))
+    if (has_bytes ? !base64_is_valid(a->base64) : !xml_is_text(a->text))
         return ATTRIBUTE_VALUE_INVALID;
     if (has_number && !is_number(a->text))
         return ATTRIBUTE_VALUE_NUMBER;

@@ -55,8 +55,4 @@ void attributes_put_converted(const struct content *content, struct bytes *out);
  * Returns FAULT_PARAMETER if the header cannot be stored as a message's AWSTraceHeader. */
 struct sqs_error sqs_trace_header(const struct http_request *r, struct slice *ret_trace);
 
-/* Returns true if SQS allows the text in a message. It must be valid UTF-8 that XML 1.0
- * can represent. */
-bool is_message_text(struct slice text);
-
 #endif

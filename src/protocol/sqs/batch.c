@@ -9,18 +9,6 @@
 
 #define ENTRY_NAME_BYTES 64
 
-static bool
-is_id(struct slice id)
-{
-    for (size_t i = 0; i < id.size; i++) {
-        uint8_t c = id.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-              c == '_' || c == '-'))
-            return false;
-    }
-    return id.size > 0 && id.size <= SQS_ID_BYTES;
-}
-
 struct sqs_error
 batch_check(const struct sqs_input *in)
 {
@@ -33,7 +21,7 @@ batch_check(const struct sqs_input *in)
                            sqs_action_name(in->action));
     for (unsigned i = 0; i < in->entry_count; i++) {
         struct slice id = in->entries[i]->id;
-        if (!is_id(id))
+        if (!sqs_is_identifier(id))
             return sqs_refusef(FAULT_BATCH_ID, "The Id '%.*s' is invalid. %s", SQS_SHOWN(id),
                                fault_info(FAULT_BATCH_ID)->text);
         for (unsigned j = 0; j < i; j++)

@@ -131,23 +131,13 @@ put_header(const struct http_request *r, struct slice name, struct bytes *out)
     return is_present;
 }
 
-/* Returns true if the request has the named header, which must then be signed. Call it
- * for a header that an attacker could change to alter the meaning of the request. */
-static bool
-must_be_signed(const char *name, const struct http_request *r)
-{
-    for (size_t i = 0; i < r->header_count; i++)
-        if (header_token_equal(r->headers[i].name, name))
-            return true;
-    return false;
-}
-
 static bool
 put_headers(const struct http_request *r, struct slice names, struct bytes *out)
 {
     size_t begin = out->size;
     bool has_host = false;
-    bool has_target = !must_be_signed("x-amz-target", r);
+    /* If the request has this header, it must be signed, because it selects the action. */
+    bool has_target = !http_has_header(r, "x-amz-target");
     while (names.size > 0) {
         struct slice name = split_next(&names, ';');
         /* The canonical headers can exceed LIMIT_HTTP_HEADER_BYTES only if the client's

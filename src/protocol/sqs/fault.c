@@ -1,7 +1,6 @@
 /* Holds the table of SQS errors and maps the broker's failure codes to them. */
 #include "protocol/sqs/fault.h"
 
-#include "base/text/text.h"
 #include "protocol/http/xml.h"
 #include "rpc/api_request.h"
 #include "rpc/error.h"
@@ -89,8 +88,7 @@ sqs_refusef(enum sqs_fault fault, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    struct slice all = slice_from_text(text);
-    if (!utf8_is_valid(all) || !xml_can_carry(all))
+    if (!xml_is_text(slice_from_text(text)))
         for (char *c = text; *c != '\0'; c++)
             if (*c < ' ' || *c > '~')
                 *c = '?';
@@ -162,8 +160,6 @@ fault_of_code(uint16_t code)
     case FAILURE_BODY_SIZE:
         return sqs_refuse(FAULT_PARAMETER,
                           "The message is longer than the queue's MaximumMessageSize.");
-    case FAILURE_REQUEST_SIZE:
-        return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     case FAILURE_NO_TASK:
         return sqs_refuse(FAULT_NO_RESOURCE,
                           "The task in TaskHandle does not exist or is not running.");
@@ -190,6 +186,7 @@ fault_of_code(uint16_t code)
     case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:
         return sqs_refuse(FAULT_DENIED, failure_text(code));
+    case FAILURE_REQUEST_SIZE:
     case FAILURE_TAG:
     case FAILURE_TAGS:
     case FAILURE_METADATA_SIZE:

@@ -7,9 +7,6 @@
 #include <assert.h>
 #include <string.h>
 
-/* A larger buffer is not reused for the next request. */
-#define BUFFER_RETAINED_BYTES (256u << 10)
-
 #define ACTION(text, is_batch)                                                                     \
     {                                                                                              \
         text, sizeof(text) - 1, is_batch                                                           \
@@ -59,7 +56,7 @@ static const struct member members[] = {
     OF_ENTRY("Id", MEMBER_TEXT, id),
     OF_ENTRY("MessageBody", MEMBER_BODY, body),
     OF_ENTRY("ReceiptHandle", MEMBER_TEXT, handle),
-    OF_INPUT("QueueUrl", MEMBER_QUEUE, queue),
+    OF_INPUT("QueueUrl", MEMBER_TEXT, queue),
     OF_INPUT("Entries", MEMBER_ENTRIES, entries),
     OF_INPUT("MaxNumberOfMessages", MEMBER_NUMBER, max_messages),
     OF_INPUT("WaitTimeSeconds", MEMBER_NUMBER, wait),
@@ -149,8 +146,7 @@ void
 input_begin(struct sqs_input *in, size_t buffer_bytes)
 {
     struct bytes buffer = in->buffer;
-    if (buffer.capacity > BUFFER_RETAINED_BYTES)
-        bytes_fini(&buffer);
+    http_trim_buffer(&buffer);
     bytes_clear(&buffer);
     bytes_reserve(&buffer, buffer_bytes);
     memset(in, 0, offsetof(struct sqs_input, names));

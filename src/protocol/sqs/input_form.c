@@ -27,7 +27,7 @@ put_value(struct sqs_input *in, struct sqs_entry *e, const struct member *m, str
 {
     if (m->kind == MEMBER_NUMBER)
         read_number(value, member_address(m, in, e));
-    else if (m->kind == MEMBER_TEXT || m->kind == MEMBER_BODY || m->kind == MEMBER_QUEUE)
+    else if (m->kind == MEMBER_TEXT || m->kind == MEMBER_BODY)
         *(struct slice *)member_address(m, in, e) = value;
 }
 
@@ -106,7 +106,7 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
 static bool
 is_queue_path(struct slice path)
 {
-    return slice_skip_prefix(&path, "/" SQS_ACCOUNT "/") && path.size > 0;
+    return slice_skip_prefix(&path, "/" AWS_ACCOUNT "/") && path.size > 0;
 }
 
 struct sqs_error

@@ -163,7 +163,6 @@ read_member(struct json_input *j,
         e->wire = item->raw;
         break;
     case MEMBER_TEXT:
-    case MEMBER_QUEUE:
         break;
     case MEMBER_ENTRIES:
         return false;

@@ -9,6 +9,7 @@
 #ifndef HF_PROTOCOL_SQS_INTERNAL_H
 #define HF_PROTOCOL_SQS_INTERNAL_H
 
+#include "base/topic_name.h"
 #include "encoding/sqs_block.h"
 #include "protocol/http/exchange.h"
 #include "protocol/sqs/handle.h"
@@ -16,7 +17,6 @@
 #include "protocol/sqs/output.h"
 #include "protocol/sqs/signature.h"
 
-#define SQS_ACCOUNT       AWS_ACCOUNT
 #define SQS_ARN           "arn:aws:sqs:"
 #define SQS_ID_BYTES      80
 #define SQS_NAME_BYTES    80
@@ -122,12 +122,8 @@ bool sqs_is_identifier(struct slice text);
  * the ARN is ignored. */
 struct slice sqs_arn_queue(struct slice arn);
 
-/* Returns true if the queue name ends in ".fifo". */
-bool sqs_is_fifo(struct slice queue);
-/* Returns true if the number is absent or is from min to max inclusive. */
-bool sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max);
-/* Returns FAULT_PARAMETER with a text that names the parameter and its value, unless
- * sqs_is_in_range() is true. */
+/* Returns FAULT_PARAMETER with a text that names the parameter and its value, unless the
+ * number is absent or is from min to max inclusive. */
 struct sqs_error
 sqs_check_range(const char *parameter, struct sqs_number n, int64_t min, int64_t max);
 /* Appends the queue URL "http://host/000000000000/name", with the scheme and host that
@@ -171,20 +167,12 @@ struct sqs_request_result set_queue_request(struct request_state *a);
 /* Builds the API request for GetQueueAttributes. */
 struct sqs_request_result get_queue_request(struct request_state *a);
 
-/* Builds the API request for GetQueueUrl. */
-struct sqs_request_result get_url_request(struct request_state *a);
+/* Builds the API request for GetQueueUrl, DeleteQueue or PurgeQueue, whose only argument is the
+ * queue. */
+struct sqs_request_result plain_request(struct request_state *a);
 
-/* Builds the API request for DeleteQueue. */
-struct sqs_request_result delete_queue_request(struct request_state *a);
-
-/* Builds the API request for PurgeQueue. */
-struct sqs_request_result purge_request(struct request_state *a);
-
-/* Builds the API request for ListQueues. */
+/* Builds the API request for one page of ListQueues or ListDeadLetterSourceQueues. */
 struct sqs_request_result list_queues_request(struct request_state *a);
-
-/* Builds the API request for ListDeadLetterSourceQueues. */
-struct sqs_request_result list_sources_request(struct request_state *a);
 
 /* Writes the response to CreateQueue or GetQueueUrl. */
 struct sqs_error url_respond(struct response_state *b, struct api_request *api_request);

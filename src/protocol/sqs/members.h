@@ -7,7 +7,6 @@
 enum member_kind {
     MEMBER_TEXT,
     MEMBER_BODY,
-    MEMBER_QUEUE, /* QueueUrl */
     MEMBER_NUMBER,
     MEMBER_NAMES,              /* A list of strings. */
     MEMBER_QUEUE_ATTRIBUTES,   /* A map of strings. */

@@ -21,7 +21,7 @@ move_start_request(struct request_state *a)
         return sqs_request_refuse(FAULT_NO_RESOURCE, NO_DESTINATION);
     if (target.size > 0 && (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
         return sqs_request_refuse(FAULT_DENIED, NULL);
-    if (target.size > 0 && (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
+    if (target.size > 0 && (name_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
         return sqs_request_refuse(FAULT_PARAMETER,
                                   "DestinationArn must be a different queue of the "
                                   "same type (FIFO or standard) as the source.");

@@ -79,67 +79,55 @@ output_wire(struct sqs_output *o, const char *name, struct slice wire)
     bytes_fini(&plain);
 }
 
-/* Begins a string member of a known size that needs no escaping in either format.
- * Returns the address at which to write the value. */
-static uint8_t *
-put_plain(struct sqs_output *o, const char *name, size_t size)
+/* Begins a member whose value needs no escaping. `quote` surrounds the value in JSON. */
+static void
+begin_member(struct sqs_output *o, const char *name, const char *quote)
 {
     if (o->is_xml)
         put_tag(o->out, "<", name);
     else
-        put_key(o, name, "\"");
-    return bytes_extend(o->out, size);
+        put_key(o, name, quote);
 }
 
 static void
-end_plain(struct sqs_output *o, const char *name)
+end_member(struct sqs_output *o, const char *name, const char *quote)
 {
     if (o->is_xml)
         put_tag(o->out, "</", name);
     else
-        bytes_put_u8(o->out, '"');
+        bytes_put_text(o->out, quote);
 }
 
 void
 output_hex(struct sqs_output *o, const char *name, struct slice digest)
 {
-    hash_write_hex(digest, put_plain(o, name, digest.size * 2));
-    end_plain(o, name);
+    begin_member(o, name, "\"");
+    hash_put_hex(o->out, digest);
+    end_member(o, name, "\"");
 }
 
 void
 output_base64(struct sqs_output *o, const char *name, struct slice data)
 {
-    base64_encode(data, put_plain(o, name, base64_encoded_size(data.size)));
-    end_plain(o, name);
-}
-
-/* Begins a number or boolean member, which has no quotes in JSON. */
-static void
-begin_unquoted(struct sqs_output *o, const char *name)
-{
-    if (o->is_xml)
-        put_tag(o->out, "<", name);
-    else
-        put_key(o, name, "");
+    begin_member(o, name, "\"");
+    base64_put(o->out, data);
+    end_member(o, name, "\"");
 }
 
 void
 output_number(struct sqs_output *o, const char *name, uint64_t value)
 {
-    begin_unquoted(o, name);
+    begin_member(o, name, "");
     bytes_put_decimal(o->out, value);
-    if (o->is_xml)
-        put_tag(o->out, "</", name);
+    end_member(o, name, "");
 }
 
 void
 output_bool(struct sqs_output *o, const char *name, bool value)
 {
-    begin_unquoted(o, name);
+    begin_member(o, name, "");
     bytes_put_text(o->out, value ? "true" : "false");
-    if (o->is_xml)
-        put_tag(o->out, "</", name);
+    end_member(o, name, "");
 }
 
 static void
@@ -275,10 +263,8 @@ output_named_begin(struct sqs_output *o, const char *item, struct slice key)
         bytes_put_text(o->out, "<Value>");
         return;
     }
-    put_comma(o);
-    bytes_put_u8(o->out, '"');
-    json_escape(o->out, key);
-    bytes_put_text(o->out, "\":{");
+    output_item_text(o, NULL, key);
+    bytes_put_text(o->out, ":{");
     o->need_comma = false;
 }
 

@@ -243,7 +243,7 @@ put_arn(const struct request_state *a, struct bytes *out)
 {
     bytes_put_text(out, SQS_ARN);
     json_escape(out, a->signer.region);
-    bytes_put_text(out, ":" SQS_ACCOUNT ":");
+    bytes_put_text(out, ":" AWS_ACCOUNT ":");
     json_escape(out, a->queue);
 }
 

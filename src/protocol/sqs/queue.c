@@ -13,16 +13,9 @@
 static bool
 is_new_name(struct slice name)
 {
-    size_t ending = sqs_is_fifo(name) ? sizeof(FIFO_ENDING) - 1 : 0;
+    size_t ending = name_is_fifo(name) ? sizeof(FIFO_ENDING) - 1 : 0;
     return name.size <= SQS_NAME_BYTES &&
            sqs_is_identifier(slice_of(name.data, name.size - ending));
-}
-
-/* Builds an API request whose only argument is the queue. */
-static struct sqs_request_result
-request_plain(const struct request_state *a, enum api_operation operation)
-{
-    return sqs_request_ok(api_request_new(operation, a->x->conn, a->queue, 0));
 }
 
 static struct sqs_request_result
@@ -62,35 +55,27 @@ get_queue_request(struct request_state *a)
     struct sqs_error error = queue_attributes_want(&a->in->names, &a->wanted);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
-    struct sqs_request_result result = request_plain(a, API_QUEUE_GET);
-    if (result.api_request != NULL)
-        result.api_request->wants_metadata = queue_attributes_need_metadata(a->wanted);
-    return result;
+    struct api_request *api_request = api_request_new(API_QUEUE_GET, a->x->conn, a->queue, 0);
+    if (api_request != NULL)
+        api_request->wants_metadata = queue_attributes_need_metadata(a->wanted);
+    return sqs_request_ok(api_request);
 }
 
 struct sqs_request_result
-get_url_request(struct request_state *a)
+plain_request(struct request_state *a)
 {
-    return request_plain(a, API_QUEUE_GET);
+    enum api_operation operation = a->in->action == SQS_DELETE_QUEUE  ? API_QUEUE_DELETE
+                                   : a->in->action == SQS_PURGE_QUEUE ? API_PURGE
+                                                                      : API_QUEUE_GET;
+    return sqs_request_ok(api_request_new(operation, a->x->conn, a->queue, 0));
 }
 
 struct sqs_request_result
-delete_queue_request(struct request_state *a)
-{
-    return request_plain(a, API_QUEUE_DELETE);
-}
-
-struct sqs_request_result
-purge_request(struct request_state *a)
-{
-    return request_plain(a, API_PURGE);
-}
-
-/* Builds a request for one page of queue names. */
-static struct sqs_request_result
-request_names(struct request_state *a, enum api_operation operation)
+list_queues_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
+    enum api_operation operation =
+        in->action == SQS_LIST_QUEUES ? API_QUEUE_LIST : API_QUEUE_SOURCES;
     struct slice after = in->next;
     struct sqs_error error = sqs_check_range("MaxResults", in->max_results, 1, API_LIST_COUNT);
     if (error.fault != FAULT_NONE)
@@ -121,18 +106,6 @@ request_names(struct request_state *a, enum api_operation operation)
     if (after.size > 0)
         memcpy(api_request->after, after.data, after.size);
     return sqs_request_ok(api_request);
-}
-
-struct sqs_request_result
-list_queues_request(struct request_state *a)
-{
-    return request_names(a, API_QUEUE_LIST);
-}
-
-struct sqs_request_result
-list_sources_request(struct request_state *a)
-{
-    return request_names(a, API_QUEUE_SOURCES);
 }
 
 struct sqs_error

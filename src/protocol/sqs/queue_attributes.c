@@ -168,7 +168,7 @@ set_redrive_policy(struct request_state *a, struct slice text, struct api_reques
      * redelivers its messages without limit, as if it had no RedrivePolicy. */
     bool is_own = api_request->operation == API_QUEUE_SET && slice_equal(policy.queue, a->queue);
     struct slice target = is_own ? slice_of(NULL, 0) : policy.queue;
-    if (target.size > 0 && sqs_is_fifo(target) != a->is_fifo)
+    if (target.size > 0 && name_is_fifo(target) != a->is_fifo)
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue in RedrivePolicy must have the same "
                           "type (FIFO or standard) as its source queue.");

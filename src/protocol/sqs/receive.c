@@ -259,7 +259,7 @@ put_system(struct response_state *b,
     output_map_begin(o, "Attributes");
     if ((wanted & WANT_SENDER) != 0)
         put_pair(b, "SenderId",
-                 stored->sender.size > 0 ? stored->sender : slice_from_text(SQS_ACCOUNT));
+                 stored->sender.size > 0 ? stored->sender : slice_from_text(AWS_ACCOUNT));
     if ((wanted & WANT_SENT) != 0)
         output_pair_number(o, "Attribute", "SentTimestamp", m->fields.received_ms);
     if ((wanted & WANT_COUNT) != 0)

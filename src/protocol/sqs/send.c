@@ -1,4 +1,5 @@
 /* Implements SendMessage and SendMessageBatch. */
+#include "protocol/http/xml.h"
 #include "protocol/sqs/internal.h"
 #include "protocol/sqs/outgoing.h"
 #include "rpc/api_request.h"
@@ -59,7 +60,7 @@ check_entry(const struct request_state *a, struct sqs_entry *e)
 {
     if (e->body.size == 0)
         return sqs_missing("MessageBody");
-    if (!is_message_text(e->body))
+    if (!xml_is_text(e->body))
         return sqs_refuse(FAULT_CONTENTS, NULL);
     struct sqs_error error = attributes_check(&e->attributes);
     if (error.fault == FAULT_NONE)

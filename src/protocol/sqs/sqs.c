@@ -8,7 +8,6 @@
 #include "base/mem.h"
 #include "base/text/text.h"
 #include "protocol/http/exchange.h"
-#include "protocol/http/header.h"
 #include "protocol/http/xml.h"
 #include "protocol/sqs/handle.h"
 #include "protocol/sqs/internal.h"
@@ -18,8 +17,6 @@
 
 #define NAMESPACE     "http://queue.amazonaws.com/doc/2012-11-05/"
 #define JSON_TYPE     "application/x-amz-json-1.0"
-/* A larger scratch buffer is freed after the exchange. */
-#define STORED_BYTES  (256u << 10)
 /* The initial capacities of a response's headers and body, which suffice for SendMessage. */
 #define HEADERS_BYTES 112
 #define BODY_BYTES    120
@@ -41,14 +38,14 @@ static const struct {
     bool omits_result;   /* True if the XML response has no ...Result element. */
 } actions[SQS_ACTION_COUNT] = {
     [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN, false},
-    [SQS_GET_QUEUE_URL] = {get_url_request, url_respond, IN_NAME, ACCESS_ANY, false},
-    [SQS_DELETE_QUEUE] = {delete_queue_request, nothing_respond, IN_URL, ACCESS_ADMIN, true},
+    [SQS_GET_QUEUE_URL] = {plain_request, url_respond, IN_NAME, ACCESS_ANY, false},
+    [SQS_DELETE_QUEUE] = {plain_request, nothing_respond, IN_URL, ACCESS_ADMIN, true},
     [SQS_LIST_QUEUES] = {list_queues_request, list_queues_respond, IN_NOTHING, 0, false},
     [SQS_GET_QUEUE_ATTRIBUTES] = {get_queue_request, get_queue_respond, IN_URL, ACCESS_ANY, false},
     [SQS_SET_QUEUE_ATTRIBUTES] = {set_queue_request, nothing_respond, IN_URL,
                                   ACCESS_MANAGE | ACCESS_ADMIN, true},
-    [SQS_PURGE_QUEUE] = {purge_request, nothing_respond, IN_URL, ACCESS_MANAGE, true},
-    [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_request, list_queues_respond, IN_URL,
+    [SQS_PURGE_QUEUE] = {plain_request, nothing_respond, IN_URL, ACCESS_MANAGE, true},
+    [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_queues_request, list_queues_respond, IN_URL,
                                             ACCESS_ANY, false},
     [SQS_TAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET, true},
     [SQS_UNTAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET, true},
@@ -119,22 +116,10 @@ sqs_arn_queue(struct slice arn)
     return last == NULL ? arn : slice_of(last + 1, (size_t)(slice_end(arn) - last) - 1);
 }
 
-bool
-sqs_is_fifo(struct slice queue)
-{
-    return name_is_fifo(queue);
-}
-
-bool
-sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max)
-{
-    return !n.is_present || (n.value >= min && n.value <= max);
-}
-
 struct sqs_error
 sqs_check_range(const char *parameter, struct sqs_number n, int64_t min, int64_t max)
 {
-    if (sqs_is_in_range(n, min, max))
+    if (!n.is_present || (n.value >= min && n.value <= max))
         return sqs_no_error();
     if (n.value == SQS_NO_NUMBER)
         return sqs_refusef(FAULT_PARAMETER, "%s must be an integer from %lld to %lld.", parameter,
@@ -148,7 +133,7 @@ sqs_put_url(const struct response_state *b, struct slice queue, struct bytes *ou
 {
     bytes_put_text(out, b->saved.is_tls ? "https://" : "http://");
     bytes_put_slice(out, b->host);
-    bytes_put_text(out, "/" SQS_ACCOUNT "/");
+    bytes_put_text(out, "/" AWS_ACCOUNT "/");
     bytes_put_slice(out, queue);
 }
 
@@ -157,7 +142,7 @@ sqs_put_arn(const struct response_state *b, struct slice queue, struct bytes *ou
 {
     bytes_put_text(out, SQS_ARN);
     bytes_put(out, b->saved.region, b->saved.region_size);
-    bytes_put_text(out, ":" SQS_ACCOUNT ":");
+    bytes_put_text(out, ":" AWS_ACCOUNT ":");
     bytes_put_slice(out, queue);
 }
 
@@ -267,14 +252,6 @@ end_response(struct response_state *b)
     bytes_printf(b->out.out, "</ResponseMetadata></%sResponse>", name);
 }
 
-/* Frees a scratch buffer that a large message has enlarged. */
-static void
-trim_buffer(struct bytes *b)
-{
-    if (b->capacity > STORED_BYTES)
-        bytes_fini(b);
-}
-
 static void
 respond(struct http_exchange *x, struct api_request *api_request)
 {
@@ -285,7 +262,7 @@ respond(struct http_exchange *x, struct api_request *api_request)
     b.host = read_slice(&r, b.saved.host_size);
     b.more = read_slice(&r, reader_left(&r));
     assert(!r.bad);
-    b.is_fifo = sqs_is_fifo(queue);
+    b.is_fifo = name_is_fifo(queue);
     b.out = (struct sqs_output){.out = &x->response.body, .is_xml = b.saved.is_xml};
     begin_response(&b);
     struct sqs_error error = actions[b.saved.action].respond(&b, api_request);
@@ -293,22 +270,13 @@ respond(struct http_exchange *x, struct api_request *api_request)
         end_response(&b);
     else
         refuse(x, b.saved.is_xml, error);
-    trim_buffer(&b.thread_context->scratch);
-    trim_buffer(&b.thread_context->text);
-    trim_buffer(&b.thread_context->block);
-    trim_buffer(&b.thread_context->converted);
+    http_trim_buffer(&b.thread_context->scratch);
+    http_trim_buffer(&b.thread_context->text);
+    http_trim_buffer(&b.thread_context->block);
+    http_trim_buffer(&b.thread_context->converted);
 }
 
 /* --- Requests --- */
-
-static bool
-has_header(const struct http_request *r, const char *name)
-{
-    for (size_t i = 0; i < r->header_count; i++)
-        if (header_token_equal(r->headers[i].name, name))
-            return true;
-    return false;
-}
 
 /* Accepts every request, because SQS clients have no common identifying header. This
  * handler must therefore be the last in the list. */
@@ -346,7 +314,7 @@ check_queue(struct request_state *a)
 {
     enum queue_parameter parameter = actions[a->in->action].parameter;
     a->queue = find_queue(a);
-    a->is_fifo = sqs_is_fifo(a->queue);
+    a->is_fifo = name_is_fifo(a->queue);
     if (parameter == IN_NOTHING)
         return sqs_no_error();
     if (a->in->action == SQS_CREATE_QUEUE && a->queue.data != NULL &&
@@ -408,7 +376,7 @@ static struct api_request *
 request(struct http_exchange *x)
 {
     struct sqs_thread_context *thread_context = x->state;
-    bool is_xml = !has_header(x->request, "x-amz-target");
+    bool is_xml = !http_has_header(x->request, "x-amz-target");
     if (thread_context == NULL) {
         refuse(x, is_xml, sqs_refuse(FAULT_UNAVAILABLE, NULL));
         return NULL;
@@ -442,7 +410,8 @@ has_xml_saved(const struct http_exchange *x)
 static void
 refuse_early(struct http_exchange *x)
 {
-    bool is_xml = x->request != NULL ? !has_header(x->request, "x-amz-target") : has_xml_saved(x);
+    bool is_xml =
+        x->request != NULL ? !http_has_header(x->request, "x-amz-target") : has_xml_saved(x);
     bool is_server_error = x->response.status >= 500;
     unsigned status = x->response.status;
     refuse(x, is_xml,
@@ -479,7 +448,6 @@ thread_context_new(void)
 }
 
 const struct http_handler http_handler_sqs = {
-    .name = "sqs",
     .state_new = thread_context_new,
     .state_free = thread_context_free,
     .is_for = is_for,

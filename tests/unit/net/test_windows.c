@@ -561,10 +561,8 @@ http_finish(struct client *c)
 
 START_TEST(http_requests_wait_for_the_replies_of_their_queue)
 {
-    const struct http_handler handler = {.name = "send",
-                                         .is_for = is_for_any,
-                                         .build_request = build_send,
-                                         .build_response = build_success};
+    const struct http_handler handler = {
+        .is_for = is_for_any, .build_request = build_send, .build_response = build_success};
     const struct http_handler *handlers[] = {&handler};
     const struct http_options http = {.handlers = handlers,
                                       .handler_count = 1,

@@ -57,8 +57,7 @@ context_new(void)
     return mem_alloc(1);
 }
 
-const struct http_handler rig_handler = {.name = "fake",
-                                         .state_new = context_new,
+const struct http_handler rig_handler = {.state_new = context_new,
                                          .state_free = mem_free,
                                          .is_for = is_for,
                                          .build_request = build_request,
