@@ -158,6 +158,18 @@ amqp_next_of(struct amqp_fields *f, enum amqp_type type)
     return read_field_of(f, type, &v) ? v : (struct amqp_value){0};
 }
 
+struct amqp_value
+amqp_find(const struct amqp_value *map, const char *key)
+{
+    for (struct amqp_fields f = amqp_fields_of(map); f.left > 0;) {
+        struct amqp_value name = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (value.type != AMQP_NULL && amqp_is_text(&name, key))
+            return value;
+    }
+    return (struct amqp_value){.type = AMQP_NULL};
+}
+
 void
 amqp_skip(struct amqp_fields *f, unsigned count)
 {

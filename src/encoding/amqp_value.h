@@ -107,6 +107,9 @@ struct amqp_value amqp_next(struct amqp_fields *f);
 /* Returns the next field if it has the given type, and otherwise a null. */
 struct amqp_value amqp_next_of(struct amqp_fields *f, enum amqp_type type);
 
+/* Returns the first value that is not null and has this string or symbol as its key, or a null. */
+struct amqp_value amqp_find(const struct amqp_value *map, const char *key);
+
 /* Skips up to count fields. */
 void amqp_skip(struct amqp_fields *f, unsigned count);
 /* Returns the next field as a boolean, or false if the field is null. */

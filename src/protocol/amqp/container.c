@@ -55,14 +55,8 @@ amqp_register(struct amqp *a)
 static bool
 wants_to_replace(const struct amqp_value *properties)
 {
-    struct amqp_fields f = amqp_fields_of(properties);
-    while (f.left > 0 && !f.is_bad) {
-        struct amqp_value key = amqp_next(&f);
-        struct amqp_value value = amqp_next(&f);
-        if (amqp_is_text(&key, "sole-connection-enforcement-policy"))
-            return value.number == POLICY_CLOSE_EXISTING;
-    }
-    return false;
+    return amqp_find(properties, "sole-connection-enforcement-policy").number ==
+           POLICY_CLOSE_EXISTING;
 }
 
 static void

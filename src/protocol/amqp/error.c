@@ -9,12 +9,10 @@ amqp_error_of(unsigned code)
 {
     const char *text = failure_text(code);
     if (code == FAILURE_QUEUES || code == FAILURE_NO_MEMORY || code == FAILURE_NO_DISK_SPACE ||
-        code == FAILURE_TRANSACTION_SIZE)
+        code == FAILURE_TRANSACTION_SIZE || code == FAILURE_SUBSCRIPTIONS)
         return AMQP_ERROR_OF("resource-limit-exceeded", text);
     if (code == FAILURE_SUBSCRIBER_ACTIVE || code == FAILURE_RESTORING)
         return AMQP_ERROR_OF("resource-locked", text);
-    if (code == FAILURE_SUBSCRIPTIONS)
-        return AMQP_ERROR_OF("resource-limit-exceeded", text);
     if (code == FAILURE_BODY_SIZE)
         return AMQP_ERROR_OF("link:message-size-exceeded", text);
     if (code == FAILURE_IS_TOPIC)

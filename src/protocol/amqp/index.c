@@ -2,13 +2,12 @@
 #include "protocol/amqp/index.h"
 
 #include "base/container/list.h"
+#include "base/minmax.h"
 
 static int
 compare_number(const void *key, const struct tree_node *node)
 {
-    uint64_t x = *(const uint64_t *)key;
-    uint64_t y = CONTAINER_OF(node, struct amqp_entry, node)->number;
-    return (x > y) - (x < y);
+    return compare_u64(*(const uint64_t *)key, CONTAINER_OF(node, struct amqp_entry, node)->number);
 }
 
 static int

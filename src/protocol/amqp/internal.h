@@ -425,12 +425,6 @@ struct amqp_value amqp_default_outcome(const struct amqp_terminus *source);
 
 /* Returns the effect that a consumer's delivery state has on its message. */
 enum outcome amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state);
-/* Returns true if a delivery state forbids another delivery of the message on this link. */
-bool amqp_is_undeliverable_here(const struct amqp_link *link, const struct amqp_value *state);
-
-/* Returns the error in a rejected outcome as a failure reason, which the caller owns.
- * Returns NULL if there is no error or no memory. */
-struct blob *amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected);
 
 /* Handles a disposition by sending the outcome of each unsettled delivery in its range
  * to the broker. Sets a->settling_end if the frame must be parsed again to finish the

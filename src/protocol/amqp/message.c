@@ -71,13 +71,9 @@ read_schedule_property(const struct amqp_options *options,
     if (section->encoded.size == 0 || memmem(section->encoded.data, section->encoded.size,
                                              SCHEDULE_PROPERTY, strlen(SCHEDULE_PROPERTY)) == NULL)
         return true;
-    for (struct amqp_fields f = amqp_fields_of(section); f.left > 0;) {
-        struct amqp_value name = amqp_next(&f);
-        struct amqp_value value = amqp_next(&f);
-        if (value.type != AMQP_NULL && amqp_is_text(&name, SCHEDULE_PROPERTY))
-            return read_delay(&value, options->wall_ms_cb(options->context), publish);
-    }
-    return true;
+    struct amqp_value value = amqp_find(section, SCHEDULE_PROPERTY);
+    return value.type == AMQP_NULL ||
+           read_delay(&value, options->wall_ms_cb(options->context), publish);
 }
 
 static bool

@@ -33,14 +33,9 @@ _Static_assert(sizeof DURABLE_PREFIX + SHOWN_CLIENT_BYTES + SHOWN_NAME_BYTES + 2
 static enum node_lifetime
 lifetime_of(const struct amqp_terminus *t)
 {
-    struct amqp_fields f = amqp_fields_of(&t->dynamic_properties);
-    while (f.left > 0 && !f.is_bad) {
-        struct amqp_value key = amqp_next(&f);
-        uint8_t policy = amqp_next(&f).descriptor;
-        if (amqp_is_text(&key, "lifetime-policy") && policy >= AMQP_DELETE_ON_CLOSE &&
-            policy <= AMQP_DELETE_ON_NO_LINKS_OR_MESSAGES)
-            return (enum node_lifetime)(policy - AMQP_DELETE_ON_CLOSE);
-    }
+    uint8_t policy = amqp_find(&t->dynamic_properties, "lifetime-policy").descriptor;
+    if (policy >= AMQP_DELETE_ON_CLOSE && policy <= AMQP_DELETE_ON_NO_LINKS_OR_MESSAGES)
+        return (enum node_lifetime)(policy - AMQP_DELETE_ON_CLOSE);
     return LIFETIME_ON_CLOSE;
 }
 

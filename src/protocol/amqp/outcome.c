@@ -38,8 +38,10 @@ amqp_default_outcome(const struct amqp_terminus *source)
     return failed;
 }
 
-struct blob *
-amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected)
+/* Returns the error in a rejected outcome as a failure reason, which the caller owns.
+ * Returns NULL if there is no error or no memory. */
+static struct blob *
+reason_of(const struct amqp_link *link, const struct amqp_value *rejected)
 {
     struct amqp_fields f = amqp_fields_of(rejected);
     struct amqp_value error = amqp_next_of(&f, AMQP_LIST);
@@ -57,8 +59,9 @@ amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected)
     return reason;
 }
 
-bool
-amqp_is_undeliverable_here(const struct amqp_link *link, const struct amqp_value *state)
+/* Returns true if a delivery state forbids another delivery of the message on this link. */
+static bool
+is_undeliverable_here(const struct amqp_link *link, const struct amqp_value *state)
 {
     if (state->descriptor != AMQP_MODIFIED || !(link->options & LINK_STANDARD_OUTCOMES))
         return false;
@@ -97,7 +100,7 @@ settle_of(const struct amqp_unsettled *u, const struct amqp_value *state, struct
     return (struct settle_fields){
         .id = u->message,
         .has_id = true,
-        .is_undeliverable_here = amqp_is_undeliverable_here(u->link, state),
+        .is_undeliverable_here = is_undeliverable_here(u->link, state),
         .outcome = amqp_outcome_of(u->link, state),
         .reason = reason == NULL ? NULL : blob_get(reason),
         .delivery_seq = u->delivery_seq,
@@ -132,7 +135,7 @@ settle_range(struct amqp *a,
         struct awaited awaited = {(uint32_t)entry->number,
                                   is_outcome(state) ? state->descriptor : AMQP_RELEASED};
         if (needs_reason)
-            reason = amqp_reason_of(u->link, state);
+            reason = reason_of(u->link, state);
         needs_reason = false;
         struct slice context = slice_of(&awaited, is_settled ? 0 : sizeof awaited);
         struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, context, 0);
@@ -199,7 +202,7 @@ enlist_range(struct amqp *a,
             amqp_transaction_fail(a, t, AMQP_NO_TRANSACTIONS_ERROR);
         } else if (t != NULL) {
             if (needs_reason)
-                reason = amqp_reason_of(u->link, &outcome);
+                reason = reason_of(u->link, &outcome);
             needs_reason = false;
             struct settle_fields settle = settle_of(u, &outcome, reason);
             u->outcome = is_outcome(&outcome) ? outcome.descriptor : AMQP_RELEASED;

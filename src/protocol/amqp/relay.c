@@ -24,15 +24,10 @@ enum jms_destination {
 static enum jms_destination
 destination_of(const struct amqp_link *link, const struct amqp_value *annotations)
 {
-    struct amqp_fields f = amqp_fields_of(annotations);
-    while (f.left > 0) {
-        struct amqp_value key = amqp_next(&f);
-        struct amqp_value value = amqp_next(&f);
-        if (amqp_is_text(&key, "x-opt-jms-dest") &&
-            (value.type == AMQP_SIGNED || value.type == AMQP_UNSIGNED) &&
-            value.number < JMS_UNSPECIFIED)
-            return (enum jms_destination)value.number;
-    }
+    struct amqp_value value = amqp_find(annotations, "x-opt-jms-dest");
+    if ((value.type == AMQP_SIGNED || value.type == AMQP_UNSIGNED) &&
+        value.number < JMS_UNSPECIFIED)
+        return (enum jms_destination)value.number;
     return link->is_topic ? JMS_TOPIC : JMS_UNSPECIFIED;
 }
 

@@ -276,13 +276,7 @@ left_of(uint32_t granted, uint32_t seen, uint32_t count)
 static bool
 has_transaction_id(struct amqp_value properties)
 {
-    struct amqp_fields f = amqp_fields_of(&properties);
-    while (f.left > 0) {
-        struct amqp_value key = amqp_next(&f);
-        if (amqp_next(&f).type != AMQP_NULL && amqp_is_text(&key, "txn-id"))
-            return true;
-    }
-    return false;
+    return amqp_find(&properties, "txn-id").type != AMQP_NULL;
 }
 
 static void

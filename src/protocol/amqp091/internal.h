@@ -42,7 +42,6 @@
     X(RESOURCE_LOCKED, 405)                                                                        \
     X(PRECONDITION_FAILED, 406)                                                                    \
     X(FRAME_ERROR, 501)                                                                            \
-    X(SYNTAX_ERROR, 502)                                                                           \
     X(COMMAND_INVALID, 503)                                                                        \
     X(CHANNEL_ERROR, 504)                                                                          \
     X(UNEXPECTED_FRAME, 505)                                                                       \

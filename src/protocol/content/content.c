@@ -322,8 +322,8 @@ read_amqp(struct content *c, struct slice message)
 
 /* --- AMQP 0-9-1 messages --- */
 
-static void
-put_json_string(struct bytes *out, struct slice text, bool is_binary)
+void
+content_put_string(struct bytes *out, struct slice text, bool is_binary)
 {
     bytes_put_u8(out, '"');
     if (is_binary || !utf8_is_valid(text))
@@ -348,14 +348,14 @@ put_json(struct bytes *out, const struct amqp091_field *f, unsigned depth)
             if (item.encoded.data != f->data.data)
                 bytes_put_u8(out, ',');
             if (is_table) {
-                put_json_string(out, item.name, false);
+                content_put_string(out, item.name, false);
                 bytes_put_u8(out, ':');
             }
             put_json(out, &item, depth + 1);
         }
         bytes_put_u8(out, is_table ? '}' : ']');
     } else if (v.type == AMQP_STRING || v.type == AMQP_BINARY) {
-        put_json_string(out, v.data, v.type == AMQP_BINARY);
+        content_put_string(out, v.data, v.type == AMQP_BINARY);
     } else if (v.type == AMQP_SIGNED || v.type == AMQP_UNSIGNED) {
         bytes_printf(out, "%" PRId64, f->number);
     } else if (v.type == AMQP_BOOLEAN) {

@@ -87,6 +87,9 @@ content_amqp091_block(const struct blob *message, const struct message_fields *f
                     f->attributes_kind == ATTRIBUTES_AMQP091 ? f->attributes_size : 0);
 }
 
+/* Appends a JSON string. It has the base64 of the text if is_binary is true or the text is not
+ * UTF-8. */
+void content_put_string(struct bytes *out, struct slice text, bool is_binary);
 /* Appends the entries of an AMQP 0-9-1 field table as a JSON object. */
 void content_put_table(struct bytes *out, struct slice table);
 

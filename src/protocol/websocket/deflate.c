@@ -78,8 +78,7 @@ ws_codec_free(struct ws_codec *c)
 {
     if (c == NULL)
         return;
-    if (c->has_unpack)
-        (void)inflateEnd(&c->unpack);
+    ws_codec_wipe(c);
     for (int bits = WINDOW_BITS_MIN; bits <= WINDOW_BITS_MAX; bits++)
         if (c->has_pack[bits])
             (void)deflateEnd(&c->pack[bits]);

@@ -30,17 +30,6 @@
 #define KEY_BYTES(size) ((size) == 0 ? 0 : LITERAL_SIZE(KEY_FIELD NEXT) + (size))
 
 static void
-put_quoted(struct bytes *out, struct slice text, bool is_binary)
-{
-    bytes_put_u8(out, '"');
-    if (is_binary)
-        base64_put(out, text);
-    else
-        json_escape(out, text);
-    bytes_put_u8(out, '"');
-}
-
-static void
 put_system_attributes(const struct delivery *d, struct bytes *out)
 {
     struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
@@ -51,7 +40,7 @@ put_system_attributes(const struct delivery *d, struct bytes *out)
         bytes_put_text(out, info->websocket);
         bytes_put_text(out, "\":");
         if (info->type == SYSTEM_ATTRIBUTE_IS_TEXT)
-            put_quoted(out, attributes[i].text, false);
+            content_put_string(out, attributes[i].text, false);
         else if (info->type == SYSTEM_ATTRIBUTE_IS_TRUE)
             bytes_put_slice(out, attributes[i].text);
         else
@@ -69,9 +58,9 @@ put_attributes(const struct content *c, struct bytes *out)
     for (size_t i = 0; i < c->attribute_count; i++) {
         const struct attribute *a = &c->attributes[i];
         bytes_put_u8(out, i == 0 ? '{' : ',');
-        put_quoted(out, a->name, false);
+        content_put_string(out, a->name, false);
         bytes_put_u8(out, ':');
-        put_quoted(out, a->value, a->type == ATTRIBUTE_BINARY);
+        content_put_string(out, a->value, a->type == ATTRIBUTE_BINARY);
     }
     if (c->attribute_count > 0)
         bytes_put_u8(out, '}');

@@ -3,6 +3,8 @@
 
 #include "base/text/text.h"
 
+#include <string.h>
+
 bool
 request_read_json(struct request_parser *p, bool is_text, struct slice payload)
 {
@@ -18,6 +20,16 @@ field_integer(const struct json_member *m, int64_t min, int64_t max, uint32_t *r
         value < min || value > max)
         return false;
     *ret_value = (uint32_t)value;
+    return true;
+}
+
+bool
+field_u64(const struct json_member *m, uint64_t *ret_value)
+{
+    int64_t value;
+    if (m == NULL || m->type != JSON_NUMBER || json_integer(m->value, &value) != ST_OK || value < 0)
+        return false;
+    *ret_value = (uint64_t)value;
     return true;
 }
 
@@ -51,6 +63,15 @@ field_text(struct request_parser *p,
         return false;
     *ret_text = slice_of(p->scratch.data, p->scratch.size);
     return true;
+}
+
+struct slice
+field_copy(struct request_parser *p, const struct json_member *m, void *buffer, size_t max_bytes)
+{
+    struct slice text;
+    if (!field_text(p, m, max_bytes, &text) || text.size == 0)
+        return slice_of(NULL, 0);
+    return slice_of(memcpy(buffer, text.data, text.size), text.size);
 }
 
 bool

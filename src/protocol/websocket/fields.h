@@ -34,6 +34,8 @@ code_add(uint16_t *code, uint16_t other)
 /* Reads an integer from min to max inclusive. Forms such as 1.0 and 1e0 are
  * accepted. */
 bool field_integer(const struct json_member *m, int64_t min, int64_t max, uint32_t *ret_value);
+/* Reads an integer from 0 to INT64_MAX. */
+bool field_u64(const struct json_member *m, uint64_t *ret_value);
 
 /* Reads a boolean. */
 bool field_bool(const struct json_member *m, bool *ret_value);
@@ -43,6 +45,10 @@ bool field_text(struct request_parser *p,
                 const struct json_member *m,
                 size_t max_bytes,
                 struct slice *ret_text);
+/* Copies a string of 1 to max_bytes to buffer, and returns the copy. Returns an empty slice for any
+ * other field. */
+struct slice
+field_copy(struct request_parser *p, const struct json_member *m, void *buffer, size_t max_bytes);
 
 /* Reads a string that contains a UUID. */
 bool field_id(struct request_parser *p, const struct json_member *m, struct uuid *ret_id);

@@ -155,9 +155,8 @@ put_damaged(const struct message_view *view, struct bytes *out)
 {
     put_id_field(out, "{\"id\":\"", &view->id, "\",\"damaged\":true");
     if (view->body != NULL) {
-        bytes_put_text(out, ",\"file\":\"");
-        base64_put(out, blob_slice(view->body));
-        bytes_put_u8(out, '"');
+        bytes_put_text(out, ",\"file\":");
+        content_put_string(out, blob_slice(view->body), true);
     }
     bytes_put_u8(out, '}');
 }
@@ -173,14 +172,10 @@ put_properties(const struct message_view *view, struct bytes *out)
         const struct attribute *a = &d.attributes[i];
         if (description_is_hidden(&d, i))
             continue;
-        bytes_put_text(out, out->size == begin ? ",\"properties\":{\"" : ",\"");
-        json_escape(out, a->name);
-        bytes_put_text(out, "\":\"");
-        if (a->type == ATTRIBUTE_BINARY)
-            base64_put(out, a->value);
-        else
-            json_escape(out, a->value);
-        bytes_put_u8(out, '"');
+        bytes_put_text(out, out->size == begin ? ",\"properties\":{" : ",");
+        content_put_string(out, a->name, false);
+        bytes_put_u8(out, ':');
+        content_put_string(out, a->value, a->type == ATTRIBUTE_BINARY);
     }
     if (out->size > begin)
         bytes_put_u8(out, '}');

@@ -15,15 +15,6 @@
 typedef bool read_command_cb(struct request_parser *p, struct request *r, uint16_t *code);
 
 static bool
-read_nothing(struct request_parser *p, struct request *r, uint16_t *code)
-{
-    (void)p;
-    (void)r;
-    (void)code;
-    return true;
-}
-
-static bool
 read_livestats(struct request_parser *p, struct request *r, uint16_t *code)
 {
     struct admin_fields *f = r->admin;
@@ -177,27 +168,15 @@ static bool
 read_optional(const struct request_parser *p, const char *name, uint64_t *value)
 {
     const struct json_member *m = json_find(&p->object, name);
-    int64_t number = 0;
-    if (m == NULL)
-        return true;
-    if (m->type != JSON_NUMBER || json_integer(m->value, &number) != ST_OK || number < 0)
-        return false;
-    *value = (uint64_t)number;
-    return true;
+    return m == NULL || field_u64(m, value);
 }
 
 static bool
 read_event_filter(struct request_parser *p, struct event_query *query)
 {
     const struct json_member *m = json_find(&p->object, "name");
-    struct slice name;
-    if (m != NULL) {
-        if (!field_text(p, m, sizeof query->name, &name) || name.size == 0)
-            return false;
-        query->name_size = (uint16_t)name.size;
-        memcpy(query->name, name.data, name.size);
-    }
-    return read_optional(p, "from_ms", &query->from_ms) &&
+    query->name_size = (uint16_t)field_copy(p, m, query->name, sizeof query->name).size;
+    return (m == NULL || query->name_size > 0) && read_optional(p, "from_ms", &query->from_ms) &&
            read_optional(p, "to_ms", &query->to_ms) &&
            (query->to_ms == 0 || query->from_ms < query->to_ms);
 }
@@ -227,7 +206,7 @@ read_events(struct request_parser *p, struct request *r, uint16_t *code)
 
 static const struct command {
     const char *name;
-    read_command_cb *read_cb;
+    read_command_cb *read_cb; /* NULL if the command has no fields. */
 } commands[] = {
     [ADMIN_GETLIVESTATS] = {"getlivestats", read_livestats},
     [ADMIN_GETSTATS] = {"getstats", read_history},
@@ -240,14 +219,14 @@ static const struct command {
     [ADMIN_GETDLQMSGS] = {"getdlqmsgs", read_page},
     [ADMIN_GETDLQMSG] = {"getdlqmsg", read_dead_letter},
     [ADMIN_DELDLQMSG] = {"deldlqmsg", read_dead_letter},
-    [ADMIN_GETCFG] = {"getcfg", read_nothing},
+    [ADMIN_GETCFG] = {"getcfg", NULL},
     [ADMIN_SETCFG] = {"setcfg", read_setcfg},
     [ADMIN_REDRIVE] = {"redrive", request_read_redrive},
     [ADMIN_PURGE] = {"purge", request_read_purge},
     [ADMIN_HISTORY] = {"history", read_dead_letter},
     [ADMIN_AUDIT] = {"audit", read_events},
     [ADMIN_NOTIFICATIONS] = {"notifications", read_events},
-    [ADMIN_REMOTE] = {NULL, read_nothing},
+    [ADMIN_REMOTE] = {NULL, NULL},
 };
 
 #define COMMAND_COUNT    (sizeof(commands) / sizeof(commands[0]))
@@ -313,7 +292,7 @@ parse_command(struct request_parser *p, const struct request_source *source, str
     if (r == NULL)
         return NULL;
     r->admin->command = (enum admin_command)command;
-    if (!commands[command].read_cb(p, r, &code) ||
+    if ((commands[command].read_cb != NULL && !commands[command].read_cb(p, r, &code)) ||
         (command == ADMIN_REMOTE && !copy_payload(r, payload))) {
         rpc_free(&r->rpc);
         return NULL;

@@ -42,14 +42,8 @@ static bool
 read_condition(struct request_parser *p, const char *name, uint8_t *out, uint16_t *ret_size)
 {
     const struct json_member *m = json_find(&p->object, name);
-    struct slice text;
-    if (m == NULL)
-        return true;
-    if (!field_text(p, m, LIMIT_MATCH_BYTES, &text) || text.size == 0)
-        return false;
-    memcpy(out, text.data, text.size);
-    *ret_size = (uint16_t)text.size;
-    return true;
+    *ret_size = (uint16_t)field_copy(p, m, out, LIMIT_MATCH_BYTES).size;
+    return m == NULL || *ret_size > 0;
 }
 
 static bool
@@ -67,16 +61,10 @@ read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
     const struct json_member *key = json_find(&p->object, "publisherkey");
     const struct json_member *older = json_find(&p->object, "older");
     const struct json_member *dry = json_find(&p->object, "dryrun");
-    struct slice text;
     read_reason(p, bulk, code);
-    if (key != NULL) {
-        if (field_text(p, key, sizeof bulk->key, &text) && text.size > 0) {
-            memcpy(bulk->key, text.data, text.size);
-            bulk->key_size = (uint8_t)text.size;
-        } else {
-            code_add(code, FAILURE_FILTER);
-        }
-    }
+    bulk->key_size = (uint8_t)field_copy(p, key, bulk->key, sizeof bulk->key).size;
+    if (key != NULL && bulk->key_size == 0)
+        code_add(code, FAILURE_FILTER);
     if (!read_match(p, &bulk->match))
         code_add(code, FAILURE_FILTER);
     if (older != NULL && !field_integer(older, 1, OLDER_MAX_SECS, &bulk->older_secs))

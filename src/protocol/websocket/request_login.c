@@ -4,7 +4,6 @@
 #include "protocol/websocket/fields.h"
 
 #include <openssl/crypto.h>
-#include <string.h>
 
 /* Returns the index of the field's text in names, or -1 if it is not listed. */
 static int
@@ -25,21 +24,14 @@ find_name(struct request_parser *p,
 static void
 read_name_and_password(struct request_parser *p, struct login_fields *f, uint16_t *code)
 {
-    struct slice text;
-    if (field_text(p, json_find(&p->object, "username"), LIMIT_USERNAME_BYTES, &text) &&
-        text.size > 0) {
-        memcpy(f->username, text.data, text.size);
-        f->username_size = (uint8_t)text.size;
-    } else {
+    const struct json_member *username = json_find(&p->object, "username");
+    const struct json_member *password = json_find(&p->object, "password");
+    f->username_size = (uint8_t)field_copy(p, username, f->username, LIMIT_USERNAME_BYTES).size;
+    f->password_size = (uint8_t)field_copy(p, password, f->password, LIMIT_PASSWORD_BYTES).size;
+    if (f->username_size == 0)
         code_add(code, FAILURE_USERNAME);
-    }
-    if (field_text(p, json_find(&p->object, "password"), LIMIT_PASSWORD_BYTES, &text) &&
-        text.size > 0) {
-        memcpy(f->password, text.data, text.size);
-        f->password_size = (uint8_t)text.size;
-    } else {
+    if (f->password_size == 0)
         code_add(code, FAILURE_PASSWORD);
-    }
     if (p->scratch.size > 0)
         OPENSSL_cleanse(p->scratch.data, p->scratch.size);
 }

@@ -9,6 +9,7 @@
 #include "base/text/text.h"
 #include "encoding/json_attributes.h"
 #include "protocol/websocket/fields.h"
+#include "protocol/websocket/put.h"
 #include "protocol/websocket/reserve.h"
 
 #include <string.h>
@@ -36,11 +37,35 @@ struct members {
     const struct json_member *ack;
 };
 
-static bool
-is_key(const struct json_member *m, const char *name)
-{
-    return memcmp(m->key.data, name, m->key.size) == 0;
-}
+#define MEMBER(text, field)                                                                        \
+    {                                                                                              \
+        text, LITERAL_SIZE(text), offsetof(struct members, field)                                  \
+    }
+
+/* The lookup is linear, so frequent members come first. */
+static const struct {
+    const char *name;
+    size_t name_size;
+    size_t offset;
+} member_names[] = {
+    MEMBER("body", body),
+    MEMBER("context", context),
+    MEMBER("durability", durability),
+    MEMBER("type", type),
+    MEMBER("producerseq", seq),
+    MEMBER("producerack", ack),
+    MEMBER("publisherkey", key),
+    MEMBER("attributes", attributes),
+    MEMBER("delay", delay),
+    MEMBER("priority", priority),
+    MEMBER("ttl", ttl),
+    MEMBER("dedupid", dedup),
+    MEMBER("deliverat", deliver_at),
+    MEMBER("jobid", job),
+    MEMBER("replace", replace),
+    MEMBER("kind", kind),
+    MEMBER("topic", path),
+};
 
 static struct members
 find_members(const struct json_object *o)
@@ -48,61 +73,12 @@ find_members(const struct json_object *o)
     struct members found = {0};
     for (size_t i = 0; i < o->count; i++) {
         const struct json_member *m = &o->members[i];
-        switch (m->key.size) {
-        case 3:
-            if (is_key(m, "ttl"))
-                found.ttl = m;
-            break;
-        case 4:
-            if (is_key(m, "body"))
-                found.body = m;
-            else if (is_key(m, "type"))
-                found.type = m;
-            else if (is_key(m, "kind"))
-                found.kind = m;
-            break;
-        case 5:
-            if (is_key(m, "delay"))
-                found.delay = m;
-            else if (is_key(m, "topic"))
-                found.path = m;
-            else if (is_key(m, "jobid"))
-                found.job = m;
-            break;
-        case 7:
-            if (is_key(m, "context"))
-                found.context = m;
-            else if (is_key(m, "dedupid"))
-                found.dedup = m;
-            else if (is_key(m, "replace"))
-                found.replace = m;
-            break;
-        case 8:
-            if (is_key(m, "priority"))
-                found.priority = m;
-            break;
-        case 9:
-            if (is_key(m, "deliverat"))
-                found.deliver_at = m;
-            break;
-        case 10:
-            if (is_key(m, "durability"))
-                found.durability = m;
-            else if (is_key(m, "attributes"))
-                found.attributes = m;
-            break;
-        case 11:
-            if (is_key(m, "producerseq"))
-                found.seq = m;
-            else if (is_key(m, "producerack"))
-                found.ack = m;
-            break;
-        case 12:
-            if (is_key(m, "publisherkey"))
-                found.key = m;
-            break;
-        default:
-            break;
+        for (size_t k = 0; k < sizeof member_names / sizeof member_names[0]; k++) {
+            if (m->key.size == member_names[k].name_size &&
+                memcmp(m->key.data, member_names[k].name, m->key.size) == 0) {
+                *(const struct json_member **)(void *)((char *)&found + member_names[k].offset) = m;
+                break;
+            }
         }
     }
     return found;
@@ -219,16 +195,6 @@ read_options(const struct members *m,
     f->ttl_ms *= 1000;
 }
 
-static bool
-field_u64(const struct json_member *m, uint64_t *ret_value)
-{
-    int64_t value;
-    if (m == NULL || m->type != JSON_NUMBER || json_integer(m->value, &value) != ST_OK || value < 0)
-        return false;
-    *ret_value = (uint64_t)value;
-    return true;
-}
-
 /* Reads producerseq and producerack, of which at least one is present. The broker checks
  * that the connection has a producer. */
 static void
@@ -251,25 +217,13 @@ publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code
     return is_valid && size > 0 ? text : slice_of(NULL, 0);
 }
 
-/* Copies a string field to buffer, because the unescaped text may be in p->scratch,
- * which the body also uses. Returns an empty slice if the field is not a string or is
- * too long. */
-static struct slice
-copy_text(struct request_parser *p, const struct json_member *m, uint8_t *buffer, size_t max)
-{
-    struct slice text;
-    if (!field_text(p, m, max, &text) || text.size == 0)
-        return slice_of(NULL, 0);
-    return slice_of(memcpy(buffer, text.data, text.size), text.size);
-}
-
 /* Copies a label (a message's kind or subject) to `buffer`. Returns LABEL_BAD for an
  * invalid label instead of failing the request, because labels are checked only if the
  * message is published to a topic. */
 static struct slice
 copy_label(struct request_parser *p, const struct json_member *m, uint8_t *buffer, size_t max)
 {
-    struct slice label = copy_text(p, m, buffer, max);
+    struct slice label = field_copy(p, m, buffer, max);
     bool is_empty = m->type == JSON_STRING && m->value.size == 0;
     return label.size > 0 || is_empty ? label : LABEL_BAD;
 }
@@ -331,6 +285,7 @@ read_fields(struct request_parser *p,
     struct publish_fields f = default_fields(source);
     struct publish_parts parts = {0};
     size_t counted_bytes = 0;
+    /* The texts are copied, because they may be in p->scratch, which the body also uses. */
     uint8_t key[LIMIT_KEY_BYTES];
     uint8_t dedup[DEDUP_BYTES];
     uint8_t job[JOB_STORED_BYTES];
@@ -342,12 +297,12 @@ read_fields(struct request_parser *p,
     f.uses_default_durability &= m->durability == NULL;
     f.uses_default_delay &= m->delay == NULL;
     if (m->key != NULL && type == QUEUE_DISTRIBUTE) {
-        parts.key = copy_text(p, m->key, key, sizeof key);
+        parts.key = field_copy(p, m->key, key, sizeof key);
         if (!publish_is_valid_key(parts.key, source->is_extended))
             code_add(code, FAILURE_KEY);
     }
     if (m->dedup != NULL) {
-        parts.dedup = copy_text(p, m->dedup, dedup, sizeof dedup);
+        parts.dedup = field_copy(p, m->dedup, dedup, sizeof dedup);
         if (parts.dedup.size == 0 || type == QUEUE_COPY || f.fields.durability == 0)
             code_add(code, FAILURE_DEDUP);
     }

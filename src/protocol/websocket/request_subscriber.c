@@ -7,21 +7,6 @@
  * thus fails, instead of acknowledging a message without publishing. */
 #include "protocol/websocket/fields.h"
 
-static struct request *
-parse_logout(const struct request_source *source,
-             const struct json_member *logout,
-             struct slice context,
-             uint16_t code)
-{
-    struct request *r = request_new(RPC_LOGOUT, source->conn, context);
-    if (r == NULL)
-        return NULL;
-    if (logout->type != JSON_TRUE)
-        code_add(&code, FAILURE_LOGOUT);
-    r->code = code;
-    return r;
-}
-
 /* Returns true if the nack has this boolean field and its value is true. */
 static bool
 read_flag(const struct request_parser *p, const char *name, uint16_t *code)
@@ -69,41 +54,21 @@ read_nack(struct request_parser *p,
         code_add(code, FAILURE_REASON);
 }
 
-static struct request *
-parse_settle(struct request_parser *p,
-             const struct request_source *source,
-             const struct json_member *ack,
-             struct slice context,
-             uint16_t code)
+static void
+read_settle(struct request_parser *p,
+            const struct request_source *source,
+            const struct json_member *ack,
+            struct settle_fields *settle,
+            uint16_t *code)
 {
     uint32_t value = 0;
-    struct request *r = request_new(RPC_SETTLE, source->conn, context);
-    if (r == NULL)
-        return NULL;
-    r->settle.has_id = field_id(p, json_find(&p->object, "id"), &r->settle.id);
+    settle->has_id = field_id(p, json_find(&p->object, "id"), &settle->id);
     if (!field_integer(ack, 0, 1, &value))
-        code_add(&code, FAILURE_ACK);
+        code_add(code, FAILURE_ACK);
     if (value == 1)
-        r->settle.outcome = OUTCOME_ACK;
+        settle->outcome = OUTCOME_ACK;
     else
-        read_nack(p, source, &r->settle, &code);
-    r->code = code;
-    return r;
-}
-
-static struct request *
-parse_capacity(const struct request_source *source,
-               const struct json_member *capacity,
-               struct slice context,
-               uint16_t code)
-{
-    struct request *r = request_new(RPC_CAPACITY, source->conn, context);
-    if (r == NULL)
-        return NULL;
-    if (!field_integer(capacity, source->is_extended ? 0 : 1, LIMIT_CAPACITY, &r->capacity))
-        code_add(&code, FAILURE_CAPACITY);
-    r->code = code;
-    return r;
+        read_nack(p, source, settle, code);
 }
 
 /* Builds the request from p->object, which is empty if the JSON was not an object. */
@@ -111,23 +76,35 @@ static struct request *
 parse_request(struct request_parser *p, const struct request_source *source)
 {
     uint16_t code = 0;
-    const struct json_member *m;
     struct slice context = field_context(json_find(&p->object, "context"), &code);
     if (source->type == QUEUE_COPY) {
         code_add(&code, FAILURE_COPY_SUBSCRIBER);
         return request_refused(source->conn, context, code, false);
     }
-    if ((m = json_find(&p->object, "logout")) != NULL)
-        return parse_logout(source, m, context, code);
-    if (source->is_extended &&
+    const struct json_member *logout = json_find(&p->object, "logout");
+    if (logout == NULL && source->is_extended &&
         (json_find(&p->object, "acks") != NULL || json_find(&p->object, "publish") != NULL))
         return request_parse_transaction(p, source, context, code);
-    if ((m = json_find(&p->object, "ack")) != NULL)
-        return parse_settle(p, source, m, context, code);
-    if ((m = json_find(&p->object, "capacity")) != NULL)
-        return parse_capacity(source, m, context, code);
-    code_add(&code, FAILURE_NOT_EXPECTED);
-    return request_refused(source->conn, context, code, false);
+    const struct json_member *ack = json_find(&p->object, "ack");
+    const struct json_member *capacity = json_find(&p->object, "capacity");
+    enum rpc_kind kind = logout != NULL     ? RPC_LOGOUT
+                         : ack != NULL      ? RPC_SETTLE
+                         : capacity != NULL ? RPC_CAPACITY
+                                            : RPC_REFUSED;
+    struct request *r = request_new(kind, source->conn, context);
+    if (r == NULL)
+        return NULL;
+    if (kind == RPC_SETTLE)
+        read_settle(p, source, ack, &r->settle, &code);
+    else if (kind == RPC_LOGOUT && logout->type != JSON_TRUE)
+        code_add(&code, FAILURE_LOGOUT);
+    else if (kind == RPC_CAPACITY &&
+             !field_integer(capacity, source->is_extended ? 0 : 1, LIMIT_CAPACITY, &r->capacity))
+        code_add(&code, FAILURE_CAPACITY);
+    else if (kind == RPC_REFUSED)
+        code_add(&code, FAILURE_NOT_EXPECTED);
+    r->code = code;
+    return r;
 }
 
 struct request *

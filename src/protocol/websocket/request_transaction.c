@@ -44,13 +44,10 @@ read_acks(struct request_parser *p, const struct json_member *acks, struct trans
 static bool
 read_target(struct request_parser *p, struct transaction_target *target)
 {
-    struct slice name;
-    if (!field_text(p, json_find(&p->object, "to"), sizeof target->name, &name) || name.size == 0 ||
-        memchr(name.data, '\0', name.size) != NULL)
-        return false;
-    memcpy(target->name, name.data, name.size);
+    struct slice name =
+        field_copy(p, json_find(&p->object, "to"), target->name, sizeof target->name);
     target->name_size = (uint16_t)name.size;
-    return true;
+    return name.size > 0 && memchr(name.data, '\0', name.size) == NULL;
 }
 
 /* Adds a send to t for the JSON object `text`, which replaces p->object. Returns 0 or an error

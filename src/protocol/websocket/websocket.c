@@ -324,10 +324,7 @@ thread_new(const void *options)
     t->options = *(const struct websocket_options *)options;
     t->parser = request_parser_new();
     t->codec = ws_codec_new();
-    if (t->parser != NULL && t->codec != NULL)
-        return t;
-    thread_free(t);
-    return NULL;
+    return t;
 }
 
 static void *
