@@ -46,7 +46,7 @@ amqp_address_parse(struct slice text, bool wants_topic, struct amqp_address *ret
         return AMQP_ERROR_OF("not-found",
                              "The address must be NAME, /queues/NAME, "
                              "queue://NAME, topic://NAME, queues/NAME or topics/NAME.");
-    struct slice name = slice_of(text.data + skipped, text.size - skipped);
+    struct slice name = slice_after(text, skipped);
     if (name.size > (is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES) ||
         contains(name, '\0') || name_is_topic(name))
         return amqp_error_of(FAILURE_NAME);

@@ -368,7 +368,7 @@ static struct attribute
 find_attribute(const struct content *c, const char *name)
 {
     for (size_t i = 0; i < c->attribute_count; i++)
-        if (slice_equal(c->attributes[i].name, slice_from_text(name)))
+        if (slice_equal_text(c->attributes[i].name, name))
             return c->attributes[i];
     return (struct attribute){.type = ATTRIBUTE_TEXT};
 }
@@ -456,7 +456,7 @@ put_attributes(struct bytes *out, const struct content *c)
         if (a->type == ATTRIBUTE_BINARY)
             amqp_put_binary(out, a->value);
         else if (a->type == ATTRIBUTE_BOOLEAN)
-            amqp_put_bool(out, slice_equal(a->value, slice_from_text("true")));
+            amqp_put_bool(out, slice_equal_text(a->value, "true"));
         else if (a->is_float)
             amqp_put_double(out, strtod((const char *)a->value.data, NULL));
         else if (a->type != ATTRIBUTE_NUMBER || json_plain_integer(a->value, &number) != ST_OK)

@@ -15,7 +15,7 @@ static uint32_t
 capability_of(struct slice symbol)
 {
     for (unsigned i = 0; i < AMQP_CAPABILITY_COUNT; i++)
-        if (slice_equal(symbol, slice_from_text(capability_symbols[i])))
+        if (slice_equal_text(symbol, capability_symbols[i]))
             return 1u << i;
     return 0;
 }

@@ -40,7 +40,7 @@ shown_value(struct slice value, struct slice other)
 {
     if (value.size > 0)
         return value;
-    return slice_from_text(slice_equal(other, slice_from_text("true")) ? "false" : "none");
+    return slice_from_text(slice_equal_text(other, "true") ? "false" : "none");
 }
 
 /* Logs how the declaration differs from an operator's queue or topic (broker/api/declare.h). */
@@ -175,7 +175,7 @@ reply_queue_cb(struct amqp091_channel *ch,
 void
 amqp091_on_queue_declare(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
-    if (slice_equal(m->queue, slice_from_text(DIRECT_REPLY_NAME)))
+    if (slice_equal_text(m->queue, DIRECT_REPLY_NAME))
         amqp091_follow_chain(ch, m, reply_queue_cb);
     else if (m->passive && m->queue.size == 0)
         amqp091_refuse(ch, FAILURE_NO_QUEUE, "queue", m->queue);

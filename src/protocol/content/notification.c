@@ -14,7 +14,6 @@
 #include "encoding/sqs_block.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 /* The region of a message that was not published through SNS. */
 #define DEFAULT_REGION "us-east-1"

@@ -115,7 +115,7 @@ http_chunks_parse(struct http_chunks *c, struct slice *data, size_t max, struct 
         } else {
             c->state = (uint8_t)next(c, data->data[0]);
         }
-        *data = slice_of(data->data + size, data->size - size);
+        *data = slice_after(*data, size);
         if (c->state == BAD)
             return ST_INVALID;
         if (c->ignored > LIMIT_HTTP_HEADER_BYTES)

@@ -37,7 +37,7 @@ struct slice
 header_trim(struct slice s)
 {
     while (s.size > 0 && is_blank(s.data[0]))
-        s = slice_of(s.data + 1, s.size - 1);
+        s = slice_after(s, 1);
     while (s.size > 0 && is_blank(s.data[s.size - 1]))
         s.size--;
     return s;
@@ -60,7 +60,7 @@ is_field_value(struct slice s)
     if (s.size > 0 && memchr(s.data, 0x7f, s.size) != NULL)
         return false;
     for (size_t at = 0;; at++) {
-        at += json_plain_size(slice_of(s.data + at, s.size - at));
+        at += json_plain_size(slice_after(s, at));
         if (at == s.size)
             return true;
         if (s.data[at] < 0x20 && s.data[at] != '\t')
@@ -77,7 +77,7 @@ header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_v
     if (size == 0 || size == line.size || line.data[size] != ':')
         /* This also rejects a folded line, which begins with whitespace. */
         return false;
-    struct slice value = header_trim(slice_of(line.data + size + 1, line.size - size - 1));
+    struct slice value = header_trim(slice_after(line, size + 1));
     if (!is_field_value(value))
         return false;
     *ret_name = slice_of(line.data, size);
@@ -125,8 +125,7 @@ header_split_host(struct slice value, struct slice *ret_name)
     }
     if (size == 0 || size > HOST_NAME_BYTES)
         return false;
-    if (size < value.size && (value.data[size] != ':' ||
-                              !is_port(slice_of(value.data + size + 1, value.size - size - 1))))
+    if (size < value.size && (value.data[size] != ':' || !is_port(slice_after(value, size + 1))))
         return false;
     *ret_name = slice_of(value.data, size);
     return true;

@@ -54,7 +54,7 @@ split_target(struct http_request *r)
         if (slash == NULL)
             return false;
         rest = slice_of(slash, rest.size - (size_t)(slash - rest.data));
-    } else if (rest.data[0] != '/' && !slice_equal(rest, slice_of("*", 1))) {
+    } else if (rest.data[0] != '/' && !slice_equal_text(rest, "*")) {
         return false;
     }
     r->path = split_next(&rest, '?');
@@ -117,7 +117,7 @@ is_method(struct slice method)
 {
     static const char *const methods[] = {"GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS"};
     for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++)
-        if (slice_equal(method, slice_from_text(methods[i])))
+        if (slice_equal_text(method, methods[i]))
             return true;
     return false;
 }
@@ -125,8 +125,7 @@ is_method(struct slice method)
 static bool
 has_body(const struct http_request *r)
 {
-    return slice_equal(r->method, slice_of("POST", 4)) ||
-           slice_equal(r->method, slice_of("PUT", 3));
+    return slice_equal_text(r->method, "POST") || slice_equal_text(r->method, "PUT");
 }
 
 static unsigned

@@ -116,7 +116,7 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
 {
     if (request != NULL) {
         c->handler = http_context_find(c->context, request);
-        c->is_head = slice_equal(request->method, slice_of("HEAD", 4));
+        c->is_head = slice_equal_text(request->method, "HEAD");
     }
     struct http_exchange x = {
         .request = request,
@@ -202,10 +202,10 @@ static bool
 reply_by_server(const struct http_context *context, struct http_exchange *x)
 {
     const struct http_request *r = x->request;
-    if (slice_equal(r->method, slice_of("OPTIONS", 7)))
+    if (slice_equal_text(r->method, "OPTIONS"))
         http_response_options(&x->response, r, context->cors_origin != NULL);
-    else if (slice_equal(r->method, slice_of("HEAD", 4)))
-        http_response_plain(&x->response, slice_equal(r->path, slice_of("/", 1)) ? 200 : 405);
+    else if (slice_equal_text(r->method, "HEAD"))
+        http_response_plain(&x->response, slice_equal_text(r->path, "/") ? 200 : 405);
     else
         return false;
     return true;
@@ -425,7 +425,7 @@ skip(struct slice *data, size_t size)
 {
     /* Avoid pointer arithmetic on an empty slice, whose pointer may be NULL. */
     if (size > 0)
-        *data = slice_of(data->data + size, data->size - size);
+        *data = slice_after(*data, size);
 }
 
 /* Copies the header section of a request whose body is incomplete or chunked. The body

@@ -106,7 +106,7 @@ xml_put_text(struct bytes *out, struct slice text)
             return;
         size += text.data[size] == 0xef ? 3 : 1;
         bytes_put_text(out, "\xef\xbf\xbd");
-        text = slice_of(text.data + size, text.size - size);
+        text = slice_after(text, size);
     }
 }
 

@@ -5,8 +5,6 @@
 #include "base/uuid.h"
 #include "protocol/http/header.h"
 
-#include <string.h>
-
 #define NUMBER_DIGITS 10
 
 static struct slice *
@@ -58,7 +56,7 @@ static bool
 read_digits(struct slice text, uint64_t *ret_value)
 {
     while (text.size > 0 && is_blank(text.data[0]))
-        text = slice_of(text.data + 1, text.size - 1);
+        text = slice_after(text, 1);
     while (text.size > 0 && is_blank(text.data[text.size - 1]))
         text.size--;
     return text.size <= NUMBER_DIGITS && decimal_parse(text, UINT64_MAX, ret_value);
@@ -98,8 +96,7 @@ smq_handle_read(struct slice text, struct api_receipt_handle *ret)
     if (text.size < size + 2 || text.data[size] != '-' || is_blank(text.data[size + 1]) ||
         is_blank(text.data[text.size - 1]) ||
         uuid_parse(slice_of(text.data, size), &handle.id) != ST_OK ||
-        !read_digits(slice_of(text.data + size + 1, text.size - size - 1), &lease) ||
-        lease > UINT32_MAX)
+        !read_digits(slice_after(text, size + 1), &lease) || lease > UINT32_MAX)
         return ST_INVALID;
     handle.lease = (uint32_t)lease;
     *ret = handle;

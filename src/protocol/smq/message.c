@@ -19,7 +19,7 @@ static const struct smq_range timeout = {"VisibilityTimeout", 1, LIMIT_LEASE_SEC
 static bool
 is_named(const struct xml_element *e, const char *name)
 {
-    return slice_equal(e->name, slice_from_text(name));
+    return slice_equal_text(e->name, name);
 }
 
 /* Parses the request body. Returns false on failure, and sets a->fault unless the cause
@@ -100,7 +100,7 @@ use_body(struct smq_request_state *a,
 static bool
 is_unset_priority(const struct smq_request_state *a, const struct xml_element *e)
 {
-    return slice_equal(e->text, slice_from_text("0")) &&
+    return slice_equal_text(e->text, "0") &&
            slice_begins_with(http_header(a->x->request, "user-agent"), "aliyun-sdk-go/");
 }
 
@@ -266,7 +266,7 @@ smq_receive_request(struct smq_request_state *a)
     const struct smq_query *q = &a->query;
     a->is_batch = q->count.data != NULL;
     if (q->peekonly.data != NULL && a->operation != SMQ_OP_PEEK &&
-        !slice_equal(q->peekonly, slice_of("false", 5))) {
+        !slice_equal_text(q->peekonly, "false")) {
         a->fault = (struct smq_fault){SMQ_ARGUMENT, "The value of peekonly must be true or false."};
         return NULL;
     }

@@ -46,7 +46,7 @@ static bool
 is_one_of(struct slice text, const char *const *names, size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        if (slice_equal(text, slice_from_text(names[i])))
+        if (slice_equal_text(text, names[i]))
             return true;
     return false;
 }
@@ -58,7 +58,7 @@ skip_digits(struct slice *text)
     size_t count = 0;
     while (count < text->size && text->data[count] >= '0' && text->data[count] <= '9')
         count++;
-    *text = slice_of(text->data + count, text->size - count);
+    *text = slice_after(*text, count);
     return count;
 }
 
@@ -68,7 +68,7 @@ skip_either(struct slice *text, uint8_t first, uint8_t second)
 {
     if (text->size == 0 || (text->data[0] != first && text->data[0] != second))
         return false;
-    *text = slice_of(text->data + 1, text->size - 1);
+    *text = slice_after(*text, 1);
     return true;
 }
 
@@ -113,8 +113,7 @@ next_child(const struct xml_document *d, size_t parent, size_t after, const char
 {
     uint8_t depth = d->elements[parent].depth;
     for (size_t i = after + 1; i < d->count && d->elements[i].depth > depth; i++)
-        if (d->elements[i].depth == depth + 1 &&
-            slice_equal(d->elements[i].name, slice_from_text(name)))
+        if (d->elements[i].depth == depth + 1 && slice_equal_text(d->elements[i].name, name))
             return i;
     return 0;
 }

@@ -32,7 +32,7 @@ read_attributes(struct smq_request_state *a,
                 uint32_t values[ATTRIBUTE_COUNT],
                 bool is_named[ATTRIBUTE_COUNT])
 {
-    if (!slice_equal(d->elements[0].name, slice_from_text("Queue"))) {
+    if (!slice_equal_text(d->elements[0].name, "Queue")) {
         a->fault.code = SMQ_XML;
         return false;
     }
@@ -40,7 +40,7 @@ read_attributes(struct smq_request_state *a,
         const struct xml_element *e = &d->elements[i];
         for (size_t k = 0; e->depth == 1 && k < ATTRIBUTE_COUNT; k++) {
             const struct smq_range *range = &attributes[k].range;
-            if (!slice_equal(e->name, slice_from_text(range->name)))
+            if (!slice_equal_text(e->name, range->name))
                 continue;
             if (!smq_read_number(e->text, range, &values[k], &a->fault))
                 return false;

@@ -78,8 +78,8 @@ read_credential(struct slice value, struct authorization *ret)
         return false;
     ret->signature = value;
     return ret->scope_parts[0].size == DAY_BYTES && ret->scope_parts[1].size > 0 &&
-           slice_equal(ret->scope_parts[2], slice_from_text("mns")) &&
-           slice_equal(ret->scope_parts[3], slice_from_text(ret->algorithm->terminator));
+           slice_equal_text(ret->scope_parts[2], "mns") &&
+           slice_equal_text(ret->scope_parts[3], ret->algorithm->terminator);
 }
 
 static bool

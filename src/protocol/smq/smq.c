@@ -39,8 +39,7 @@ static const struct {
 static bool
 is_for(const struct http_request *r)
 {
-    bool is_queues =
-        slice_begins_with(r->path, "/queues/") || slice_equal(r->path, slice_from_text("/queues"));
+    bool is_queues = slice_begins_with(r->path, "/queues/") || slice_equal_text(r->path, "/queues");
     return (is_queues && http_header(r, "x-amz-target").data == NULL) ||
            slice_begins_with(http_header(r, "authorization"), "MNS") ||
            http_header(r, "x-mns-version").data != NULL;
@@ -75,7 +74,7 @@ operation_of(const struct http_request *r, bool has_queue, bool is_messages)
         {"DELETE", SMQ_OP_COUNT, SMQ_OP_QUEUE_DELETE, SMQ_OP_DELETE},
     };
     for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
-        if (slice_equal(r->method, slice_from_text(table[i].method)))
+        if (slice_equal_text(r->method, table[i].method))
             return is_messages ? table[i].of_messages
                    : has_queue ? table[i].of_queue
                                : table[i].of_list;

@@ -69,7 +69,7 @@ params_rows(const struct params *p,
         if (row == NULL)
             return max + 1;
         for (size_t i = 0; fields[i] != NULL; i++)
-            if (slice_equal(rest, slice_from_text(fields[i])))
+            if (slice_equal_text(rest, fields[i]))
                 row->fields[i] = item->value;
     }
     return count;

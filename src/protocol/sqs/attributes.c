@@ -245,7 +245,7 @@ struct slice
 attributes_label(const struct sqs_attribute *items, size_t count, const char *name)
 {
     for (size_t i = 0; i < count; i++)
-        if (slice_equal(items[i].name, slice_from_text(name)))
+        if (slice_equal_text(items[i].name, name))
             return is_binary(&items[i]) ? LABEL_BAD : items[i].text;
     return slice_of(NULL, 0);
 }

@@ -83,7 +83,7 @@ put_query(struct slice query, struct bytes *out)
     size_t count = 0;
     bytes_reserve(&text, 3 * query.size + 1);
     while (count < CANONICAL_ITEMS && http_next_item(&query, &name, &value))
-        if (!slice_equal(name, slice_from_text(CANONICAL_SIGNATURE)))
+        if (!slice_equal_text(name, CANONICAL_SIGNATURE))
             items[count++] =
                 (struct item){reencode(name, &scratch, &text), reencode(value, &scratch, &text)};
     qsort(items, count, sizeof(items[0]), compare_items);

@@ -86,9 +86,9 @@ task_parse(struct slice text, struct task_handle *ret)
     while (json_walk_next(&walk, &item)) {
         if (item.type != JSON_STRING)
             return ST_INVALID;
-        if (slice_equal(item.key, slice_from_text("taskId")))
+        if (slice_equal_text(item.key, "taskId"))
             id = item.raw;
-        else if (slice_equal(item.key, slice_from_text("sourceArn")))
+        else if (slice_equal_text(item.key, "sourceArn"))
             queue = sqs_arn_queue(item.raw);
     }
     if (!json_walk_is_done(&walk) || queue.size == 0 || queue.size > API_NAME_BYTES)

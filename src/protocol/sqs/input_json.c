@@ -9,8 +9,6 @@
 #include "base/text/text.h"
 #include "protocol/sqs/members.h"
 
-#include <string.h>
-
 #define TARGET             "AmazonSQS."
 #define ESCAPE_SLACK_BYTES 4 /* The extra space that json_unescape_loosely() reserves. */
 
@@ -108,11 +106,11 @@ read_attribute(struct json_input *j, struct sqs_attribute *a)
             }
             continue;
         }
-        if (slice_equal(key, slice_from_text("DataType")))
+        if (slice_equal_text(key, "DataType"))
             to = &into->type;
-        else if (slice_equal(key, slice_from_text("StringValue")))
+        else if (slice_equal_text(key, "StringValue"))
             to = &into->text;
-        else if (slice_equal(key, slice_from_text("BinaryValue")))
+        else if (slice_equal_text(key, "BinaryValue"))
             to = &into->base64;
         if (to == NULL || item.type == JSON_NULL)
             continue;

@@ -7,8 +7,6 @@
 #include "base/text/text.h"
 #include "protocol/sqs/internal.h"
 
-#include <string.h>
-
 #define ACCESS_POLICY_BYTES  (64u << 10)
 #define REDRIVE_POLICY_BYTES 4096 /* This limit also applies to RedriveAllowPolicy. */
 #define RECEIVES_MAX         1000

@@ -230,7 +230,7 @@ set_scalar(const struct attribute *to, struct slice text, struct api_request *ap
     if (to->shape != SHAPE_NUMBER)
         text = slice_from_text(to->words[value]);
     while (text.data[0] == '0' || text.data[0] == '+') /* The number is above 0. */
-        text = slice_of(text.data + 1, text.size - 1);
+        text = slice_after(text, 1);
     add_change(api_request, slice_equal_text(text, to->usual) ? METADATA_RESET : METADATA_SET,
                to->name, text);
     return error;

@@ -60,11 +60,11 @@ bits_of(struct slice name)
 {
     uint32_t bits = 0;
     for (size_t i = 0; i < sizeof(system_names) / sizeof(system_names[0]); i++)
-        if (slice_equal(name, slice_from_text(system_names[i].name)))
+        if (slice_equal_text(name, system_names[i].name))
             bits |= system_names[i].bit;
     for (enum system_attribute_id id = 0; id < SYSTEM_ATTRIBUTE_COUNT; id++)
         if (system_attribute_info(id)->sqs != NULL &&
-            slice_equal(name, slice_from_text(system_attribute_info(id)->sqs)))
+            slice_equal_text(name, system_attribute_info(id)->sqs))
             bits |= (uint32_t)WANT_TOPIC_BASE << id;
     return bits;
 }
@@ -81,8 +81,8 @@ save_wanted_names(struct request_state *a)
         a->wanted |= bits_of(in->names.items[i]);
     for (unsigned i = 0; i < in->message_names.count; i++) {
         struct slice name = in->message_names.items[i];
-        if (slice_equal(name, slice_from_text("All")) || slice_equal(name, slice_from_text("*")) ||
-            slice_equal(name, slice_from_text(".*"))) {
+        if (slice_equal_text(name, "All") || slice_equal_text(name, "*") ||
+            slice_equal_text(name, ".*")) {
             a->wanted |= WANT_EVERY_MESSAGE_ATTRIBUTE;
         } else if (name.size > 0 && name.size <= PATTERN_BYTES) {
             bytes_put_u16(&a->more, (uint16_t)name.size);

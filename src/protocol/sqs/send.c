@@ -4,8 +4,6 @@
 #include "protocol/sqs/outgoing.h"
 #include "rpc/api_request.h"
 
-#include <string.h>
-
 #define DELAY_MAX 900
 #define TRACE     "AWSTraceHeader"
 
@@ -42,8 +40,8 @@ check_system(struct sqs_attributes *system)
         return error;
     bool is_known = system->count == 0 ||
                     (system->count == 1 && system->items[0].text.size <= SQS_TRACE_BYTES &&
-                     slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
-                     slice_equal(system->items[0].type, slice_from_text("String")));
+                     slice_equal_text(system->items[0].name, TRACE) &&
+                     slice_equal_text(system->items[0].type, "String"));
     return is_known ? sqs_no_error()
                     : sqs_refuse(FAULT_PARAMETER, "The only supported message system attribute is "
                                                   "AWSTraceHeader, which must be a String.");

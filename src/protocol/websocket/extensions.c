@@ -11,8 +11,6 @@
 
 #include "protocol/http/header.h"
 
-#include <string.h>
-
 /* RFC 7692 allows 8, but zlib needs at least 9 to compress. */
 #define WINDOW_BITS_MIN 8
 #define WINDOW_BITS_MAX 15

@@ -273,7 +273,7 @@ close_event(struct ws_decoder *d, struct slice payload)
         code = (uint16_t)(payload.data[0] << 8 | payload.data[1]);
         if (!is_close_code(code))
             return fail(d, WS_CODE_PROTOCOL);
-        if (!utf8_is_valid(slice_of(payload.data + 2, payload.size - 2)))
+        if (!utf8_is_valid(slice_after(payload, 2)))
             return fail(d, WS_CODE_NOT_UTF8);
     }
     end(d);

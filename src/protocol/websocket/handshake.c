@@ -59,7 +59,7 @@ use_header(struct header *h, struct slice name, struct slice value)
         return true;
     }
     if (header_token_equal(name, "sec-websocket-version"))
-        return ++h->versions == 1 && slice_equal(value, slice_of("13", 2));
+        return ++h->versions == 1 && slice_equal_text(value, "13");
     if (header_token_equal(name, "sec-websocket-key")) {
         h->key = value;
         return ++h->keys == 1 && is_valid_key(value);
@@ -73,7 +73,7 @@ use_header(struct header *h, struct slice name, struct slice value)
         return true;
     }
     if (header_token_equal(name, "content-length"))
-        return slice_equal(value, slice_of("0", 1));
+        return slice_equal_text(value, "0");
     return !header_token_equal(name, "transfer-encoding");
 }
 

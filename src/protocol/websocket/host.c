@@ -45,7 +45,7 @@ names_queue(struct slice host, size_t label_size, const char *domain)
     if (count_dots(host) >= 2)
         return true;
     return domain[0] != '\0' && label_size < host.size &&
-           is_same_name(slice_of(host.data + label_size + 1, host.size - label_size - 1), domain);
+           is_same_name(slice_after(host, label_size + 1), domain);
 }
 
 /* Returns true if c may occur in a queue name. A hyphen may not be the first or last

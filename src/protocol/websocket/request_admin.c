@@ -129,7 +129,7 @@ read_setting(const struct json_member *m, struct request *r, uint16_t *code)
     int64_t value = 0;
     if (id >= SETTING_BASE_COUNT) {
         /* getcfg reports this value, but it is not a setting. */
-        if (slice_equal(m->key, slice_from_text("messages-memory-used")))
+        if (slice_equal_text(m->key, "messages-memory-used"))
             found = FAILURE_READ_ONLY;
         else
             return;
@@ -242,7 +242,7 @@ find_command(struct request_parser *p)
     if (!field_text(p, json_find(&p->object, "cmd"), COMMAND_NAME_MAX, &name))
         return COMMAND_COUNT;
     for (size_t i = 0; i < COMMAND_COUNT; i++)
-        if (i != ADMIN_REMOTE && slice_equal(name, slice_from_text(commands[i].name)))
+        if (i != ADMIN_REMOTE && slice_equal_text(name, commands[i].name))
             return i;
     bool has_two_words = name.size > 2 && memchr(name.data + 1, ' ', name.size - 2) != NULL;
     return has_two_words ? ADMIN_REMOTE : COMMAND_COUNT;

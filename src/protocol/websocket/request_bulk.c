@@ -15,7 +15,7 @@ static bool
 is_text(struct request_parser *p, const struct json_member *m, const char *text)
 {
     struct slice found;
-    return field_text(p, m, 16, &found) && slice_equal(found, slice_from_text(text));
+    return field_text(p, m, 16, &found) && slice_equal_text(found, text);
 }
 
 static void

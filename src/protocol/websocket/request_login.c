@@ -16,7 +16,7 @@ find_name(struct request_parser *p,
     if (!field_text(p, m, LIMIT_USERNAME_BYTES, &text))
         return -1;
     for (int i = 0; i < count; i++)
-        if (slice_equal(text, slice_from_text(names[i])))
+        if (slice_equal_text(text, names[i]))
             return i;
     return -1;
 }

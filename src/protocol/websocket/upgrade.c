@@ -62,8 +62,7 @@ select_target(struct stream *s, const struct http_upgrade *upgrade)
 {
     struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
-    if (context->options.control.put_cb != NULL &&
-        slice_equal(upgrade->path, slice_from_text(CONTROL_PATH))) {
+    if (context->options.control.put_cb != NULL && slice_equal_text(upgrade->path, CONTROL_PATH)) {
         ws->control = control_conn_new();
         return ws->control != NULL ? ST_OK : ST_AGAIN;
     }
