@@ -476,6 +476,7 @@ set_setting(struct reading *r, const char *name, const char *value)
     }
     r->config->settings[id] = number;
     r->config->has_setting[id] = true;
+    bytes_printf(&r->config->listing, "%s = %s\n", name, value);
     return true;
 }
 
@@ -500,6 +501,8 @@ set_value(struct reading *r, const char *name, const char *value)
             KEYS[i].type != KEY_NETWORKS && KEYS[i].type != KEY_TEXT_LIST)
             return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
         r->key_sources[row] = r->source;
+        bool is_secret = KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY;
+        bytes_printf(&r->config->listing, "%s = %s\n", name, is_secret ? "(hidden)" : value);
         return set_key(r, &KEYS[i], value);
     }
     return set_setting(r, name, value);
@@ -723,6 +726,7 @@ config_free(struct config *c)
             mem_free_secret(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_LISTEN)
             free_listen((void *)((char *)c + KEYS[i].offset));
+    bytes_fini(&c->listing);
     mem_free(c->file);
     mem_free(c);
 }

@@ -67,6 +67,8 @@ struct config {
     /* The name of the configuration in error messages. It is the path of the file, or
      * CONFIG_ENVIRONMENT. */
     char *file;
+    /* A line "key = value" for each value that is in effect and is no default, without secrets. */
+    struct bytes listing;
     uint64_t node_id;
     char *cluster_name; /* For display only. */
     char *cluster_token;

@@ -163,5 +163,7 @@ config_check(const struct config *c, const char *user)
     (void)fprintf(is_valid ? stdout : stderr, "%s%s: %s, checked as user %s (%s)\n",
                   is_valid ? "" : "holdfastd: ", c->file, is_valid ? "OK" : "FAILED", as.name,
                   as.reason);
+    if (is_valid)
+        (void)fwrite(c->listing.data, 1, c->listing.size, stdout);
     return is_valid ? EXIT_DONE : EXIT_FAILED;
 }
