@@ -2,15 +2,12 @@
 #include "cluster/pulse.h"
 
 #include "base/log.h"
+#include "base/process/thread.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
-
-/* The default stack would take 8 MiB of a limit on the data segment. */
-#define STACK_BYTES (256 * 1024)
 
 /* Sets the timer, or stops it if ms is 0. The caller holds the lock. */
 static void
@@ -59,21 +56,12 @@ pulse_init(struct pulse *p)
 enum status
 pulse_start(struct pulse *p)
 {
-    sigset_t all;
-    sigset_t before;
-    pthread_attr_t attributes;
-    (void)pthread_attr_init(&attributes);
-    (void)pthread_attr_setstacksize(&attributes, STACK_BYTES);
-    (void)sigfillset(&all); /* The core thread receives the signals. */
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     p->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
-    int error = p->timer_fd < 0 ? errno : pthread_create(&p->thread, &attributes, run, p);
-    (void)pthread_attr_destroy(&attributes);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (error == 0) {
-        (void)pthread_setname_np(p->thread, "hf-pulse");
+    int error = p->timer_fd < 0
+                    ? errno
+                    : thread_create("hf-pulse", THREAD_SMALL_STACK_BYTES, run, p, &p->thread);
+    if (error == 0)
         return ST_OK;
-    }
     log_event(LOG_ERROR, "node.no_thread", "name=pulse detail=%s", log_quote(strerror(error)));
     if (p->timer_fd >= 0)
         (void)close(p->timer_fd);

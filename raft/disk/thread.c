@@ -3,10 +3,10 @@
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
+#include "base/process/thread.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -98,16 +98,10 @@ disk_report_failure(struct disk *d, const char *what, int error)
 static bool
 start_thread(struct disk *d, struct disk_thread *t, void *(*run)(void *))
 {
-    sigset_t all;
-    sigset_t old;
     mailbox_init(&t->box);
     if (sem_init(&t->wakeup, 0, 0) != 0)
         return false;
-    /* Block all signals in the new thread, so that the main thread receives them. */
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old);
-    t->is_running = pthread_create(&t->thread, NULL, run, d) == 0;
-    pthread_sigmask(SIG_SETMASK, &old, NULL);
+    t->is_running = thread_create("hf-disk", 0, run, d, &t->thread) == 0;
     if (!t->is_running)
         sem_destroy(&t->wakeup);
     return t->is_running;

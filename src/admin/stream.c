@@ -5,6 +5,7 @@
 #include "base/exit_code.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/process/crash_log.h"
 
 #include <assert.h>
 #include <string.h>
@@ -56,6 +57,7 @@ static void
 work_cb(uv_work_t *work)
 {
     struct control_stream *s = work->data;
+    crash_log_prepare_thread();
     s->filled = s->source.fill_cb(s->source.ctx, &s->chunk);
 }
 

@@ -5,6 +5,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
 	src/base/tls/cert.c src/base/tls/cert.h \
+	src/base/process/crash_log.c src/base/process/crash_log.h \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/exit_code.h \
 	src/base/fingerprint.c src/base/fingerprint.h \
@@ -22,6 +23,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/recent_min.h \
 	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
+	src/base/process/thread.c src/base/process/thread.h \
 	src/base/tls/tls_pace.c src/base/tls/tls_pace.h \
 	src/base/user/owner.c src/base/user/owner.h \
 	src/base/uuid.c src/base/uuid.h \

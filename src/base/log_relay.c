@@ -4,15 +4,12 @@
 
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/process/thread.h"
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <string.h>
 #include <unistd.h>
-
-/* The stack is small, because it counts towards a limit on the process's data. */
-#define STACK_BYTES (256u << 10)
 
 struct log_relay {
     int fd;
@@ -54,19 +51,10 @@ struct log_relay *
 log_relay_new(int fd)
 {
     struct log_relay *r = mem_calloc(1, sizeof *r);
-    pthread_attr_t attributes;
-    sigset_t all;
-    sigset_t old;
     r->fd = fd;
     (void)pthread_mutex_init(&r->lock, NULL);
     (void)pthread_cond_init(&r->changed, NULL);
-    (void)pthread_attr_init(&attributes);
-    (void)pthread_attr_setstacksize(&attributes, STACK_BYTES);
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &old);
-    int error = pthread_create(&r->thread, &attributes, run, r);
-    (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
-    (void)pthread_attr_destroy(&attributes);
+    int error = thread_create("hf-log", THREAD_SMALL_STACK_BYTES, run, r, &r->thread);
     if (error == 0)
         return r;
     mem_free(r);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/process/thread.h"
 #include "net/socket.h"
 #include "protocol/http/server.h"
 
@@ -18,7 +19,6 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <sys/eventfd.h>
 #include <time.h>
@@ -406,20 +406,6 @@ open_listener(struct metrics_http *o)
     return listen(o->listener, BACKLOG) == 0 ? ST_OK : ST_IO;
 }
 
-/* Starts the thread with all signals blocked, because the main thread handles
- * signals. */
-static enum status
-start_thread(struct metrics_http *o)
-{
-    sigset_t all;
-    sigset_t old;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &old);
-    o->is_started = pthread_create(&o->thread, NULL, run, o) == 0;
-    (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
-    return o->is_started ? ST_OK : ST_IO;
-}
-
 enum status
 metrics_http_open(const struct metrics_http_options *options,
                   struct metrics_http **ret_metrics_http)
@@ -434,8 +420,9 @@ metrics_http_open(const struct metrics_http_options *options,
     o->context.filter = options->filter;
     o->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     enum status status = o->wakeup < 0 ? ST_IO : open_listener(o);
-    if (status == ST_OK)
-        status = start_thread(o);
+    o->is_started = status == ST_OK && thread_create("hf-metrics", 0, run, o, &o->thread) == 0;
+    if (status == ST_OK && !o->is_started)
+        status = ST_IO;
     if (status != ST_OK) {
         log_event(LOG_ERROR, "metrics.failed", "address=%s error=%s", log_quote(options->address),
                   log_quote(status_name(status)));

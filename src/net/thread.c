@@ -20,10 +20,10 @@
 #include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/process/thread.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -196,20 +196,6 @@ run(void *ctx)
     return NULL;
 }
 
-/* Creates the thread with all signals blocked. The main thread handles signals, and
- * SIGPIPE must not kill the process. */
-static int
-create(struct worker *w)
-{
-    sigset_t all;
-    sigset_t old;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &old);
-    int result = pthread_create(&w->thread, NULL, run, w);
-    (void)pthread_sigmask(SIG_SETMASK, &old, NULL);
-    return result;
-}
-
 enum status
 thread_start(struct worker *w, struct acceptor *acceptor)
 {
@@ -224,7 +210,7 @@ thread_start(struct worker *w, struct acceptor *acceptor)
     w->acceptor = acceptor;
     if (acceptor != NULL && acceptor_start(acceptor, w) != ST_OK)
         return ST_IO;
-    result = create(w);
+    result = thread_create("hf-network", 0, run, w, &w->thread);
     if (result != 0)
         log_event(LOG_ERROR, "node.no_thread", "name=network detail=%s",
                   log_quote(strerror(result)));

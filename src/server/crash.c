@@ -2,7 +2,8 @@
  * calls, including those in libraries.
  *
  * Other fatal messages of the C library, such as those about heap corruption or stack
- * smashing, cannot be intercepted. They go to stderr unchanged. */
+ * smashing, cannot be intercepted. They go to stderr unchanged. In every case,
+ * base/process/crash_log.h then logs the backtrace. */
 #include "server/crash.h"
 
 #include "base/assert_hook.h"

@@ -26,6 +26,7 @@
 #include "base/container/map.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/process/crash_log.h"
 #include "base/text/quantity.h"
 #include "base/version.h"
 #include "metrics/process.h"
@@ -370,6 +371,7 @@ main(int argc, char **argv)
     struct arguments arguments = {0};
     struct config *c = NULL;
     char error[512] = "";
+    crash_log_init();
     if (argc == 2 && strcmp(argv[1], "--version") == 0) {
         (void)printf("holdfastd %s\n", version_text());
         return 0;

@@ -6,6 +6,7 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_blob.c \
 	tests/unit/base/test_bytes.c \
 	tests/unit/base/test_calendar.c \
+	tests/unit/base/test_crash_log.c \
 	tests/unit/base/test_crc32c.c \
 	tests/unit/base/test_cron.c \
 	tests/unit/base/test_file.c \

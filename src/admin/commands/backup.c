@@ -26,6 +26,7 @@
 #include "base/json/json.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/process/crash_log.h"
 #include "base/text/quantity.h"
 #include "base/version.h"
 #include "broker/admin/audit.h"
@@ -346,6 +347,7 @@ list_cb(uv_work_t *work)
     static const struct snapshot_archive_callbacks archive = {segment_cb, reader_cb};
     struct backup *b = work->data;
     struct snapshot_scanner scanner = {.archive = &archive};
+    crash_log_prepare_thread();
     struct slice chunk;
     while ((b->listed = disk_snapshot_reader_next(b->source->snapshot_reader, &chunk)) == ST_OK &&
            chunk.size > 0)

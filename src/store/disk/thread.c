@@ -7,12 +7,12 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/process/thread.h"
 #include "store/disk/dir.h"
 #include "store/store.h"
 
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -95,20 +95,13 @@ run(void *ctx)
     return NULL;
 }
 
-/* Starts the thread with all signals blocked, so that the core thread receives them. */
 static bool
 start(struct store_thread *t)
 {
-    sigset_t all;
-    sigset_t before;
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int result = pthread_create(&t->thread, NULL, run, t);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    const char *name = t->kind == STORE_ARCHIVE ? "hf-archive" : "hf-backlog";
+    int result = thread_create(name, 0, run, t, &t->thread);
     if (result != 0)
         log_event(LOG_ERROR, "node.no_thread", "name=store detail=%s", log_quote(strerror(result)));
-    else
-        (void)pthread_setname_np(t->thread, t->kind == STORE_ARCHIVE ? "hf-archive" : "hf-backlog");
     return result == 0;
 }
 

@@ -18,6 +18,7 @@ main(void)
     srunner_add_suite(runner, suite_histogram());
     srunner_add_suite(runner, suite_io_watch());
     srunner_add_suite(runner, suite_calendar());
+    srunner_add_suite(runner, suite_crash_log());
     srunner_add_suite(runner, suite_crc32c());
     srunner_add_suite(runner, suite_cron());
     srunner_add_suite(runner, suite_uuid());

@@ -7,6 +7,7 @@
 Suite *suite_blob(void);
 Suite *suite_bytes(void);
 Suite *suite_calendar(void);
+Suite *suite_crash_log(void);
 Suite *suite_crc32c(void);
 Suite *suite_cron(void);
 Suite *suite_file(void);

@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/process/crash_log.h"
 #include "queue/topic/topic.h"
 #include "replica/storage.h"
 #include "store/disk/dir.h"
@@ -104,6 +105,7 @@ work_cb(uv_work_t *work)
     struct archive_scan *t = work->data;
     const struct store_files files = store_dir(t->node->config->data_dir, STORE_ARCHIVE);
     const struct listed_segment *s = &t->listing.segments[t->at];
+    crash_log_prepare_thread();
     uint8_t *data = t->buffer.data;
     enum status st = files.read(files.ctx, s->name, 0, s->size_bytes, data);
     t->finding = st == ST_NOTFOUND ? FOUND_MISSING : FOUND_DAMAGED;
