@@ -378,8 +378,8 @@ ctl_run(int argc, char **argv)
             code = run_command(&o, c, count, argv, used);
     }
     ctl_end(&o, c != NULL && c->is_stream, code);
+    if ((fflush(stdout) != 0 || ferror(stdout) != 0) && code == CTL_DONE)
+        code = ctl_fail(&o, CTL_FAILED, "cannot write to standard output");
     explicit_bzero(&state, sizeof state);
-    if (fflush(stdout) != 0 && code == CTL_DONE)
-        code = CTL_FAILED;
     return (int)code;
 }

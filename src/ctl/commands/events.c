@@ -226,9 +226,7 @@ run(const struct options *o, const char *cmd, const char *name)
     while (code == CTL_DONE) { /* Ends after the last event or when output fails. */
         bool has_more = reply_bool(&r.admin.fields, "more");
         print_page(o, &r);
-        if (ferror(stdout) != 0)
-            code = CTL_FAILED;
-        if (code != CTL_DONE || r.left == 0 || (!has_more && !o->is_follow))
+        if (ferror(stdout) != 0 || r.left == 0 || (!has_more && !o->is_follow))
             break;
         if (!has_more)
             (void)poll(NULL, 0, FOLLOW_PAUSE_MS);

@@ -452,8 +452,8 @@ run(struct top *t)
     uint64_t every_ms = t->o->interval_secs * 1000;
     uint64_t count = t->o->count;
     enum ctl_exit code = CTL_DONE;
-    /* Ends after --count polls or when the user quits. */
-    for (uint64_t i = 0; count == 0 || i < count; i++) {
+    /* Ends after --count polls, when the user quits, or when output fails. */
+    for (uint64_t i = 0; (count == 0 || i < count) && ferror(stdout) == 0; i++) {
         uint64_t begin_ms = now_monotonic_ms();
         code = poll_cluster(t);
         if (code != CTL_DONE)

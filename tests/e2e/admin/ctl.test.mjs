@@ -256,6 +256,18 @@ async function fakeNode(code, text = "said", json = () => ({ error: text, exit: 
   return { path, close: () => server.close() };
 }
 
+test("a command that cannot write its output fails and says so", () => {
+  for (const args of [["top"], ["top", "--json"], ["status"], ["audit"]]) {
+    const r = spawnSync("sh", ["-c", 'exec "$0" "$@" >/dev/full', program, ...args, ...node()], {
+      encoding: "utf8",
+      env: environment(),
+      timeout: 20000,
+    });
+    assert.deepEqual([r.error, r.status], [undefined, EXIT.failed], args.join(" "));
+    assert.match(r.stderr, /cannot write to standard output/);
+  }
+});
+
 test("top says how many queues it omits", async (t) => {
   const overview = { total: { queues: 2501 }, busiest: [{ queue: "a" }], queues: [{ queue: "b" }, { queue: "a" }] };
   const fake = await fakeNode(0, "", (request) => (request.includes("overview") ? overview : { queues: 2502 }));
