@@ -51,8 +51,6 @@ publication_of(const struct options *o, struct slice body)
                                      .is_binary = o->is_binary,
                                      .job_id = o->job_id,
                                      .replaces_job = o->is_replace};
-    if (o->is_copy)
-        return m;
     if (o->given[OPTION_DURABILITY])
         m.durability = o->durability == 0 ? HOLDFAST_ZERO : (int)o->durability;
     if (o->given[OPTION_DELAY])
@@ -221,8 +219,6 @@ read_attributes(struct pub *p)
     struct bytes json = {0};
     if (p->o->attribute_lines == NULL)
         return CTL_DONE;
-    if (p->o->is_copy)
-        return ctl_fail(p->o, CTL_USAGE, "--attribute cannot be combined with --copy");
     if (!options_put_attributes(p->o, slice_of(NULL, 0), &json, error))
         return ctl_fail(p->o, CTL_USAGE, "%s", error);
     enum status status =
@@ -240,8 +236,15 @@ read_attributes(struct pub *p)
 static enum ctl_exit
 publish_all(const struct options *o, int argc, char **argv)
 {
+    static const enum option_id of_stored[] = {
+        OPTION_DURABILITY, OPTION_DELAY,   OPTION_PRIORITY,  OPTION_TTL,     OPTION_KEY,
+        OPTION_KIND,       OPTION_SUBJECT, OPTION_ATTRIBUTE, OPTION_DEDUP_ID};
     struct pub p = {.o = o};
     uint64_t count = o->count == 0 ? 1 : o->count;
+    for (size_t i = 0; o->is_copy && i < sizeof of_stored / sizeof of_stored[0]; i++)
+        if (o->given[of_stored[i]])
+            return ctl_fail(o, CTL_USAGE, "--%s cannot be combined with --copy",
+                            option_info(of_stored[i])->name);
     if (argc > 0 && is_ambiguous(o, argv[0]))
         return ctl_fail(o, CTL_USAGE,
                         "the argument can be a queue or a body: use 'pub QUEUE -' to publish "

@@ -268,6 +268,14 @@ test("a command that cannot write its output fails and says so", () => {
   }
 });
 
+test("pub --copy refuses the options of stored messages instead of ignoring them", () => {
+  for (const option of ["--delay=1h", "--durability=2", "--priority=1", "--ttl=5", "--key=k", "--dedup-id=d"]) {
+    const r = ctl(["pub", "demo", "x", "--copy", option, ...wss()]);
+    assert.equal(r.status, EXIT.usage, option);
+    assert.ok(r.stderr.includes(`${option.split("=")[0]} cannot be combined with --copy`), r.stderr);
+  }
+});
+
 test("top says how many queues it omits", async (t) => {
   const overview = { total: { queues: 2501 }, busiest: [{ queue: "a" }], queues: [{ queue: "b" }, { queue: "a" }] };
   const fake = await fakeNode(0, "", (request) => (request.includes("overview") ? overview : { queues: 2502 }));
