@@ -84,7 +84,7 @@ send_to_socket(const struct options *o,
     if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");
-    char job[16];
+    char job[16] = "";
     if (code == CTL_DONE && reply_copy_text(&a.fields, "job", job, sizeof job))
         for (enum holdfast_job_result i = HOLDFAST_JOB_CREATED; i <= HOLDFAST_JOB_IN_FLIGHT; i++)
             if (strcmp(job, JOB_RESULTS[i].name) == 0)
