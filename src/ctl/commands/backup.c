@@ -152,16 +152,21 @@ fail_file(const struct download *d, const char *path)
     return ctl_fail_file(d->o, path);
 }
 
+/* Creates and locks the partial file. A file that an interrupted backup has left is replaced instead
+ * of reused, because its owner or mode could let others read the backup. */
 static enum ctl_exit
 open_partial(struct download *d)
 {
-    d->fd = open(d->partial, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (d->fd < 0)
+    int old = open(d->partial, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    bool is_in_use = old >= 0 && flock(old, LOCK_EX | LOCK_NB) != 0;
+    if (old >= 0 && !is_in_use)
+        (void)unlink(d->partial);
+    if (old >= 0)
+        (void)close(old);
+    if (!is_in_use && (d->fd = open(d->partial, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0)
         return fail_file(d, d->partial);
-    if (flock(d->fd, LOCK_EX | LOCK_NB) != 0)
+    if (is_in_use || flock(d->fd, LOCK_EX | LOCK_NB) != 0)
         return ctl_fail(d->o, CTL_EXISTS, "%s: another backup is writing to this file", d->partial);
-    if (ftruncate(d->fd, 0) != 0)
-        return fail_file(d, d->partial);
     return CTL_DONE;
 }
 

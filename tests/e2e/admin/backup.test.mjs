@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import {
+  chmodSync,
   closeSync,
   copyFileSync,
   existsSync,
+  linkSync,
   openSync,
   readFileSync,
   readdirSync,
@@ -147,6 +149,14 @@ test("an existing file is replaced only with --yes", () => {
   assert.equal(readFileSync(path("precious"), "utf8"), "mine");
   assert.equal(backup(leader, "precious", "--yes").status, 0);
   assert.equal(verify("precious").status, 0);
+});
+
+test("a backup does not inherit the mode or the links of a leftover partial file", () => {
+  writeFileSync(path("shared"), "");
+  chmodSync(path("shared"), 0o666);
+  linkSync(path("shared"), path("private.partial"));
+  assert.equal(backup(leader, "private").status, 0);
+  assert.deepEqual([statSync(path("private")).mode & 0o777, statSync(path("shared")).size], [0o600, 0]);
 });
 
 test("a backup that runs out of disk space reports it and leaves no file", () => {
