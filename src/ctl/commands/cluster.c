@@ -183,7 +183,7 @@ ctl_cluster_replace(const struct options *o, int argc, char **argv)
     struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}, .count = 3};
     struct change vote = {.o = o, .words = {"cluster", "add", argv[1], argv[2]}, .count = 4};
     (void)argc;
-    if (strcmp(argv[0], argv[1]) == 0)
+    if (strtoull(argv[0], NULL, 10) == strtoull(argv[1], NULL, 10))
         return ctl_fail(o, CTL_USAGE, "the new node needs a different id from the old node (%s)",
                         argv[0]);
     enum ctl_exit code = drive(&in, false);

@@ -276,6 +276,10 @@ test("pub --copy refuses the options of stored messages instead of ignoring them
   }
 });
 
+test("cluster replace recognizes two spellings of one id", () => {
+  assert.equal(ctl(["cluster", "replace", "1", "01", "127.0.0.1:9", "--yes", ...node()]).status, EXIT.usage);
+});
+
 test("top says how many queues it omits", async (t) => {
   const overview = { total: { queues: 2501 }, busiest: [{ queue: "a" }], queues: [{ queue: "b" }, { queue: "a" }] };
   const fake = await fakeNode(0, "", (request) => (request.includes("overview") ? overview : { queues: 2502 }));
