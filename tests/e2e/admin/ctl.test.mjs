@@ -280,6 +280,20 @@ test("cluster replace recognizes two spellings of one id", () => {
   assert.equal(ctl(["cluster", "replace", "1", "01", "127.0.0.1:9", "--yes", ...node()]).status, EXIT.usage);
 });
 
+test("task watch continues after a node has stopped during a request", async (t) => {
+  const replies = [
+    { exit: 0, json: { task: "t", state: "running" }, text: "" },
+    { exit: EXIT.failed, text: "the node is stopping" },
+    { exit: 0, json: { task: "t", state: "finished" }, text: "finished" },
+  ];
+  const server = net.createServer((c) => c.once("data", () => c.end(`${JSON.stringify(replies.shift())}\n`)));
+  const path = join(home, "stopping.sock");
+  await new Promise((done) => server.listen(path, done));
+  t.after(() => server.close());
+  const r = await ctlAsync(["task", "watch", "0190a1b2-c3d4-7e5f-8a6b-7c8d9e0f1a2b", "--socket", path]);
+  assert.deepEqual([r.status, r.stdout], [0, "finished\n"], r.stderr);
+});
+
 test("top says how many queues it omits", async (t) => {
   const overview = { total: { queues: 2501 }, busiest: [{ queue: "a" }], queues: [{ queue: "b" }, { queue: "a" }] };
   const fake = await fakeNode(0, "", (request) => (request.includes("overview") ? overview : { queues: 2502 }));

@@ -66,8 +66,7 @@ request(struct definitions_remote *r,
         ctl_silence(o, false);
         if (code == CTL_DONE)
             return code;
-        bool is_outage = code == CTL_NO_LEADER || code == CTL_TIMEOUT || code == CTL_UNREACHABLE ||
-                         strcmp(o->state->silenced, "the node is stopping") == 0;
+        bool is_outage = code == CTL_NO_LEADER || code == CTL_TIMEOUT || code == CTL_UNREACHABLE;
         if (!is_outage || !r->has_replied || now_monotonic_ms() >= until_ms)
             return ctl_fail(o, code, "%s", o->state->silenced);
         if (is_first)
