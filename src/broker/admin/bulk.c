@@ -352,11 +352,13 @@ apply_found(struct broker *b,
         decide(b, found->lq, found, !bulk->is_expiry);
     else if (dropped > 0)
         batch_begin(b, true); /* A page-in may have closed the batch that dropped the segments. */
-    /* Of several matches with one job id, only the first was redriven. */
-    uint64_t taken = bulk->is_redrive ? found->count - (dead - q->counts.dead) : 0;
-    uint64_t count = found->count + dropped - taken;
-    result->count = result->count + dropped - taken;
-    result->taken += taken;
+    /* Of several matches with one job id, only the first was redriven. A dead letter may no longer be
+     * stuck when its turn comes. */
+    uint64_t changed =
+        bulk->is_redrive || bulk->is_unforwarded ? dead - q->counts.dead : found->count;
+    uint64_t count = changed + dropped;
+    result->count = result->count - found->count + count;
+    result->taken += bulk->is_redrive ? found->count - changed : 0;
     if (count == 0)
         return;
     if (!bulk->is_expiry)

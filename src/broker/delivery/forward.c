@@ -37,7 +37,6 @@ struct forward_cursor {
     uint64_t route;      /* See successor.route. */
     struct uuid seen;    /* The pass continues after this id. */
     bool has_read_error; /* If set, the rest of the pass omits paged-out messages. */
-    bool is_full;        /* True if the route has last waited for SUCCESSOR_FULL. */
     uint64_t pause_ms;   /* The last pause, or 0 after progress. */
     uint64_t due_ms;     /* The end of that pause. */
 };
@@ -183,11 +182,27 @@ forward_try_again(struct broker *b, struct leader_queue *lq)
     for (unsigned i = 0; lq->forwarder != NULL && i <= lq->forwarder->held_count; i++) {
         struct forward_cursor *c = cursor_at(lq->forwarder, i);
         if (c != NULL) {
-            c->is_full = false;
             c->pause_ms = c->due_ms = 0;
             timer_set_due(b, queue_timer(lq, TIMER_FORWARD));
         }
     }
+}
+
+/* Keeps successor_admit() from admitting the message. */
+static bool
+hold_all_cb(void *ctx, uint64_t route)
+{
+    (void)ctx;
+    (void)route;
+    return true;
+}
+
+bool
+forward_is_stuck(struct broker *b, const struct message *m)
+{
+    struct successor s;
+    enum successor_verdict verdict = successor_admit(b, m, hold_all_cb, NULL, &s);
+    return verdict == SUCCESSOR_UNROUTABLE || verdict == SUCCESSOR_FULL;
 }
 
 bool
@@ -217,28 +232,6 @@ is_held_cb(void *ctx, uint64_t route)
     return c != NULL && c != a->cursor;
 }
 
-static bool
-hold_all_cb(void *ctx, uint64_t route)
-{
-    (void)ctx;
-    (void)route;
-    return true;
-}
-
-/* If a full destination has a slow consumer, it has space for one message now and then. The cursor of
- * the route knows that the others will not fit. */
-bool
-forward_is_stuck(struct broker *b, const struct message *m)
-{
-    const struct forwarder *f = leader_queue_of(m->queue)->forwarder;
-    struct successor s;
-    enum successor_verdict verdict = successor_admit(b, m, hold_all_cb, NULL, &s);
-    const struct forward_cursor *c =
-        verdict == SUCCESSOR_HELD && f != NULL ? find_held(f, s.route) : NULL;
-    return verdict == SUCCESSOR_UNROUTABLE || verdict == SUCCESSOR_FULL ||
-           (c != NULL && c->is_full);
-}
-
 /* Leaves the message to the cursor of its route. Returns false if a->cursor must wait for it. */
 static bool
 hold(struct attempt *a)
@@ -255,8 +248,6 @@ hold(struct attempt *a)
         c = &f->held[f->held_count++];
         *c = (struct forward_cursor){a->successor.route, .seen = before};
     }
-    if (a->verdict != SUCCESSOR_HELD)
-        c->is_full = a->verdict == SUCCESSOR_FULL;
     if (c != a->cursor && uuid_compare(&before, &c->seen) < 0)
         c->seen = before;
     return c != a->cursor;

@@ -40,7 +40,7 @@ bool forward_is_delay_queue(const struct queue *q);
 void forward_drop(struct leader_queue *lq);
 /* Returns true if the queue has dead letters to try whose destinations have not been full for long. */
 bool forward_is_running(const struct leader_queue *lq);
-/* Ends the pauses of the queue's waiting dead letters, and forgets which destinations were full. */
+/* Ends the pauses of the queue's waiting dead letters. */
 void forward_try_again(struct broker *b, struct leader_queue *lq);
 /* Returns true if the dead letter m has no destination, or one at its own limit. Routes m to find
  * that out, and charges the work. m may be a copy of a paged-out message. */
