@@ -8,6 +8,7 @@
 #include "queue/message/keys.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
+#include "queue/message/requeue.h"
 
 /* A series of failures ends this long after its latest failure, or after the end of its
  * longest retry delay if that is later. If the series ended at once, a queue whose
@@ -195,7 +196,7 @@ void
 failures_message_waits(const struct message *m, uint64_t now_ms)
 {
     struct failures *f = leader_queue_of(m->queue)->failures;
-    uint64_t max_ms = now_ms + 1000 * m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS];
+    uint64_t max_ms = now_ms + 1000 * queue_max_back_off_secs(m->queue);
     if (f != NULL && m->ready_ms > now_ms)
         f->due_ms = max_u64(f->due_ms, min_u64(m->ready_ms, max_ms));
 }

@@ -102,8 +102,16 @@ jitter_hash(const struct message *m, uint32_t nth)
     return is_shared ? digest_mix(nth, m->consumer->number) : digest_mix_id(nth, &m->id);
 }
 
+uint64_t
+queue_max_back_off_secs(const struct queue *q)
+{
+    uint64_t secs =
+        max_u64(q->settings[SETTING_RETRY_DELAY_MAX_SECS], q->settings[SETTING_RETRY_DELAY_SECS]);
+    return min_u64(secs, LIMIT_RETRY_DELAY_SECS);
+}
+
 /* Returns the delay after a message's nth failure. The delay starts at secs and doubles
- * with each failure up to retry-delay-max-secs. That maximum never shortens retry-delay-secs.
+ * with each failure up to retry-delay-max-secs.
  *
  * Jitter adds up to a quarter. Near the maximum, its range moves down instead, but never below
  * secs. The jitter is a hash, because every node must compute the same delay. */
@@ -112,10 +120,7 @@ doubled_delay_ms(const struct message *m, uint64_t secs, uint32_t nth)
 {
     if (secs == 0)
         return 0;
-    const uint64_t *settings = m->queue->settings;
-    uint64_t max_secs =
-        min_u64(max_u64(settings[SETTING_RETRY_DELAY_MAX_SECS], settings[SETTING_RETRY_DELAY_SECS]),
-                LIMIT_RETRY_DELAY_SECS);
+    uint64_t max_secs = queue_max_back_off_secs(m->queue);
     uint64_t first_ms = 1000 * min_u64(secs, max_secs);
     uint64_t delay_ms = first_ms;
     for (uint32_t times = 1; times < nth && delay_ms < 1000 * max_secs; times++)

@@ -25,6 +25,9 @@ struct dead_route {
  * 4. It stays. */
 struct dead_route queue_dead_route(const struct queue *q, enum dead_reason reason);
 
+/* Returns the longest back-off of q, which is retry-delay-max-secs or a longer retry-delay-secs. */
+uint64_t queue_max_back_off_secs(const struct queue *q);
+
 /* Returns true if m's queue has exhaust-on=delivery and its dead-letter queue is too full for m.
  * max-deliveries then does not apply to m, because SQS cannot see a queue's own dead letters. The
  * result is the same on all nodes, and paging does not affect it. */

@@ -187,6 +187,13 @@ const failing = (hasEffect, rejects) => [
 ];
 const dueInMs = async (q) => ((await first(q, "retrying")) ?? (await first(q, "delayed")))?.ready_ms - Date.now();
 
+const LONG_BACK_OFF = { "retry-delay-max-secs": 168 * 3600, "retry-delay-secs": 100 * 3600 };
+/** Only a maximum above the delay allows jitter. One jitter can be too small to see, so there is a second attempt. */
+async function hasJitter(q, fail) {
+  const [, isLater] = failing(async (_, name) => (await dueInMs(name)) > 100 * HOUR_MS);
+  return (await isLater(q, fail)) || isLater(await create({ ...LONG_BACK_OFF, "lease-secs": 0 }), fail);
+}
+
 /** Each row tests its first setting. The other settings make the effect visible. A third element lists the
  * protocols to which the tested value is limited. */
 const ROWS = [
@@ -201,10 +208,7 @@ const ROWS = [
   [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0), ["sqs", "smq"]],
   [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
   [{ "retry-delay-secs": 3600 }, failing(async (_, q) => (await dueInMs(q)) > HOUR_MS / 2)],
-  [
-    { "retry-delay-max-secs": 72000, "retry-delay-secs": 36000 },
-    failing(async (_, q) => (await dueInMs(q)) > 10 * HOUR_MS), // Only a higher maximum allows jitter.
-  ],
+  [LONG_BACK_OFF, [CONSUMERS, hasJitter]],
 ];
 
 for (const [settings, [ways, hasEffect], only] of ROWS) {

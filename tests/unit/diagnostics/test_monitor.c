@@ -347,6 +347,7 @@ START_TEST(an_outage_lasts_through_the_backoff_and_ends_with_an_ack)
 {
     struct uuid ids[3];
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 3600);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, _i == 0 ? 3600 : 60);
     subscribe(&w, 5);
     for (int i = 0; i < 3; i++) {
         ids[i] = send_text(&w, "job", 0);
@@ -736,7 +737,7 @@ suite_monitor(void)
     tcase_add_test(tc, a_filling_disk_names_the_queue_that_grows);
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
     tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);
-    tcase_add_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack);
+    tcase_add_loop_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack, 0, 2);
     tcase_add_test(tc, ten_rejections_are_critical_but_three_are_not);
     tcase_add_loop_test(tc, the_severity_follows_the_share_of_failures, 4, 20);
     tcase_add_loop_test(tc, a_short_run_of_acks_does_not_hide_many_failures, 0, 3);
