@@ -60,25 +60,31 @@ ack_timeout_start(struct broker *b, struct leader_queue *lq)
 }
 
 static bool
-has_working_consumer(const struct leader_queue *lq)
+is_serving(const struct consumer *consumer)
 {
-    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n)) {
-        const struct consumer *consumer =
-            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
-        if (consumer->client != NULL && !consumer->client->is_unresponsive && consumer->stalls == 0)
-            return true;
-    }
-    return false;
+    return consumer->client != NULL && !consumer->client->is_unresponsive && consumer->stalls == 0;
 }
 
-static void
-stall(struct broker *b, struct consumer *consumer)
+static uint64_t
+count_serving(const struct leader_queue *lq)
 {
+    uint64_t count = 0;
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL; n = tree_next(n))
+        count += is_serving(consumer_of(CONTAINER_OF(n, struct session, in_session_order)));
+    return count;
+}
+
+/* *serving is the count_serving() at the start of the scan, less the consumers that have stalled
+ * since. A new count for each stall would take quadratic time. */
+static void
+stall(struct broker *b, struct consumer *consumer, uint64_t *serving)
+{
+    *serving -= is_serving(consumer);
     isolation_cancel(b, consumer);
     consumer_unrestrict(b, consumer);
     consumer_set_stalls(consumer,
                         (uint8_t)min_u64(consumer->stalls + 1u, SUSPENSION_DOUBLINGS_MAX + 1));
-    if (consumer->client != NULL && has_working_consumer(consumer->lq))
+    if (consumer->client != NULL && *serving > 0)
         consumer_restrict(b, consumer, RESTRICTION_SUSPENDED,
                           b->clock.time_ms + (timeout_ms(consumer->lq) << (consumer->stalls - 1)));
 }
@@ -94,7 +100,7 @@ ack_timeout_end_stall(struct broker *b, struct consumer *consumer)
 /* Requeues or dead-letters an overdue message. Returns the batch that must commit
  * before the consumer is notified. */
 static uint64_t
-requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
+requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m, uint64_t *serving)
 {
     uint64_t now_ms = b->clock.time_ms;
     bool is_working = consumer->settled_ms + timeout_ms(consumer->lq) / 2 > now_ms;
@@ -103,7 +109,7 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
     bool follows_timeout = consumer->timed_out_ms > m->delivered_ms;
     consumer->timed_out_ms = now_ms;
     if (!is_working && (consumer->stalls == 0 || !follows_timeout))
-        stall(b, consumer);
+        stall(b, consumer, serving);
     consumer_message_leaves(consumer, m);
     if (m->is_unseen)
         return requeue_in_place(b, m);
@@ -115,7 +121,7 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
 }
 
 static void
-time_out(struct broker *b, struct consumer *consumer, struct message *m)
+time_out(struct broker *b, struct consumer *consumer, struct message *m, uint64_t *serving)
 {
     struct client *receiver = admin_find_receiver(m);
     struct uuid id = m->id;
@@ -125,7 +131,7 @@ time_out(struct broker *b, struct consumer *consumer, struct message *m)
     if (m->fields.durability == 0 && receiver != NULL &&
         receiver->last_required_batch > b->volatile_batch)
         b->volatile_batch = receiver->last_required_batch;
-    uint64_t required_batch = requeue_overdue(b, consumer, m);
+    uint64_t required_batch = requeue_overdue(b, consumer, m, serving);
     if (receiver != NULL)
         admin_notify(b, receiver, &id, REVOKED_TIMED_OUT, required_batch);
     consumer_move_back(consumer);
@@ -162,7 +168,7 @@ expire_silent(struct broker *b, struct consumer *consumer)
 /* Handles the consumer's overdue messages, which can free the consumer. Returns the time of its next
  * check, or UINT64_MAX if it needs none. */
 static uint64_t
-expire_consumer(struct broker *b, struct consumer *consumer)
+expire_consumer(struct broker *b, struct consumer *consumer, uint64_t *serving)
 {
     struct list_node *first;
     while ((first = list_first(&consumer->session->unacked)) != NULL) {
@@ -170,7 +176,7 @@ expire_consumer(struct broker *b, struct consumer *consumer)
         uint64_t deadline_ms = m->delivered_ms + timeout_ms(consumer->lq);
         if (deadline_ms > b->clock.time_ms || !work_may_continue(b))
             return deadline_ms;
-        time_out(b, consumer, m);
+        time_out(b, consumer, m, serving);
         if (consumer->policy->ends_at_timeout && consumer->client != NULL) {
             consumer->link_end = LINK_END_CLIENT_LOST;
             consumer->is_ending = true;
@@ -191,12 +197,13 @@ ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t next_ms = lq->queue->counts.in_flight > 0 ? now_ms + timeout_ms(lq) : UINT64_MAX;
+    uint64_t serving = count_serving(lq);
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;) {
         struct consumer *consumer = consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         n = tree_next(n);
-        next_ms = min_u64(next_ms, expire_consumer(b, consumer));
+        next_ms = min_u64(next_ms, expire_consumer(b, consumer, &serving));
     }
-    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
+    work_charge(b, 2 * WORK_VISIT_STEPS * lq->queue->session_order.count);
     if (next_ms > now_ms && next_ms < now_ms + SCAN_INTERVAL_MS)
         next_ms = now_ms + SCAN_INTERVAL_MS;
     if (next_ms != UINT64_MAX)

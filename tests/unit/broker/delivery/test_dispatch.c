@@ -472,6 +472,19 @@ START_TEST(a_stalled_consumer_is_passed_over_until_it_responds)
 }
 END_TEST
 
+START_TEST(the_last_consumer_to_stall_is_not_suspended)
+{
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
+    start_workers(3, 1, false);
+    publish(LONG, 3);
+    run_for(5);
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_uint_eq(workers[i].timeouts, 1);
+        ck_assert_uint_eq(workers[i].job_count, i == 2);
+    }
+}
+END_TEST
+
 START_TEST(only_the_job_that_hangs_its_worker_is_dead_lettered)
 {
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
@@ -587,6 +600,7 @@ suite_dispatch(void)
     tcase_add_test(tc, a_job_that_crashes_after_the_first_isolation_period_is_found);
     tcase_add_test(tc, a_logout_or_a_resume_blames_nothing);
     tcase_add_loop_test(tc, a_stalled_consumer_is_passed_over_until_it_responds, 0, 2);
+    tcase_add_test(tc, the_last_consumer_to_stall_is_not_suspended);
     tcase_add_loop_test(tc, only_the_job_that_hangs_its_worker_is_dead_lettered, 0, 3);
     tcase_add_loop_test(tc, a_timeout_on_a_working_consumer_is_a_failure_of_the_message, 0, 2);
     tcase_add_loop_test(tc, the_timeout_of_a_saved_session_continues_after_a_failover, 0, 2);
