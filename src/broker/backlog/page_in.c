@@ -800,15 +800,16 @@ page_in_of(struct broker *b, struct leader_queue *lq)
 
 /* Returns true if look-ahead has stopped only until the messages of blocked keys are paged out. */
 static bool
-awaits_room(const struct step *s)
+awaits_room(struct step *s)
 {
     struct selection selection;
     if (!s->is_starved || !s->lq->pager.needs_room || pager_may_look_ahead(s->b, s->q) ||
-        s->b->pager.limits.budget_bytes == 0 || !disk_space_allows_page_out(s->b) ||
-        !selection_make(s->b, s->lq, 0, SELECT_BLOCKED, &selection))
+        s->b->pager.limits.budget_bytes == 0 || !disk_space_allows_page_out(s->b))
         return false;
+    s->visits += SELECTION_STEPS / WORK_VISIT_STEPS;
+    bool has_blocked = selection_make(s->b, s->lq, 0, SELECT_BLOCKED, &selection);
     selection_fini(&selection);
-    return true;
+    return has_blocked;
 }
 
 /* Delivers what has been paged in. If is_reading is false, also completes the requests

@@ -21,8 +21,7 @@
 /* The number of queues that one call of scan_queues() measures. */
 #define SCAN_QUEUES_MAX    512
 #define SCAN_QUEUES_PER_MS 32
-/* The costs of selecting the messages of a queue, and of finding a segment for a record. */
-#define SELECTION_STEPS    (128 * WORK_DECISION_STEPS)
+/* The cost of finding a segment for a record. */
 #define RECORD_STEPS       (16 * WORK_DECISION_STEPS)
 /* The number of segments that are examined to find one that accepts an append. */
 #define CANDIDATES_MAX     8

@@ -229,6 +229,9 @@ void page_out_tick(struct broker *b);
  * even if the node is below its budget. Call it while a consumer is starved. */
 void page_out_make_room(struct broker *b, struct leader_queue *lq);
 
+/* The cost of selection_make(), which its caller charges. */
+#define SELECTION_STEPS (128 * WORK_DECISION_STEPS)
+
 enum selection_scope {
     SELECT_ANY,
     SELECT_DEEP,    /* A large append to a stream that has more than the budget on disk. */

@@ -148,6 +148,27 @@ START_TEST(a_short_poll_does_not_wait_for_a_page_out_that_is_turned_off)
 }
 END_TEST
 
+START_TEST(a_page_in_step_is_charged_for_its_search_for_blocked_messages)
+{
+    begin_with(&(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
+               KEY_MODE_ORDERED);
+    publish_interleaved(10, 300);
+    block_keys(10);
+    w.b->pager.limits.budget_bytes = 0;
+    subscribe(&w, 7);
+    run_for(1000, 1);
+    uint64_t steps[2];
+    for (unsigned i = 0; i < 2; i++) {
+        w.b->pager.limits.budget_bytes = i * BUDGET;
+        work_start(w.b, WORK_TIMERS, "page-in");
+        page_in_step(w.b, leader_queue_of(demo()));
+        steps[i] = work_turn_steps(w.b);
+    }
+    ck_assert(leader_queue_of(demo())->pager.needs_room);
+    ck_assert_uint_gt(steps[1], steps[0]);
+}
+END_TEST
+
 static void
 publish_to_key(uint32_t index, struct publication p)
 {
@@ -558,6 +579,7 @@ suite_paging_keys(void)
     tcase_add_test(c, look_ahead_pauses_while_the_log_does_not_commit);
     tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
     tcase_add_test(c, a_short_poll_does_not_wait_for_a_page_out_that_is_turned_off);
+    tcase_add_test(c, a_page_in_step_is_charged_for_its_search_for_blocked_messages);
     tcase_add_loop_test(c, stuck_keys_do_not_starve_a_healthy_key, 0,
                         sizeof stuck_cases / sizeof *stuck_cases);
     tcase_add_loop_test(c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
