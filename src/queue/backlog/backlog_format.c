@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "queue/index.h"
 #include "queue/key_table.h"
+#include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 
 #include <string.h>
@@ -15,25 +16,16 @@
 
 /* --- Fields that records and snapshots share --- */
 
-static void
-put_stream(struct bytes *out, const struct backlog_stream *stream)
+static CODEC_INLINE void
+code_stream(struct record_codec c, struct backlog_stream *stream)
 {
-    bytes_put_u8(out, stream->kind);
-    bytes_put_u8(out, stream->priority);
-    bytes_put_u8(out, stream->key_size);
-    bytes_put_slice(out, backlog_stream_key(stream));
-}
-
-static void
-get_stream(struct reader *r, struct backlog_stream *stream)
-{
-    *stream = (struct backlog_stream){.kind = read_u8(r)};
-    stream->priority = read_u8(r);
-    stream->key_size = read_u8(r);
-    if (stream->key_size > sizeof stream->key)
-        r->bad = true;
-    else
-        read_copy(r, stream->key, stream->key_size);
+    if (c.is_decoding)
+        *stream = (struct backlog_stream){.key_size = 0};
+    CODE_U8(c, stream->kind);
+    CODE_U8(c, stream->priority);
+    CODE_U8(c, stream->key_size);
+    if (code_require(c, stream->key_size <= sizeof stream->key))
+        code_raw(c, stream->key, stream->key_size);
 }
 
 static bool
@@ -47,24 +39,14 @@ stream_is_valid(const struct backlog_stream *stream)
                                                                stream->kind != BACKLOG_STATS));
 }
 
-static void
-put_front(struct bytes *out, const struct backlog_front *front)
+static CODEC_INLINE void
+code_front(struct record_codec c, struct backlog_front *front)
 {
-    bytes_put_u32(out, front->offset);
-    bytes_put_u32(out, front->number);
-    bytes_put_u64(out, front->ready_ms);
-    bytes_put_u64(out, front->order);
-    bytes_put(out, front->id.b, UUID_SIZE);
-}
-
-static void
-get_front(struct reader *r, struct backlog_front *front)
-{
-    front->offset = read_u32(r);
-    front->number = read_u32(r);
-    front->ready_ms = read_u64(r);
-    front->order = read_u64(r);
-    read_copy(r, front->id.b, UUID_SIZE);
+    CODE_U32(c, front->offset);
+    CODE_U32(c, front->number);
+    CODE_U64(c, front->ready_ms);
+    CODE_U64(c, front->order);
+    code_uuid(c, &front->id);
 }
 
 static bool
@@ -77,25 +59,14 @@ front_is_valid(const struct backlog_front *front)
 /* --- Records --- */
 
 void
-record_page_out_put(struct bytes *out, const struct record_page_out *page)
+record_page_out_code(struct record_codec c, struct record_page_out *page)
 {
-    bytes_put_u64(out, page->segment);
-    bytes_put_u32(out, page->offset);
-    bytes_put_u32(out, page->size_bytes);
-    bytes_put_u32(out, page->crc);
-    put_stream(out, &page->stream);
-    bytes_put_slice(out, page->ids);
-}
-
-void
-record_page_out_get(struct reader *r, struct record_page_out *ret_page)
-{
-    ret_page->segment = read_u64(r);
-    ret_page->offset = read_u32(r);
-    ret_page->size_bytes = read_u32(r);
-    ret_page->crc = read_u32(r);
-    get_stream(r, &ret_page->stream);
-    ret_page->ids = read_slice(r, reader_left(r));
+    CODE_U64(c, page->segment);
+    CODE_U32(c, page->offset);
+    CODE_U32(c, page->size_bytes);
+    CODE_U32(c, page->crc);
+    code_stream(c, &page->stream);
+    code_rest(c, &page->ids);
 }
 
 bool
@@ -108,19 +79,11 @@ record_page_out_is_valid(const struct record_page_out *page)
 }
 
 void
-record_page_in_put(struct bytes *out, const struct record_page_in *page)
+record_page_in_code(struct record_codec c, struct record_page_in *page)
 {
-    bytes_put_u64(out, page->segment);
-    put_front(out, &page->front);
-    bytes_put_slice(out, page->messages);
-}
-
-void
-record_page_in_get(struct reader *r, struct record_page_in *ret_page)
-{
-    ret_page->segment = read_u64(r);
-    get_front(r, &ret_page->front);
-    ret_page->messages = read_slice(r, reader_left(r));
+    CODE_U64(c, page->segment);
+    code_front(c, &page->front);
+    code_rest(c, &page->messages);
 }
 
 bool
@@ -191,40 +154,54 @@ backlog_segment_is_valid(const struct backlog_segment *g)
            samples_are_valid(g) && counts_are_valid(g);
 }
 
+/* Codes the part of a SNAPSHOT_BACKLOG frame that precedes the charges. */
+static CODEC_INLINE void
+code_segment(struct record_codec c, struct backlog_segment *g)
+{
+    CODE_QUEUE_NUMBER(c, g->queue);
+    CODE_U64(c, g->id);
+    CODE_U32(c, g->size_bytes);
+    CODE_U32(c, g->crc);
+    CODE_U32(c, g->count);
+    code_front(c, &g->front);
+    CODE_U64(c, g->last_ready_ms);
+    CODE_U64(c, g->last_order);
+    CODE_U32(c, g->left.messages);
+    CODE_U32(c, g->left.with_ttl);
+    CODE_U32(c, g->left.with_handle);
+    CODE_U32(c, g->left.delivered);
+    CODE_U32(c, g->left.jobs);
+    for (int reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
+        CODE_U32(c, g->left.dead_for[reason]);
+    CODE_U32(c, g->left.stored_bytes);
+    CODE_U32(c, g->left.memory_bytes);
+    CODE_U32(c, g->left.waiting_bytes);
+    code_uuid(c, &g->min_id);
+    code_uuid(c, &g->max_id);
+    uint8_t flags = (uint8_t)(g->ids_ascend | g->has_wait_ttl << 1);
+    CODE_U8(c, flags);
+    if (c.is_decoding) {
+        g->ids_ascend = (flags & 1) != 0;
+        g->has_wait_ttl = (flags & 2) != 0;
+    }
+    CODE_U64(c, g->min_retained_ms);
+    CODE_U64(c, g->max_retained_ms);
+    CODE_U64(c, g->min_ttl_end_ms);
+    CODE_U64(c, g->max_ttl_end_ms);
+    code_stream(c, &g->stream);
+    CODE_U8(c, g->sample_count);
+    if (!code_require(c, flags <= 3 && g->sample_count <= BACKLOG_SAMPLES))
+        return;
+    for (uint8_t i = 0; i < g->sample_count; i++) {
+        CODE_U32(c, g->samples[i].number);
+        CODE_U64(c, g->samples[i].ready_ms);
+    }
+}
+
 void
 snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
 {
-    queue_number_put(out, g->queue);
-    bytes_put_u64(out, g->id);
-    bytes_put_u32(out, g->size_bytes);
-    bytes_put_u32(out, g->crc);
-    bytes_put_u32(out, g->count);
-    put_front(out, &g->front);
-    bytes_put_u64(out, g->last_ready_ms);
-    bytes_put_u64(out, g->last_order);
-    bytes_put_u32(out, g->left.messages);
-    bytes_put_u32(out, g->left.with_ttl);
-    bytes_put_u32(out, g->left.with_handle);
-    bytes_put_u32(out, g->left.delivered);
-    bytes_put_u32(out, g->left.jobs);
-    for (int reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
-        bytes_put_u32(out, g->left.dead_for[reason]);
-    bytes_put_u32(out, g->left.stored_bytes);
-    bytes_put_u32(out, g->left.memory_bytes);
-    bytes_put_u32(out, g->left.waiting_bytes);
-    bytes_put(out, g->min_id.b, UUID_SIZE);
-    bytes_put(out, g->max_id.b, UUID_SIZE);
-    bytes_put_u8(out, (uint8_t)(g->ids_ascend | g->has_wait_ttl << 1));
-    bytes_put_u64(out, g->min_retained_ms);
-    bytes_put_u64(out, g->max_retained_ms);
-    bytes_put_u64(out, g->min_ttl_end_ms);
-    bytes_put_u64(out, g->max_ttl_end_ms);
-    put_stream(out, &g->stream);
-    bytes_put_u8(out, g->sample_count);
-    for (uint8_t i = 0; i < g->sample_count; i++) {
-        bytes_put_u32(out, g->samples[i].number);
-        bytes_put_u64(out, g->samples[i].ready_ms);
-    }
+    code_segment(ENCODER(out), (struct backlog_segment *)g);
     charges_encode(out, g->charges);
     if (g->key_table != NULL) {
         bytes_put_u32(out, g->key_table->size);
@@ -236,44 +213,9 @@ snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
 bool
 snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segment)
 {
-    struct backlog_segment *g = ret_segment;
-    *g = (struct backlog_segment){.refs = 1};
-    g->queue = queue_number_read(r);
-    g->id = read_u64(r);
-    g->size_bytes = read_u32(r);
-    g->crc = read_u32(r);
-    g->count = read_u32(r);
-    get_front(r, &g->front);
-    g->last_ready_ms = read_u64(r);
-    g->last_order = read_u64(r);
-    g->left.messages = read_u32(r);
-    g->left.with_ttl = read_u32(r);
-    g->left.with_handle = read_u32(r);
-    g->left.delivered = read_u32(r);
-    g->left.jobs = read_u32(r);
-    for (int reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
-        g->left.dead_for[reason] = read_u32(r);
-    g->left.stored_bytes = read_u32(r);
-    g->left.memory_bytes = read_u32(r);
-    g->left.waiting_bytes = read_u32(r);
-    read_copy(r, g->min_id.b, UUID_SIZE);
-    read_copy(r, g->max_id.b, UUID_SIZE);
-    uint8_t flags = read_u8(r);
-    g->ids_ascend = (flags & 1) != 0;
-    g->has_wait_ttl = (flags & 2) != 0;
-    g->min_retained_ms = read_u64(r);
-    g->max_retained_ms = read_u64(r);
-    g->min_ttl_end_ms = read_u64(r);
-    g->max_ttl_end_ms = read_u64(r);
-    get_stream(r, &g->stream);
-    g->sample_count = read_u8(r);
-    if (flags > 3 || g->sample_count > BACKLOG_SAMPLES)
-        r->bad = true;
-    for (uint8_t i = 0; i < g->sample_count && !r->bad; i++) {
-        g->samples[i].number = read_u32(r);
-        g->samples[i].ready_ms = read_u64(r);
-    }
-    return !r->bad && g->size_bytes > 0 && g->size_bytes <= SEGMENT_MAX_BYTES;
+    *ret_segment = (struct backlog_segment){.refs = 1};
+    code_segment(DECODER(r), ret_segment);
+    return !r->bad && ret_segment->size_bytes > 0 && ret_segment->size_bytes <= SEGMENT_MAX_BYTES;
 }
 
 static enum status

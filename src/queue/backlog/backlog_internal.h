@@ -5,6 +5,7 @@
 
 #include "queue/backlog/backlog.h"
 
+struct record_codec;
 struct undo_record;
 
 /* --- The manifest (backlog.c) --- */
@@ -73,22 +74,14 @@ void backlog_undo_delete(struct state *s, const struct undo_record *undo);
 
 /* --- Encodings (backlog_format.c) --- */
 
-/* Appends the fields of a PAGE_OUT record. */
-void record_page_out_put(struct bytes *out, const struct record_page_out *page);
-
-/* Decodes the fields of a PAGE_OUT record, which then borrows from the input. Sets r->bad if
- * the input is malformed. */
-void record_page_out_get(struct reader *r, struct record_page_out *ret_page);
+/* Encodes or decodes the fields of a PAGE_OUT record (queue/record/record_codec.h). */
+void record_page_out_code(struct record_codec c, struct record_page_out *page);
 
 /* Returns true if the fields of a PAGE_OUT record are within their ranges. */
 bool record_page_out_is_valid(const struct record_page_out *page);
 
-/* Appends the fields of a PAGE_IN record. */
-void record_page_in_put(struct bytes *out, const struct record_page_in *page);
-
-/* Decodes the fields of a PAGE_IN record, which then borrows from the input. Sets r->bad if
- * the input is malformed. */
-void record_page_in_get(struct reader *r, struct record_page_in *ret_page);
+/* Encodes or decodes the fields of a PAGE_IN record (queue/record/record_codec.h). */
+void record_page_in_code(struct record_codec c, struct record_page_in *page);
 
 /* Returns true if a PAGE_IN record for the queue with this number is within its ranges, and
  * its stored messages are valid and in file order. Does not verify their bodies. */

@@ -479,10 +479,10 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         import_record_code(c, record);
         return ST_OK;
     case RECORD_PAGE_OUT:
-        CODE_WITH(c, record_page_out_put, record_page_out_get, &record->page_out);
+        record_page_out_code(c, &record->page_out);
         return ST_OK;
     case RECORD_PAGE_IN:
-        CODE_WITH(c, record_page_in_put, record_page_in_get, &record->page_in);
+        record_page_in_code(c, &record->page_in);
         return ST_OK;
     case RECORD_SEGMENT_DROP:
         CODE_U8(c, record->segments_removal);
