@@ -69,10 +69,8 @@ uint64_t
 backlog_expiry_deadline_ms(const struct queue *q)
 {
     uint64_t at_ms = UINT64_MAX;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q)
         at_ms = min_u64(at_ms, expires_ms(q, g, earliest_of(g)));
-    }
     return at_ms;
 }
 
@@ -99,14 +97,13 @@ drop_expired(struct broker *b, struct leader_queue *lq)
     struct queue *q = lq->queue;
     struct bytes ids = {0};
     uint32_t count = 0;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL && count < BACKLOG_PAGE_MESSAGES;
-         n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q) {
         struct expiry_times latest = {g->max_retained_ms, g->max_ttl_end_ms};
         if (!is_expired(q, g, latest, b->clock.time_ms))
             continue;
         bytes_put(&ids, &g->id, sizeof g->id);
-        count++;
+        if (++count == BACKLOG_PAGE_MESSAGES)
+            break;
     }
     if (count > 0) {
         (void)pager_drop_segments(b, lq, (const void *)ids.data, count, REMOVED_EXPIRED);

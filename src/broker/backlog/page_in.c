@@ -506,8 +506,7 @@ plan_keys(struct step *s)
 static void
 plan_trimmed(struct step *s)
 {
-    for (struct tree_node *n = tree_first(&s->q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, s->q) {
         if (g->leader.is_trimmed && !is_fetching(s->in, g))
             (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, s->window);
         s->visits++;

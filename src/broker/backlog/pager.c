@@ -81,9 +81,8 @@ pager_queue_init(struct broker *b, struct leader_queue *lq)
     pq->period_ms = b->clock.time_ms;
     pq->period_consumed = consumed_count(q);
     pq->delivered = q->totals.delivered;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
-        CONTAINER_OF(n, struct backlog_segment, in_segments)->leader =
-            (struct backlog_leader_fields){.used_ms = b->clock.time_ms};
+    SEGMENT_FOREACH (g, q)
+        g->leader = (struct backlog_leader_fields){.used_ms = b->clock.time_ms};
     if (q->segments.count > 0)
         compaction_schedule(b, lq);
 }

@@ -380,11 +380,9 @@ scan_max_id(const struct queue *q, bool is_dead)
     struct uuid max = {{0}};
     if (last != NULL)
         max = CONTAINER_OF(last, struct message, in_ids)->id;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q)
         if ((g->stream.kind == BACKLOG_DEAD) == is_dead && uuid_compare(&g->max_id, &max) > 0)
             max = g->max_id;
-    }
     return max;
 }
 

@@ -54,8 +54,8 @@ find_consumer(const struct queue *q, const struct reattach_state *s)
 static bool
 may_have_message(const struct queue *q, const struct uuid *id)
 {
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
-        if (backlog_may_have_id(CONTAINER_OF(n, struct backlog_segment, in_segments), id))
+    SEGMENT_FOREACH (g, q)
+        if (backlog_may_have_id(g, id))
             return true;
     return queue_message(q, id) != NULL;
 }

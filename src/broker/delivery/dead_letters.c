@@ -79,11 +79,9 @@ may_remain(const struct state *s, const struct queue *q, const struct leftover *
         if (is_missed || ++count > CHECKED_MAX)
             return true;
     }
-    for (struct tree_node *n = tree_first(&dlq->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, dlq)
         if (g->stream.kind != BACKLOG_DEAD && uuid_compare(&g->min_id, &left->last) <= 0)
             return true;
-    }
     return false;
 }
 

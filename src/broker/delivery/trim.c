@@ -64,8 +64,7 @@ ready_length(const struct broker *b,
     struct queue_length length = waiting_length(q);
     length.messages -= lq->delayed;
     length.bytes -= lq->delayed_bytes;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q) {
         if (g->stream.kind == BACKLOG_DEAD || counts_from_ms(g, bound) <= b->clock.time_ms)
             continue;
         length.messages -= g->left.messages;
@@ -192,8 +191,7 @@ front_place(const struct backlog_segment *g)
 static void
 find_fronts(struct pass *p)
 {
-    for (struct tree_node *n = tree_first(&p->q->segments); n != NULL; n = tree_next(n)) {
-        struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, p->q) {
         struct backlog_segment **front = &p->fronts[g->stream.priority];
         g->leader.is_trimmed = false;
         if (g->stream.kind != BACKLOG_DEAD &&
@@ -354,13 +352,11 @@ may_drop_segment(const struct pass *p, const struct backlog_segment *g, struct q
     if (queue_forwards(p->q) || g->last_ready_ms > p->now_ms || !exceeds_limit(p->q, rest) ||
         (m != NULL && !follows(p, g, last, m->fields.priority, waiting_place_of(m))))
         return false;
-    for (struct tree_node *n = tree_first(&p->q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *other = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (other, p->q)
         if (other != g && other->stream.kind != BACKLOG_DEAD &&
             other->front.ready_ms <= p->now_ms &&
             !follows(p, g, last, other->stream.priority, front_place(other)))
             return false;
-    }
     return true;
 }
 
@@ -455,11 +451,9 @@ trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
          m = waiting_first_of(q, m->fields.priority + 1))
         if (message_ttl_end_ms(m) <= at_ms)
             return true;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q)
         if (g->stream.kind != BACKLOG_DEAD && trim_front_end_ms(q, g) <= at_ms)
             return true;
-    }
     return lq->surplus_mib > 0;
 }
 

@@ -27,13 +27,6 @@ struct stream_key {
 };
 
 static struct backlog_segment *
-segment_of(const struct tree_node *in_segments)
-{
-    return in_segments == NULL ? NULL
-                               : CONTAINER_OF(in_segments, struct backlog_segment, in_segments);
-}
-
-static struct backlog_segment *
 stream_segment_of(const struct tree_node *in_streams)
 {
     return in_streams == NULL ? NULL : CONTAINER_OF(in_streams, struct backlog_segment, in_streams);
@@ -42,13 +35,13 @@ stream_segment_of(const struct tree_node *in_streams)
 static int
 compare_with_id(const void *id, const struct tree_node *node)
 {
-    return compare_u64(*(const uint64_t *)id, segment_of(node)->id);
+    return compare_u64(*(const uint64_t *)id, backlog_segment_at(node)->id);
 }
 
 static int
 compare_ids(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_with_id(&segment_of(a)->id, b);
+    return compare_with_id(&backlog_segment_at(a)->id, b);
 }
 
 static struct stream_key
@@ -198,25 +191,26 @@ struct backlog_segment *
 backlog_find(const struct queue *q, uint64_t id)
 {
     struct tree_node *node = tree_find(&q->segments, &id, compare_with_id);
-    return segment_of(node != NULL ? node : tree_find(&q->stats_segments, &id, compare_with_id));
+    return backlog_segment_at(node != NULL ? node
+                                           : tree_find(&q->stats_segments, &id, compare_with_id));
 }
 
 struct backlog_segment *
 backlog_after(const struct queue *q, uint64_t after)
 {
-    return segment_of(tree_lower(&q->segments, &after, true, compare_with_id));
+    return backlog_segment_at(tree_lower(&q->segments, &after, true, compare_with_id));
 }
 
 struct backlog_segment *
 backlog_stats_after(const struct queue *q, uint64_t after)
 {
-    return segment_of(tree_lower(&q->stats_segments, &after, true, compare_with_id));
+    return backlog_segment_at(tree_lower(&q->stats_segments, &after, true, compare_with_id));
 }
 
 struct backlog_segment *
 backlog_stats_last(const struct queue *q)
 {
-    return segment_of(tree_last(&q->stats_segments));
+    return backlog_segment_at(tree_last(&q->stats_segments));
 }
 
 struct backlog_segment *
@@ -397,11 +391,9 @@ uint64_t
 backlog_first_ready_ms(const struct queue *q)
 {
     uint64_t first_ms = waiting_next_ms(q, 0);
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q)
         if (g->stream.kind != BACKLOG_DEAD && g->front.ready_ms < first_ms)
             first_ms = g->front.ready_ms;
-    }
     return first_ms;
 }
 
@@ -413,23 +405,18 @@ backlog_first_received_ms(const struct queue *q)
     uint64_t first_ms = first == NULL
                             ? UINT64_MAX
                             : CONTAINER_OF(first, struct message, in_ids)->fields.received_ms;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+    SEGMENT_FOREACH (g, q)
         if (g->stream.kind != BACKLOG_DEAD && uuid7_ms(&g->min_id) < first_ms)
             first_ms = uuid7_ms(&g->min_id);
-    }
     return first_ms;
 }
 
 bool
 backlog_may_contain(const struct queue *q, const struct uuid *id)
 {
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);
-        if (g->stream.kind != BACKLOG_DEAD && uuid_compare(&g->min_id, id) <= 0 &&
-            uuid_compare(id, &g->max_id) <= 0)
+    SEGMENT_FOREACH (g, q)
+        if (g->stream.kind != BACKLOG_DEAD && backlog_may_have_id(g, id))
             return true;
-    }
     return false;
 }
 

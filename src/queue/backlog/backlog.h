@@ -188,6 +188,18 @@ struct backlog_change {
 
 /* --- Lookups (backlog.c) --- */
 
+/* Returns the segment at a node of q->segments or q->stats_segments, or NULL if `node` is NULL. */
+static inline struct backlog_segment *
+backlog_segment_at(const struct tree_node *node)
+{
+    return node == NULL ? NULL : CONTAINER_OF(node, struct backlog_segment, in_segments);
+}
+
+/* Visits the queue's segments of messages in id order. The body must not change the manifest. */
+#define SEGMENT_FOREACH(g, q)                                                                      \
+    for (struct backlog_segment *g = backlog_segment_at(tree_first(&(q)->segments)); g != NULL;    \
+         g = backlog_segment_at(tree_next(&g->in_segments)))
+
 /* Returns the queue's segment with this id, which may be a statistics segment, or NULL. */
 struct backlog_segment *backlog_find(const struct queue *q, uint64_t id);
 

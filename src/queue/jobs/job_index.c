@@ -112,8 +112,8 @@ uint64_t
 job_index_count_stale(const struct queue *q)
 {
     uint64_t count = q->jobs == NULL ? 0 : q->jobs->paged_count;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
-        count -= CONTAINER_OF(n, struct backlog_segment, in_segments)->left.jobs;
+    SEGMENT_FOREACH (g, q)
+        count -= g->left.jobs;
     return count;
 }
 
