@@ -232,16 +232,13 @@ batch_add_message(struct broker *b,
 }
 
 void
-batch_add_session(struct broker *b,
-                  struct leader_queue *lq,
-                  enum record_type type,
-                  const struct record_session *fields)
+batch_apply_session(struct broker *b,
+                    struct leader_queue *lq,
+                    enum record_type type,
+                    struct record_session fields)
 {
-    struct record record;
-    record.type = type;
-    record.queue = lq->queue->number;
-    record.session = *fields;
-    batch_add(b, lq, &record);
+    batch_apply(b, lq, false,
+                &(struct record){.type = type, .queue = lq->queue->number, .session = fields});
 }
 
 void

@@ -161,11 +161,11 @@ void batch_add_message(struct broker *b,
                        enum record_type type,
                        const struct record_message *fields);
 
-/* Adds a record about one session. */
-void batch_add_session(struct broker *b,
-                       struct leader_queue *lq,
-                       enum record_type type,
-                       const struct record_session *fields);
+/* Calls batch_apply() for a record about one session, which needs no fsync. */
+void batch_apply_session(struct broker *b,
+                         struct leader_queue *lq,
+                         enum record_type type,
+                         struct record_session fields);
 /* Marks the open batch as changing queues, credentials or settings, so that its commit
  * increments broker_config_version(). */
 void batch_set_config(struct broker *b);

@@ -191,10 +191,8 @@ static void
 log_transfer(struct broker *b, bool is_transferring)
 {
     assert(b->is_leading);
-    batch_begin(b, false);
-    b->state->is_transferring = is_transferring;
-    batch_add(b, NULL,
-              &(struct record){.type = RECORD_TRANSFER, .is_transferring = is_transferring});
+    batch_apply(b, NULL, false,
+                &(struct record){.type = RECORD_TRANSFER, .is_transferring = is_transferring});
 }
 
 uint64_t

@@ -114,14 +114,11 @@ pager_drop_segments(struct broker *b,
     assert(count > 0 && count <= BACKLOG_PAGE_MESSAGES);
     for (uint32_t i = 0; i < count; i++)
         put_u64(bytes_extend(&encoded, sizeof ids[i]), ids[i]);
-    struct record record;
-    record.type = RECORD_SEGMENT_DROP;
-    record.queue = q->number;
-    record.segments = slice_of(encoded.data, encoded.size);
-    record.segments_removal = (uint8_t)reason;
-    batch_begin(b, true);
-    backlog_drop(b->state, q, record.segments, reason);
-    batch_add(b, lq, &record);
+    const struct record record = {.type = RECORD_SEGMENT_DROP,
+                                  .queue = q->number,
+                                  .segments = slice_of(encoded.data, encoded.size),
+                                  .segments_removal = (uint8_t)reason};
+    batch_apply(b, lq, true, &record);
     bytes_fini(&encoded);
     if (q->jobs != NULL && q->counts.paged < before)
         expiry_hurry(b, lq); /* Expiry deletes the job ids of the dropped messages. */

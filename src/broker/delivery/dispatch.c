@@ -381,12 +381,9 @@ assign(struct broker *b, struct leader_queue *lq, struct message *m, struct cons
         consumer->assign_batch = batch_open_number(b);
     } else {
         message_assign(b->state, m, x, b->clock.time_ms);
-        if (!x->has_received) {
-            batch_begin(b, false);
-            session_received(b->state, x);
-            struct record_session fields = {.session = x->number};
-            batch_add_session(b, lq, RECORD_SESSION_RECEIVED, &fields);
-        }
+        if (!x->has_received)
+            batch_apply_session(b, lq, RECORD_SESSION_RECEIVED,
+                                (struct record_session){.session = x->number});
     }
     m->is_unseen = true;
     m->awaits_target = false;

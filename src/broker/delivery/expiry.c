@@ -37,13 +37,9 @@ forget(struct broker *b, struct leader_queue *lq, uint32_t count)
 {
     if (count == 0)
         return true;
-    struct record record;
-    record.type = RECORD_DEDUPS_FORGET;
-    record.queue = lq->queue->number;
-    record.count = count;
-    batch_begin(b, false);
-    dedups_forget(b->state, lq->queue, count);
-    batch_add(b, lq, &record);
+    batch_apply(
+        b, lq, false,
+        &(struct record){.type = RECORD_DEDUPS_FORGET, .queue = lq->queue->number, .count = count});
     return count < LIMIT_BULK_MESSAGES;
 }
 

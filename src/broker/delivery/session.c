@@ -78,7 +78,6 @@ void
 session_begin(struct broker *b, struct client *c, struct slice name, uint32_t capacity)
 {
     struct leader_queue *lq = c->lq;
-    batch_begin(b, false);
     struct record_session fields = {
         .session = lq->queue->next_session,
         .id = clock_session_id(&b->clock),
@@ -86,9 +85,9 @@ session_begin(struct broker *b, struct client *c, struct slice name, uint32_t ca
         .credential = client_credential(c),
         .name = name,
     };
-    struct session *x = session_open(b->state, lq->queue, &fields, c->is_link);
-    batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN, &fields);
-    struct consumer *consumer = consumer_new(lq, x);
+    batch_apply_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN, fields);
+    struct consumer *consumer =
+        consumer_new(lq, queue_session_by_number(lq->queue, fields.session));
     consumer->client = c;
     consumer->policy = c->policy;
     consumer->assign_batch = batch_open_number(b);
@@ -180,7 +179,6 @@ session_continue(struct broker *b,
     assert(consumer->client == NULL && x->is_saved);
     tree_remove(&consumer->lq->saved, &consumer->in_saved);
     sessions_schedule(b, consumer->lq);
-    batch_begin(b, false);
     struct record_session fields = {
         .session = x->number,
         .id = clock_session_id(&b->clock),
@@ -188,8 +186,7 @@ session_continue(struct broker *b,
         .credential = client_credential(c),
         .name = name,
     };
-    session_resume(b->state, x, &fields);
-    batch_add_session(b, consumer->lq, RECORD_SESSION_RESUME, &fields);
+    batch_apply_session(b, consumer->lq, RECORD_SESSION_RESUME, fields);
     consumer->assign_batch = batch_open_number(b);
     consumer->is_resumed_here = true;
     consumer->is_replay = is_replay;
@@ -211,9 +208,7 @@ session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
     if (tree_is_linked(&consumer->in_saved))
         tree_remove(&consumer->lq->saved, &consumer->in_saved);
     sessions_schedule(b, consumer->lq);
-    batch_begin(b, false);
-    session_connect(b->state, consumer->session);
-    batch_add_session(b, consumer->lq, RECORD_SESSION_REATTACH, &fields);
+    batch_apply_session(b, consumer->lq, RECORD_SESSION_REATTACH, fields);
     consumer->assign_batch = batch_open_number(b);
     consumer->expires_at_once = consumer->is_awaited = false;
     consumer->client = c;
@@ -460,7 +455,10 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     struct requeue how = requeue_begin(b, lq->queue, (struct queue_length){0, 0}, timestamp_ms);
     return_all_unseen(b, x);
     lq->queue->totals.requeued += x->unacked_count;
-    struct record_session fields = {.session = x->number, .order = how.order};
+    const struct record record = {.type = ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE
+                                                                       : RECORD_SESSION_END,
+                                  .queue = lq->queue->number,
+                                  .session = {.session = x->number, .order = how.order}};
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
     selective_end(b, consumer);
@@ -471,8 +469,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
         session_close(b->state, x, &how);
     else
         session_end(b->state, x, &how);
-    batch_add_session(
-        b, lq, ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE : RECORD_SESSION_END, &fields);
+    batch_add(b, lq, &record);
 }
 
 /* Returns true if the session is too large to end in one turn. The other policies have a lower
@@ -534,10 +531,9 @@ mark_sent(const struct session *x, uint64_t frames_sent)
 static void
 consumer_save(struct broker *b, struct consumer *consumer, bool expires_at_once)
 {
-    uint64_t timestamp_ms = batch_begin_now(b, false);
-    session_save(b->state, consumer->session, timestamp_ms);
+    batch_begin_now(b, false);
     struct record_session fields = {.session = consumer->session->number};
-    batch_add_session(b, consumer->lq, RECORD_SESSION_SAVE, &fields);
+    batch_apply_session(b, consumer->lq, RECORD_SESSION_SAVE, fields);
     consumer->expires_at_once = expires_at_once;
     tree_insert(&consumer->lq->saved, &consumer->in_saved);
     sessions_schedule(b, consumer->lq);

@@ -270,10 +270,9 @@ capacity_handle(struct broker *b, struct client *c, struct request *r)
         reply_refuse(b, c, r, FAILURE_CAPACITY, batch_required_for_read(b));
         return;
     }
-    batch_begin(b, false);
-    session_set_capacity(b->state, x, session_limit_capacity(c, r->capacity));
-    struct record_session fields = {.session = x->number, .capacity = x->capacity};
-    batch_add_session(b, c->lq, RECORD_SESSION_CAPACITY, &fields);
+    struct record_session fields = {.session = x->number,
+                                    .capacity = session_limit_capacity(c, r->capacity)};
+    batch_apply_session(b, c->lq, RECORD_SESSION_CAPACITY, fields);
     /* An unsent message that waits to be delivered alone (broker/delivery/isolation.h) returns
      * to the ready queue if it exceeds the new capacity. */
     if (x->unacked_count > x->capacity)

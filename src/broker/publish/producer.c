@@ -55,28 +55,21 @@ attach(struct client *c, struct producer *p)
 static struct producer *
 set(struct broker *b, struct leader_queue *lq, const struct record_producer *fields, bool is_sync)
 {
-    struct record record;
-    record.type = RECORD_PRODUCER_SET;
-    record.queue = lq->queue->number;
-    record.producer = *fields;
-    batch_begin(b, is_sync);
-    struct producer *p = producer_set(b->state, lq->queue, fields);
-    batch_add(b, lq, &record);
-    return p;
+    batch_apply(b, lq, is_sync,
+                &(struct record){
+                    .type = RECORD_PRODUCER_SET, .queue = lq->queue->number, .producer = *fields});
+    return producer_find(lq->queue, uuid7_sequence(&fields->id));
 }
 
 static void
 delete_first_idle(struct broker *b, struct leader_queue *lq)
 {
     struct producer *p = first_idle(lq);
-    struct record record;
-    record.type = RECORD_PRODUCER_DELETE;
-    record.queue = lq->queue->number;
-    record.producer.id = p->id;
     list_remove(&p->in_idle);
-    batch_begin(b, false);
-    producer_delete(b->state, lq->queue, &record.producer.id);
-    batch_add(b, lq, &record);
+    batch_apply(b, lq, false,
+                &(struct record){.type = RECORD_PRODUCER_DELETE,
+                                 .queue = lq->queue->number,
+                                 .producer.id = p->id});
 }
 
 /* --- Expiry --- */
