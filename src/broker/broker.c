@@ -460,51 +460,29 @@ handle_request(struct broker *b, struct client *c, struct request *r)
     else if (c->consumer != NULL ? c->consumer->settled_ms != b->clock.time_ms
                                  : c->role != ROLE_ADMIN)
         broker_record_consumer(b, c->lq->queue, b->work.turn.account);
-    switch (r->rpc.kind) {
-    case RPC_PUBLISH:
+    enum rpc_kind kind = r->rpc.kind;
+    if (kind == RPC_PUBLISH) {
         publish_handle(b, c, r);
-        return;
-    case RPC_SETTLE:
+    } else if (kind == RPC_SETTLE) {
         settle_handle(b, c, r);
-        return;
-    case RPC_TRANSACTION:
+    } else if (kind == RPC_TRANSACTION) {
         transaction_handle(b, c, r);
-        return;
-    case RPC_BATCH:
+    } else if (kind == RPC_BATCH) {
         client_batch_handle(b, c, r);
-        return;
-    case RPC_CAPACITY:
-        if (c->is_link)
-            link_credit(b, c, r);
-        else
-            capacity_handle(b, c, r);
-        return;
-    case RPC_LOGOUT:
-        if (c->is_link)
-            temporary_close_link(b, c, r);
-        else
-            logout_handle(b, c, r);
-        return;
-    case RPC_ADMIN:
+    } else if (kind == RPC_CAPACITY && c->is_link) {
+        link_credit(b, c, r);
+    } else if (kind == RPC_CAPACITY) {
+        capacity_handle(b, c, r);
+    } else if (kind == RPC_LOGOUT && c->is_link) {
+        temporary_close_link(b, c, r);
+    } else if (kind == RPC_LOGOUT) {
+        logout_handle(b, c, r);
+    } else {
+        assert(kind == RPC_ADMIN); /* parser_code() rejects all other kinds. */
         authz_actor(b, c, &b->actor);
         b->actor.address = r->admin->address;
         admin_handle(b, c, r);
         broker_set_actor(b, NULL);
-        return;
-    case RPC_LOGIN:
-    case RPC_REFUSED:
-    case RPC_ADMIN_REQUEST:
-    case RPC_API_REQUEST:
-    case RPC_CLOSED:
-    case RPC_PROGRESS:
-    case RPC_DELIVERY:
-    case RPC_REVOCATION:
-    case RPC_PUSH:
-    case RPC_DRAINED:
-    case RPC_PROBE:
-    case RPC_CLOSE:
-    case RPC_REATTACH:
-        assert(false); /* parser_code() rejects all of these. */
     }
 }
 

@@ -48,7 +48,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/api/receive_attempts.c src/broker/api/receive_attempts.h \
 	src/broker/backlog/backlog_expiry.c src/broker/backlog/backlog_expiry.h \
 	src/broker/backlog/backlog_reader.c src/broker/backlog/backlog_reader.h \
-	src/broker/backlog/compaction.c src/broker/backlog/compaction.h \
+	src/broker/backlog/compaction.c \
 	src/broker/backlog/page_in.c \
 	src/broker/backlog/page_out.c \
 	src/broker/backlog/page_records.c src/broker/backlog/page_records.h \

@@ -255,7 +255,7 @@ check_segments(struct walk *walk)
         if (g->queue != q->number || g->refs == 0 || !backlog_segment_is_valid(g) ||
             !backlog_stream_fits(q, &g->stream) || g->last_order >= q->next_order)
             return fails(walk, "the manifest entry of segment %" PRIu64 " is invalid", g->id);
-        backlog_count(&walk->counts, g);
+        backlog_count(&walk->counts, g, 1);
     }
     uint64_t stats_bytes = 0;
     for (const struct backlog_segment *g = backlog_stats_after(q, 0); g != NULL;

@@ -34,6 +34,7 @@ struct backlog_expiry {
     struct expiry_times earliest;
 };
 
+/* Returns when a message in the segment g with these times expires. */
 static uint64_t
 expires_ms(const struct queue *q, const struct backlog_segment *g, struct expiry_times times)
 {
@@ -43,17 +44,6 @@ expires_ms(const struct queue *q, const struct backlog_segment *g, struct expiry
     return queue_deadline_ms(
         q, g->stream.kind == BACKLOG_DEAD,
         (struct message_clocks){times.retained_ms, CLOCK_STOPPED, times.ttl_end_ms});
-}
-
-/* Returns true if a message in the segment g has expired at now_ms, given the start of
- * its retention period and the end of its time to live in `times`. */
-static bool
-is_expired(const struct queue *q,
-           const struct backlog_segment *g,
-           struct expiry_times times,
-           uint64_t now_ms)
-{
-    return expires_ms(q, g, times) <= now_ms;
 }
 
 static struct expiry_times
@@ -86,7 +76,7 @@ static struct backlog_segment *
 next_due(const struct queue *q, uint64_t after, uint64_t now_ms)
 {
     struct backlog_segment *g = backlog_after(q, after);
-    while (g != NULL && !is_expired(q, g, earliest_of(g), now_ms))
+    while (g != NULL && expires_ms(q, g, earliest_of(g)) > now_ms)
         g = backlog_after(q, g->id);
     return g;
 }
@@ -99,7 +89,7 @@ drop_expired(struct broker *b, struct leader_queue *lq)
     uint32_t count = 0;
     SEGMENT_FOREACH (g, q) {
         struct expiry_times latest = {g->max_retained_ms, g->max_ttl_end_ms};
-        if (!is_expired(q, g, latest, b->clock.time_ms))
+        if (expires_ms(q, g, latest) > b->clock.time_ms)
             continue;
         bytes_put(&ids, &g->id, sizeof g->id);
         if (++count == BACKLOG_PAGE_MESSAGES)
@@ -174,11 +164,11 @@ find_expired(struct broker *b,
     for (;;) { /* bound: the messages of one chunk */
         struct stored_message stored;
         enum reader_result result = backlog_reader_next(b, &pass->reader, g, &stored);
-        if (result != READER_MESSAGE && result != READER_CORRUPT_BODY)
+        if (result != READER_MESSAGE)
             return result;
         const struct message *m = &stored.message;
         bool is_there = backlog_has_message(g, stored.number);
-        bool is_wanted = is_there && is_expired(lq->queue, g, times_of(m), now_ms);
+        bool is_wanted = is_there && expires_ms(lq->queue, g, times_of(m)) <= now_ms;
         if (!page_in_add(builder, g, &stored, is_wanted) || (is_there && !is_wanted))
             include(&pass->earliest, times_of(m));
         else if (is_wanted)
@@ -187,7 +177,7 @@ find_expired(struct broker *b,
          * A retention period never starts before a message is accepted, so this
          * message's acceptance time is a lower bound for all of them. */
         struct expiry_times later = {m->fields.received_ms, ttl_end_ms};
-        if (g->ids_ascend && !is_expired(lq->queue, g, later, now_ms)) {
+        if (g->ids_ascend && expires_ms(lq->queue, g, later) > now_ms) {
             include(&pass->earliest, later);
             return READER_END;
         }

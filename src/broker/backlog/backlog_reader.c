@@ -178,7 +178,7 @@ backlog_reader_next(struct broker *b,
             /* The checksum is the only pass over the body. */
             work_charge(b, 2 * WORK_VISIT_STEPS + ret_stored->encoded.size / (8 * WORK_STEP_BYTES));
             reader->offset += (uint32_t)ret_stored->encoded.size;
-            return is_intact ? READER_MESSAGE : READER_CORRUPT_BODY;
+            return READER_MESSAGE;
         }
         if (!reader->skips_corrupt) {
             reader->is_suspect = reader->is_lost = true;

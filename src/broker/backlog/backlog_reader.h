@@ -21,11 +21,9 @@
 #define READER_UNAVAILABLE_MS 5000
 
 enum reader_result {
-    READER_MESSAGE, /* The next message was returned. */
-    /* The next message was returned, but no node has an intact copy of its body. */
-    READER_CORRUPT_BODY,
-    READER_WAIT, /* The data is not there yet. The timer will fire. */
-    READER_END,  /* The reader is at the end of the segment. */
+    READER_MESSAGE, /* The next message was returned. Its body may be corrupt on every node. */
+    READER_WAIT,    /* The data is not there yet. The timer will fire. */
+    READER_END,     /* The reader is at the end of the segment. */
     /* The next message's header is corrupt on every node, or the store has had no data
      * for READER_UNAVAILABLE_MS. The timer will fire for another attempt. */
     READER_UNREADABLE,

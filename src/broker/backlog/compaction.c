@@ -5,11 +5,10 @@
  * it. If the node has very many segments, small neighbours in a stream are compacted too.
  *
  * Each queue empties one segment at a time, and pages in about one chunk every 10 ms. */
-#include "broker/backlog/compaction.h"
+#include "broker/backlog/pager.h"
 
 #include "base/mem.h"
 #include "broker/backlog/backlog_reader.h"
-#include "broker/backlog/pager.h"
 #include "broker/internal.h"
 
 #define CHUNK_BYTES       (256u << 10)
@@ -177,7 +176,7 @@ page_in_chunk(struct broker *b, struct leader_queue *lq, struct backlog_segment 
     if (c->reader.offset < g->front.offset)
         backlog_reader_seek(b, &c->reader, g, g->front.offset, CHUNK_BYTES);
     page_in_begin(&builder, g, pager_available(b, g, MEMORY_SPARE));
-    while ((result = backlog_reader_next(b, &c->reader, g, &stored)) <= READER_CORRUPT_BODY)
+    while ((result = backlog_reader_next(b, &c->reader, g, &stored)) == READER_MESSAGE)
         if (!page_in_add(&builder, g, &stored, true))
             break;
     if (builder.count > 0)

@@ -636,7 +636,7 @@ run_fetch(struct step *s,
     bool is_done = false;
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
     page_in_begin(&builder, g, limits.allowed_bytes);
-    while ((result = backlog_reader_next(s->b, reader, g, &stored)) <= READER_CORRUPT_BODY) {
+    while ((result = backlog_reader_next(s->b, reader, g, &stored)) == READER_MESSAGE) {
         is_done = is_too_early(s, g, &stored);
         bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;

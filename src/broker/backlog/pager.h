@@ -285,6 +285,10 @@ void page_in_stop(struct broker *b, struct leader_queue *lq);
 /* Starts the queue's compaction timer unless it is running. */
 void compaction_schedule(struct broker *b, struct leader_queue *lq);
 
+/* Searches the queue's segments soon if this one needs compaction. Call it after removing a message
+ * from the segment, which may no longer exist. */
+void compaction_hurry(struct broker *b, struct leader_queue *lq, uint64_t segment);
+
 /* Runs one compaction step when TIMER_COMPACT fires. */
 void compaction_step(struct broker *b, struct leader_queue *lq);
 

@@ -344,7 +344,7 @@ scan_range(struct broker *b,
         return ST_OK;
     if (!range->is_resident_only &&
         (q->segments.count > 0 || (range->source != NULL && range->source->segments.count > 0))) {
-        enum status status = scan_window_request_narrow(
+        enum status status = scan_window_request(
             b, &s, (struct scan_narrowing){.min_ready_ms = range->min_ready_ms}, &view);
         if (status != ST_OK)
             return status;
@@ -408,7 +408,8 @@ visit_ids(struct visit *visit, struct scan_selection *s)
         if (uuid_compare(&s->ids[i], &s->high) > 0)
             s->high = s->ids[i];
     }
-    enum status status = scan_window_request(visit->b, s, &view);
+    enum status status =
+        scan_window_request(visit->b, s, (struct scan_narrowing){.min_ready_ms = 0}, &view);
     if (status != ST_OK || view.entries == NULL)
         return status;
     struct tree_node *next[SOURCES] = {[SOURCE_WINDOW] = tree_first(view.entries)};
@@ -456,7 +457,7 @@ scan_locate(struct broker *b,
                                      .ids = {*id}};
     struct window_view view;
     const struct scan_narrowing narrowing = {.needs_only_one = true, .likely_key = likely_key};
-    enum status status = scan_window_request_narrow(b, &s, narrowing, &view);
+    enum status status = scan_window_request(b, &s, narrowing, &view);
     if (status != ST_OK)
         return status;
     struct tree_node *n = view.entries == NULL ? NULL : tree_first(view.entries);

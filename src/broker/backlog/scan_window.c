@@ -743,16 +743,10 @@ admit_walk(struct broker *b, const struct scan_selection *s)
 }
 
 enum status
-scan_window_request(struct broker *b, const struct scan_selection *s, struct window_view *ret_view)
-{
-    return scan_window_request_narrow(b, s, (struct scan_narrowing){.min_ready_ms = 0}, ret_view);
-}
-
-enum status
-scan_window_request_narrow(struct broker *b,
-                           const struct scan_selection *s,
-                           struct scan_narrowing narrowing,
-                           struct window_view *ret_view)
+scan_window_request(struct broker *b,
+                    const struct scan_selection *s,
+                    struct scan_narrowing narrowing,
+                    struct window_view *ret_view)
 {
     struct scan_window *w = find_window(b, s, narrowing);
     *ret_view = (struct window_view){.entries = NULL};

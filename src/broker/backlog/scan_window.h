@@ -97,13 +97,7 @@ struct window_view {
     struct uuid horizon;
 };
 
-/* Stores in *ret_view a complete scan window that covers at least the first part of the
- * selection, in the direction of the scan. Returns ST_AGAIN while the scan window is
- * being filled, and has the other errors of scan_range(). */
-enum status scan_window_request(struct broker *b,
-                                const struct scan_selection *selection,
-                                struct window_view *ret_view) MUST_USE;
-
+/* The exceptions to invariant W1 that a requester accepts. A zeroed struct has none. */
 struct scan_narrowing {
     uint64_t min_ready_ms; /* Messages with an earlier ready time may be omitted. */
     /* If set, the search may end at the first selected message. It reads the key segments of
@@ -112,11 +106,13 @@ struct scan_narrowing {
     struct slice likely_key;
 };
 
-/* Works like scan_window_request(), but with these exceptions to invariant W1. */
-enum status scan_window_request_narrow(struct broker *b,
-                                       const struct scan_selection *s,
-                                       struct scan_narrowing narrowing,
-                                       struct window_view *ret_view) MUST_USE;
+/* Stores in *ret_view a complete scan window that covers at least the first part of the
+ * selection, in the direction of the scan. Returns ST_AGAIN while the scan window is
+ * being filled, and has the other errors of scan_range(). */
+enum status scan_window_request(struct broker *b,
+                                const struct scan_selection *s,
+                                struct scan_narrowing narrowing,
+                                struct window_view *ret_view) MUST_USE;
 
 /* Returns the first entry with an id of at least *id, or the last entry with an id of
  * at most *id if is_backward is true. Returns NULL if there is none. */

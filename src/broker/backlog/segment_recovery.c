@@ -61,10 +61,7 @@ page_in_chunk(struct broker *b,
     struct stored_message stored;
     enum reader_result result;
     page_in_begin(&builder, g, capacity);
-    for (;;) { /* bound: the messages of one chunk */
-        result = backlog_reader_next(b, &r->reader, g, &stored);
-        if (result != READER_MESSAGE && result != READER_CORRUPT_BODY)
-            break;
+    while ((result = backlog_reader_next(b, &r->reader, g, &stored)) == READER_MESSAGE) {
         if (!backlog_is_stats(g) && !page_in_add(&builder, g, &stored, true)) {
             backlog_reader_seek(b, &r->reader, g, stored.offset, CHUNK_BYTES);
             break;

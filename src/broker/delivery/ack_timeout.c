@@ -53,9 +53,10 @@ ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq)
 }
 
 void
-ack_timeout_start(struct broker *b, struct leader_queue *lq)
+ack_timeout_start(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    if (!timer_is_set(queue_timer_peek(lq, TIMER_ACKS)))
+    m->delivered_ms = b->clock.time_ms;
+    if (timeout_ms(lq) > 0 && !timer_is_set(queue_timer_peek(lq, TIMER_ACKS)))
         timer_set(b, queue_timer(lq, TIMER_ACKS), b->clock.time_ms + timeout_ms(lq));
 }
 

@@ -30,9 +30,8 @@ void ack_timeouts_begin(struct broker *b, struct leader_queue *lq);
 /* Schedules a check of all unacked messages. Call it after the queue's settings have changed. */
 void ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq);
 
-/* Schedules the timeout of a message that has just been delivered. The queue's ack-timeout-secs
- * must not be 0. */
-void ack_timeout_start(struct broker *b, struct leader_queue *lq);
+/* Records that m is delivered now, and schedules its timeout if the queue has one. */
+void ack_timeout_start(struct broker *b, struct leader_queue *lq, struct message *m);
 
 /* Requeues or dead-letters the overdue messages until the current turn ends, and
  * notifies their consumers. The caller must call dispatch(). */

@@ -65,19 +65,14 @@ unsent_bytes(const struct client *c)
     return c->charged > c->sent ? c->charged - c->sent : 0;
 }
 
-static inline uint64_t
-link_window_bytes(const struct consumer *consumer)
-{
-    return consumer->has_large_window ? LIMIT_PENDING_BYTES : LIMIT_LINK_UNSENT_BYTES;
-}
-
 static inline bool
 may_emit(const struct consumer *consumer)
 {
     const struct client *c = consumer->client;
     uint64_t unsent = unsent_bytes(c);
-    uint64_t max = c->policy->is_link ? link_window_bytes(consumer)
-                                      : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
+    uint64_t link_max = consumer->has_large_window ? LIMIT_PENDING_BYTES : LIMIT_LINK_UNSENT_BYTES;
+    uint64_t max =
+        c->policy->is_link ? link_max : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
 
@@ -277,14 +272,6 @@ consumer_set_stalls(struct consumer *consumer, uint8_t stalls)
     consumer->stalls = stalls;
 }
 
-static void
-start_ack_timeout(struct broker *b, struct leader_queue *lq, struct message *m)
-{
-    m->delivered_ms = b->clock.time_ms;
-    if (lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0)
-        ack_timeout_start(b, lq);
-}
-
 void
 consumer_unrestrict(struct broker *b, struct consumer *consumer)
 {
@@ -292,7 +279,7 @@ consumer_unrestrict(struct broker *b, struct consumer *consumer)
      * for this consumer to settle its other messages (broker/delivery/isolation.h). Such a
      * message can be sent now, so its ack timeout starts now. */
     if (consumer->restriction == RESTRICTION_DRAINING && consumer->next_emit != NULL)
-        start_ack_timeout(b, consumer->lq, consumer->next_emit);
+        ack_timeout_start(b, consumer->lq, consumer->next_emit);
     consumer->restriction = RESTRICTION_NONE;
     timer_cancel(b, &consumer->restriction_end);
 }
@@ -387,7 +374,7 @@ assign(struct broker *b, struct leader_queue *lq, struct message *m, struct cons
     }
     m->is_unseen = true;
     m->awaits_target = false;
-    start_ack_timeout(b, lq, m);
+    ack_timeout_start(b, lq, m);
     lq->queue->totals.delivered++;
     lq->queue->totals.redelivered += m->deliveries > 1;
     /* A consumer is ready only when it has no unsent messages. */

@@ -11,12 +11,6 @@
 
 #include <assert.h>
 
-static void
-await_end(struct broker *b, struct leader_queue *lq, uint64_t until_ms)
-{
-    timer_advance(b, queue_timer(lq, TIMER_LEASES), until_ms);
-}
-
 void
 leases_schedule(struct broker *b, struct leader_queue *lq)
 {
@@ -41,7 +35,7 @@ set_lease(struct broker *b,
         message_lease(b->state, m, lease, timestamp_ms);
     else
         message_extend(b->state, m, lease);
-    await_end(b, lq, lease->until_ms);
+    timer_advance(b, queue_timer(lq, TIMER_LEASES), lease->until_ms);
     /* A selective consumer may want the next message with the same key. */
     if (lq->ready_selective > 0)
         dispatch_soon(b, lq);

@@ -339,24 +339,11 @@ mark_all_unseen(const struct session *x)
         CONTAINER_OF(node, struct message, in_unacked)->is_unseen = true;
 }
 
-/* Requeues the messages that an AMQP client may have received before its node was lost. This
- * function and the next two stop when the session has only `kept` messages. */
-static void
-return_all_of_lost_node(struct broker *b, const struct session *x, uint32_t kept)
-{
-    LIST_FOREACH_SAFE (node, &x->unacked) {
-        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-        if (x->unacked_count <= kept)
-            break;
-        if (!m->is_unseen)
-            (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_NODE_LOST);
-    }
-}
-
-/* Requeues the messages that a consumer may have received before its credential was
- * revoked or its queue was closed for a move. These messages did not cause the end of
- * the session, so their deliveries count neither as failures nor as consumer crashes.
- * `kind` is the event to add to each message's history (enum msg_history_kind). */
+/* Requeues the messages that a consumer may have received at their old positions. These messages did
+ * not cause the end of the session, so their deliveries count neither as failures nor as consumer
+ * crashes. After the loss of a node, they use up no attempt either. `kind` is the event to add to each
+ * message's history (enum msg_history_kind). This function and the next stop when the session has
+ * only `kept` messages. */
 static void
 return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind, uint32_t kept)
 {
@@ -364,7 +351,9 @@ return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind, 
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (x->unacked_count <= kept)
             break;
-        if (!m->is_unseen)
+        if (!m->is_unseen && kind == MSG_HISTORY_NODE_LOST)
+            (void)requeue_at_position(b, m, RETURN_EXCUSED, kind);
+        else if (!m->is_unseen)
             (void)requeue_interrupted(b, m, kind);
     }
 }
@@ -428,7 +417,7 @@ return_all_sent(struct broker *b,
     else if (has_detached && on_close == CLOSE_FAILS_OLDEST)
         return_all_detached(b, consumer);
     else if (x->is_link && ending == ENDING_LOST && consumer->link_end == LINK_END_NODE_LOST)
-        return_all_of_lost_node(b, x, kept);
+        return_all_interrupted(b, x, MSG_HISTORY_NODE_LOST, kept);
     else if (on_close == CLOSE_RESTORES)
         return_all_restored(b, x, history_kind_of(x, ending), kept);
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))

@@ -5,7 +5,7 @@
 #include "broker/admin/admin.h"
 #include "broker/admin/audit.h"
 #include "broker/admin/operate.h"
-#include "broker/backlog/compaction.h"
+#include "broker/backlog/pager.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"

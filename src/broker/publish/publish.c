@@ -50,21 +50,17 @@ key_of(const struct publish_fields *publish)
     return slice_of(publish_job_id(publish).data - f->attributes_size - f->key_size, f->key_size);
 }
 
-static const struct dedup *
-find_dedup(const struct broker *b, const struct queue *q, const struct publish_fields *publish)
-{
-    uint8_t buffer[DEDUP_SCOPED_BYTES];
-    uint64_t now_ms = b->clock.time_ms;
-    return dedup_find(
-        q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer), now_ms);
-}
-
 const struct dedup *
 publish_find_original(const struct broker *b,
                       const struct queue *q,
                       const struct publish_fields *publish)
 {
-    return publish->dedup_size == 0 ? NULL : find_dedup(b, q, publish);
+    uint8_t buffer[DEDUP_SCOPED_BYTES];
+    uint64_t now_ms = b->clock.time_ms;
+    if (publish->dedup_size == 0)
+        return NULL;
+    return dedup_find(
+        q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer), now_ms);
 }
 
 /* Returns what a publish with a job id would do. Stores the pending job's message id in *ret_id. */

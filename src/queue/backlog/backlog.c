@@ -110,10 +110,8 @@ backlog_segment_put(struct backlog_segment *g)
     mem_free(g);
 }
 
-/* Adds the segment's messages to the counters if sign is 1. If sign is UINT64_MAX, the
- * unsigned arithmetic subtracts them. */
-static void
-add_counts(struct queue_counts *counts, const struct backlog_segment *g, uint64_t sign)
+void
+backlog_count(struct queue_counts *counts, const struct backlog_segment *g, uint64_t sign)
 {
     uint64_t dead = g->stream.kind == BACKLOG_DEAD ? g->left.messages : 0;
     counts->messages += sign * g->left.messages;
@@ -130,13 +128,7 @@ add_counts(struct queue_counts *counts, const struct backlog_segment *g, uint64_
     counts->segment_bytes += sign * g->size_bytes;
 }
 
-void
-backlog_count(struct queue_counts *counts, const struct backlog_segment *g)
-{
-    add_counts(counts, g, 1);
-}
-
-/* Works like add_counts() for a statistics segment. Its file counts towards no quota. */
+/* Works like backlog_count() for a statistics segment. Its file counts towards no quota. */
 static void
 count_stats(struct state *s, struct queue *q, const struct backlog_segment *g, uint64_t sign)
 {
@@ -157,7 +149,7 @@ backlog_swap(struct state *s,
     } else if (old != NULL) {
         tree_remove(&q->segments, &old->in_segments);
         tree_remove(&q->streams, &old->in_streams);
-        add_counts(&q->counts, old, UINT64_MAX);
+        backlog_count(&q->counts, old, UINT64_MAX);
         s->backlog_segments--;
         s->backlog_bytes -= old->size_bytes;
         charges_apply(&s->accounts, old->charges, ACCOUNT_BACKLOG, UINT64_MAX);
@@ -168,7 +160,7 @@ backlog_swap(struct state *s,
     } else if (now != NULL) {
         tree_insert(&q->segments, &now->in_segments);
         tree_insert(&q->streams, &now->in_streams);
-        add_counts(&q->counts, now, 1);
+        backlog_count(&q->counts, now, 1);
         s->backlog_segments++;
         subset_add(q, SUBSET_BACKLOGS);
         s->backlog_bytes += now->size_bytes;

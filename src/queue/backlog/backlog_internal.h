@@ -27,8 +27,9 @@ void backlog_swap(struct state *s,
                   struct backlog_segment *old,
                   struct backlog_segment *now);
 
-/* Adds the remaining messages of a segment to a queue's counters. */
-void backlog_count(struct queue_counts *counts, const struct backlog_segment *g);
+/* Adds the remaining messages of a segment to a queue's counters if sign is 1. If sign is
+ * UINT64_MAX, the unsigned arithmetic subtracts them. */
+void backlog_count(struct queue_counts *counts, const struct backlog_segment *g, uint64_t sign);
 
 /* Returns true if the queue can have segments of this stream. */
 bool backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream);

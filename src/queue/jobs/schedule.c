@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/text/cron.h"
 #include "base/text/text.h"
+#include "base/topic_name.h"
 #include "encoding/json_attributes.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
@@ -307,11 +308,9 @@ schedule_undo(struct schedule *old, struct schedule *now)
 bool
 schedule_name_is_valid(struct slice name)
 {
-    for (size_t i = 0; i < name.size; i++) {
-        uint8_t c = ascii_to_lower(name.data[i]);
-        if ((c < 'a' || c > 'z') && !ascii_is_digit(c) && c != '-' && c != '_' && c != '.')
+    for (size_t i = 0; i < name.size; i++)
+        if (!name_allows_byte(name.data[i]))
             return false;
-    }
     return name.size > 0 && name.size <= SCHEDULE_NAME_MAX_BYTES;
 }
 

@@ -486,7 +486,8 @@ START_TEST(a_search_of_all_queues_skips_those_without_segments)
     struct scan_selection all = {.class = SCAN_FOR_HANDLES, .has_live = true};
     struct window_view view;
     uint64_t steps = work_turn_steps(n.w.b);
-    ck_assert_int_eq(scan_window_request(n.w.b, &all, &view), ST_OK);
+    ck_assert_int_eq(
+        scan_window_request(n.w.b, &all, (struct scan_narrowing){.min_ready_ms = 0}, &view), ST_OK);
     ck_assert_uint_eq(work_turn_steps(n.w.b), steps);
     ck_assert_ptr_null(subset_next(n.w.state, SUBSET_BACKLOGS, NULL));
 }
