@@ -428,9 +428,10 @@ put_fish(struct bytes *out)
 }
 
 enum ctl_exit
-ctl_completion(const struct options *o, int argc, char **argv)
+ctl_completion(const struct options *o, char **argv)
 {
     struct bytes text = {0};
+    int argc = words_count(argv);
     if (argc == 1 && strcmp(argv[0], "bash") == 0)
         put_bash(&text);
     else if (argc == 1 && strcmp(argv[0], "zsh") == 0)

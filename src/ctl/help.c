@@ -271,11 +271,12 @@ put_json(struct bytes *out,
 }
 
 enum ctl_exit
-ctl_help(const struct options *o, int argc, char **argv)
+ctl_help(const struct options *o, char **argv)
 {
     struct bytes text = {0};
     struct bytes json = {0};
     int used = 0;
+    int argc = words_count(argv);
     const struct command_def *c = table_find(argc, argv, &used);
     const struct ctl_noun *n = argc > 0 ? table_find_noun(argv[0]) : NULL;
     bool is_alone = n != NULL && c != NULL && c->verb == NULL && table_next(c) != NULL &&

@@ -167,13 +167,13 @@ confirm_command(const struct options *o, const struct command_def *c, const char
 }
 
 static enum ctl_exit
-call(const struct options *o, const struct command_def *c, int argc, char **argv, int used)
+call(const struct options *o, const struct command_def *c, char **argv, int used)
 {
     const struct ctl_handlers *h = table_handlers(c);
     bool needs_task =
         (o->given[OPTION_RATE] || o->has_no_wait) && (command_transports(c) & ON_SOCKET) != 0;
     if (o->state->is_client && h->wss_cb != NULL && !needs_task) {
-        enum ctl_exit code = h->wss_cb(o, argc - used, argv + used);
+        enum ctl_exit code = h->wss_cb(o, argv + used);
         /* If the handler has set request_cb, the server replied that the operation must
          * run as a background task. Run the command again below in that case. */
         if (o->state->request_cb == NULL)
@@ -182,8 +182,8 @@ call(const struct options *o, const struct command_def *c, int argc, char **argv
     if (o->state->is_client)
         o->state->request_cb = admin_request_remote;
     if (h->run_cb != NULL)
-        return h->run_cb(o, argc - used, argv + used);
-    return ctl_control(o, argc, (const char *const *)argv);
+        return h->run_cb(o, argv + used);
+    return ctl_control(o, (const char *const *)argv);
 }
 
 /* Moves the queue's name between --queue and the first argument, to the place where c defines it.
@@ -237,6 +237,7 @@ run_command(struct options *o, const struct command_def *c, int argc, char **arg
     struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
     argc = used + place_queue(o, c, argc - used, argv + used);
+    argv[argc] = NULL;
     enum ctl_exit code = check_arguments(o, c, argc - used, argv + used);
     if (code == CTL_DONE)
         code = check_filter(o, c);
@@ -245,9 +246,9 @@ run_command(struct options *o, const struct command_def *c, int argc, char **arg
     if (code == CTL_DONE)
         code = choose_transport(o, c, &target, &https);
     if (code == CTL_DONE)
-        code = confirm_command(o, c, argc > used ? argv[used] : NULL);
+        code = confirm_command(o, c, argv[used]);
     if (code == CTL_DONE)
-        code = call(o, c, argc, argv, used);
+        code = call(o, c, argv, used);
     o->state->https = NULL;
     explicit_bzero(&https, sizeof https);
     target_fini(&target);
@@ -366,12 +367,14 @@ ctl_run(int argc, char **argv)
         /* Treat "NOUN help" as a request for help only if it matches no command. "pub
          * help" publishes the text "help". */
         bool is_noun_help = c == NULL && count == 2 && strcmp(argv[1], "help") == 0;
+        if (is_noun_help)
+            argv[1] = NULL;
         if (o.is_version)
             code = run_version(&o);
         else if (o.is_help || is_noun_help)
-            code = ctl_help(&o, is_noun_help ? 1 : count, argv);
+            code = ctl_help(&o, argv);
         else if (c == NULL && count > 0 && strcmp(argv[0], "completion") == 0)
-            code = ctl_completion(&o, count - 1, argv + 1);
+            code = ctl_completion(&o, argv + 1);
         else if (c == NULL)
             code = fail_unknown_command(&o, count, argv);
         else

@@ -10,6 +10,6 @@ int ctl_run(int argc, char **argv);
 
 /* Prints the completion script for the shell named in argv, or returns CTL_USAGE. The
  * help does not list this command. */
-enum ctl_exit ctl_completion(const struct options *o, int argc, char **argv);
+enum ctl_exit ctl_completion(const struct options *o, char **argv);
 
 #endif

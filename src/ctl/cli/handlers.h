@@ -6,9 +6,9 @@
 #include "ctl/cli/options.h"
 
 /* Runs a command whose arguments have been checked against its definition. argv
- * contains the arguments after the noun and verb. Prints the result or an error, and
+ * contains the arguments after the noun and verb, and then NULL. Prints the result or an error, and
  * returns the exit code. */
-typedef enum ctl_exit ctl_handler_cb(const struct options *o, int argc, char **argv);
+typedef enum ctl_exit ctl_handler_cb(const struct options *o, char **argv);
 
 /* Queries the node or queue, and appends a confirmation prompt to out. On failure,
  * prints an error and returns the exit code. */

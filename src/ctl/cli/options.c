@@ -3,6 +3,15 @@
 
 #include <string.h>
 
+int
+words_count(char *const *words)
+{
+    int count = 0;
+    while (words[count] != NULL)
+        count++;
+    return count;
+}
+
 enum ctl_exit
 options_parse(
     int argc, char **argv, struct ctl_state *state, struct options *ret_options, int *ret_count)
@@ -29,6 +38,7 @@ options_parse(
             o->is_json = true;
     if (argc > 1 && !options_read(o, SCOPE_CLI, (size_t)argc - 1, argv + 1, argv, &count, error))
         return ctl_fail(o, CTL_USAGE, "%s", error);
+    argv[count] = NULL;
     *ret_count = (int)count;
     return CTL_DONE;
 }

@@ -5,8 +5,14 @@
 #include "command/options.h"
 #include "ctl/cli/output.h"
 
+/* Builds a list of words that ends with NULL, such as a command for a node. */
+#define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+/* Returns the number of words before the NULL. */
+int words_count(char *const *words);
+
 /* Parses the options anywhere in argv before "--". Moves the remaining arguments to the
- * front of argv and returns their number in ret_count. On failure, prints an error and
+ * front of argv, ends them with NULL, and returns their number in ret_count. On failure, prints an error and
  * returns the exit code. Even then, ret_options contains the options parsed so far, and
  * its is_json is correct. */
 enum ctl_exit options_parse(int argc,

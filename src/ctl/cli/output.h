@@ -53,7 +53,6 @@ struct ctl_state {
     /* If it is set, control_request() calls this function instead of using the control
      * socket. */
     enum ctl_exit (*request_cb)(const struct options *o,
-                                int argc,
                                 const char *const *argv,
                                 struct control_reply *ret_reply);
     /* If it is set, a backup or import calls this function whenever it has advanced. */

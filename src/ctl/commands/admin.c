@@ -43,10 +43,10 @@ send_to_node(struct admin *a, struct slice request)
     only.given[OPTION_QUEUE] = a->options->given[OPTION_QUEUE];
     bytes_put_slice(&text, request);
     bytes_put_u8(&text, 0);
-    const char *words[] = {"admin", a->is_for_events ? "events" : "request",
-                           (const char *)text.data};
     control_reply_fini(&a->answer);
-    enum ctl_exit code = control_request(&only, 3, words, &a->answer);
+    enum ctl_exit code = control_request(
+        &only, WORDS("admin", a->is_for_events ? "events" : "request", (const char *)text.data),
+        &a->answer);
     bytes_fini(&text);
     if (code == CTL_DONE && a->answer.exit != CTL_DONE)
         code = control_print(&only, &a->answer);
@@ -350,37 +350,32 @@ get_message(const struct options *o, const char *id, bool is_dead)
 }
 
 enum ctl_exit
-ctl_msg_get(const struct options *o, int argc, char **argv)
+ctl_msg_get(const struct options *o, char **argv)
 {
-    (void)argc;
     return get_message(o, argv[0], false);
 }
 
 enum ctl_exit
-ctl_msg_delete(const struct options *o, int argc, char **argv)
+ctl_msg_delete(const struct options *o, char **argv)
 {
-    (void)argc;
     return admin_command(o, "delmsg", argv[0], "the message is deleted");
 }
 
 enum ctl_exit
-ctl_dlq_get(const struct options *o, int argc, char **argv)
+ctl_dlq_get(const struct options *o, char **argv)
 {
-    (void)argc;
     return get_message(o, argv[0], true);
 }
 
 enum ctl_exit
-ctl_dlq_move(const struct options *o, int argc, char **argv)
+ctl_dlq_move(const struct options *o, char **argv)
 {
-    (void)argc;
     return admin_command(o, "movetodlq", argv[0], "the message is in the dead-letter queue");
 }
 
 enum ctl_exit
-ctl_dlq_delete(const struct options *o, int argc, char **argv)
+ctl_dlq_delete(const struct options *o, char **argv)
 {
-    (void)argc;
     return admin_command(o, "deldlqmsg", argv[0], "the message is deleted");
 }
 

@@ -43,7 +43,6 @@ enum ctl_exit admin_exchange(struct admin *a, struct slice request) MUST_USE;
 /* Implements control_request() over a new WebSocket connection, for a command with a
  * noun and a verb. */
 enum ctl_exit admin_request_remote(const struct options *o,
-                                   int argc,
                                    const char *const *argv,
                                    struct control_reply *ret_reply) MUST_USE;
 

@@ -201,33 +201,31 @@ redrive_one(struct bulk *b, const char *id)
 }
 
 enum ctl_exit
-ctl_dlq_redrive(const struct options *o, int argc, char **argv)
+ctl_dlq_redrive(const struct options *o, char **argv)
 {
     struct bulk b = {.o = o, .cmd = "redrive", .done = "redriven"};
     bool has_count = o->given[OPTION_COUNT];
-    if ((argc > 0) + o->is_all + has_count != 1 || (argc > 0 && o->filter != NULL))
+    if ((argv[0] != NULL) + o->is_all + has_count != 1 || (argv[0] != NULL && o->filter != NULL))
         return ctl_fail(o, CTL_USAGE,
                         "specify exactly one of ID, --all and --count; --filter "
                         "requires --all or --count");
     if (filter_has_origin(o))
         return pass_to_node(o);
-    return argc == 0 ? run_bulk(&b) : redrive_one(&b, argv[0]);
+    return argv[0] == NULL ? run_bulk(&b) : redrive_one(&b, argv[0]);
 }
 
 enum ctl_exit
-ctl_dlq_purge(const struct options *o, int argc, char **argv)
+ctl_dlq_purge(const struct options *o, char **argv)
 {
     struct bulk b = {.o = o, .cmd = "purge", .target = "dlq", .done = "purged"};
-    (void)argc;
     (void)argv;
     return run_bulk(&b);
 }
 
 enum ctl_exit
-ctl_msg_purge(const struct options *o, int argc, char **argv)
+ctl_msg_purge(const struct options *o, char **argv)
 {
     struct bulk b = {.o = o, .cmd = "purge", .done = "purged"};
-    (void)argc;
     (void)argv;
     b.target = o->is_all ? "all" : "waiting";
     return run_bulk(&b);
@@ -240,10 +238,9 @@ ctl_msg_purge(const struct options *o, int argc, char **argv)
 static enum ctl_exit
 count_via_node(const struct options *o, const char *noun, uint64_t *ret_count, struct bytes *name)
 {
-    const char *words[] = {noun, "purge"};
     struct control_reply a;
     struct json_object parsed;
-    enum ctl_exit code = control_request(o, 2, words, &a);
+    enum ctl_exit code = control_request(o, WORDS(noun, "purge"), &a);
     if (code != CTL_DONE)
         return code;
     json_object_init(&parsed);

@@ -314,19 +314,17 @@ list_messages(const struct options *o, struct page_cursor *p)
 }
 
 enum ctl_exit
-ctl_msg_list(const struct options *o, int argc, char **argv)
+ctl_msg_list(const struct options *o, char **argv)
 {
     struct page_cursor pages = {.cmd = "getmsgs"};
-    (void)argc;
     (void)argv;
     return list_messages(o, &pages);
 }
 
 enum ctl_exit
-ctl_dlq_list(const struct options *o, int argc, char **argv)
+ctl_dlq_list(const struct options *o, char **argv)
 {
     struct page_cursor pages = {.cmd = "getdlqmsgs", .is_dead = true};
-    (void)argc;
     (void)argv;
     enum ctl_exit code = filter_put(o, true, &pages.filter);
     if (code == CTL_DONE)
@@ -364,10 +362,9 @@ print_live(const struct options *o, const struct json_object *fields)
 }
 
 enum ctl_exit
-ctl_stats_live(const struct options *o, int argc, char **argv)
+ctl_stats_live(const struct options *o, char **argv)
 {
     struct admin a;
-    (void)argc;
     (void)argv;
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
@@ -428,15 +425,13 @@ run_day(const struct options *o,
 }
 
 enum ctl_exit
-ctl_stats_day(const struct options *o, int argc, char **argv)
+ctl_stats_day(const struct options *o, char **argv)
 {
-    return run_day(o, argc > 0 ? argv[0] : NULL, "\"cmd\":\"getstats\",\"average\"", o->is_average,
-                   &COUNTERS);
+    return run_day(o, argv[0], "\"cmd\":\"getstats\",\"average\"", o->is_average, &COUNTERS);
 }
 
 enum ctl_exit
-ctl_usage_day(const struct options *o, int argc, char **argv)
+ctl_usage_day(const struct options *o, char **argv)
 {
-    return run_day(o, argc > 0 ? argv[0] : NULL, "\"cmd\":\"getusage\",\"totals\"", o->is_totals,
-                   &USAGE);
+    return run_day(o, argv[0], "\"cmd\":\"getusage\",\"totals\"", o->is_totals, &USAGE);
 }

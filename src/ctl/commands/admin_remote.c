@@ -26,15 +26,15 @@ put_options(const struct options *o, struct json_writer *w)
 }
 
 static enum ctl_exit
-put_request(const struct options *o, int argc, const char *const *argv, struct bytes *out)
+put_request(const struct options *o, const char *const *argv, struct bytes *out)
 {
     struct json_writer w = {.out = out, .need_comma = true};
     bytes_printf(out, "{\"cmd\":\"%s %s\",\"text\":true", argv[0], argv[1]);
-    if (argc > 2)
+    if (argv[2] != NULL)
         json_put_string(&w, "name", argv[2]);
     put_options(o, &w);
     json_object_begin(&w, "settings");
-    for (int i = 3; i < argc; i++) {
+    for (int i = 3; argv[2] != NULL && argv[i] != NULL; i++) {
         char name[64] = "";
         size_t size = strspn(argv[i], "abcdefghijklmnopqrstuvwxyz-");
         if (argv[i][size] != '=' || size >= sizeof name)
@@ -67,7 +67,6 @@ reply_of(const struct json_object *reply)
 
 enum ctl_exit
 admin_request_remote(const struct options *o,
-                     int argc,
                      const char *const *argv,
                      struct control_reply *ret_reply)
 {
@@ -76,7 +75,7 @@ admin_request_remote(const struct options *o,
     json_object_init(&a.fields);
     enum ctl_exit code = login_connect_for_command(o, &a.client);
     if (code == CTL_DONE)
-        code = put_request(o, argc, argv, &request);
+        code = put_request(o, argv, &request);
     if (code == CTL_DONE)
         code = admin_exchange(&a, slice_of(request.data, request.size));
     if (code == CTL_DONE)
@@ -90,16 +89,15 @@ admin_request_remote(const struct options *o,
  * connection of a client that waits for a server command, so the command is repeated on
  * a new connection in that case. */
 enum ctl_exit
-ctl_remote_query(const struct options *o, int argc, char **argv)
+ctl_remote_query(const struct options *o, char **argv)
 {
-    const char *words[] = {o->state->command->noun, o->state->command->verb, argv[0]};
+    const char *const *words = WORDS(o->state->command->noun, o->state->command->verb, argv[0]);
     struct control_reply reply = {.exit = CTL_FAILED};
-    (void)argc;
     ctl_silence(o, true);
-    enum ctl_exit code = admin_request_remote(o, 3, words, &reply);
+    enum ctl_exit code = admin_request_remote(o, words, &reply);
     ctl_silence(o, false);
     if (code == CTL_UNREACHABLE)
-        code = admin_request_remote(o, 3, words, &reply);
+        code = admin_request_remote(o, words, &reply);
     else if (code != CTL_DONE)
         (void)ctl_fail(o, code, "%s", o->state->silenced);
     if (code == CTL_DONE)

@@ -89,14 +89,13 @@ put_writable(const struct json_object *getcfg, struct json_writer *w, struct byt
 }
 
 enum ctl_exit
-ctl_queue_show(const struct options *o, int argc, char **argv)
+ctl_queue_show(const struct options *o, char **argv)
 {
     struct admin a;
     struct bytes request = {0};
     struct bytes json = {0};
     struct bytes text = {0};
     struct json_writer w = {.out = &json, .need_comma = true};
-    (void)argc;
     /* log_in() accepts only a name that needs no escaping. */
     bytes_printf(&request, "{\"cmd\":\"queue show\",\"text\":true,\"name\":\"%s\"}", argv[0]);
     enum ctl_exit code = log_in(&a, o, argv[0]);
@@ -124,9 +123,9 @@ ctl_queue_show(const struct options *o, int argc, char **argv)
 
 /* Splits each SETTING=VALUE argument in place, by replacing "=" with NUL. */
 static enum ctl_exit
-split_arguments(const struct options *o, int count, char **names)
+split_arguments(const struct options *o, char **names)
 {
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; names[i] != NULL; i++) {
         char *equals = strchr(names[i], '=');
         if (equals == NULL)
             return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE", names[i]);
@@ -187,17 +186,17 @@ check_change(const struct admin *a, const char *name)
 }
 
 static void
-put_new_values(struct json_writer *w, int argc, char **argv)
+put_new_values(struct json_writer *w, char **argv)
 {
     uint64_t number = 0;
-    for (int i = 1; i < argc && parse_new_value(argv[i], &number); i++)
+    for (int i = 1; argv[i] != NULL && parse_new_value(argv[i], &number); i++)
         json_put_u64(w, argv[i], number);
 }
 
 /* Sends setcfg, and prints the new values with the old ones from the getcfg reply in
  * `a`. argv contains the queue's name and then the checked arguments. */
 static enum ctl_exit
-change_settings(struct admin *a, int argc, char **argv)
+change_settings(struct admin *a, char **argv)
 {
     struct bytes request = {0};
     struct bytes json = {0};
@@ -207,10 +206,10 @@ change_settings(struct admin *a, int argc, char **argv)
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", argv[0]);
     json_object_begin(&w, "settings");
-    put_new_values(&w, argc, argv);
+    put_new_values(&w, argv);
     json_object_end(&w);
     json_object_begin(&w, "before");
-    for (int i = 1; i < argc; i++) {
+    for (int i = 1; argv[i] != NULL; i++) {
         struct slice old = value_of(json_find(&a->fields, argv[i]));
         json_put_raw(&w, argv[i], old);
         bytes_printf(&text, "%s%-28s ", i > 1 ? "\n" : "", argv[i]);
@@ -224,7 +223,7 @@ change_settings(struct admin *a, int argc, char **argv)
     json_write_begin(&w, &request);
     json_object_begin(&w, NULL);
     json_put_string(&w, "cmd", "setcfg");
-    put_new_values(&w, argc, argv);
+    put_new_values(&w, argv);
     json_object_end(&w);
     enum ctl_exit code = CTL_DONE;
     if (a->options->is_dry_run)
@@ -240,33 +239,33 @@ change_settings(struct admin *a, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_queue_set(const struct options *o, int argc, char **argv)
+ctl_queue_set(const struct options *o, char **argv)
 {
     struct admin a;
-    enum ctl_exit code = split_arguments(o, argc - 1, argv + 1);
+    enum ctl_exit code = split_arguments(o, argv + 1);
     if (code != CTL_DONE)
         return code;
     code = log_in(&a, o, argv[0]);
     if (code == CTL_DONE)
         code = admin_send_request(&a, slice_from_text(GETCFG));
-    for (int i = 1; i < argc && code == CTL_DONE; i++)
+    for (int i = 1; argv[i] != NULL && code == CTL_DONE; i++)
         code = check_change(&a, argv[i]);
     if (code == CTL_DONE)
-        code = change_settings(&a, argc, argv);
+        code = change_settings(&a, argv);
     admin_end(&a);
     return code;
 }
 
 /* Asks for confirmation if a dry run of the command has a warning. */
 static enum ctl_exit
-confirm_deletion(const struct options *o, int count, const char *const *words)
+confirm_deletion(const struct options *o, const char *const *words)
 {
     struct options dry = *o;
     struct control_reply reply;
     struct json_object parsed;
     char question[512];
     dry.is_dry_run = dry.given[OPTION_DRY_RUN] = true;
-    enum ctl_exit code = control_request(&dry, count, words, &reply);
+    enum ctl_exit code = control_request(&dry, words, &reply);
     if (code != CTL_DONE)
         return code;
     json_object_init(&parsed);
@@ -286,16 +285,16 @@ confirm_deletion(const struct options *o, int count, const char *const *words)
 }
 
 enum ctl_exit
-ctl_set(const struct options *o, int argc, char **argv)
+ctl_set(const struct options *o, char **argv)
 {
-    const char **words = mem_calloc((size_t)argc + 2, sizeof *words);
+    size_t count = (size_t)words_count(argv);
+    const char **words = mem_calloc(count + 3, sizeof *words);
     words[0] = o->state->command->noun;
     words[1] = o->state->command->verb;
-    memcpy(words + 2, argv, (size_t)argc * sizeof *argv);
-    enum ctl_exit code =
-        ctl_can_ask(o) && !o->is_dry_run ? confirm_deletion(o, argc + 2, words) : CTL_DONE;
+    memcpy(words + 2, argv, count * sizeof *argv);
+    enum ctl_exit code = ctl_can_ask(o) && !o->is_dry_run ? confirm_deletion(o, words) : CTL_DONE;
     if (code == CTL_DONE)
-        code = ctl_control(o, argc + 2, words);
+        code = ctl_control(o, words);
     mem_free(words);
     return code;
 }

@@ -242,8 +242,7 @@ receive_end(struct download *d)
 static enum ctl_exit
 download(struct download *d)
 {
-    const char *const words[] = {"backup", "stream"};
-    enum ctl_exit code = control_begin(d->o, 2, words, &d->call);
+    enum ctl_exit code = control_begin(d->o, WORDS("backup", "stream"), &d->call);
     if (code == CTL_DONE)
         code = read_reply(d);
     if (code != CTL_DONE)
@@ -452,7 +451,6 @@ static void
 record_backup(const struct options *o, uint64_t begun_ms)
 {
     char age[24];
-    const char *const words[] = {"backup", "record", age};
     struct control_reply reply = {.exit = CTL_FAILED};
     struct options plain = *o;
     plain.given[OPTION_WITH_ARCHIVE] = false;
@@ -460,15 +458,15 @@ record_backup(const struct options *o, uint64_t begun_ms)
     (void)snprintf(age, sizeof age, "%llu",
                    (unsigned long long)(now_monotonic_ms() - begun_ms) / 1000);
     ctl_advanced(o);
-    if (control_request(&plain, 3, words, &reply) != CTL_DONE || reply.exit != CTL_DONE)
+    if (control_request(&plain, WORDS("backup", "record", age), &reply) != CTL_DONE ||
+        reply.exit != CTL_DONE)
         ctl_note(o, "the backup is good, but the cluster has not recorded its time");
     control_reply_fini(&reply);
 }
 
 enum ctl_exit
-ctl_backup(const struct options *o, int argc, char **argv)
+ctl_backup(const struct options *o, char **argv)
 {
-    (void)argc;
     if (strcmp(argv[0], "-") == 0)
         return backup_to_stdout(o);
     uint64_t begun_ms = now_monotonic_ms();
@@ -479,22 +477,20 @@ ctl_backup(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_backup_verify(const struct options *o, int argc, char **argv)
+ctl_backup_verify(const struct options *o, char **argv)
 {
     const char *arguments[] = {"holdfastd", "--backup-check", argv[0], o->is_json ? "--json" : NULL,
                                NULL};
-    (void)argc;
     enum ctl_exit code = strcmp(argv[0], "-") == 0 ? CTL_DONE : ctl_check_file(o, argv[0]);
     return code == CTL_DONE ? daemon_command(o, arguments) : code;
 }
 
 enum ctl_exit
-ctl_restore(const struct options *o, int argc, char **argv)
+ctl_restore(const struct options *o, char **argv)
 {
     const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--restore", argv[0], "--config",
                                                    o->config};
     int count = 5;
-    (void)argc;
     if (o->config == NULL)
         return ctl_fail(o, CTL_USAGE,
                         "usage: holdfastctl restore FILE --config FILE [--queue NAME]");

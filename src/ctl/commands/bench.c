@@ -321,13 +321,12 @@ check_queue(const struct options *o)
 }
 
 enum ctl_exit
-ctl_bench(const struct options *o, int argc, char **argv)
+ctl_bench(const struct options *o, char **argv)
 {
     struct bench *b = mem_calloc(1, sizeof *b);
     bool is_broken = false;
     uint16_t close_code = CLOSE_NONE;
     bool is_left = false; /* True if a logout got no reply. That session ends when it times out. */
-    (void)argc;
     (void)argv;
     b->options = o;
     b->limit = o->count == 0 ? UINT64_MAX : o->count;

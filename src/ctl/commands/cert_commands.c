@@ -154,7 +154,7 @@ make_signed(const struct options *o, struct cert_request *r, const char *name)
 }
 
 enum ctl_exit
-ctl_cert_ca(const struct options *o, int argc, char **argv)
+ctl_cert_ca(const struct options *o, char **argv)
 {
     struct cert_request request = {.kind = CERT_CA, .days = o->days};
     struct paths paths;
@@ -167,17 +167,15 @@ ctl_cert_ca(const struct options *o, int argc, char **argv)
         (void)snprintf(common, sizeof common, "Holdfast CA %.48s", name);
         request.common = common;
     }
-    (void)argc;
     enum ctl_exit code = set_paths(o, argv[0], "ca", &paths);
     return code == CTL_DONE ? make(o, &request, &paths, NULL, NULL) : code;
 }
 
 enum ctl_exit
-ctl_cert_node(const struct options *o, int argc, char **argv)
+ctl_cert_node(const struct options *o, char **argv)
 {
     struct cert_request request = {.kind = CERT_NODE};
     char name[64];
-    (void)argc;
     if (!quantity_parse_integer(argv[0], &request.node_id) || request.node_id == 0 ||
         request.node_id > CERT_NODE_ID_MAX)
         return ctl_fail(o, CTL_USAGE, "'%s' is not a valid node id: use a positive integer",
@@ -187,10 +185,9 @@ ctl_cert_node(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_cert_server(const struct options *o, int argc, char **argv)
+ctl_cert_server(const struct options *o, char **argv)
 {
     struct cert_request request = {.kind = CERT_SERVER};
-    (void)argc;
     (void)argv;
     if (o->dns == NULL)
         return ctl_fail(o, CTL_USAGE,
@@ -199,14 +196,13 @@ ctl_cert_server(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_cert_show(const struct options *o, int argc, char **argv)
+ctl_cert_show(const struct options *o, char **argv)
 {
     char reason[CERT_REASON_MAX];
     char *pem = NULL;
     struct bytes json = {0};
     struct bytes text = {0};
     struct json_writer w;
-    (void)argc;
     enum ctl_exit code = ctl_check_file(o, argv[0]);
     if (code != CTL_DONE)
         return code;

@@ -25,8 +25,7 @@
 
 struct change {
     const struct options *o;
-    const char *words[WORDS_MAX];
-    int count;
+    const char *words[WORDS_MAX + 1];
     /* True to wait for the new node to catch up, even after the change is done. */
     bool must_catch_up;
     struct progress progress;
@@ -84,7 +83,7 @@ request_step(struct change *c, enum ctl_exit *ret_code)
     char state[sizeof c->state];
     memcpy(state, c->state, sizeof state);
     control_reply_fini(&c->reply);
-    *ret_code = control_request(c->o, c->count, c->words, &c->reply);
+    *ret_code = control_request(c->o, c->words, &c->reply);
     if (*ret_code != CTL_DONE)
         return false;
     read_reply(c);
@@ -121,8 +120,9 @@ fail_stalled(struct change *c)
                         "there (see its log), that the address matches its cluster-listen, that "
                         "the leader, node %llu, can connect to it, and that its certificate is for "
                         "node %s. Then run this command again to resume",
-                        c->words[2], c->count > 3 ? " at " : "", c->count > 3 ? c->words[3] : "",
-                        secs, (unsigned long long)c->leader, c->words[2]);
+                        c->words[2], c->words[3] != NULL ? " at " : "",
+                        c->words[3] != NULL ? c->words[3] : "", secs, (unsigned long long)c->leader,
+                        c->words[2]);
     return ctl_fail(o, CTL_TIMEOUT,
                     "%.*s; no progress for %llu s: fix the cause, then run this command again",
                     (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
@@ -153,36 +153,30 @@ drive(struct change *c, bool is_last)
 }
 
 enum ctl_exit
-ctl_cluster_add(const struct options *o, int argc, char **argv)
+ctl_cluster_add(const struct options *o, char **argv)
 {
-    struct change c = {.o = o, .words = {"cluster", "add", argv[0]}, .count = 3};
-    if (argc > 1)
-        c.words[c.count++] = argv[1];
+    struct change c = {.o = o, .words = {"cluster", "add", argv[0], argv[1]}};
     return drive(&c, true);
 }
 
 enum ctl_exit
-ctl_cluster_remove(const struct options *o, int argc, char **argv)
+ctl_cluster_remove(const struct options *o, char **argv)
 {
-    struct change c = {.o = o, .words = {"cluster", "remove", argv[0]}, .count = 3};
-    (void)argc;
+    struct change c = {.o = o, .words = {"cluster", "remove", argv[0]}};
     return drive(&c, true);
 }
 
 /* Adds the new node as a standby and lets it catch up before removing the old node, so
  * that the cluster has fewer voters for only one step. */
 enum ctl_exit
-ctl_cluster_replace(const struct options *o, int argc, char **argv)
+ctl_cluster_replace(const struct options *o, char **argv)
 {
     struct options standby = *o;
     standby.given[OPTION_STANDBY] = true;
-    struct change in = {.o = &standby,
-                        .words = {"cluster", "add", argv[1], argv[2]},
-                        .count = 4,
-                        .must_catch_up = true};
-    struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}, .count = 3};
-    struct change vote = {.o = o, .words = {"cluster", "add", argv[1], argv[2]}, .count = 4};
-    (void)argc;
+    struct change in = {
+        .o = &standby, .words = {"cluster", "add", argv[1], argv[2]}, .must_catch_up = true};
+    struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}};
+    struct change vote = {.o = o, .words = {"cluster", "add", argv[1], argv[2]}};
     if (strtoull(argv[0], NULL, 10) == strtoull(argv[1], NULL, 10))
         return ctl_fail(o, CTL_USAGE, "the new node needs a different id from the old node (%s)",
                         argv[0]);
@@ -272,18 +266,16 @@ write_invite(const struct options *o, const struct bytes *json)
 }
 
 enum ctl_exit
-ctl_cluster_invite(const struct options *o, int argc, char **argv)
+ctl_cluster_invite(const struct options *o, char **argv)
 {
-    const char *words[4] = {"cluster", "invite", argv[0], argv[1]};
     struct control_reply reply;
-    (void)argc;
     if ((o->ca_cert == NULL) != (o->ca_key == NULL))
         return ctl_fail(o, CTL_USAGE, "--ca-cert and --ca-key must be used together");
     if (o->out == NULL && o->ca_key != NULL)
         return ctl_fail(o, CTL_USAGE,
                         "--out is required, because an invitation with a private key "
                         "is not printed to the terminal");
-    enum ctl_exit code = control_request(o, 4, words, &reply);
+    enum ctl_exit code = control_request(o, WORDS("cluster", "invite", argv[0], argv[1]), &reply);
     if (code != CTL_DONE)
         return code;
     if (reply.exit == CTL_DONE && o->ca_key != NULL)

@@ -30,9 +30,8 @@ run_data(const struct options *o, const char *option, const char *dir)
 }
 
 enum ctl_exit
-ctl_data_init(const struct options *o, int argc, char **argv)
+ctl_data_init(const struct options *o, char **argv)
 {
-    (void)argc;
     (void)argv;
     if (o->config == NULL)
         return ctl_fail(o, CTL_USAGE, "usage: holdfastctl data init --config FILE");
@@ -40,27 +39,24 @@ ctl_data_init(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_data_check(const struct options *o, int argc, char **argv)
+ctl_data_check(const struct options *o, char **argv)
 {
-    (void)argc;
     return run_data(o, "--data-check", argv[0]);
 }
 
 enum ctl_exit
-ctl_data_repair(const struct options *o, int argc, char **argv)
+ctl_data_repair(const struct options *o, char **argv)
 {
-    (void)argc;
     return run_data(o, "--data-repair", argv[0]);
 }
 
 enum ctl_exit
-ctl_data_skip_record(const struct options *o, int argc, char **argv)
+ctl_data_skip_record(const struct options *o, char **argv)
 {
     char index[24];
     const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--skip-record", index, "--config",
                                                    o->config};
     int count = 5;
-    (void)argc;
     (void)argv;
     if (o->config == NULL || o->index == 0)
         return ctl_fail(o, CTL_USAGE,
@@ -78,10 +74,9 @@ ctl_data_skip_record(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_cluster_join(const struct options *o, int argc, char **argv)
+ctl_cluster_join(const struct options *o, char **argv)
 {
     const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--join", "--config", o->config};
-    (void)argc;
     (void)argv;
     if (o->config == NULL)
         return ctl_fail(o, CTL_USAGE,
@@ -100,11 +95,10 @@ ctl_cluster_join(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_cluster_recover(const struct options *o, int argc, char **argv)
+ctl_cluster_recover(const struct options *o, char **argv)
 {
     const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--recover", "--config", o->config};
     int count = 4;
-    (void)argc;
     (void)argv;
     if (o->config == NULL)
         return ctl_fail(o, CTL_USAGE, "usage: holdfastctl cluster recover --config FILE [--yes]");

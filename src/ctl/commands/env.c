@@ -74,11 +74,10 @@ find_and_print(const struct options *o)
 }
 
 enum ctl_exit
-ctl_env(const struct options *o, int argc, char **argv)
+ctl_env(const struct options *o, char **argv)
 {
     struct https_target *https = o->state->https;
     char urls[DIAL_URLS_MAX];
-    (void)argc;
     (void)argv;
     if (https == NULL)
         return ctl_fail(

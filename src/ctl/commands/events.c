@@ -237,13 +237,13 @@ run(const struct options *o, const char *cmd, const char *name)
 }
 
 enum ctl_exit
-ctl_audit(const struct options *o, int argc, char **argv)
+ctl_audit(const struct options *o, char **argv)
 {
-    return run(o, "audit", argc > 0 ? argv[0] : NULL);
+    return run(o, "audit", argv[0]);
 }
 
 enum ctl_exit
-ctl_notifications(const struct options *o, int argc, char **argv)
+ctl_notifications(const struct options *o, char **argv)
 {
-    return run(o, "notifications", argc > 0 ? argv[0] : NULL);
+    return run(o, "notifications", argv[0]);
 }

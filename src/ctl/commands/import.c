@@ -53,7 +53,7 @@ struct sender {
 /* Sends a request, and repeats it for up to SILENCE_MS while no leader replies. Returns CTL_DONE
  * if a leader has replied, even with an error. The caller must free *reply in any case. */
 static enum ctl_exit
-request(const struct sender *s, int argc, const char *const *argv, struct control_reply *reply)
+request(const struct sender *s, const char *const *argv, struct control_reply *reply)
 {
     const struct options *o = s->o;
     bool has_begun = s->result->task[0] != '\0';
@@ -62,7 +62,7 @@ request(const struct sender *s, int argc, const char *const *argv, struct contro
     memset(plain.given, 0, sizeof plain.given); /* The node needs none of the options. */
     for (;;) {                                  /* Bounded by until_ms. */
         ctl_silence(o, true);
-        enum ctl_exit code = control_request(&plain, argc, argv, reply);
+        enum ctl_exit code = control_request(&plain, argv, reply);
         ctl_silence(o, false);
         if (code == CTL_DONE && reply->exit != CTL_NO_LEADER && reply->exit != CTL_TIMEOUT)
             return CTL_DONE;
@@ -118,10 +118,10 @@ read_progress(struct sender *s, const struct control_reply *reply)
 /* Runs an import command and stores the progress that it reports. Prints any error, except that
  * it returns CTL_EXISTS silently. */
 static enum ctl_exit
-call(struct sender *s, int argc, const char *const *argv)
+call(struct sender *s, const char *const *argv)
 {
     struct control_reply reply = {.exit = CTL_FAILED};
-    enum ctl_exit code = request(s, argc, argv, &reply);
+    enum ctl_exit code = request(s, argv, &reply);
     if (code == CTL_DONE && reply.exit != CTL_DONE) {
         ctl_progress_end(&s->progress);
         code = reply.exit == CTL_EXISTS ? CTL_EXISTS : control_print(s->o, &reply);
@@ -172,8 +172,7 @@ send_header(struct sender *s, const char *move)
         get_u32(s->window.data + 1) > s->window.size - FRAME_HEADER_BYTES)
         return fail_stream(s);
     size_t size = FRAME_HEADER_BYTES + get_u32(s->window.data + 1);
-    code = call(s, move != NULL ? 4 : 3,
-                (const char *[]){"import", "begin", encode(s, 0, size), move});
+    code = call(s, WORDS("import", "begin", encode(s, 0, size), move));
     drop(&s->window, size);
     return code;
 }
@@ -212,8 +211,7 @@ send_chunk(struct sender *s)
     size_t at = (size_t)(s->next_offset - s->window_offset);
     size_t size = s->window.size - at < CHUNK_BYTES ? s->window.size - at : CHUNK_BYTES;
     (void)snprintf(offset, sizeof offset, "%llu", (unsigned long long)s->next_offset);
-    return call(s, 5,
-                (const char *[]){"import", "write", s->result->task, offset, encode(s, at, size)});
+    return call(s, WORDS("import", "write", s->result->task, offset, encode(s, at, size)));
 }
 
 static enum ctl_exit
@@ -288,7 +286,7 @@ import_finish(const struct options *o, struct import_result *result)
     struct sender s = {.o = o, .result = result};
     char size[24];
     (void)snprintf(size, sizeof size, "%llu", (unsigned long long)result->size_bytes);
-    return call(&s, 4, (const char *[]){"import", "finish", result->task, size});
+    return call(&s, WORDS("import", "finish", result->task, size));
 }
 
 /* --- queue restore and topic restore --- */
@@ -341,12 +339,11 @@ explain_copy(const struct options *o, const char *original, const char *copy)
 }
 
 enum ctl_exit
-ctl_restore_queue(const struct options *o, int argc, char **argv)
+ctl_restore_queue(const struct options *o, char **argv)
 {
     char topic[STORED_NAME_BYTES + 1];
     const char *name = argv[0];
     struct import_result result;
-    (void)argc;
     if (strcmp(o->state->command->noun, "topic") == 0) {
         (void)snprintf(topic, sizeof topic, TOPIC_NAME_PREFIX "%s", name_plain_text(name));
         name = topic;

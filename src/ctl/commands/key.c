@@ -44,12 +44,10 @@ update_contexts(const struct options *o, struct slice reply)
 }
 
 enum ctl_exit
-ctl_key_rotate(const struct options *o, int argc, char **argv)
+ctl_key_rotate(const struct options *o, char **argv)
 {
-    const char *words[] = {"key", "rotate", argv[0]};
     struct control_reply reply;
-    (void)argc;
-    enum ctl_exit code = control_request(o, 3, words, &reply);
+    enum ctl_exit code = control_request(o, WORDS("key", "rotate", argv[0]), &reply);
     if (code != CTL_DONE)
         return code;
     code = control_print(o, &reply);

@@ -44,8 +44,8 @@ struct column {
 #define COLUMNS_MAX 14
 
 struct list {
-    const char *words[2];
-    const char *array; /* The name of the array in the node's reply. */
+    const char *words[3]; /* The command, and then NULL. */
+    const char *array;    /* The name of the array in the node's reply. */
     struct column columns[COLUMNS_MAX];
     size_t count;
 };
@@ -424,13 +424,12 @@ find_list(const struct command_def *c)
 }
 
 enum ctl_exit
-ctl_print_table(const struct options *o, int argc, char **argv)
+ctl_print_table(const struct options *o, char **argv)
 {
     const struct list *l = find_list(o->state->command);
     struct control_reply reply;
-    (void)argc;
     (void)argv;
-    enum ctl_exit code = control_request(o, 2, l->words, &reply);
+    enum ctl_exit code = control_request(o, l->words, &reply);
     if (code != CTL_DONE)
         return code;
     if (!o->is_json && reply.exit == CTL_DONE)
@@ -441,12 +440,10 @@ ctl_print_table(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_problems(const struct options *o, int argc, char **argv)
+ctl_problems(const struct options *o, char **argv)
 {
-    static const char *const words[] = {"problem", "list"};
-    (void)argc;
     (void)argv;
-    return ctl_control(o, 2, words);
+    return ctl_control(o, WORDS("problem", "list"));
 }
 
 /* Appends a table and `after`, unless the table has no rows. Overwrites the reply's text. */
@@ -537,12 +534,11 @@ make_status(struct control_reply *a)
 }
 
 enum ctl_exit
-ctl_status(const struct options *o, int argc, char **argv)
+ctl_status(const struct options *o, char **argv)
 {
     struct control_reply reply;
-    (void)argc;
     (void)argv;
-    enum ctl_exit code = control_request(o, 2, STATUS_QUEUES.words, &reply);
+    enum ctl_exit code = control_request(o, STATUS_QUEUES.words, &reply);
     if (code != CTL_DONE)
         return code;
     if (!o->is_json && reply.exit == CTL_DONE)

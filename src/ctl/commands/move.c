@@ -137,12 +137,9 @@ static enum ctl_exit
 request_cb(const struct options *o, void *ctx)
 {
     struct request *r = ctx;
-    int argc = 0;
-    while (r->argv[argc] != NULL)
-        argc++;
     control_reply_fini(r->reply);
     *r->reply = (struct control_reply){.exit = CTL_FAILED};
-    enum ctl_exit code = control_request(o, argc, r->argv, r->reply);
+    enum ctl_exit code = control_request(o, r->argv, r->reply);
     if (code != CTL_DONE)
         return code;
     r->cluster->has_replied = true;
@@ -325,8 +322,7 @@ find_import(struct move *m, const char *name, struct import_task *ret_task)
     *ret_task = (struct import_task){.id = ""};
     m->target.options.queue = name;
     m->target.options.given[OPTION_QUEUE] = true;
-    enum ctl_exit code =
-        move_request(&m->target, (const char *[]){"task", "list", NULL}, CTL_NOT_FOUND, &reply);
+    enum ctl_exit code = move_request(&m->target, WORDS("task", "list"), CTL_NOT_FOUND, &reply);
     m->target.options.queue = NULL;
     m->target.options.given[OPTION_QUEUE] = false;
     json_object_init(&list);
@@ -366,8 +362,8 @@ check_imports(struct move *m, bool should_cancel)
         member->import.is_finished =
             is_phase(&m->status, "committed") && strcmp(task.state, "finished") == 0;
         if (code == CTL_DONE && should_cancel && strcmp(task.state, "running") == 0)
-            code = move_request(&m->target, (const char *[]){"task", "cancel", task.id, NULL},
-                                CTL_NOT_FOUND, &reply);
+            code =
+                move_request(&m->target, WORDS("task", "cancel", task.id), CTL_NOT_FOUND, &reply);
         control_reply_fini(&reply);
     }
     return code;
@@ -467,9 +463,9 @@ report_progress_cb(void *ctx)
         .command = m->o->state->command, .is_silenced = true, .https = m->source.https};
     struct options o = m->source.options;
     struct control_reply reply = {.exit = CTL_DONE};
-    const char *argv[] = {"queue", "fence", m->name, "status", m->id, m->target_id};
     o.state = &state;
-    (void)!control_request(&o, sizeof argv / sizeof argv[0], argv, &reply);
+    (void)!control_request(&o, WORDS("queue", "fence", m->name, "status", m->id, m->target_id),
+                           &reply);
     control_reply_fini(&reply);
     m->report_due_ms = now_monotonic_ms() + REPORT_MS;
 }
@@ -782,14 +778,13 @@ find_target(struct move *m, struct target *target, struct https_target *https)
 }
 
 enum ctl_exit
-ctl_move(const struct options *o, int argc, char **argv)
+ctl_move(const struct options *o, char **argv)
 {
     struct move *m = mem_alloc(sizeof *m);
     struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
     bool is_topic = strcmp(o->state->command->noun, "topic") == 0;
     enum ctl_exit code = CTL_DONE;
-    (void)argc;
     *m = (struct move){.o = o,
                        .source = {"source", plain_options(o), o->state->https, false},
                        .target = {"target", plain_options(o), NULL, false}};

@@ -20,8 +20,7 @@ struct exported_key {
 static enum ctl_exit
 export_key(struct move_cluster *c, const char *id, struct exported_key *key)
 {
-    enum ctl_exit code =
-        move_request(c, (const char *[]){"key", "export", id, NULL}, CTL_NOT_FOUND, &key->reply);
+    enum ctl_exit code = move_request(c, WORDS("key", "export", id), CTL_NOT_FOUND, &key->reply);
     if (code == CTL_DONE && key->reply.exit == CTL_DONE &&
         !reply_parse(slice_of(key->reply.json.data, key->reply.json.size), &key->fields))
         return ctl_fail(&c->options, CTL_FAILED, "cannot parse the node's reply");
@@ -56,8 +55,7 @@ import_key(struct move_cluster *target, const struct exported_key *key, bool is_
     o->given[OPTION_DRY_RUN] = is_check;
     o->given[OPTION_FORCE] = o->is_forced;
     enum ctl_exit code =
-        move_request(target, (const char *[]){"key", "import", (const char *)data.data, NULL},
-                     CTL_EXISTS, &reply);
+        move_request(target, WORDS("key", "import", (const char *)data.data), CTL_EXISTS, &reply);
     o->given[OPTION_DRY_RUN] = o->given[OPTION_FORCE] = false;
     bytes_fini(&data);
     control_reply_fini(&reply);

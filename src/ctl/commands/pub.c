@@ -179,7 +179,6 @@ publish_lines(struct pub *p)
 static enum ctl_exit
 open_transport(struct pub *p)
 {
-    static const char *const probe[] = {"node", "ports"};
     const struct options *o = p->o;
     if (o->state->is_client) {
         struct holdfast_error error;
@@ -194,7 +193,7 @@ open_transport(struct pub *p)
     struct options plain = *o;
     struct control_reply reply = {.exit = CTL_FAILED};
     memset(plain.given, 0, sizeof plain.given);
-    enum ctl_exit code = control_request(&plain, 2, probe, &reply);
+    enum ctl_exit code = control_request(&plain, WORDS("node", "ports"), &reply);
     control_reply_fini(&reply);
     return code;
 }
@@ -234,7 +233,7 @@ read_attributes(struct pub *p)
 }
 
 static enum ctl_exit
-publish_all(const struct options *o, int argc, char **argv)
+publish_all(const struct options *o, char **argv)
 {
     static const enum option_id of_stored[] = {
         OPTION_DURABILITY, OPTION_DELAY,   OPTION_PRIORITY,  OPTION_TTL,     OPTION_KEY,
@@ -245,7 +244,7 @@ publish_all(const struct options *o, int argc, char **argv)
         if (o->given[of_stored[i]])
             return ctl_fail(o, CTL_USAGE, "--%s cannot be combined with --copy",
                             option_info(of_stored[i])->name);
-    if (argc > 0 && is_ambiguous(o, argv[0]))
+    if (argv[0] != NULL && is_ambiguous(o, argv[0]))
         return ctl_fail(o, CTL_USAGE,
                         "the argument can be a queue or a body: use 'pub QUEUE -' to publish "
                         "standard input, or 'pub QUEUE BODY'");
@@ -260,7 +259,7 @@ publish_all(const struct options *o, int argc, char **argv)
     enum ctl_exit code = read_attributes(&p);
     if (code == CTL_DONE)
         code = open_transport(&p);
-    if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
+    if (code == CTL_DONE && (argv[0] == NULL || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);
     else
         for (uint64_t i = 0; i < count && code == CTL_DONE; i++)
@@ -272,10 +271,10 @@ publish_all(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_pub(const struct options *o, int argc, char **argv)
+ctl_pub(const struct options *o, char **argv)
 {
     if (o->topic == NULL)
-        return publish_all(o, argc, argv);
+        return publish_all(o, argv);
     if (o->queue != NULL)
         return ctl_fail(o, CTL_USAGE,
                         "--topic cannot be combined with --queue: set a message's "
@@ -287,5 +286,5 @@ ctl_pub(const struct options *o, int argc, char **argv)
     struct options to_topic = *o;
     to_topic.queue = name;
     to_topic.given[OPTION_QUEUE] = true;
-    return publish_all(&to_topic, argc, argv);
+    return publish_all(&to_topic, argv);
 }

@@ -51,15 +51,16 @@ add_host(const struct options *o, struct setup_nodes *nodes, uint64_t id, const 
 }
 
 static enum ctl_exit
-read_hosts(const struct options *o, int argc, char **argv, struct setup_nodes *hosts)
+read_hosts(const struct options *o, char **argv, struct setup_nodes *hosts)
 {
     enum ctl_exit code = CTL_DONE;
+    int argc = words_count(argv);
     if (argc % 2 == 0 || argc > MEMBERS_MAX)
         return ctl_fail(o, CTL_USAGE,
                         "%d hosts were given: use an odd number of at most %d, normally "
                         "three",
                         argc, MEMBERS_MAX);
-    for (int i = 0; i < argc && code == CTL_DONE; i++)
+    for (int i = 0; argv[i] != NULL && code == CTL_DONE; i++)
         code = add_host(o, hosts, (uint64_t)i + 1, argv[i]);
     return code;
 }
@@ -248,11 +249,11 @@ create_again(const struct options *o, struct setup_dir *d, const struct setup_no
 }
 
 enum ctl_exit
-ctl_setup_create(const struct options *o, int argc, char **argv)
+ctl_setup_create(const struct options *o, char **argv)
 {
     struct setup_nodes hosts = {.count = 0};
     struct bytes text = {0};
-    enum ctl_exit code = read_hosts(o, argc, argv, &hosts);
+    enum ctl_exit code = read_hosts(o, argv, &hosts);
     struct setup_dir *d = setup_dir_new(o);
     if (code == CTL_DONE)
         code = setup_exists(d->path, SETUP_STATE_FILE) ? create_again(o, d, &hosts)
@@ -279,7 +280,6 @@ ctl_setup_create(const struct options *o, int argc, char **argv)
 static enum ctl_exit
 request(const struct options *o,
         const struct setup_dir *d,
-        int argc,
         const char *const *argv,
         struct control_reply *answer)
 {
@@ -288,7 +288,7 @@ request(const struct options *o,
     struct https_target target = {.urls = c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
     o->state->https = &target;
     if (code == CTL_DONE)
-        code = control_request(o, argc, argv, answer);
+        code = control_request(o, argv, answer);
     if (code == CTL_DONE && answer->exit != CTL_DONE)
         code = ctl_fail(o, answer->exit, "%.*s", (int)answer->text.size,
                         answer->text.size > 0 ? (const char *)answer->text.data : "");
@@ -332,7 +332,7 @@ static enum ctl_exit
 refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes *ret_members)
 {
     struct control_reply answer = {0};
-    enum ctl_exit code = request(o, d, 2, (const char *[]){"cluster", "members"}, &answer);
+    enum ctl_exit code = request(o, d, WORDS("cluster", "members"), &answer);
     if (code == CTL_DONE && !parse_members(&answer.json, ret_members))
         code = ctl_fail(o, CTL_NO_LEADER,
                         "the cluster has no leader: start its nodes, and check "
@@ -361,13 +361,12 @@ refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes
 static enum ctl_exit
 choose_members(const struct options *o,
                const struct setup_dir *d,
-               int argc,
                char **argv,
                struct setup_nodes *hosts)
 {
     enum ctl_exit code = CTL_DONE;
-    if (argc > 0)
-        code = read_hosts(o, argc, argv, hosts);
+    if (argv[0] != NULL)
+        code = read_hosts(o, argv, hosts);
     else if (d->member_count > 0 && d->member_count < d->nodes.count)
         code = ctl_fail(o, CTL_USAGE,
                         "%s was invited, and %s does not show whether it has joined: name all "
@@ -387,7 +386,7 @@ check_lost(const struct options *o, const struct setup_dir *d)
     struct control_reply answer = {0};
     struct setup_nodes members;
     ctl_silence(o, true);
-    enum ctl_exit code = request(o, d, 2, (const char *[]){"cluster", "members"}, &answer);
+    enum ctl_exit code = request(o, d, WORDS("cluster", "members"), &answer);
     ctl_silence(o, false);
     bool is_running =
         code == CTL_DENIED || (code == CTL_DONE && parse_members(&answer.json, &members));
@@ -443,7 +442,7 @@ put_restore(const struct options *o,
 }
 
 enum ctl_exit
-ctl_setup_restore(const struct options *o, int argc, char **argv)
+ctl_setup_restore(const struct options *o, char **argv)
 {
     char key[sizeof(struct admin_key)];
     struct setup_nodes hosts = {.count = 0};
@@ -452,7 +451,7 @@ ctl_setup_restore(const struct options *o, int argc, char **argv)
     struct setup_dir *d = setup_dir_new(o);
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)
-        code = choose_members(o, d, argc - 1, argv + 1, &hosts);
+        code = choose_members(o, d, argv + 1, &hosts);
     (void)snprintf(key, sizeof key, "%s:%s", d->admin_key.id, d->admin_key.secret);
     if (code == CTL_DONE)
         code = setup_backup_verify(o, argv[0], key, &backup);
@@ -494,8 +493,7 @@ request_invitation(const struct options *o,
     struct json_object invite;
     (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
     json_object_init(&invite);
-    enum ctl_exit code =
-        request(o, d, 4, (const char *[]){"cluster", "invite", id, address}, &answer);
+    enum ctl_exit code = request(o, d, WORDS("cluster", "invite", id, address), &answer);
     if (code == CTL_DONE &&
         (!reply_parse(slice_of(answer.json.data, answer.json.size), &invite) ||
          !slice_equal(reply_text(&invite, "cluster_token"), slice_from_text(d->token)) ||
@@ -551,11 +549,10 @@ invite(const struct options *o, struct setup_dir *d, size_t index)
 }
 
 enum ctl_exit
-ctl_setup_invite(const struct options *o, int argc, char **argv)
+ctl_setup_invite(const struct options *o, char **argv)
 {
     struct setup_nodes members = {.count = 0};
     struct setup_dir *d = setup_dir_new(o);
-    (void)argc;
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)
         code = refresh_members(o, d, &members);
@@ -576,7 +573,6 @@ ctl_setup_invite(const struct options *o, int argc, char **argv)
 static enum ctl_exit
 choose_nodes(const struct options *o,
              struct setup_dir *d,
-             int argc,
              char **argv,
              struct setup_nodes *ret_chosen)
 {
@@ -584,9 +580,9 @@ choose_nodes(const struct options *o,
     if (refresh_members(o, d, ret_chosen) != CTL_DONE || o->has_no_install)
         *ret_chosen = d->nodes;
     ctl_silence(o, false);
-    if (argc > 0)
+    if (argv[0] != NULL)
         ret_chosen->count = 0;
-    for (int i = 0; i < argc; i++) {
+    for (int i = 0; argv[i] != NULL; i++) {
         size_t index = setup_nodes_index(&d->nodes, argv[i]);
         if (index == d->nodes.count)
             return ctl_fail(o, CTL_NOT_FOUND,
@@ -656,7 +652,7 @@ renew(const struct options *o, struct setup_dir *d, const struct setup_nodes *ch
 }
 
 enum ctl_exit
-ctl_setup_renew(const struct options *o, int argc, char **argv)
+ctl_setup_renew(const struct options *o, char **argv)
 {
     struct setup_nodes chosen;
     struct bytes text = {0};
@@ -666,7 +662,7 @@ ctl_setup_renew(const struct options *o, int argc, char **argv)
     struct setup_dir *d = setup_dir_new(o);
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)
-        code = choose_nodes(o, d, argc, argv, &chosen);
+        code = choose_nodes(o, d, argv, &chosen);
     if (code == CTL_DONE)
         code = renew(o, d, &chosen);
     if (code == CTL_DONE) {

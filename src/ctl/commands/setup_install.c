@@ -548,7 +548,7 @@ write_state(const struct install *in)
         return code;
     const char *mode = in->bundle.is_joining ? "--join" : "--init";
     struct bytes out = {0};
-    code = daemon_run(in->o, (const char *[]){"holdfastd", mode, "--config", config, NULL}, &out);
+    code = daemon_run(in->o, WORDS("holdfastd", mode, "--config", config), &out);
     bytes_fini(&out);
     return code;
 }
@@ -703,10 +703,9 @@ is_ready(const struct install *in)
     memset(local.given, 0, sizeof local.given);
     json_object_init(&parsed);
     ctl_silence(&local, true);
-    bool is_serving =
-        control_request(&local, 2, (const char *[]){"cluster", "status"}, &status) == CTL_DONE &&
-        reply_parse(slice_of(status.json.data, status.json.size), &parsed) &&
-        reply_bool(&parsed, "ready");
+    bool is_serving = control_request(&local, WORDS("cluster", "status"), &status) == CTL_DONE &&
+                      reply_parse(slice_of(status.json.data, status.json.size), &parsed) &&
+                      reply_bool(&parsed, "ready");
     ctl_silence(&local, false);
     json_object_fini(&parsed);
     control_reply_fini(&status);
@@ -789,11 +788,10 @@ reply(const struct install *in)
 }
 
 enum ctl_exit
-ctl_setup_install(const struct options *o, int argc, char **argv)
+ctl_setup_install(const struct options *o, char **argv)
 {
     struct install in = {
         .o = o, .lock_fd = -1, .text.is_secret = true, .new_config.is_secret = true};
-    (void)argc;
     enum ctl_exit code = read_bundle(&in, argv[0]);
     if (code == CTL_DONE)
         code = check(&in);

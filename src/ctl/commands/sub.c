@@ -79,10 +79,9 @@ consume(struct sub *s, const struct options *o)
 }
 
 enum ctl_exit
-ctl_sub(const struct options *o, int argc, char **argv)
+ctl_sub(const struct options *o, char **argv)
 {
     struct sub s = {.code = CTL_DONE};
-    (void)argc;
     (void)argv;
     if (o->reject_reason != NULL && (o->has_no_ack || o->is_copy))
         return ctl_fail(o, CTL_USAGE, "--reject cannot be combined with --no-ack or --copy");

@@ -52,7 +52,6 @@ read_task(const struct control_reply *a, struct seen *seen)
 static enum ctl_exit
 poll_task(const struct options *o, const char *id, struct control_reply *a)
 {
-    const char *words[] = {"task", "show", id};
     uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
     struct options plain = *o;
     enum ctl_exit code;
@@ -62,7 +61,7 @@ poll_task(const struct options *o, const char *id, struct control_reply *a)
     do {
         control_reply_fini(a);
         ctl_silence(o, true);
-        code = control_request(&plain, 3, words, a);
+        code = control_request(&plain, WORDS("task", "show", id), a);
         ctl_silence(o, false);
         if (code == CTL_DONE && a->exit != CTL_NO_LEADER)
             return CTL_DONE;
@@ -105,11 +104,10 @@ watch(const struct options *o, struct control_reply *a)
 }
 
 static enum ctl_exit
-request_and_watch(const struct options *o, const char *verb, int argc, char **argv)
+request_and_watch(const struct options *o, const char *verb, char **argv)
 {
-    const char *words[] = {o->state->command->noun, verb, argc > 0 ? argv[0] : NULL};
     struct control_reply reply;
-    enum ctl_exit code = control_request(o, argc > 0 ? 3 : 2, words, &reply);
+    enum ctl_exit code = control_request(o, WORDS(o->state->command->noun, verb, argv[0]), &reply);
     if (code != CTL_DONE)
         return code;
     if (!o->has_no_wait)
@@ -121,13 +119,13 @@ request_and_watch(const struct options *o, const char *verb, int argc, char **ar
 }
 
 enum ctl_exit
-ctl_start_task(const struct options *o, int argc, char **argv)
+ctl_start_task(const struct options *o, char **argv)
 {
-    return request_and_watch(o, o->state->command->verb, argc, argv);
+    return request_and_watch(o, o->state->command->verb, argv);
 }
 
 enum ctl_exit
-ctl_watch_task(const struct options *o, int argc, char **argv)
+ctl_watch_task(const struct options *o, char **argv)
 {
-    return request_and_watch(o, "show", argc, argv);
+    return request_and_watch(o, "show", argv);
 }

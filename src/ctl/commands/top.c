@@ -74,22 +74,20 @@ forget(struct top *t)
 static enum ctl_exit
 poll_cluster(struct top *t)
 {
-    static const char *const status[] = {"cluster", "status"};
-    static const char *const members[] = {"cluster", "members"};
-    static const char *const queues[] = {"queue", "list"};
-    static const char *const overview[] = {"overview", "show"};
     struct json_object parsed;
     struct options plain = *t->o; /* Do not pass --count to the node. */
     memset(plain.given, 0, sizeof plain.given);
     forget(t);
-    enum ctl_exit code = control_request(&plain, 2, status, &t->status);
+    enum ctl_exit code = control_request(&plain, WORDS("cluster", "status"), &t->status);
     json_object_init(&parsed);
     t->is_overview = parse(&t->status, &parsed) && reply_u64(&parsed, "queues") > LISTED_MAX;
     json_object_fini(&parsed);
     if (code == CTL_DONE)
-        code = control_request(&plain, 2, members, &t->members);
+        code = control_request(&plain, WORDS("cluster", "members"), &t->members);
     if (code == CTL_DONE)
-        code = control_request(&plain, 2, t->is_overview ? overview : queues, &t->queues);
+        code = control_request(&plain,
+                               t->is_overview ? WORDS("overview", "show") : WORDS("queue", "list"),
+                               &t->queues);
     t->now_ms = now_monotonic_ms();
     return code;
 }
@@ -468,11 +466,10 @@ run(struct top *t)
 }
 
 enum ctl_exit
-ctl_top(const struct options *o, int argc, char **argv)
+ctl_top(const struct options *o, char **argv)
 {
     struct top t = {.o = o};
     struct termios old;
-    (void)argc;
     (void)argv;
     t.past = mem_calloc(LISTED_MAX, sizeof *t.past);
     t.next = mem_calloc(LISTED_MAX, sizeof *t.next);

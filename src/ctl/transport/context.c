@@ -411,7 +411,7 @@ list_one(const struct options *o,
 }
 
 enum ctl_exit
-ctl_context_list(const struct options *o, int argc, char **argv)
+ctl_context_list(const struct options *o, char **argv)
 {
     char current[NAME_MAX_BYTES + 1];
     struct bytes names = {0};
@@ -419,7 +419,6 @@ ctl_context_list(const struct options *o, int argc, char **argv)
     struct bytes text = {0};
     struct json_writer w;
     struct grid g;
-    (void)argc;
     (void)argv;
     read_current(current, sizeof current);
     grid_init(&g, 4, 0);
@@ -476,14 +475,14 @@ print_context(const struct options *o, const struct context *c)
 }
 
 enum ctl_exit
-ctl_context_show(const struct options *o, int argc, char **argv)
+ctl_context_show(const struct options *o, char **argv)
 {
     struct context c;
     char current[NAME_MAX_BYTES + 1];
     read_current(current, sizeof current);
-    if (argc == 0 && current[0] == '\0')
+    if (argv[0] == NULL && current[0] == '\0')
         return ctl_fail(o, CTL_NOT_FOUND, "no context is in use");
-    enum ctl_exit code = context_load(o, argc > 0 ? argv[0] : NULL, &c);
+    enum ctl_exit code = context_load(o, argv[0], &c);
     if (code != CTL_DONE)
         return code;
     print_context(o, &c);
@@ -492,10 +491,9 @@ ctl_context_show(const struct options *o, int argc, char **argv)
 }
 
 enum ctl_exit
-ctl_context_use(const struct options *o, int argc, char **argv)
+ctl_context_use(const struct options *o, char **argv)
 {
     struct context c;
-    (void)argc;
     enum ctl_exit code = context_load(o, argv[0], &c);
     if (code != CTL_DONE)
         return code;
@@ -542,10 +540,9 @@ change_context(const struct options *o, struct context *c)
 }
 
 enum ctl_exit
-ctl_context_set(const struct options *o, int argc, char **argv)
+ctl_context_set(const struct options *o, char **argv)
 {
     struct context c = {.url = ""};
-    (void)argc;
     enum ctl_exit code = check_name(o, argv[0]);
     if (code == CTL_DONE && context_exists(argv[0]))
         code = context_load(o, argv[0], &c);
@@ -583,11 +580,10 @@ print_deleted(const struct options *o, const char *name, bool was_used)
 }
 
 enum ctl_exit
-ctl_context_delete(const struct options *o, int argc, char **argv)
+ctl_context_delete(const struct options *o, char **argv)
 {
     char path[PATH_MAX];
     char current[NAME_MAX_BYTES + 1];
-    (void)argc;
     enum ctl_exit code = check_name(o, argv[0]);
     if (code != CTL_DONE)
         return code;

@@ -56,7 +56,6 @@ split_group(char urls[DIAL_URLS_MAX], char group[DIAL_URLS_MAX])
 static enum ctl_exit
 request_port(const struct options *o, const char *group, const char *key, char ret_port[PORT_BYTES])
 {
-    static const char *const words[] = {"node", "ports"};
     struct https_target *https = o->state->https;
     const char *all = https->urls;
     struct options plain = *o;
@@ -66,7 +65,7 @@ request_port(const struct options *o, const char *group, const char *key, char r
     memset(plain.given, 0, sizeof plain.given);
     https->urls = group;
     https->next_address = 0;
-    enum ctl_exit code = control_request(&plain, 2, words, &reply);
+    enum ctl_exit code = control_request(&plain, WORDS("node", "ports"), &reply);
     https->urls = all;
     https->next_address = 0;
     if (code != CTL_DONE)
@@ -168,7 +167,6 @@ select_nodes(const struct options *o, struct slice members, char ret_urls[DIAL_U
 void
 listeners_select_nodes(const struct options *o, char ret_urls[DIAL_URLS_MAX])
 {
-    static const char *const words[] = {"cluster", "members"};
     const char *all = o->state->https->urls;
     struct options plain = *o;
     struct control_reply reply = {.exit = CTL_FAILED};
@@ -177,8 +175,8 @@ listeners_select_nodes(const struct options *o, char ret_urls[DIAL_URLS_MAX])
     json_object_init(&object);
     ret_urls[0] = '\0';
     ctl_silence(o, true);
-    bool has_reply =
-        strchr(all, ',') != NULL && control_request(&plain, 2, words, &reply) == CTL_DONE;
+    bool has_reply = strchr(all, ',') != NULL &&
+                     control_request(&plain, WORDS("cluster", "members"), &reply) == CTL_DONE;
     ctl_silence(o, false);
     if (has_reply && reply.exit == CTL_DONE &&
         reply_parse(slice_of(reply.json.data, reply.json.size), &object))

@@ -56,13 +56,13 @@ pages_request(const struct options *o,
               pages_request_cb *request_cb,
               struct control_reply *ret_reply)
 {
-    const char *const words[] = {c->noun, c->verb};
     uint64_t wanted = o->given[OPTION_COUNT] ? o->count : UINT64_MAX;
     struct pages p = {.array = c->reply[0].name};
     struct options options = *o;
     struct control_reply page = {.exit = CTL_FAILED};
     enum ctl_exit code;
-    while ((code = request_cb(&options, 2, words, &page)) == CTL_DONE && page.exit == CTL_DONE) {
+    while ((code = request_cb(&options, WORDS(c->noun, c->verb), &page)) == CTL_DONE &&
+           page.exit == CTL_DONE) {
         if (!add_page(&p, &page)) {
             control_reply_fini(&page);
             code = ctl_fail(o, CTL_FAILED, "cannot parse the node's reply");

@@ -6,10 +6,8 @@
 #include "ctl/transport/socket.h"
 
 /* Sends one request, with the results of control_request(). */
-typedef enum ctl_exit pages_request_cb(const struct options *o,
-                                       int argc,
-                                       const char *const *argv,
-                                       struct control_reply *ret_reply);
+typedef enum ctl_exit
+pages_request_cb(const struct options *o, const char *const *argv, struct control_reply *ret_reply);
 
 /* Implements control_request() for the paged command c. The reply has all rows, or the first
  * --count rows, and the other members of the last page. If any page fails, the result is that

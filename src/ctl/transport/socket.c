@@ -176,19 +176,19 @@ put_options(const struct options *o, struct json_writer *w)
 }
 
 static void
-put_request(const struct options *o, int argc, const char *const *argv, struct bytes *out)
+put_request(const struct options *o, const char *const *argv, struct bytes *out)
 {
     struct json_writer w;
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "argv");
     int i = 0;
-    for (; i < argc && strncmp(argv[i], "--", 2) != 0; i++)
+    for (; argv[i] != NULL && strncmp(argv[i], "--", 2) != 0; i++)
         json_put_string(&w, NULL, argv[i]);
     put_options(o, &w);
-    if (i < argc) /* The node must not parse the remaining arguments as options. */
+    if (argv[i] != NULL) /* The node must not parse the remaining arguments as options. */
         json_put_string(&w, NULL, "--");
-    for (; i < argc; i++)
+    for (; argv[i] != NULL; i++)
         json_put_string(&w, NULL, argv[i]);
     json_array_end(&w);
     json_object_end(&w);
@@ -242,16 +242,13 @@ send_to_socket(const struct options *o, const struct bytes *request, struct cont
 }
 
 enum ctl_exit
-control_begin(const struct options *o,
-              int argc,
-              const char *const *argv,
-              struct control_call *ret_call)
+control_begin(const struct options *o, const char *const *argv, struct control_call *ret_call)
 {
     struct bytes request = {0};
-    for (int i = 0; i < argc; i++)
+    for (int i = 0; argv[i] != NULL; i++)
         if (!utf8_is_valid(slice_from_text(argv[i])))
             return ctl_fail(o, CTL_USAGE, "argument %d is not UTF-8 text", i + 1);
-    put_request(o, argc, argv, &request);
+    put_request(o, argv, &request);
     enum ctl_exit code = o->state->https != NULL
                              ? https_post(o, slice_of(request.data, request.size), &ret_call->https)
                              : send_to_socket(o, &request, ret_call);
@@ -260,17 +257,14 @@ control_begin(const struct options *o,
 }
 
 static enum ctl_exit
-request_once(const struct options *o,
-             int argc,
-             const char *const *argv,
-             struct control_reply *ret_reply)
+request_once(const struct options *o, const char *const *argv, struct control_reply *ret_reply)
 {
     if (o->state->request_cb != NULL)
-        return o->state->request_cb(o, argc, argv, ret_reply);
+        return o->state->request_cb(o, argv, ret_reply);
     struct control_call call = {.https = NULL};
     struct bytes reply = {0};
     struct control_reply answer = {.exit = CTL_FAILED};
-    enum ctl_exit code = control_begin(o, argc, argv, &call);
+    enum ctl_exit code = control_begin(o, argv, &call);
     if (code != CTL_DONE)
         return code;
     struct progress progress;
@@ -299,14 +293,12 @@ request_once(const struct options *o,
 }
 
 enum ctl_exit
-control_request(const struct options *o,
-                int argc,
-                const char *const *argv,
-                struct control_reply *ret_reply)
+control_request(const struct options *o, const char *const *argv, struct control_reply *ret_reply)
 {
-    const struct command_def *c = argc == 2 ? command_def_find(argv[0], argv[1]) : NULL;
+    const struct command_def *c =
+        argv[1] != NULL && argv[2] == NULL ? command_def_find(argv[0], argv[1]) : NULL;
     return c != NULL && c->is_paged ? pages_request(o, c, request_once, ret_reply)
-                                    : request_once(o, argc, argv, ret_reply);
+                                    : request_once(o, argv, ret_reply);
 }
 
 /* Returns true if the node does not know the command, which means that it runs an older
@@ -334,10 +326,10 @@ control_print(const struct options *o, const struct control_reply *a)
 }
 
 enum ctl_exit
-ctl_control(const struct options *o, int argc, const char *const *argv)
+ctl_control(const struct options *o, const char *const *argv)
 {
     struct control_reply reply;
-    enum ctl_exit code = control_request(o, argc, argv, &reply);
+    enum ctl_exit code = control_request(o, argv, &reply);
     if (code != CTL_DONE)
         return code;
     code = control_print(o, &reply);

@@ -27,18 +27,16 @@ bool control_socket_exists(const struct options *o);
 
 /* Frees the reply's buffers. */
 void control_reply_fini(struct control_reply *a);
-/* Sends argv and the node options to the node, and waits for the reply. Returns
+/* Sends argv, which ends with NULL, and the node options to the node, and waits for the reply. Returns
  * CTL_DONE if any reply arrived, even an error reply. The caller then releases it with
  * control_reply_fini(). On failure, prints an error and returns the exit code. The reply to
  * a list command has all its pages (pages.h). */
 enum ctl_exit control_request(const struct options *o,
-                              int argc,
                               const char *const *argv,
                               struct control_reply *ret_reply) MUST_USE;
 /* Sends a request like control_request(), but leaves the caller to read the reply and
  * call control_end(). On failure, prints an error and returns the exit code. */
 enum ctl_exit control_begin(const struct options *o,
-                            int argc,
                             const char *const *argv,
                             struct control_call *ret_call) MUST_USE;
 /* Appends the next bytes from the node to out. Returns ST_TIMEOUT after --timeout plus
@@ -53,7 +51,7 @@ bool control_is_progress(const struct bytes *b);
 /* Parses a reply line into a. Returns ST_INVALID if it is malformed. */
 enum status control_read_reply(struct slice line, struct control_reply *a) MUST_USE;
 /* Sends a request, prints the reply and returns the exit code. */
-enum ctl_exit ctl_control(const struct options *o, int argc, const char *const *argv) MUST_USE;
+enum ctl_exit ctl_control(const struct options *o, const char *const *argv) MUST_USE;
 /* Prints a reply and returns its exit code. */
 enum ctl_exit control_print(const struct options *o, const struct control_reply *a);
 

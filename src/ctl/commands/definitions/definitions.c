@@ -635,26 +635,24 @@ diff_or_apply(const struct options *o, const char *path, bool is_diff)
 /* --- Handlers --- */
 
 enum ctl_exit
-ctl_definitions_diff(const struct options *o, int argc, char **argv)
+ctl_definitions_diff(const struct options *o, char **argv)
 {
-    (void)argc;
     return diff_or_apply(o, argv[0], true);
 }
 
 enum ctl_exit
-ctl_definitions_apply(const struct options *o, int argc, char **argv)
+ctl_definitions_apply(const struct options *o, char **argv)
 {
-    (void)argc;
     return diff_or_apply(o, argv[0], false);
 }
 
 enum ctl_exit
-ctl_definitions_export(const struct options *o, int argc, char **argv)
+ctl_definitions_export(const struct options *o, char **argv)
 {
     struct definitions_remote remote = {.options = *o};
     struct definitions live = {.count = 0};
     struct bytes text = {0};
-    (void)argc, (void)argv;
+    (void)argv;
     enum ctl_exit code = definitions_fetch(&remote, false, &live);
     if (code == CTL_DONE) {
         json_tree_print(&live.root, !o->is_json, &text);

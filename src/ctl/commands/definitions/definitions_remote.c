@@ -32,8 +32,7 @@ request_once(struct definitions_remote *r,
 {
     struct control_reply reply;
     struct json_tree_error error;
-    enum ctl_exit code =
-        control_request(&r->options, 3, (const char *[]){"definitions", verb, argument}, &reply);
+    enum ctl_exit code = control_request(&r->options, WORDS("definitions", verb, argument), &reply);
     if (code != CTL_DONE)
         return code;
     r->has_replied = true;

@@ -297,10 +297,9 @@ may_lose_volatile(const struct drill *d)
 }
 
 enum ctl_exit
-ctl_cluster_drill(const struct options *o, int argc, char **argv)
+ctl_cluster_drill(const struct options *o, char **argv)
 {
     struct drill d = {.o = o};
-    (void)argc;
     (void)argv;
     if (o->given[OPTION_SECONDS] && !o->is_watch)
         return ctl_fail(o, CTL_USAGE, "--seconds requires --watch");

@@ -19,7 +19,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define WORDS(...)            ((const char *const[]){__VA_ARGS__, NULL})
 #define NUMBER_BYTES          24
 #define RETRY_MS              100
 #define RETENTION_MARGIN_SECS 300
@@ -47,12 +46,9 @@ static enum ctl_exit
 try_request(struct drill_cluster *c, const char *const *words)
 {
     struct control_reply *r = &c->reply;
-    int count = 0;
-    while (words[count] != NULL)
-        count++;
     control_reply_fini(r);
     ctl_silence(&c->o, true);
-    enum ctl_exit code = control_request(&c->o, count, words, r);
+    enum ctl_exit code = control_request(&c->o, words, r);
     if (code == CTL_DONE && r->exit != CTL_DONE)
         code = ctl_fail(&c->o, r->exit, "%.*s", (int)r->text.size, (const char *)r->text.data);
     struct slice json =
