@@ -37,9 +37,8 @@ admin_end(struct admin *a)
 static enum ctl_exit
 send_to_node(struct admin *a, struct slice request)
 {
-    struct options only = *a->options; /* Pass only --queue to the node. */
+    struct options only = control_plain_options(a->options); /* Pass only --queue to the node. */
     struct bytes text = {0};
-    memset(only.given, 0, sizeof only.given);
     only.given[OPTION_QUEUE] = a->options->given[OPTION_QUEUE];
     bytes_put_slice(&text, request);
     bytes_put_u8(&text, 0);

@@ -239,19 +239,16 @@ static enum ctl_exit
 count_via_node(const struct options *o, const char *noun, uint64_t *ret_count, struct bytes *name)
 {
     struct control_reply a;
-    struct json_object parsed;
     enum ctl_exit code = control_request(o, WORDS(noun, "purge"), &a);
     if (code != CTL_DONE)
         return code;
-    json_object_init(&parsed);
     if (a.exit != CTL_DONE) {
         code = control_print(o, &a);
-    } else if (json_parse(&parsed, slice_of(a.json.data, a.json.size)) == JSON_IS_OBJECT) {
-        *ret_count = reply_u64(&parsed, "purged") + reply_u64(&parsed, "skipped");
+    } else {
+        *ret_count = reply_u64(&a.fields, "purged") + reply_u64(&a.fields, "skipped");
         bytes_put_text(name, "the queue ");
-        bytes_put_slice(name, reply_text(&parsed, "queue"));
+        bytes_put_slice(name, reply_text(&a.fields, "queue"));
     }
-    json_object_fini(&parsed);
     control_reply_fini(&a);
     return code;
 }

@@ -262,24 +262,21 @@ confirm_deletion(const struct options *o, const char *const *words)
 {
     struct options dry = *o;
     struct control_reply reply;
-    struct json_object parsed;
     char question[512];
     dry.is_dry_run = dry.given[OPTION_DRY_RUN] = true;
     enum ctl_exit code = control_request(&dry, words, &reply);
     if (code != CTL_DONE)
         return code;
-    json_object_init(&parsed);
     if (reply.exit != CTL_DONE) {
         code = control_print(o, &reply);
-    } else if (json_parse(&parsed, slice_of(reply.json.data, reply.json.size)) == JSON_IS_OBJECT) {
-        struct slice warning = reply_text(&parsed, "warning");
+    } else {
+        struct slice warning = reply_text(&reply.fields, "warning");
         (void)snprintf(question, sizeof question, "Warning: %.*s. Change the %s %s?",
                        (int)warning.size, warning.size > 0 ? (const char *)warning.data : "",
                        words[0], words[2]);
         if (warning.size > 0 && !ctl_confirm(o, question))
             code = CTL_USAGE;
     }
-    json_object_fini(&parsed);
     control_reply_fini(&reply);
     return code;
 }

@@ -452,9 +452,7 @@ record_backup(const struct options *o, uint64_t begun_ms)
 {
     char age[24];
     struct control_reply reply = {.exit = CTL_FAILED};
-    struct options plain = *o;
-    plain.given[OPTION_WITH_ARCHIVE] = false;
-    plain.given[OPTION_YES] = false;
+    struct options plain = control_plain_options(o);
     (void)snprintf(age, sizeof age, "%llu",
                    (unsigned long long)(now_monotonic_ms() - begun_ms) / 1000);
     ctl_advanced(o);

@@ -54,18 +54,14 @@ pause_a_while(void)
 static void
 read_reply(struct change *c)
 {
-    struct json_object o;
-    json_object_init(&o);
-    (void)json_parse(&o, slice_of(c->reply.json.data, c->reply.json.size));
-    struct slice state = reply_text(&o, "state");
-    c->is_done = reply_bool(&o, "done");
-    c->is_up = reply_bool(&o, "connected");
-    c->has_caught_up = reply_bool(&o, "caught_up");
+    struct slice state = reply_text(&c->reply.fields, "state");
+    c->is_done = reply_bool(&c->reply.fields, "done");
+    c->is_up = reply_bool(&c->reply.fields, "connected");
+    c->has_caught_up = reply_bool(&c->reply.fields, "caught_up");
     c->is_fetching = slice_equal(state, slice_from_text("needed"));
-    c->lag = reply_u64(&o, c->is_fetching ? "missing_segments" : "lag");
-    c->leader = reply_u64(&o, "leader");
+    c->lag = reply_u64(&c->reply.fields, c->is_fetching ? "missing_segments" : "lag");
+    c->leader = reply_u64(&c->reply.fields, "leader");
     (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size, (const char *)state.data);
-    json_object_fini(&o);
 }
 
 static bool
@@ -192,16 +188,13 @@ ctl_cluster_replace(const struct options *o, char **argv)
  * invitation. All nodes trust the same CAs, and would reject a certificate from any
  * other. */
 static enum ctl_exit
-check_authority(const struct options *o, const struct bytes *json)
+check_authority(const struct options *o, const struct control_reply *invite)
 {
     char reason[CERT_REASON_MAX];
     char *ca_cert = NULL;
     struct bytes trusted = {0};
-    struct json_object invite;
     enum ctl_exit code = CTL_DONE;
-    json_object_init(&invite);
-    (void)json_parse(&invite, slice_of(json->data, json->size));
-    enum status st = json_unescape(reply_text(&invite, "ca"), &trusted);
+    enum status st = json_unescape(reply_text(&invite->fields, "ca"), &trusted);
     bytes_put_u8(&trusted, 0);
     if (cert_read_file(o->ca_cert, reason, &ca_cert) != ST_OK)
         code = ctl_fail(o, CTL_FAILED, "%s", reason);
@@ -211,28 +204,27 @@ check_authority(const struct options *o, const struct bytes *json)
                         "the cluster would reject the new node",
                         o->ca_cert);
     mem_free(ca_cert);
-    json_object_fini(&invite);
     bytes_fini(&trusted);
     return code;
 }
 
 static enum ctl_exit
-add_certificate(const struct options *o, const char *id, struct bytes *json)
+add_certificate(const struct options *o, const char *id, struct control_reply *invite)
 {
     struct cert_pair pair = {0};
     char reason[CERT_REASON_MAX];
-    struct json_writer w = {.out = json, .need_comma = true};
+    struct json_writer w = {.out = &invite->json, .need_comma = true};
     /* The node has already validated the id. */
     enum ctl_exit code = ctl_check_file(o, o->ca_cert);
     if (code == CTL_DONE)
         code = ctl_check_file(o, o->ca_key);
     if (code == CTL_DONE)
-        code = check_authority(o, json);
+        code = check_authority(o, invite);
     if (code != CTL_DONE)
         return code;
     if (cert_make_node(strtoull(id, NULL, 10), o->ca_cert, o->ca_key, reason, &pair) != ST_OK)
         return ctl_fail(o, CTL_FAILED, "%s", reason);
-    json->size--; /* Remove the closing brace. */
+    invite->json.size--; /* Remove the closing brace. */
     json_put_string(&w, "cert", pair.cert_pem);
     json_put_string(&w, "key", pair.key_pem);
     json_object_end(&w);
@@ -279,7 +271,7 @@ ctl_cluster_invite(const struct options *o, char **argv)
     if (code != CTL_DONE)
         return code;
     if (reply.exit == CTL_DONE && o->ca_key != NULL)
-        code = add_certificate(o, argv[0], &reply.json);
+        code = add_certificate(o, argv[0], &reply);
     if (reply.exit != CTL_DONE)
         code = control_print(o, &reply);
     else if (code == CTL_DONE && o->out != NULL)

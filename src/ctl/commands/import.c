@@ -58,9 +58,8 @@ request(const struct sender *s, const char *const *argv, struct control_reply *r
     const struct options *o = s->o;
     bool has_begun = s->result->task[0] != '\0';
     uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
-    struct options plain = *o;
-    memset(plain.given, 0, sizeof plain.given); /* The node needs none of the options. */
-    for (;;) {                                  /* Bounded by until_ms. */
+    struct options plain = control_plain_options(o);
+    for (;;) { /* Bounded by until_ms. */
         ctl_silence(o, true);
         enum ctl_exit code = control_request(&plain, argv, reply);
         ctl_silence(o, false);
@@ -92,23 +91,20 @@ static enum ctl_exit
 read_progress(struct sender *s, const struct control_reply *reply)
 {
     struct import_result *result = s->result;
-    struct json_object o;
-    json_object_init(&o);
     s->waits_for[0] = '\0';
-    bool is_valid = reply_parse(slice_of(reply->json.data, reply->json.size), &o) &&
-                    reply_copy_text(&o, "task", result->task, sizeof result->task) &&
-                    reply_copy_text(&o, "queue", result->name, sizeof result->name) &&
-                    reply_copy_text(&o, "waits_for", s->waits_for, sizeof s->waits_for);
+    bool is_valid = reply->fields.count > 0 &&
+                    reply_copy_text(&reply->fields, "task", result->task, sizeof result->task) &&
+                    reply_copy_text(&reply->fields, "queue", result->name, sizeof result->name) &&
+                    reply_copy_text(&reply->fields, "waits_for", s->waits_for, sizeof s->waits_for);
     if (is_valid) {
-        result->is_finished = reply_bool(&o, "finished");
-        result->messages = reply_u64(&o, "messages");
-        result->remaining = reply_u64(&o, "remaining_archived");
-        result->size_bytes = reply_u64(&o, "offset");
-        s->next_offset = reply_u64(&o, "next_offset");
-        s->total = reply_u64(&o, "total");
+        result->is_finished = reply_bool(&reply->fields, "finished");
+        result->messages = reply_u64(&reply->fields, "messages");
+        result->remaining = reply_u64(&reply->fields, "remaining_archived");
+        result->size_bytes = reply_u64(&reply->fields, "offset");
+        s->next_offset = reply_u64(&reply->fields, "next_offset");
+        s->total = reply_u64(&reply->fields, "total");
         print_notes(s, slice_of(reply->text.data, reply->text.size));
     }
-    json_object_fini(&o);
     return is_valid && s->next_offset >= result->size_bytes &&
                    s->next_offset - result->size_bytes <= LIMIT_ENTRY_BYTES
                ? CTL_DONE

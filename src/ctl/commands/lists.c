@@ -355,15 +355,12 @@ static void
 make_table(const struct list *l, struct control_reply *a, bool folds)
 {
     struct folded folded = {0};
-    struct json_object document;
     struct json_object row;
     struct slice element;
     struct grid g;
     uint32_t right_mask = 0;
-    json_object_init(&document);
     json_object_init(&row);
-    (void)json_parse(&document, slice_of(a->json.data, a->json.size));
-    struct slice rest = reply_array(&document, l->array);
+    struct slice rest = reply_array(&a->fields, l->array);
     size_t width = terminal_width(STDOUT_FILENO);
     const struct list *all = l;
     const struct list shown = without_unused_columns(l, rest, width);
@@ -395,17 +392,16 @@ make_table(const struct list *l, struct control_reply *a, bool folds)
         bytes_fini(&text);
         /* The reply's "note" never contains JSON escapes, so it can be printed as it
          * is. */
-        struct slice note = reply_text(&document, "note");
+        struct slice note = reply_text(&a->fields, "note");
         if (note.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)note.size, (const char *)note.data);
-        struct slice next = reply_text(&document, "next");
+        struct slice next = reply_text(&a->fields, "next");
         if (next.size > 0)
             bytes_printf(&a->text, "\ncontinue with --after %.*s", (int)next.size,
                          (const char *)next.data);
     }
     grid_fini(&g);
     json_object_fini(&row);
-    json_object_fini(&document);
 }
 
 /* Returns the columns for a command. */
@@ -512,16 +508,15 @@ make_status(struct control_reply *a)
     struct bytes text = {0};
     struct json_object object;
     json_object_init(&object);
-    (void)reply_parse(slice_of(a->json.data, a->json.size), &object);
     put_table(&STATUS_NODES, a, "\n\n", &text);
     if (text.size == 0)
         bytes_put_text(&text,
                        "The nodes and the queues that this key may not inspect are omitted.\n\n");
-    put_backup(&object, &text);
-    put_problems(&object, &text);
+    put_backup(&a->fields, &text);
+    put_problems(&a->fields, &text);
     put_table(&STATUS_QUEUES, a, "\n", &text);
-    uint64_t temporary = reply_u64(&object, "temporary_count");
-    const struct json_member *total = json_find(&object, "total");
+    uint64_t temporary = reply_u64(&a->fields, "temporary_count");
+    const struct json_member *total = json_find(&a->fields, "total");
     uint64_t count =
         total != NULL && reply_parse(total->value, &object) ? reply_u64(&object, "queues") : 0;
     bytes_printf(&text, "%" PRIu64 " queue%s", count, plural(count));

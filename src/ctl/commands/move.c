@@ -217,23 +217,20 @@ fence(struct move *m,
     const char *argv[] = {"queue",      "fence", name, step, m->id[0] != '\0' ? m->id : NULL,
                           m->target_id, NULL};
     struct control_reply reply = {.exit = CTL_DONE};
-    struct json_object o;
     enum ctl_exit code = move_request(c, argv, CTL_DONE, &reply);
-    json_object_init(&o);
     if (code == CTL_DONE) {
         status_fini(s);
-        if (!reply_parse(slice_of(reply.json.data, reply.json.size), &o) ||
-            !reply_copy_text(&o, "cluster", s->cluster, sizeof s->cluster) ||
-            !reply_copy_text(&o, "phase", s->phase, sizeof s->phase) ||
-            !reply_copy_text(&o, "move", s->move, sizeof s->move) ||
-            !reply_copy_text(&o, "target", s->target, sizeof s->target) ||
-            !read_links(&o, &s->links) || !read_members(reply_array(&o, "members"), s))
+        if (!reply_copy_text(&reply.fields, "cluster", s->cluster, sizeof s->cluster) ||
+            !reply_copy_text(&reply.fields, "phase", s->phase, sizeof s->phase) ||
+            !reply_copy_text(&reply.fields, "move", s->move, sizeof s->move) ||
+            !reply_copy_text(&reply.fields, "target", s->target, sizeof s->target) ||
+            !read_links(&reply.fields, &s->links) ||
+            !read_members(reply_array(&reply.fields, "members"), s))
             code = ctl_fail(m->o, CTL_FAILED, "cannot parse the node's reply");
-        s->in_flight = reply_u64(&o, "in_flight");
-        s->is_settled = reply_bool(&o, "settled");
-        bytes_put_slice(&s->keys, reply_array(&o, "keys"));
+        s->in_flight = reply_u64(&reply.fields, "in_flight");
+        s->is_settled = reply_bool(&reply.fields, "settled");
+        bytes_put_slice(&s->keys, reply_array(&reply.fields, "keys"));
     }
-    json_object_fini(&o);
     control_reply_fini(&reply);
     return code;
 }
@@ -317,7 +314,7 @@ static enum ctl_exit
 find_import(struct move *m, const char *name, struct import_task *ret_task)
 {
     struct control_reply reply = {.exit = CTL_DONE};
-    struct json_object list, task;
+    struct json_object task;
     struct slice element;
     *ret_task = (struct import_task){.id = ""};
     m->target.options.queue = name;
@@ -325,10 +322,8 @@ find_import(struct move *m, const char *name, struct import_task *ret_task)
     enum ctl_exit code = move_request(&m->target, WORDS("task", "list"), CTL_NOT_FOUND, &reply);
     m->target.options.queue = NULL;
     m->target.options.given[OPTION_QUEUE] = false;
-    json_object_init(&list);
     json_object_init(&task);
-    (void)reply_parse(slice_of(reply.json.data, reply.json.size), &list);
-    for (struct slice rest = reply_array(&list, "tasks");
+    for (struct slice rest = reply_array(&reply.fields, "tasks");
          rest.size > 0 && reply_next(&rest, &element);)
         if (reply_parse(element, &task) &&
             slice_equal(reply_text(&task, "kind"), slice_from_text("import")) &&
@@ -338,7 +333,6 @@ find_import(struct move *m, const char *name, struct import_task *ret_task)
             code = ctl_fail(m->o, CTL_FAILED, "cannot parse the node's reply");
     if (strncmp(ret_task->id, m->id, SHARED_ID_BYTES) != 0)
         *ret_task = (struct import_task){.id = ""};
-    json_object_fini(&list);
     json_object_fini(&task);
     control_reply_fini(&reply);
     return code;
@@ -755,8 +749,7 @@ run_abort(struct move *m)
 static struct options
 plain_options(const struct options *o)
 {
-    struct options plain = *o;
-    memset(plain.given, 0, sizeof plain.given);
+    struct options plain = control_plain_options(o);
     plain.is_json = plain.is_dry_run = plain.is_sure = false;
     return plain;
 }

@@ -9,35 +9,23 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A reply to "key export". */
-struct exported_key {
-    struct control_reply reply;
-    /* The JSON members of `reply`, which owns their text. Empty if the access key
-     * does not exist. */
-    struct json_object fields;
-};
-
+/* Requests "key export". The reply has the exit code CTL_NOT_FOUND if the key does not exist. */
 static enum ctl_exit
-export_key(struct move_cluster *c, const char *id, struct exported_key *key)
+export_key(struct move_cluster *c, const char *id, struct control_reply *key)
 {
-    enum ctl_exit code = move_request(c, WORDS("key", "export", id), CTL_NOT_FOUND, &key->reply);
-    if (code == CTL_DONE && key->reply.exit == CTL_DONE &&
-        !reply_parse(slice_of(key->reply.json.data, key->reply.json.size), &key->fields))
-        return ctl_fail(&c->options, CTL_FAILED, "cannot parse the node's reply");
-    return code;
+    return move_request(c, WORDS("key", "export", id), CTL_NOT_FOUND, key);
 }
 
 static void
-exported_key_fini(struct exported_key *key)
+exported_key_fini(struct control_reply *key)
 {
-    if (key->reply.json.size > 0)
-        explicit_bzero(key->reply.json.data, key->reply.json.size);
-    control_reply_fini(&key->reply);
-    json_object_fini(&key->fields);
+    if (key->json.size > 0)
+        explicit_bzero(key->json.data, key->json.size);
+    control_reply_fini(key);
 }
 
 static bool
-is_same(const struct exported_key *a, const struct exported_key *b, const char *field)
+is_same(const struct control_reply *a, const struct control_reply *b, const char *field)
 {
     return slice_equal(reply_text(&a->fields, field), reply_text(&b->fields, field));
 }
@@ -45,7 +33,7 @@ is_same(const struct exported_key *a, const struct exported_key *b, const char *
 /* A retry after a lost reply finds that the key exists, which is not an error. A check sends
  * only the key's id. */
 static enum ctl_exit
-import_key(struct move_cluster *target, const struct exported_key *key, bool is_check)
+import_key(struct move_cluster *target, const struct control_reply *key, bool is_check)
 {
     struct options *o = &target->options;
     struct control_reply reply = {.exit = CTL_DONE};
@@ -69,15 +57,13 @@ move_key(const struct options *o,
          const char *id,
          bool is_check)
 {
-    struct exported_key here = {.reply.exit = CTL_DONE};
-    struct exported_key there = {.reply.exit = CTL_DONE};
-    json_object_init(&here.fields);
-    json_object_init(&there.fields);
+    struct control_reply here = {.exit = CTL_DONE};
+    struct control_reply there = {.exit = CTL_DONE};
     enum ctl_exit code = export_key(source, id, &here);
     if (code == CTL_DONE)
         code = export_key(target, id, &there);
-    bool is_missing = there.reply.exit == CTL_NOT_FOUND;
-    if (code != CTL_DONE || here.reply.exit == CTL_NOT_FOUND) {
+    bool is_missing = there.exit == CTL_NOT_FOUND;
+    if (code != CTL_DONE || here.exit == CTL_NOT_FOUND) {
         /* Skip the key after an error. Also skip a key that has been deleted from the
          * source cluster. A key without a secret can still have clients with certificates. */
     } else if (is_missing && o->keys == NULL) {

@@ -190,9 +190,8 @@ open_transport(struct pub *p)
     if (o->is_copy)
         return ctl_fail(o, CTL_USAGE,
                         "--copy requires a WebSocket port: use --url wss://HOST:PORT");
-    struct options plain = *o;
+    struct options plain = control_plain_options(o);
     struct control_reply reply = {.exit = CTL_FAILED};
-    memset(plain.given, 0, sizeof plain.given);
     enum ctl_exit code = control_request(&plain, WORDS("node", "ports"), &reply);
     control_reply_fini(&reply);
     return code;

@@ -301,17 +301,14 @@ request(const struct options *o,
 /* Parses the reply of `cluster members`. Returns false if it is malformed or does not
  * come from a cluster with a leader. */
 static bool
-parse_members(const struct bytes *json, struct setup_nodes *ret_members)
+parse_members(const struct control_reply *answer, struct setup_nodes *ret_members)
 {
     struct bytes list = {0};
-    struct json_object all;
     struct json_object one;
     struct slice element;
-    json_object_init(&all);
     json_object_init(&one);
-    bool is_valid =
-        reply_parse(slice_of(json->data, json->size), &all) && reply_u64(&all, "leader") != 0;
-    struct slice rest = reply_array(&all, "members");
+    bool is_valid = reply_u64(&answer->fields, "leader") != 0;
+    struct slice rest = reply_array(&answer->fields, "members");
     while (is_valid && rest.size > 0 && reply_next(&rest, &element)) {
         is_valid = reply_parse(element, &one);
         bytes_printf(&list, "%s%" PRIu64 "=", list.size > 0 ? "," : "", reply_u64(&one, "id"));
@@ -319,7 +316,6 @@ parse_members(const struct bytes *json, struct setup_nodes *ret_members)
     }
     bytes_put_u8(&list, 0);
     is_valid = is_valid && setup_nodes_parse((const char *)list.data, ret_members);
-    json_object_fini(&all);
     json_object_fini(&one);
     bytes_fini(&list);
     return is_valid;
@@ -333,7 +329,7 @@ refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes
 {
     struct control_reply answer = {0};
     enum ctl_exit code = request(o, d, WORDS("cluster", "members"), &answer);
-    if (code == CTL_DONE && !parse_members(&answer.json, ret_members))
+    if (code == CTL_DONE && !parse_members(&answer, ret_members))
         code = ctl_fail(o, CTL_NO_LEADER,
                         "the cluster has no leader: start its nodes, and check "
                         "'holdfastctl cluster members'");
@@ -388,8 +384,7 @@ check_lost(const struct options *o, const struct setup_dir *d)
     ctl_silence(o, true);
     enum ctl_exit code = request(o, d, WORDS("cluster", "members"), &answer);
     ctl_silence(o, false);
-    bool is_running =
-        code == CTL_DENIED || (code == CTL_DONE && parse_members(&answer.json, &members));
+    bool is_running = code == CTL_DENIED || (code == CTL_DONE && parse_members(&answer, &members));
     control_reply_fini(&answer);
     return !is_running ? CTL_DONE
                        : ctl_fail(o, CTL_REFUSED,
@@ -490,20 +485,16 @@ request_invitation(const struct options *o,
     char id[24];
     char members[SETUP_NODES_MAX * (SETUP_HOST_BYTES + 32)] = "";
     struct control_reply answer = {0};
-    struct json_object invite;
     (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
-    json_object_init(&invite);
     enum ctl_exit code = request(o, d, WORDS("cluster", "invite", id, address), &answer);
     if (code == CTL_DONE &&
-        (!reply_parse(slice_of(answer.json.data, answer.json.size), &invite) ||
-         !slice_equal(reply_text(&invite, "cluster_token"), slice_from_text(d->token)) ||
-         !reply_copy_text(&invite, "initial_cluster", members, sizeof members) ||
+        (!slice_equal(reply_text(&answer.fields, "cluster_token"), slice_from_text(d->token)) ||
+         !reply_copy_text(&answer.fields, "initial_cluster", members, sizeof members) ||
          !setup_nodes_parse(members, ret_members)))
         code = ctl_fail(o, CTL_FAILED,
                         "%s belongs to another cluster than the one that answers at its "
                         "hosts: use --dir with that cluster's directory",
                         d->path);
-    json_object_fini(&invite);
     control_reply_fini(&answer);
     return code;
 }

@@ -695,19 +695,15 @@ static bool
 is_ready(const struct install *in)
 {
     char path[PATH_MAX];
-    struct options local = *in->o;
+    struct options local = control_plain_options(in->o);
     struct control_reply status = {0};
-    struct json_object parsed;
     setup_config_get((const char *)in->new_config.data, "control-socket", path);
     local.socket = path;
-    memset(local.given, 0, sizeof local.given);
-    json_object_init(&parsed);
     ctl_silence(&local, true);
     bool is_serving = control_request(&local, WORDS("cluster", "status"), &status) == CTL_DONE &&
-                      reply_parse(slice_of(status.json.data, status.json.size), &parsed) &&
-                      reply_bool(&parsed, "ready");
+
+                      reply_bool(&status.fields, "ready");
     ctl_silence(&local, false);
-    json_object_fini(&parsed);
     control_reply_fini(&status);
     return is_serving;
 }

@@ -28,23 +28,20 @@ struct seen {
 static bool
 read_task(const struct control_reply *a, struct seen *seen)
 {
-    struct json_object task;
     *seen = (struct seen){.moved = 0};
-    json_object_init(&task);
-    bool is_task =
-        a->exit == CTL_DONE && reply_parse(slice_of(a->json.data, a->json.size), &task) &&
-        reply_copy_text(&task, "task", seen->id, sizeof seen->id) &&
-        reply_copy_text(&task, "state", seen->state, sizeof seen->state) && seen->id[0] != '\0';
+    bool is_task = a->exit == CTL_DONE &&
+                   reply_copy_text(&a->fields, "task", seen->id, sizeof seen->id) &&
+                   reply_copy_text(&a->fields, "state", seen->state, sizeof seen->state) &&
+                   seen->id[0] != '\0';
     if (is_task) {
-        (void)!reply_copy_text(&task, "waits_for", seen->waits_for, sizeof seen->waits_for);
-        seen->moved = reply_u64(&task, "moved");
-        seen->total = reply_u64(&task, "total");
-        seen->is_futile =
-            seen->moved == 0 &&
-            (reply_u64(&task, "remaining") > 0 || reply_text(&task, "left_in").size > 0) &&
-            slice_equal(reply_text(&task, "kind"), slice_from_text("redrive"));
+        (void)!reply_copy_text(&a->fields, "waits_for", seen->waits_for, sizeof seen->waits_for);
+        seen->moved = reply_u64(&a->fields, "moved");
+        seen->total = reply_u64(&a->fields, "total");
+        seen->is_futile = seen->moved == 0 &&
+                          (reply_u64(&a->fields, "remaining") > 0 ||
+                           reply_text(&a->fields, "left_in").size > 0) &&
+                          slice_equal(reply_text(&a->fields, "kind"), slice_from_text("redrive"));
     }
-    json_object_fini(&task);
     return is_task;
 }
 
@@ -53,11 +50,9 @@ static enum ctl_exit
 poll_task(const struct options *o, const char *id, struct control_reply *a)
 {
     uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
-    struct options plain = *o;
+    /* The options applied only to the command that started the task. */
+    struct options plain = control_plain_options(o);
     enum ctl_exit code;
-    /* Send no options with "task show". They applied only to the command that started
-     * the task. */
-    memset(plain.given, 0, sizeof plain.given);
     do {
         control_reply_fini(a);
         ctl_silence(o, true);

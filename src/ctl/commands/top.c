@@ -53,13 +53,6 @@ struct top {
     bool is_overview; /* True if `queues` is the reply to "overview show". */
 };
 
-static bool
-parse(const struct control_reply *a, struct json_object *o)
-{
-    return a->exit == CTL_DONE &&
-           json_parse(o, slice_of(a->json.data, a->json.size)) == JSON_IS_OBJECT;
-}
-
 static void
 forget(struct top *t)
 {
@@ -74,14 +67,10 @@ forget(struct top *t)
 static enum ctl_exit
 poll_cluster(struct top *t)
 {
-    struct json_object parsed;
-    struct options plain = *t->o; /* Do not pass --count to the node. */
-    memset(plain.given, 0, sizeof plain.given);
+    struct options plain = control_plain_options(t->o); /* Do not pass --count to the node. */
     forget(t);
     enum ctl_exit code = control_request(&plain, WORDS("cluster", "status"), &t->status);
-    json_object_init(&parsed);
-    t->is_overview = parse(&t->status, &parsed) && reply_u64(&parsed, "queues") > LISTED_MAX;
-    json_object_fini(&parsed);
+    t->is_overview = reply_u64(&t->status.fields, "queues") > LISTED_MAX;
     if (code == CTL_DONE)
         code = control_request(&plain, WORDS("cluster", "members"), &t->members);
     if (code == CTL_DONE)
@@ -219,19 +208,18 @@ put_queues(struct top *t, size_t width, struct bytes *out)
     static const char *const headers[] = {"queue", "messages", "in flight", "dead",
                                           "in/s",  "acked/s",  "clients"};
     static const char *const counts[] = {"messages", "unacknowledged", "dead_letter"};
-    struct json_object document, q;
+    struct json_object q;
     struct folded folded = {0};
     struct grid g;
     struct slice element;
-    json_object_init(&document);
     json_object_init(&q);
     grid_init(&g, 7, 0x7e);
     for (size_t i = 0; i < 7; i++)
         grid_put_text(&g, t->is_overview && i == 6 ? "consumers" : headers[i]);
-    bool is_there = parse(&t->queues, &document);
-    struct slice rest = reply_array(&document, "queues");
+    bool is_there = t->queues.exit == CTL_DONE;
+    struct slice rest = reply_array(&t->queues.fields, "queues");
     if (is_there && t->is_overview)
-        put_overview(&g, &document, out);
+        put_overview(&g, &t->queues.fields, out);
     while (is_there && !t->is_overview && reply_next(&rest, &element)) {
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;
@@ -261,7 +249,6 @@ put_queues(struct top *t, size_t width, struct bytes *out)
     folded_describe(&folded, out);
     grid_fini(&g);
     json_object_fini(&q);
-    json_object_fini(&document);
 }
 
 /* Returns "full", "slow" or "ok" for a node's disk, or "" if the queried node has no
@@ -292,16 +279,15 @@ static void
 put_nodes(const struct top *t, const struct json_object *status, size_t width, struct bytes *out)
 {
     static const char *const headers[] = {"node", "role", "up", "lag", "disk", "address"};
-    struct json_object document, m;
+    struct json_object m;
     struct grid g;
     struct slice element;
-    json_object_init(&document);
     json_object_init(&m);
     grid_init(&g, 6, 1u << 0 | 1u << 3);
     for (size_t i = 0; i < 6; i++)
         grid_put_text(&g, headers[i]);
-    bool is_there = parse(&t->members, &document);
-    struct slice rest = reply_array(&document, "members");
+    bool is_there = t->members.exit == CTL_DONE;
+    struct slice rest = reply_array(&t->members.fields, "members");
     while (is_there && reply_next(&rest, &element)) {
         if (json_parse(&m, element) != JSON_IS_OBJECT)
             continue;
@@ -320,30 +306,25 @@ put_nodes(const struct top *t, const struct json_object *status, size_t width, s
                      (const char *)t->members.text.data);
     grid_fini(&g);
     json_object_fini(&m);
-    json_object_fini(&document);
 }
 
 static void
 put_screen(struct top *t, size_t width, struct bytes *out)
 {
-    struct json_object status;
-    struct slice role;
-    json_object_init(&status);
-    (void)parse(&t->status, &status);
-    role = reply_text(&status, "role");
+    const struct json_object *status = &t->status.fields;
+    struct slice role = reply_text(status, "role");
     bytes_printf(out, "node %llu (%.*s), leader %llu, term %llu, applied %llu",
-                 (unsigned long long)reply_u64(&status, "node"), (int)role.size,
-                 (const char *)role.data, (unsigned long long)reply_u64(&status, "leader"),
-                 (unsigned long long)reply_u64(&status, "term"),
-                 (unsigned long long)reply_u64(&status, "applied_index"));
+                 (unsigned long long)reply_u64(status, "node"), (int)role.size,
+                 (const char *)role.data, (unsigned long long)reply_u64(status, "leader"),
+                 (unsigned long long)reply_u64(status, "term"),
+                 (unsigned long long)reply_u64(status, "applied_index"));
     if (t->is_view)
         bytes_put_text(out, "; press q to quit");
     bytes_put_text(out, "\n\n");
-    put_nodes(t, &status, width, out);
+    put_nodes(t, status, width, out);
     bytes_put_text(out, "\n\n");
     put_queues(t, width, out);
     bytes_put_u8(out, '\n');
-    json_object_fini(&status);
 }
 
 /* Draws the lines that fit the terminal. Clearing each line's remainder instead of the

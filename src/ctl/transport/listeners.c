@@ -58,11 +58,10 @@ request_port(const struct options *o, const char *group, const char *key, char r
 {
     struct https_target *https = o->state->https;
     const char *all = https->urls;
-    struct options plain = *o;
+    struct options plain = control_plain_options(o);
     struct control_reply reply;
     struct json_object object;
     struct slice element;
-    memset(plain.given, 0, sizeof plain.given);
     https->urls = group;
     https->next_address = 0;
     enum ctl_exit code = control_request(&plain, WORDS("node", "ports"), &reply);
@@ -73,8 +72,7 @@ request_port(const struct options *o, const char *group, const char *key, char r
     if (reply.exit != CTL_DONE)
         code = ctl_fail(o, reply.exit, "%.*s", (int)reply.text.size, (const char *)reply.text.data);
     json_object_init(&object);
-    (void)reply_parse(slice_of(reply.json.data, reply.json.size), &object);
-    for (struct slice rest = reply_array(&object, "listeners"); reply_next(&rest, &element);)
+    for (struct slice rest = reply_array(&reply.fields, "listeners"); reply_next(&rest, &element);)
         if (reply_parse(element, &object) &&
             slice_equal(reply_text(&object, "key"), slice_from_text(key)))
             (void)snprintf(ret_port, PORT_BYTES, "%" PRIu64, reply_u64(&object, "port"));
@@ -168,22 +166,17 @@ void
 listeners_select_nodes(const struct options *o, char ret_urls[DIAL_URLS_MAX])
 {
     const char *all = o->state->https->urls;
-    struct options plain = *o;
+    struct options plain = control_plain_options(o);
     struct control_reply reply = {.exit = CTL_FAILED};
-    struct json_object object;
-    memset(plain.given, 0, sizeof plain.given);
-    json_object_init(&object);
     ret_urls[0] = '\0';
     ctl_silence(o, true);
     bool has_reply = strchr(all, ',') != NULL &&
                      control_request(&plain, WORDS("cluster", "members"), &reply) == CTL_DONE;
     ctl_silence(o, false);
-    if (has_reply && reply.exit == CTL_DONE &&
-        reply_parse(slice_of(reply.json.data, reply.json.size), &object))
-        select_nodes(o, reply_array(&object, "members"), ret_urls);
+    if (has_reply && reply.exit == CTL_DONE)
+        select_nodes(o, reply_array(&reply.fields, "members"), ret_urls);
     if (ret_urls[0] == '\0')
         (void)snprintf(ret_urls, DIAL_URLS_MAX, "%s", all);
     o->state->https->next_address = 0;
-    json_object_fini(&object);
     control_reply_fini(&reply);
 }

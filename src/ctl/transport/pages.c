@@ -17,20 +17,16 @@ struct pages {
 static bool
 add_page(struct pages *p, const struct control_reply *page)
 {
-    struct json_object object;
     struct slice row;
-    json_object_init(&object);
     p->next[0] = '\0';
-    bool is_valid = reply_parse(slice_of(page->json.data, page->json.size), &object) &&
-                    reply_copy_text(&object, "next", p->next, sizeof p->next);
-    p->latest = is_valid ? reply_array(&object, p->array) : slice_of(NULL, 0);
+    bool is_valid = reply_copy_text(&page->fields, "next", p->next, sizeof p->next);
+    p->latest = is_valid ? reply_array(&page->fields, p->array) : slice_of(NULL, 0);
     for (struct slice rest = p->latest; rest.size > 0 && reply_next(&rest, &row); p->count++) {
         bytes_put_text(&p->rows, p->count > 0 ? "," : "");
         bytes_put_slice(&p->rows, row);
     }
     bytes_put_text(&p->text, p->text.size > 0 && page->text.size > 0 ? "\n" : "");
     bytes_put(&p->text, page->text.data, page->text.size);
-    json_object_fini(&object);
     return p->latest.size > 0;
 }
 
@@ -46,6 +42,7 @@ join(const struct pages *p, struct control_reply *page)
     bytes_put(&json, page->json.data + close, page->json.size - close);
     bytes_fini(&page->json);
     page->json = json;
+    (void)reply_parse(slice_of(json.data, json.size), &page->fields);
     bytes_clear(&page->text);
     bytes_put(&page->text, p->text.data, p->text.size);
 }

@@ -121,9 +121,18 @@ receive_reply(const struct options *o,
     return ST_OK;
 }
 
+struct options
+control_plain_options(const struct options *o)
+{
+    struct options plain = *o;
+    memset(plain.given, 0, sizeof plain.given);
+    return plain;
+}
+
 void
 control_reply_fini(struct control_reply *a)
 {
+    json_object_fini(&a->fields);
     bytes_fini(&a->json);
     bytes_fini(&a->text);
 }
@@ -257,10 +266,8 @@ control_begin(const struct options *o, const char *const *argv, struct control_c
 }
 
 static enum ctl_exit
-request_once(const struct options *o, const char *const *argv, struct control_reply *ret_reply)
+request_from_node(const struct options *o, const char *const *argv, struct control_reply *ret_reply)
 {
-    if (o->state->request_cb != NULL)
-        return o->state->request_cb(o, argv, ret_reply);
     struct control_call call = {.https = NULL};
     struct bytes reply = {0};
     struct control_reply answer = {.exit = CTL_FAILED};
@@ -289,6 +296,16 @@ request_once(const struct options *o, const char *const *argv, struct control_re
         *ret_reply = answer;
     else
         control_reply_fini(&answer);
+    return code;
+}
+
+static enum ctl_exit
+request_once(const struct options *o, const char *const *argv, struct control_reply *ret_reply)
+{
+    enum ctl_exit code = o->state->request_cb != NULL ? o->state->request_cb(o, argv, ret_reply)
+                                                      : request_from_node(o, argv, ret_reply);
+    if (code == CTL_DONE && ret_reply->json.size > 0)
+        (void)reply_parse(slice_of(ret_reply->json.data, ret_reply->json.size), &ret_reply->fields);
     return code;
 }
 

@@ -3,12 +3,14 @@
 #ifndef HF_CTL_TRANSPORT_SOCKET_H
 #define HF_CTL_TRANSPORT_SOCKET_H
 
+#include "base/json/json.h"
 #include "ctl/cli/options.h"
 
 /* A node's reply to a command. */
 struct control_reply {
     enum ctl_exit exit;
-    struct bytes json; /* A JSON object, or empty. */
+    struct bytes json;         /* A JSON object, or empty. */
+    struct json_object fields; /* The members of `json`, which control_request() parses. */
     struct bytes text;
     /* True if stream_bytes bytes and a line with {"complete":true} follow. */
     bool has_stream;
@@ -24,6 +26,9 @@ struct control_call {
 
 /* Returns true if the control socket exists and this user may write to it. */
 bool control_socket_exists(const struct options *o);
+
+/* Returns a copy of o whose options are not sent to the node. */
+struct options control_plain_options(const struct options *o);
 
 /* Frees the reply's buffers. */
 void control_reply_fini(struct control_reply *a);

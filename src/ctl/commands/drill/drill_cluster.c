@@ -28,20 +28,17 @@
 void
 drill_cluster_init(struct drill_cluster *c, const struct options *o)
 {
-    *c = (struct drill_cluster){.o = *o};
-    memset(c->o.given, 0, sizeof c->o.given);
-    json_object_init(&c->fields);
+    *c = (struct drill_cluster){.o = control_plain_options(o)};
 }
 
 void
 drill_cluster_fini(struct drill_cluster *c)
 {
-    json_object_fini(&c->fields);
     control_reply_fini(&c->reply);
     explicit_bzero(c, sizeof *c);
 }
 
-/* Runs a command and parses its reply into c->fields. An error is left in state->silenced. */
+/* Runs a command and stores its reply in c->reply. An error is left in state->silenced. */
 static enum ctl_exit
 try_request(struct drill_cluster *c, const char *const *words)
 {
@@ -51,10 +48,6 @@ try_request(struct drill_cluster *c, const char *const *words)
     enum ctl_exit code = control_request(&c->o, words, r);
     if (code == CTL_DONE && r->exit != CTL_DONE)
         code = ctl_fail(&c->o, r->exit, "%.*s", (int)r->text.size, (const char *)r->text.data);
-    struct slice json =
-        r->json.size > 0 ? slice_of(r->json.data, r->json.size) : slice_from_text("{}");
-    if (code == CTL_DONE && !reply_parse(json, &c->fields))
-        code = ctl_fail(&c->o, CTL_FAILED, "cannot parse the node's reply");
     ctl_silence(&c->o, false);
     return code;
 }
@@ -76,12 +69,12 @@ request(struct drill_cluster *c, const char *const *words)
     return print_failure(c, try_request(c, words));
 }
 
-/* Parses the next element of an array in the latest reply into c->fields. */
+/* Parses the next element of an array in the latest reply into c->reply.fields. */
 static bool
 next_element(struct drill_cluster *c, struct slice *rest)
 {
     struct slice element;
-    return reply_next(rest, &element) && reply_parse(element, &c->fields);
+    return reply_next(rest, &element) && reply_parse(element, &c->reply.fields);
 }
 
 static bool
@@ -111,29 +104,30 @@ drill_check_health(struct drill_cluster *c)
     enum ctl_exit code = request(c, WORDS("cluster", "members"));
     if (code != CTL_DONE)
         return code;
-    for (struct slice rest = reply_array(&c->fields, "members"); next_element(c, &rest);)
-        if (!reply_bool(&c->fields, "connected"))
+    for (struct slice rest = reply_array(&c->reply.fields, "members"); next_element(c, &rest);)
+        if (!reply_bool(&c->reply.fields, "connected"))
             return ctl_fail(&c->o, CTL_REFUSED,
                             UNHEALTHY "node %" PRIu64 " is not connected" UNHEALTHY_ADVICE,
-                            reply_u64(&c->fields, "id"));
+                            reply_u64(&c->reply.fields, "id"));
     code = request(c, WORDS("problem", "list"));
     if (code != CTL_DONE)
         return code;
-    uint64_t total = reply_u64(&c->fields, "problem_count");
+    uint64_t total = reply_u64(&c->reply.fields, "problem_count");
     uint64_t listed = 0;
-    for (struct slice rest = reply_array(&c->fields, "problems"); next_element(c, &rest);) {
-        struct slice text = reply_text(&c->fields, "text");
+    for (struct slice rest = reply_array(&c->reply.fields, "problems"); next_element(c, &rest);) {
+        struct slice text = reply_text(&c->reply.fields, "text");
         text.size -= text.size > 0 && text.data[text.size - 1] == '.';
         char node[sizeof "node : " + NUMBER_BYTES] = "";
-        if (json_find(&c->fields, "node") != NULL)
-            (void)snprintf(node, sizeof node, "node %" PRIu64 ": ", reply_u64(&c->fields, "node"));
-        if (is_risk(&c->fields))
+        if (json_find(&c->reply.fields, "node") != NULL)
+            (void)snprintf(node, sizeof node, "node %" PRIu64 ": ",
+                           reply_u64(&c->reply.fields, "node"));
+        if (is_risk(&c->reply.fields))
             return ctl_fail(&c->o, CTL_REFUSED, UNHEALTHY "%s%.*s" UNHEALTHY_ADVICE, node,
                             (int)text.size, (const char *)text.data);
         listed++;
     }
     /* If the list is cut off among the critical problems, it hides the warnings about nodes. */
-    if (listed < total && has_text(&c->fields, "severity", "critical"))
+    if (listed < total && has_text(&c->reply.fields, "severity", "critical"))
         return ctl_fail(&c->o, CTL_REFUSED,
                         UNHEALTHY "it has at least %" PRIu64 " critical problems" UNHEALTHY_ADVICE,
                         listed);
@@ -167,12 +161,12 @@ add_node(struct drill_cluster *c, struct drill_node *n)
     }
     if (code != CTL_DONE)
         return print_failure(c, code);
-    if (!read_address(&c->fields, "websocket", &bound))
+    if (!read_address(&c->reply.fields, "websocket", &bound))
         return ctl_fail(&c->o, CTL_FAILED, "cannot parse the websocket-listen of node %s", id);
     if (strcmp(bound.host, "0.0.0.0") == 0 || strcmp(bound.host, "::") == 0)
         memcpy(bound.host, n->address.host, sizeof bound.host);
     n->address = bound;
-    (void)reply_copy_text(&c->fields, "certificate", n->certificate.text,
+    (void)reply_copy_text(&c->reply.fields, "certificate", n->certificate.text,
                           sizeof n->certificate.text);
     c->nodes[c->count++] = *n;
     return CTL_DONE;
@@ -192,7 +186,7 @@ prefer_named_hosts(struct drill_cluster *c, struct https_target *https)
         (void)snprintf(one, sizeof one, "%.*s", (int)url.size, (const char *)url.data);
         https->urls = one;
         uint64_t id = try_request(c, WORDS("node", "endpoint")) == CTL_DONE
-                          ? reply_u64(&c->fields, "node")
+                          ? reply_u64(&c->reply.fields, "node")
                           : 0;
         https->urls = all;
         for (size_t i = 0; i < c->count; i++)
@@ -211,19 +205,19 @@ drill_find_nodes(struct drill_cluster *c)
     enum ctl_exit code = request(c, WORDS("cluster", "members"));
     if (code != CTL_DONE)
         return code;
-    c->first_leader = reply_u64(&c->fields, "leader");
-    c->volatile_messages = reply_u64(&c->fields, "volatile_messages");
+    c->first_leader = reply_u64(&c->reply.fields, "leader");
+    c->volatile_messages = reply_u64(&c->reply.fields, "volatile_messages");
     if (c->first_leader == 0)
         return ctl_fail(&c->o, CTL_NO_LEADER, "there is no leader: see 'holdfastctl problems'");
-    struct slice rest = reply_array(&c->fields, "members");
+    struct slice rest = reply_array(&c->reply.fields, "members");
     struct drill_node connected[LIMIT_PEERS];
     size_t count = 0;
     while (count < LIMIT_PEERS && next_element(c, &rest)) {
-        struct drill_node n = {.id = reply_u64(&c->fields, "id"),
-                               .is_voter = !has_text(&c->fields, "role", "standby")};
-        if (!read_address(&c->fields, "address", &n.address)) /* A single node needs none. */
+        struct drill_node n = {.id = reply_u64(&c->reply.fields, "id"),
+                               .is_voter = !has_text(&c->reply.fields, "role", "standby")};
+        if (!read_address(&c->reply.fields, "address", &n.address)) /* A single node needs none. */
             n.address = (struct dial_address){.host = "localhost"};
-        if (reply_bool(&c->fields, "connected"))
+        if (reply_bool(&c->reply.fields, "connected"))
             connected[count++] = n;
         else
             ctl_note(&c->o, "node %" PRIu64 " is not connected and gets no probes", n.id);
@@ -246,7 +240,7 @@ drill_transfer(struct drill_cluster *c, uint64_t id)
     (void)snprintf(to, sizeof to, "%" PRIu64, id);
     do {
         if (try_request(c, WORDS("cluster", "leader")) == CTL_DONE &&
-            reply_u64(&c->fields, "leader") == id)
+            reply_u64(&c->reply.fields, "leader") == id)
             return CTL_DONE;
         if (interrupt_is_pending())
             return ctl_fail(&c->o, CTL_FAILED, DRILL_INTERRUPTED);
@@ -334,7 +328,7 @@ drill_count_messages(struct drill_cluster *c, uint64_t *ret_count)
 {
     if (try_request(c, WORDS("queue", "show", c->queue)) != CTL_DONE)
         return false;
-    *ret_count = reply_u64(&c->fields, "messages");
+    *ret_count = reply_u64(&c->reply.fields, "messages");
     return true;
 }
 

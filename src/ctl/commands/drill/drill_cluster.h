@@ -21,7 +21,6 @@ struct drill_node {
 struct drill_cluster {
     struct options o; /* The command's options, without those that a node would receive. */
     struct control_reply reply; /* The latest reply. */
-    struct json_object fields;  /* The members of that reply. */
 
     struct drill_node nodes[LIMIT_PEERS]; /* The members that responded at the start. */
     size_t count;
