@@ -15,11 +15,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+void
+admin_init(struct admin *a, const struct options *o)
+{
+    *a = (struct admin){.options = o, .w = {.out = &a->members, .need_comma = true}};
+}
+
 enum ctl_exit
 admin_begin(struct admin *a, const struct options *o)
 {
-    *a = (struct admin){.options = o};
-    json_object_init(&a->fields);
+    admin_init(a, o);
     if (!o->state->is_client)
         return CTL_DONE;
     return login_connect(o, "admin", "", &a->client);
@@ -28,6 +33,7 @@ admin_begin(struct admin *a, const struct options *o)
 void
 admin_end(struct admin *a)
 {
+    bytes_fini(&a->members);
     json_object_fini(&a->fields);
     control_reply_fini(&a->answer);
     wsclient_free(a->client);
@@ -35,18 +41,13 @@ admin_end(struct admin *a)
 }
 
 static enum ctl_exit
-send_to_node(struct admin *a, struct slice request)
+send_to_node(struct admin *a, const char *request)
 {
     struct options only = control_plain_options(a->options); /* Pass only --queue to the node. */
-    struct bytes text = {0};
     only.given[OPTION_QUEUE] = a->options->given[OPTION_QUEUE];
-    bytes_put_slice(&text, request);
-    bytes_put_u8(&text, 0);
     control_reply_fini(&a->answer);
     enum ctl_exit code = control_request(
-        &only, WORDS("admin", a->is_for_events ? "events" : "request", (const char *)text.data),
-        &a->answer);
-    bytes_fini(&text);
+        &only, WORDS("admin", a->is_for_events ? "events" : "request", request), &a->answer);
     if (code == CTL_DONE && a->answer.exit != CTL_DONE)
         code = control_print(&only, &a->answer);
     a->reply = slice_of(a->answer.json.data, a->answer.json.size);
@@ -66,10 +67,20 @@ send_to_queue(struct admin *a, struct slice request)
 }
 
 enum ctl_exit
-admin_exchange(struct admin *a, struct slice request)
+admin_exchange(struct admin *a, const char *cmd)
 {
     const struct options *o = a->options;
-    enum ctl_exit code = a->client != NULL ? send_to_queue(a, request) : send_to_node(a, request);
+    struct bytes request = {0};
+    bytes_printf(&request, "{\"cmd\":\"%s\"", cmd);
+    bytes_put(&request, a->members.data, a->members.size);
+    bytes_put(&request, "}", sizeof "}");
+    bytes_clear(&a->members);
+    struct slice text = slice_of(request.data, request.size - 1);
+    enum ctl_exit code = !utf8_is_valid(text)
+                             ? ctl_fail(o, CTL_USAGE, "an argument is not UTF-8 text")
+                         : a->client != NULL ? send_to_queue(a, text)
+                                             : send_to_node(a, (const char *)request.data);
+    bytes_fini(&request);
     if (code != CTL_DONE)
         return code;
     if (!reply_parse(a->reply, &a->fields))
@@ -78,10 +89,10 @@ admin_exchange(struct admin *a, struct slice request)
 }
 
 enum ctl_exit
-admin_send_request(struct admin *a, struct slice request)
+admin_send_request(struct admin *a, const char *cmd)
 {
     const struct options *o = a->options;
-    enum ctl_exit code = admin_exchange(a, request);
+    enum ctl_exit code = admin_exchange(a, cmd);
     if (code != CTL_DONE)
         return code;
     if (reply_code(&a->fields) == FAILURE_NEEDS_TASK) {
@@ -216,30 +227,26 @@ put_dead_event(const struct json_object *history, struct bytes *out)
 }
 
 static void
-put_request(const char *cmd, const char *id, struct bytes *out)
+put_id(struct admin *a, const char *cmd, const char *id)
 {
-    struct json_writer w;
-    json_write_begin(&w, out);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", cmd);
-    if (id != NULL)
-        json_put_string(&w, "id", id);
+    json_put_string(&a->w, "id", id);
     /* These requests also search a shared dead-letter queue. */
     if (strstr(cmd, "dlqmsg") != NULL || strcmp(cmd, "history") == 0)
-        json_put_bool(&w, "details", true);
-    json_object_end(&w);
+        json_put_bool(&a->w, "details", true);
 }
 
-/* Sends one request. Prints `text`, or the raw reply with --json. */
+/* Sends a request that changes one message. Prints `text`, or the raw reply with --json. */
 static enum ctl_exit
-run_request(const struct options *o, struct slice request, const char *text)
+change_message(const struct options *o, const char *cmd, const char *id, const char *text)
 {
     struct admin a;
-    if (!utf8_is_valid(request))
-        return ctl_fail(o, CTL_USAGE, "an argument is not UTF-8 text");
-    enum ctl_exit code = admin_begin(&a, o);
+    enum ctl_exit code = admin_check_id(o, id);
+    if (code != CTL_DONE)
+        return code;
+    code = admin_begin(&a, o);
+    put_id(&a, cmd, id);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, request);
+        code = admin_send_request(&a, cmd);
     if (code == CTL_DONE)
         ctl_reply(o, a.reply, slice_from_text(text));
     admin_end(&a);
@@ -247,27 +254,10 @@ run_request(const struct options *o, struct slice request, const char *text)
 }
 
 enum ctl_exit
-admin_command(const struct options *o, const char *cmd, const char *id, const char *text)
+admin_exchange_about(struct admin *a, const char *cmd, const char *id)
 {
-    struct bytes request = {0};
-    enum ctl_exit code = admin_check_id(o, id);
-    if (code != CTL_DONE)
-        return code;
-    put_request(cmd, id, &request);
-    code = run_request(o, slice_of(request.data, request.size), text);
-    bytes_fini(&request);
-    return code;
-}
-
-/* Sends a request about one message with admin_exchange(). */
-static enum ctl_exit
-exchange_about(struct admin *a, const char *cmd, const char *id)
-{
-    struct bytes request = {0};
-    put_request(cmd, id, &request);
-    enum ctl_exit code = admin_exchange(a, slice_of(request.data, request.size));
-    bytes_fini(&request);
-    return code;
+    put_id(a, cmd, id);
+    return admin_exchange(a, cmd);
 }
 
 /* Replaces the reply in `a` with the history of a message. If the history is unavailable, prints
@@ -276,7 +266,7 @@ static bool
 fetch_history(struct admin *a, const char *id)
 {
     ctl_silence(a->options, true);
-    enum ctl_exit code = exchange_about(a, "history", id);
+    enum ctl_exit code = admin_exchange_about(a, "history", id);
     ctl_silence(a->options, false);
     return code == CTL_DONE && reply_code(&a->fields) == 0;
 }
@@ -335,7 +325,7 @@ get_message(const struct options *o, const char *id, bool is_dead)
         return code;
     code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = exchange_about(&a, is_dead ? "getdlqmsg" : "getmsg", id);
+        code = admin_exchange_about(&a, is_dead ? "getdlqmsg" : "getmsg", id);
     if (code == CTL_DONE && reply_code(&a.fields) == FAILURE_NO_MESSAGE)
         code = fail_not_found(&a, id, is_dead);
     else if (code == CTL_DONE && reply_code(&a.fields) != 0)
@@ -357,7 +347,7 @@ ctl_msg_get(const struct options *o, char **argv)
 enum ctl_exit
 ctl_msg_delete(const struct options *o, char **argv)
 {
-    return admin_command(o, "delmsg", argv[0], "the message is deleted");
+    return change_message(o, "delmsg", argv[0], "the message is deleted");
 }
 
 enum ctl_exit
@@ -369,13 +359,13 @@ ctl_dlq_get(const struct options *o, char **argv)
 enum ctl_exit
 ctl_dlq_move(const struct options *o, char **argv)
 {
-    return admin_command(o, "movetodlq", argv[0], "the message is in the dead-letter queue");
+    return change_message(o, "movetodlq", argv[0], "the message is in the dead-letter queue");
 }
 
 enum ctl_exit
 ctl_dlq_delete(const struct options *o, char **argv)
 {
-    return admin_command(o, "deldlqmsg", argv[0], "the message is deleted");
+    return change_message(o, "deldlqmsg", argv[0], "the message is deleted");
 }
 
 void

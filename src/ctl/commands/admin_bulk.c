@@ -35,18 +35,14 @@ struct bulk {
 static enum ctl_exit
 request_step(struct bulk *b, struct admin *a, const char *last)
 {
-    struct bytes request = {0};
-    uint64_t max = b->left != 0 && b->left < LIMIT_BULK_MESSAGES ? b->left : LIMIT_BULK_MESSAGES;
-    bytes_printf(&request, "{\"cmd\":\"%s\",\"count\":%llu", b->cmd, (unsigned long long)max);
+    json_put_u64(&a->w, "count",
+                 b->left != 0 && b->left < LIMIT_BULK_MESSAGES ? b->left : LIMIT_BULK_MESSAGES);
     if (b->target != NULL)
-        bytes_printf(&request, ",\"state\":\"%s\"", b->target);
+        json_put_string(&a->w, "state", b->target);
     if (last[0] != '\0')
-        bytes_printf(&request, ",\"after\":\"%s\"", last);
-    bytes_put_slice(&request, slice_of(b->filter.data, b->filter.size));
-    bytes_put_u8(&request, '}');
-    enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
-    bytes_fini(&request);
-    return code;
+        json_put_string(&a->w, "after", last);
+    bytes_put(&a->members, b->filter.data, b->filter.size);
+    return admin_send_request(a, b->cmd);
 }
 
 static void
@@ -169,21 +165,12 @@ static enum ctl_exit
 redrive_one(struct bulk *b, const char *id)
 {
     struct admin a;
-    struct bytes request = {0};
-    struct json_writer w;
     enum ctl_exit code = admin_check_id(b->o, id);
     if (code != CTL_DONE)
         return code;
-    json_write_begin(&w, &request);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", b->o->is_dry_run ? "getdlqmsg" : "redrive");
-    json_put_string(&w, "id", id);
-    if (b->o->is_dry_run)
-        json_put_bool(&w, "details", true);
-    json_object_end(&w);
     code = admin_begin(&a, b->o);
     if (code == CTL_DONE)
-        code = admin_exchange(&a, slice_of(request.data, request.size));
+        code = admin_exchange_about(&a, b->o->is_dry_run ? "getdlqmsg" : "redrive", id);
     unsigned failure = code == CTL_DONE ? reply_code(&a.fields) : 0;
     if (failure == FAILURE_NO_MESSAGE || failure == FAILURE_NEEDS_TASK)
         code = pass_to_node(b->o);
@@ -196,7 +183,6 @@ redrive_one(struct bulk *b, const char *id)
     if (code == CTL_DONE)
         reply(b);
     admin_end(&a);
-    bytes_fini(&request);
     return code;
 }
 

@@ -230,21 +230,13 @@ struct page_cursor {
 static enum ctl_exit
 request_page(struct admin *a, const struct page_cursor *p, uint64_t count)
 {
-    struct bytes request = {0};
-    struct json_writer w;
-    json_write_begin(&w, &request);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", p->cmd);
-    json_put_string(&w, p->is_before ? "before" : "after", p->edge);
-    json_put_u64(&w, "count", count);
-    json_put_bool(&w, "names", true);
+    json_put_string(&a->w, p->is_before ? "before" : "after", p->edge);
+    json_put_u64(&a->w, "count", count);
+    json_put_bool(&a->w, "names", true);
     if (p->is_dead)
-        json_put_bool(&w, "details", true);
-    bytes_put_slice(&request, slice_of(p->filter.data, p->filter.size));
-    json_object_end(&w);
-    enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
-    bytes_fini(&request);
-    return code;
+        json_put_bool(&a->w, "details", true);
+    bytes_put_slice(&a->members, slice_of(p->filter.data, p->filter.size));
+    return admin_send_request(a, p->cmd);
 }
 
 /* Advances the cursor p and returns true if another page follows. */
@@ -368,7 +360,7 @@ ctl_stats_live(const struct options *o, char **argv)
     (void)argv;
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
+        code = admin_send_request(&a, "getlivestats");
     if (code == CTL_DONE)
         print_live(o, &a.fields);
     admin_end(&a);
@@ -400,38 +392,37 @@ read_day(const char *text, unsigned *ret_year, unsigned *ret_month, unsigned *re
 static enum ctl_exit
 run_day(const struct options *o,
         const char *date,
-        const char *header,
+        const char *cmd,
+        const char *flag_name,
         bool flag,
         const struct columns *columns)
 {
     struct admin a;
     struct listing l;
-    struct bytes request = {0};
     unsigned year = 0, month = 0, day = 0;
     if (!read_day(date, &year, &month, &day))
         return ctl_fail(o, CTL_USAGE, "invalid date '%s': use YYYY-MM-DD", date);
-    bytes_printf(&request, "{%s:%s,\"year\":%u,\"month\":%u,\"day\":%u}", header,
-                 flag ? "true" : "false", year, month, day);
     enum ctl_exit code = admin_begin(&a, o);
+    json_put_bool(&a.w, flag_name, flag);
+    bytes_printf(&a.members, ",\"year\":%u,\"month\":%u,\"day\":%u", year, month, day);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_of(request.data, request.size));
+        code = admin_send_request(&a, cmd);
     listing_begin(&l, columns);
     if (code == CTL_DONE)
         (void)add_csv_rows(&l, &a.fields, UINT64_MAX);
     listing_end(&l, o, code);
     admin_end(&a);
-    bytes_fini(&request);
     return code;
 }
 
 enum ctl_exit
 ctl_stats_day(const struct options *o, char **argv)
 {
-    return run_day(o, argv[0], "\"cmd\":\"getstats\",\"average\"", o->is_average, &COUNTERS);
+    return run_day(o, argv[0], "getstats", "average", o->is_average, &COUNTERS);
 }
 
 enum ctl_exit
 ctl_usage_day(const struct options *o, char **argv)
 {
-    return run_day(o, argv[0], "\"cmd\":\"getusage\",\"totals\"", o->is_totals, &USAGE);
+    return run_day(o, argv[0], "getusage", "totals", o->is_totals, &USAGE);
 }

@@ -26,26 +26,22 @@ put_options(const struct options *o, struct json_writer *w)
 }
 
 static enum ctl_exit
-put_request(const struct options *o, const char *const *argv, struct bytes *out)
+put_request(const struct options *o, const char *const *argv, struct json_writer *w)
 {
-    struct json_writer w = {.out = out, .need_comma = true};
-    bytes_printf(out, "{\"cmd\":\"%s %s\",\"text\":true", argv[0], argv[1]);
+    json_put_bool(w, "text", true);
     if (argv[2] != NULL)
-        json_put_string(&w, "name", argv[2]);
-    put_options(o, &w);
-    json_object_begin(&w, "settings");
+        json_put_string(w, "name", argv[2]);
+    put_options(o, w);
+    json_object_begin(w, "settings");
     for (int i = 3; argv[2] != NULL && argv[i] != NULL; i++) {
         char name[64] = "";
         size_t size = strspn(argv[i], "abcdefghijklmnopqrstuvwxyz-");
         if (argv[i][size] != '=' || size >= sizeof name)
             return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE", argv[i]);
         memcpy(name, argv[i], size);
-        json_put_string(&w, name, argv[i] + size + 1);
+        json_put_string(w, name, argv[i] + size + 1);
     }
-    json_object_end(&w);
-    json_object_end(&w);
-    if (!utf8_is_valid(slice_of(out->data, out->size)))
-        return ctl_fail(o, CTL_USAGE, "an argument is not UTF-8 text");
+    json_object_end(w);
     return CTL_DONE;
 }
 
@@ -70,18 +66,18 @@ admin_request_remote(const struct options *o,
                      const char *const *argv,
                      struct control_reply *ret_reply)
 {
-    struct bytes request = {0};
-    struct admin a = {.options = o};
-    json_object_init(&a.fields);
+    char cmd[64];
+    struct admin a;
+    admin_init(&a, o);
+    (void)snprintf(cmd, sizeof cmd, "%s %s", argv[0], argv[1]);
     enum ctl_exit code = login_connect_for_command(o, &a.client);
     if (code == CTL_DONE)
-        code = put_request(o, argv, &request);
+        code = put_request(o, argv, &a.w);
     if (code == CTL_DONE)
-        code = admin_exchange(&a, slice_of(request.data, request.size));
+        code = admin_exchange(&a, cmd);
     if (code == CTL_DONE)
         *ret_reply = reply_of(&a.fields);
     admin_end(&a);
-    bytes_fini(&request);
     return code;
 }
 

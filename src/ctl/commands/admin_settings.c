@@ -15,7 +15,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define GETCFG          "{\"cmd\":\"getcfg\"}"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
 /* The length of the prefix ["w", of a setting in a getcfg reply. */
@@ -60,8 +59,7 @@ log_in(struct admin *a, const struct options *o, const char *queue)
 {
     struct options login = *o;
     login.queue = queue;
-    *a = (struct admin){.options = o};
-    json_object_init(&a->fields);
+    admin_init(a, o);
     const char *plain = name_plain_text(queue);
     if (plain[0] == '\0' || plain[strspn(plain, NAME_CHARACTERS)] != '\0' ||
         strlen(plain) > TOPIC_NAME_BYTES)
@@ -92,20 +90,19 @@ enum ctl_exit
 ctl_queue_show(const struct options *o, char **argv)
 {
     struct admin a;
-    struct bytes request = {0};
     struct bytes json = {0};
     struct bytes text = {0};
     struct json_writer w = {.out = &json, .need_comma = true};
-    /* log_in() accepts only a name that needs no escaping. */
-    bytes_printf(&request, "{\"cmd\":\"queue show\",\"text\":true,\"name\":\"%s\"}", argv[0]);
     enum ctl_exit code = log_in(&a, o, argv[0]);
+    json_put_bool(&a.w, "text", true);
+    json_put_string(&a.w, "name", argv[0]);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_of(request.data, request.size));
+        code = admin_send_request(&a, "queue show");
     const struct json_member *result = code == CTL_DONE ? json_find(&a.fields, "result") : NULL;
     if (result != NULL && result->type == JSON_OBJECT) {
         bytes_put(&json, result->value.data, result->value.size - 1); /* Leave the object open. */
         json_unescape_loosely(reply_text(&a.fields, "text"), &text);
-        code = admin_send_request(&a, slice_from_text(GETCFG));
+        code = admin_send_request(&a, "getcfg");
     } else if (code == CTL_DONE) {
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     }
@@ -115,7 +112,6 @@ ctl_queue_show(const struct options *o, char **argv)
         ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     }
     admin_end(&a);
-    bytes_fini(&request);
     bytes_fini(&json);
     bytes_fini(&text);
     return code;
@@ -198,7 +194,6 @@ put_new_values(struct json_writer *w, char **argv)
 static enum ctl_exit
 change_settings(struct admin *a, char **argv)
 {
-    struct bytes request = {0};
     struct bytes json = {0};
     struct bytes text = {0};
     struct json_writer w;
@@ -220,19 +215,14 @@ change_settings(struct admin *a, char **argv)
     json_object_end(&w);
     json_object_end(&w);
 
-    json_write_begin(&w, &request);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", "setcfg");
-    put_new_values(&w, argv);
-    json_object_end(&w);
+    put_new_values(&a->w, argv);
     enum ctl_exit code = CTL_DONE;
     if (a->options->is_dry_run)
         bytes_put_text(&text, "\ndry run: nothing was changed");
     else
-        code = admin_send_request(a, slice_of(request.data, request.size));
+        code = admin_send_request(a, "setcfg");
     if (code == CTL_DONE)
         ctl_reply(a->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&request);
     bytes_fini(&json);
     bytes_fini(&text);
     return code;
@@ -247,7 +237,7 @@ ctl_queue_set(const struct options *o, char **argv)
         return code;
     code = log_in(&a, o, argv[0]);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_from_text(GETCFG));
+        code = admin_send_request(&a, "getcfg");
     for (int i = 1; argv[i] != NULL && code == CTL_DONE; i++)
         code = check_change(&a, argv[i]);
     if (code == CTL_DONE)

@@ -280,7 +280,7 @@ read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
 {
     enum ctl_exit code = admin_begin(a, a->options);
     if (code == CTL_DONE)
-        code = admin_send_request(a, slice_from_text("{\"cmd\":\"getlivestats\"}"));
+        code = admin_send_request(a, "getlivestats");
     struct slice csv = code == CTL_DONE ? reply_text(&a->fields, "csv") : slice_of(NULL, 0);
     for (size_t i = 0, at = 0; i < LIVE_COUNTERS; i++, at++) {
         counters[i] = 0;

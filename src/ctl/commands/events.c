@@ -140,21 +140,13 @@ print_page(const struct options *o, struct reading *r)
 static enum ctl_exit
 request_page(struct reading *r)
 {
-    struct bytes request = {0};
-    struct json_writer w;
-    json_write_begin(&w, &request);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", r->cmd);
-    json_put_i64(&w, "after", r->after);
-    json_put_u64(&w, "from_ms", r->from_ms);
-    json_put_u64(&w, "to_ms", r->to_ms);
+    json_put_i64(&r->admin.w, "after", r->after);
+    json_put_u64(&r->admin.w, "from_ms", r->from_ms);
+    json_put_u64(&r->admin.w, "to_ms", r->to_ms);
     if (r->name != NULL)
-        json_put_string(&w, "name", r->name);
-    json_object_end(&w);
+        json_put_string(&r->admin.w, "name", r->name);
     r->admin.is_for_events = true;
-    enum ctl_exit code = admin_send_request(&r->admin, slice_of(request.data, request.size));
-    bytes_fini(&request);
-    return code;
+    return admin_send_request(&r->admin, r->cmd);
 }
 
 /* Requests a page, after reconnecting if must_reconnect is set. Prints neither an error

@@ -69,18 +69,12 @@ send_to_socket(const struct options *o,
                const struct holdfast_publication *m,
                struct holdfast_publish_result *result)
 {
-    struct bytes request = {0};
-    struct json_writer w;
     struct admin a;
-    json_write_begin(&w, &request);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", "addmsg");
-    json_put_bool(&w, "extended", true);
-    message_put(&w, m);
-    json_object_end(&w);
     enum ctl_exit code = admin_begin(&a, o);
+    json_put_bool(&a.w, "extended", true);
+    message_put(&a.w, m);
     if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_of(request.data, request.size));
+        code = admin_send_request(&a, "addmsg");
     if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");
@@ -90,7 +84,6 @@ send_to_socket(const struct options *o,
             if (strcmp(job, JOB_RESULTS[i].name) == 0)
                 result->job = i;
     admin_end(&a);
-    bytes_fini(&request);
     return code;
 }
 
