@@ -97,6 +97,25 @@ ctl_reply(const struct options *o, struct slice json, struct slice text)
 }
 
 void
+ctl_result_init(struct ctl_result *r)
+{
+    *r = (struct ctl_result){.json.is_secret = true, .text.is_secret = true};
+    json_write_begin(&r->w, &r->json);
+    json_object_begin(&r->w, NULL);
+}
+
+enum ctl_exit
+ctl_result_end(const struct options *o, struct ctl_result *r, enum ctl_exit code)
+{
+    json_object_end(&r->w);
+    if (code == CTL_DONE)
+        ctl_reply(o, slice_of(r->json.data, r->json.size), slice_of(r->text.data, r->text.size));
+    bytes_fini(&r->json);
+    bytes_fini(&r->text);
+    return code;
+}
+
+void
 ctl_reply_line(const struct options *o, struct slice json, struct slice text)
 {
     if (o->is_json)

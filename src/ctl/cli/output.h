@@ -7,7 +7,7 @@
 #ifndef HF_CTL_CLI_OUTPUT_H
 #define HF_CTL_CLI_OUTPUT_H
 
-#include "base/bytes.h"
+#include "base/json/json.h"
 #include "client/dial.h"
 
 #include <stdio.h>
@@ -84,6 +84,19 @@ void ctl_note(const struct options *o, const char *format, ...) PRINTF_LIKE(2, 3
 /* Prints the command's result, which is the object json with --json and text otherwise.
  * Appends a newline unless the text is empty. */
 void ctl_reply(const struct options *o, struct slice json, struct slice text);
+
+/* A result under construction, in both forms. */
+struct ctl_result {
+    struct bytes json;
+    struct json_writer w; /* Writes the members of the object in `json`. */
+    struct bytes text;
+};
+
+/* Initializes an empty result. Its buffers are wiped when they are freed. */
+void ctl_result_init(struct ctl_result *r);
+/* Prints the result with ctl_reply() if code is CTL_DONE. Frees the result, and returns code. */
+enum ctl_exit ctl_result_end(const struct options *o, struct ctl_result *r, enum ctl_exit code);
+
 /* Prints and flushes one line of a streaming command, which is json with --json and
  * text otherwise. */
 void ctl_reply_line(const struct options *o, struct slice json, struct slice text);

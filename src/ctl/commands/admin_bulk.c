@@ -48,26 +48,20 @@ request_step(struct bulk *b, struct admin *a, const char *last)
 static void
 reply(const struct bulk *b)
 {
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_u64(&w, b->done, b->count);
-    json_put_u64(&w, "records", b->records);
-    json_put_bool(&w, "dry_run", b->o->is_dry_run);
-    bytes_printf(&text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "", b->done,
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_u64(&r.w, b->done, b->count);
+    json_put_u64(&r.w, "records", b->records);
+    json_put_bool(&r.w, "dry_run", b->o->is_dry_run);
+    bytes_printf(&r.text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "", b->done,
                  (unsigned long long)b->count, plural(b->count));
     if (b->lag > 0) {
-        json_put_u64(&w, "remaining_archived", b->lag);
-        bytes_printf(&text, "; remaining: %llu not yet read from a topic's archive",
+        json_put_u64(&r.w, "remaining_archived", b->lag);
+        bytes_printf(&r.text, "; remaining: %llu not yet read from a topic's archive",
                      (unsigned long long)b->lag);
     }
-    admin_report_left(b->o, &b->left_behind, &w);
-    json_object_end(&w);
-    ctl_reply(b->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    admin_report_left(b->o, &b->left_behind, &r.w);
+    (void)ctl_result_end(b->o, &r, CTL_DONE);
 }
 
 static enum ctl_exit

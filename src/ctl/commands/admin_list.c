@@ -76,8 +76,7 @@ static const struct columns USAGE = {
 /* A list under construction, as both JSON and a table. */
 struct listing {
     const struct columns *columns;
-    struct bytes json;
-    struct json_writer w;
+    struct ctl_result result;
     struct grid grid;
     /* If not NULL, only dead letters with this failure text are listed (mask_matches()). */
     const char *text;
@@ -98,25 +97,18 @@ listing_begin(struct listing *l, const struct columns *columns)
     for (size_t i = 0; i < columns->count; i++)
         if (columns->headers[i] != NULL)
             grid_put_text(&l->grid, columns->headers[i]);
-    json_write_begin(&l->w, &l->json);
-    json_object_begin(&l->w, NULL);
-    json_array_begin(&l->w, columns->member);
+    ctl_result_init(&l->result);
+    json_array_begin(&l->result.w, columns->member);
 }
 
 static void
 listing_end(struct listing *l, const struct options *o, enum ctl_exit code)
 {
-    struct bytes text = {0};
-    json_array_end(&l->w);
-    admin_report_left(o, &l->left_behind, &l->w);
-    json_object_end(&l->w);
-    if (code == CTL_DONE) {
-        grid_write(&l->grid, terminal_width(STDOUT_FILENO), &text);
-        ctl_reply(o, slice_of(l->json.data, l->json.size), slice_of(text.data, text.size));
-    }
+    json_array_end(&l->result.w);
+    admin_report_left(o, &l->left_behind, &l->result.w);
+    grid_write(&l->grid, terminal_width(STDOUT_FILENO), &l->result.text);
+    (void)ctl_result_end(o, &l->result, code);
     grid_fini(&l->grid);
-    bytes_fini(&l->json);
-    bytes_fini(&text);
 }
 
 static bool
@@ -153,7 +145,7 @@ listing_put(struct listing *l, struct slice line)
     const uint8_t *at = line.data;
     const uint8_t *end = slice_end(line);
     struct bytes remark = {0};
-    json_object_begin(&l->w, NULL);
+    json_object_begin(&l->result.w, NULL);
     for (size_t i = 0; i < l->columns->count; i++) {
         bool is_last = at == end || i + 1 == l->columns->count;
         const uint8_t *comma = is_last ? NULL : memchr(at, ',', (size_t)(end - at));
@@ -163,9 +155,9 @@ listing_put(struct listing *l, struct slice line)
                          (l->columns->text_mask & 1u << i) == 0;
         bool is_name = lists_messages(l) && i == NAME_COLUMN;
         if (is_number)
-            json_put_raw(&l->w, l->columns->names[i], cell);
+            json_put_raw(&l->result.w, l->columns->names[i], cell);
         else if (!is_name || cell.size > 0)
-            json_put_text(&l->w, l->columns->names[i], cell);
+            json_put_text(&l->result.w, l->columns->names[i], cell);
         if (l->columns->headers[i] != NULL)
             put_cell(l, i, cell);
         if ((is_name || (l->columns == &DEAD_LETTERS && is_last)) && cell.size > 0)
@@ -176,7 +168,7 @@ listing_put(struct listing *l, struct slice line)
     if (remark.size > 0)
         grid_put_remark(&l->grid, slice_of(remark.data, remark.size));
     bytes_fini(&remark);
-    json_object_end(&l->w);
+    json_object_end(&l->result.w);
 }
 
 /* Returns true if l->text is NULL, or matches the failure text in the last cell of the
@@ -330,27 +322,21 @@ static void
 print_live(const struct options *o, const struct json_object *fields)
 {
     const struct json_member *csv = json_find(fields, "csv");
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
+    struct ctl_result r;
     const uint8_t *at = csv != NULL ? csv->value.data : NULL;
     const uint8_t *end = csv != NULL ? slice_end(csv->value) : NULL;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
+    ctl_result_init(&r);
     for (size_t i = 1; i < COUNTERS.count && at < end; i++) {
         const uint8_t *comma = memchr(at, ',', (size_t)(end - at));
         const uint8_t *stop = comma != NULL ? comma : end;
         struct slice cell = slice_of(at, (size_t)(stop - at));
         if (json_number_size(cell) == cell.size && cell.size > 0)
-            json_put_raw(&w, COUNTERS.names[i], cell);
-        bytes_printf(&text, "%s%-16s %.*s", text.size > 0 ? "\n" : "", LIVE_LABELS[i],
+            json_put_raw(&r.w, COUNTERS.names[i], cell);
+        bytes_printf(&r.text, "%s%-16s %.*s", r.text.size > 0 ? "\n" : "", LIVE_LABELS[i],
                      (int)cell.size, (const char *)cell.data);
         at = comma != NULL ? comma + 1 : end;
     }
-    json_object_end(&w);
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    (void)ctl_result_end(o, &r, CTL_DONE);
 }
 
 enum ctl_exit

@@ -194,38 +194,30 @@ put_new_values(struct json_writer *w, char **argv)
 static enum ctl_exit
 change_settings(struct admin *a, char **argv)
 {
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", argv[0]);
-    json_object_begin(&w, "settings");
-    put_new_values(&w, argv);
-    json_object_end(&w);
-    json_object_begin(&w, "before");
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_string(&r.w, "queue", argv[0]);
+    json_object_begin(&r.w, "settings");
+    put_new_values(&r.w, argv);
+    json_object_end(&r.w);
+    json_object_begin(&r.w, "before");
     for (int i = 1; argv[i] != NULL; i++) {
         struct slice old = value_of(json_find(&a->fields, argv[i]));
-        json_put_raw(&w, argv[i], old);
-        bytes_printf(&text, "%s%-28s ", i > 1 ? "\n" : "", argv[i]);
-        print_value(&text, argv[i], slice_from_text(new_value(argv[i])));
-        bytes_put_text(&text, ", was ");
-        print_value(&text, argv[i], old);
+        json_put_raw(&r.w, argv[i], old);
+        bytes_printf(&r.text, "%s%-28s ", i > 1 ? "\n" : "", argv[i]);
+        print_value(&r.text, argv[i], slice_from_text(new_value(argv[i])));
+        bytes_put_text(&r.text, ", was ");
+        print_value(&r.text, argv[i], old);
     }
-    json_object_end(&w);
-    json_object_end(&w);
+    json_object_end(&r.w);
 
     put_new_values(&a->w, argv);
     enum ctl_exit code = CTL_DONE;
     if (a->options->is_dry_run)
-        bytes_put_text(&text, "\ndry run: nothing was changed");
+        bytes_put_text(&r.text, "\ndry run: nothing was changed");
     else
         code = admin_send_request(a, "setcfg");
-    if (code == CTL_DONE)
-        ctl_reply(a->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
-    return code;
+    return ctl_result_end(a->options, &r, code);
 }
 
 enum ctl_exit

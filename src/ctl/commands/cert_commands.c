@@ -57,22 +57,13 @@ set_paths(const struct options *o, const char *dir, const char *name, struct pat
 static void
 reply(const struct options *o, const struct paths *p, const char *pem)
 {
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct bytes about = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cert", p->cert);
-    json_put_string(&w, "key", p->key);
-    (void)cert_describe(pem, "certificates", &w, &about);
-    json_object_end(&w);
-    bytes_printf(&text, "%s\n%s\n", p->cert, p->key);
-    bytes_put(&text, about.data, about.size);
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
-    bytes_fini(&about);
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_string(&r.w, "cert", p->cert);
+    json_put_string(&r.w, "key", p->key);
+    bytes_printf(&r.text, "%s\n%s", p->cert, p->key);
+    (void)cert_describe(pem, "certificates", &r.w, &r.text);
+    (void)ctl_result_end(o, &r, CTL_DONE);
 }
 
 /* Creates a certificate, writes it and its key, and prints a description. */
@@ -200,25 +191,17 @@ ctl_cert_show(const struct options *o, char **argv)
 {
     char reason[CERT_REASON_MAX];
     char *pem = NULL;
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
+    struct ctl_result r;
     enum ctl_exit code = ctl_check_file(o, argv[0]);
     if (code != CTL_DONE)
         return code;
     if (cert_read_file(argv[0], reason, &pem) != ST_OK)
         return ctl_fail(o, CTL_FAILED, "%s", reason);
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "file", argv[0]);
-    size_t count = cert_describe(pem, "certificates", &w, &text);
-    json_object_end(&w);
+    ctl_result_init(&r);
+    json_put_string(&r.w, "file", argv[0]);
+    size_t count = cert_describe(pem, "certificates", &r.w, &r.text);
     if (count == 0)
         code = ctl_fail(o, CTL_FAILED, "%s: the file contains no certificate", argv[0]);
-    else
-        ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
     mem_free(pem);
-    return code;
+    return ctl_result_end(o, &r, code);
 }

@@ -238,23 +238,16 @@ write_invite(const struct options *o, const struct bytes *json)
     enum status st = file_create(o->out, slice_of(json->data, json->size));
     if (st != ST_OK)
         return ctl_fail_file(o, o->out);
-    struct bytes text = {0};
-    struct bytes reply = {0};
-    struct json_writer w;
-    json_write_begin(&w, &reply);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "invite", o->out);
-    json_object_end(&w);
-    bytes_printf(&text,
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_string(&r.w, "invite", o->out);
+    bytes_printf(&r.text,
                  "wrote %s%s. On the new machine, run:\n  holdfastctl cluster join "
                  "--config FILE --invite %s",
                  o->out,
                  o->ca_key != NULL ? ", which contains a private key and must be kept secret" : "",
                  o->out);
-    ctl_reply(o, slice_of(reply.data, reply.size), slice_of(text.data, text.size));
-    bytes_fini(&text);
-    bytes_fini(&reply);
-    return CTL_DONE;
+    return ctl_result_end(o, &r, CTL_DONE);
 }
 
 enum ctl_exit

@@ -13,19 +13,13 @@ static void
 print_environment(const struct options *o, const struct environment_source *source)
 {
     struct environment e;
-    struct bytes json = {.is_secret = true};
-    struct bytes text = {.is_secret = true};
-    struct json_writer w;
+    struct ctl_result r;
+    ctl_result_init(&r);
     environment_init(&e, source);
-    environment_put_shell(&e, &text);
-    bytes_put_text(&text, "# To set these variables, run: eval \"$(holdfastctl env)\"");
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    environment_put_json(&e, &w);
-    json_object_end(&w);
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    environment_put_shell(&e, &r.text);
+    bytes_put_text(&r.text, "# To set these variables, run: eval \"$(holdfastctl env)\"");
+    environment_put_json(&e, &r.w);
+    (void)ctl_result_end(o, &r, CTL_DONE);
     explicit_bzero(&e, sizeof e);
 }
 

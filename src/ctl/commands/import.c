@@ -291,27 +291,21 @@ static void
 print_result(const struct options *o, const struct import_result *result)
 {
     bool is_topic = name_is_topic(slice_from_text(result->name));
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", name_plain_text(result->name));
-    json_put_string(&w, "task", result->task);
-    json_put_u64(&w, "messages", result->messages);
-    bytes_printf(&text, "%s %s is restored with %llu %smessage%s", is_topic ? "topic" : "queue",
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_string(&r.w, "queue", name_plain_text(result->name));
+    json_put_string(&r.w, "task", result->task);
+    json_put_u64(&r.w, "messages", result->messages);
+    bytes_printf(&r.text, "%s %s is restored with %llu %smessage%s", is_topic ? "topic" : "queue",
                  name_plain_text(result->name), (unsigned long long)result->messages,
                  is_topic ? "archived " : "", plural(result->messages));
     if (result->remaining > 0) {
-        json_put_u64(&w, "remaining_archived", result->remaining);
-        bytes_printf(&text,
+        json_put_u64(&r.w, "remaining_archived", result->remaining);
+        bytes_printf(&r.text,
                      "; remaining: %llu not yet read from a topic's archive, so keep the backup",
                      (unsigned long long)result->remaining);
     }
-    json_object_end(&w);
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    (void)ctl_result_end(o, &r, CTL_DONE);
 }
 
 /* Tells the operator what a copy lacks (backup/export.c), and how to use it. */

@@ -767,20 +767,14 @@ put_outcome(const struct install *in, struct bytes *text)
 static void
 reply(const struct install *in)
 {
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_u64(&w, "node", in->bundle.node_id);
-    json_put_string(&w, "host", in->bundle.self.host);
-    json_put_bool(&w, "existed", in->is_configured);
-    json_put_bool(&w, "running", in->is_running);
-    json_object_end(&w);
-    put_outcome(in, &text);
-    ctl_reply(in->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_u64(&r.w, "node", in->bundle.node_id);
+    json_put_string(&r.w, "host", in->bundle.self.host);
+    json_put_bool(&r.w, "existed", in->is_configured);
+    json_put_bool(&r.w, "running", in->is_running);
+    put_outcome(in, &r.text);
+    (void)ctl_result_end(in->o, &r, CTL_DONE);
 }
 
 enum ctl_exit

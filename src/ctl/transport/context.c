@@ -415,10 +415,9 @@ ctl_context_list(const struct options *o, char **argv)
 {
     char current[NAME_MAX_BYTES + 1];
     struct bytes names = {0};
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
+    struct ctl_result r;
     struct grid g;
+    ctl_result_init(&r);
     (void)argv;
     read_current(current, sizeof current);
     grid_init(&g, 4, 0);
@@ -426,52 +425,41 @@ ctl_context_list(const struct options *o, char **argv)
     grid_put_text(&g, "name");
     grid_put_text(&g, "url");
     grid_put_text(&g, "host");
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_array_begin(&w, "contexts");
+    json_array_begin(&r.w, "contexts");
     size_t count = list_names(&names);
     for (size_t i = 0; i < count; i++)
-        list_one(o, (const char *)names.data + i * (NAME_MAX_BYTES + 1), current, &w, &g);
-    json_array_end(&w);
-    json_object_end(&w);
-    grid_write(&g, terminal_width(STDOUT_FILENO), &text);
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+        list_one(o, (const char *)names.data + i * (NAME_MAX_BYTES + 1), current, &r.w, &g);
+    json_array_end(&r.w);
+    grid_write(&g, terminal_width(STDOUT_FILENO), &r.text);
+    (void)ctl_result_end(o, &r, CTL_DONE);
     grid_fini(&g);
     bytes_fini(&names);
-    bytes_fini(&json);
-    bytes_fini(&text);
     return CTL_DONE;
 }
 
 static void
 print_context(const struct options *o, const struct context *c)
 {
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
+    struct ctl_result r;
     struct client_login login;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "context", c->name);
-    put_context(&w, c, false);
-    json_object_end(&w);
-    bytes_printf(&text, "context %s: %s", c->name, c->url);
+    ctl_result_init(&r);
+    json_put_string(&r.w, "context", c->name);
+    put_context(&r.w, c, false);
+    bytes_printf(&r.text, "context %s: %s", c->name, c->url);
     if (c->host[0] != '\0')
-        bytes_printf(&text, "\nhost    %s", c->host);
+        bytes_printf(&r.text, "\nhost    %s", c->host);
     if (c->ca[0] != '\0')
-        bytes_printf(&text, "\nca      %s", c->ca);
+        bytes_printf(&r.text, "\nca      %s", c->ca);
     if (c->key.id[0] != '\0')
-        bytes_printf(&text, "\nkey     %s", c->key.id);
-    bytes_put_text(&text, "\nlogins ");
+        bytes_printf(&r.text, "\nkey     %s", c->key.id);
+    bytes_put_text(&r.text, "\nlogins ");
     for (size_t i = 0; i < LOGIN_ROLES; i++)
         if (login_of_role(slice_of(c->logins.data, c->logins.size), login_role(i), &login))
-            bytes_printf(&text, " %s", login_role(i));
+            bytes_printf(&r.text, " %s", login_role(i));
     explicit_bzero(&login, sizeof login);
     if (c->logins.size == 0)
-        bytes_put_text(&text, " none");
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+        bytes_put_text(&r.text, " none");
+    (void)ctl_result_end(o, &r, CTL_DONE);
 }
 
 enum ctl_exit
@@ -563,20 +551,14 @@ ctl_context_set(const struct options *o, char **argv)
 static void
 print_deleted(const struct options *o, const char *name, bool was_used)
 {
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "context", name);
-    json_put_bool(&w, "deleted", true);
-    json_put_bool(&w, "used", was_used);
-    json_object_end(&w);
-    bytes_printf(&text, "context %s is deleted%s", name,
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_string(&r.w, "context", name);
+    json_put_bool(&r.w, "deleted", true);
+    json_put_bool(&r.w, "used", was_used);
+    bytes_printf(&r.text, "context %s is deleted%s", name,
                  was_used ? "; no context is in use now" : "");
-    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    (void)ctl_result_end(o, &r, CTL_DONE);
 }
 
 enum ctl_exit

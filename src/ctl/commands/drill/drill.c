@@ -230,32 +230,26 @@ report(struct drill *d, enum ctl_exit code)
         {"unconfirmed", s.rejected, false},
         {"undelivered", d->is_drained ? 0 : s.missing, false},
     };
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_bool(&w, "passed", code == CTL_DONE);
+    struct ctl_result r;
+    ctl_result_init(&r);
+    json_put_bool(&r.w, "passed", code == CTL_DONE);
     if (code != CTL_DONE) {
-        json_put_string(&w, "error", d->o->state->error);
-        json_put_u64(&w, "exit", code);
+        json_put_string(&r.w, "error", d->o->state->error);
+        json_put_u64(&r.w, "exit", code);
     }
-    put_transfers(d, &w, &text);
-    put_nodes(d, &w, &text);
-    json_put_u64(&w, "longest_pause_ms", s.pause_ms);
-    bytes_printf(&text, "%s: longest pause %" PRIu64 " ms", code == CTL_DONE ? "passed" : "failed",
-                 s.pause_ms);
+    put_transfers(d, &r.w, &r.text);
+    put_nodes(d, &r.w, &r.text);
+    json_put_u64(&r.w, "longest_pause_ms", s.pause_ms);
+    bytes_printf(&r.text, "%s: longest pause %" PRIu64 " ms",
+                 code == CTL_DONE ? "passed" : "failed", s.pause_ms);
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-        json_put_u64(&w, counts[i].name, counts[i].value);
+        json_put_u64(&r.w, counts[i].name, counts[i].value);
         if (counts[i].value > 0 || counts[i].is_shown_if_zero)
-            bytes_printf(&text, ", %s %" PRIu64, counts[i].name, counts[i].value);
+            bytes_printf(&r.text, ", %s %" PRIu64, counts[i].name, counts[i].value);
     }
-    json_put_string(&w, "queue", d->cluster.queue);
-    json_put_bool(&w, "queue_deleted", d->is_deleted);
-    json_object_end(&w);
-    ctl_reply(d->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
-    bytes_fini(&json);
-    bytes_fini(&text);
+    json_put_string(&r.w, "queue", d->cluster.queue);
+    json_put_bool(&r.w, "queue_deleted", d->is_deleted);
+    (void)ctl_result_end(d->o, &r, CTL_DONE);
 }
 
 static enum ctl_exit
