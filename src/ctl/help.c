@@ -175,7 +175,7 @@ put_named_row(struct bytes *out, const char *name)
     size_t size = strcspn(name, " ");
     const char *verb = name + size + (name[size] == ' ');
     FOR_EACH_COMMAND (c)
-        if (slice_equal(slice_of(name, size), slice_from_text(c->noun)) &&
+        if (slice_equal_text(slice_of(name, size), c->noun) &&
             strcmp(verb, c->verb != NULL ? c->verb : "") == 0)
             put_row(out, c);
 }

@@ -152,7 +152,7 @@ put_message_field(struct slice name, struct slice value, struct bytes *out)
     enum field_form form = FORM_PLAIN;
     int64_t number = 0;
     for (size_t i = 0; i < sizeof MESSAGE_FIELDS / sizeof MESSAGE_FIELDS[0]; i++) {
-        if (!slice_equal(name, slice_from_text(MESSAGE_FIELDS[i].name)))
+        if (!slice_equal_text(name, MESSAGE_FIELDS[i].name))
             continue;
         label = slice_from_text(MESSAGE_FIELDS[i].label);
         form = MESSAGE_FIELDS[i].form;
@@ -184,15 +184,15 @@ put_message(const struct json_object *fields, struct bytes *out, struct bytes *b
     json_object_init(&inner);
     for (size_t i = 0; i < fields->count; i++) {
         const struct json_member *m = &fields->members[i];
-        if (m->type == JSON_NUMBER || slice_equal(m->key, slice_from_text("id")))
+        if (m->type == JSON_NUMBER || slice_equal_text(m->key, "id"))
             put_message_field(m->key, m->value, out);
     }
     if (msg != NULL && reply_parse(msg->value, &inner)) {
         for (size_t i = 0; i < inner.count; i++) {
             const struct json_member *m = &inner.members[i];
-            if (slice_equal(m->key, slice_from_text("body")))
+            if (slice_equal_text(m->key, "body"))
                 json_unescape_loosely(m->value, body);
-            else if (!slice_equal(m->key, slice_from_text("id")))
+            else if (!slice_equal_text(m->key, "id"))
                 put_message_field(m->key, m->value, out);
         }
         has_reason = json_find(&inner, "dead_reason") != NULL;
@@ -283,8 +283,7 @@ fail_not_found(struct admin *a, const char *id, bool wants_dead)
                         "there is no such message: if a dead-letter exchange has forwarded it, use "
                         "'msg get' on the queue that 'queue show %s' names",
                         queue != NULL ? queue : "NAME");
-    if (!is_known ||
-        slice_equal(reply_text(&a->fields, "state"), slice_from_text("dead")) == wants_dead)
+    if (!is_known || slice_equal_text(reply_text(&a->fields, "state"), "dead") == wants_dead)
         return ctl_fail(a->options, CTL_NOT_FOUND, "there is no such message");
     return ctl_fail(a->options, CTL_NOT_FOUND, "the message is %s dead letter: use '%s get %s%s%s'",
                     wants_dead ? "not a" : "a", wants_dead ? "msg" : "dlq",

@@ -1,6 +1,7 @@
 /* Implements the commands whose replies contain CSV: message lists, counters,
  * statistics and usage. */
 #include "base/text/mask.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
@@ -142,15 +143,11 @@ put_cell(struct listing *l, size_t column, struct slice cell)
 static void
 listing_put(struct listing *l, struct slice line)
 {
-    const uint8_t *at = line.data;
-    const uint8_t *end = slice_end(line);
     struct bytes remark = {0};
     json_object_begin(&l->result.w, NULL);
     for (size_t i = 0; i < l->columns->count; i++) {
-        bool is_last = at == end || i + 1 == l->columns->count;
-        const uint8_t *comma = is_last ? NULL : memchr(at, ',', (size_t)(end - at));
-        const uint8_t *stop = comma != NULL ? comma : end;
-        struct slice cell = slice_of(at, (size_t)(stop - at));
+        bool is_last = i + 1 == l->columns->count;
+        struct slice cell = is_last ? line : split_next(&line, ',');
         bool is_number = cell.size > 0 && json_number_size(cell) == cell.size &&
                          (l->columns->text_mask & 1u << i) == 0;
         bool is_name = lists_messages(l) && i == NAME_COLUMN;
@@ -163,7 +160,6 @@ listing_put(struct listing *l, struct slice line)
         if ((is_name || (l->columns == &DEAD_LETTERS && is_last)) && cell.size > 0)
             bytes_printf(&remark, "%s%.*s", remark.size > 0 ? ": " : "", (int)cell.size,
                          (const char *)cell.data);
-        at = comma != NULL ? comma + 1 : end;
     }
     if (remark.size > 0)
         grid_put_remark(&l->grid, slice_of(remark.data, remark.size));
@@ -176,12 +172,9 @@ listing_put(struct listing *l, struct slice line)
 static bool
 is_selected(const struct listing *l, struct slice line)
 {
-    size_t at = 0;
-    if (l->text == NULL)
-        return true;
-    for (size_t commas = 0; at < line.size && commas + 1 < l->columns->count; at++)
-        commas += line.data[at] == ',';
-    return mask_matches(slice_from_text(l->text), slice_of(line.data + at, line.size - at));
+    for (size_t i = 0; i + 1 < l->columns->count; i++)
+        (void)split_next(&line, ',');
+    return l->text == NULL || mask_matches(slice_from_text(l->text), line);
 }
 
 /* Adds up to `max` of the CSV lines of a reply and returns their number. */
@@ -193,14 +186,12 @@ add_csv_rows(struct listing *l, const struct json_object *fields, uint64_t max)
     size_t count = 0;
     if (csv == NULL || json_unescape(csv->value, &text) != ST_OK)
         bytes_clear(&text);
-    for (size_t at = 0; at < text.size && count < max;) {
-        const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
-        size_t size = end != NULL ? (size_t)(end - text.data) - at : text.size - at;
-        if (is_selected(l, slice_of(text.data + at, size))) {
-            listing_put(l, slice_of(text.data + at, size));
+    for (struct slice rest = slice_of(text.data, text.size); rest.size > 0 && count < max;) {
+        struct slice line = split_next(&rest, '\n');
+        if (is_selected(l, line)) {
+            listing_put(l, line);
             count++;
         }
-        at += size + 1;
     }
     bytes_fini(&text);
     return count;
@@ -254,10 +245,6 @@ fetch_pages(struct listing *l, struct page_cursor *p, struct admin *a, uint64_t 
         code = request_page(a, p, wanted);
         if (code != CTL_DONE)
             break;
-        if (p->filter.size > 0 && json_find(&a->fields, "more") == NULL)
-            return ctl_fail(a->options, CTL_REFUSED,
-                            "the leader's version cannot filter a list of dead "
-                            "letters: omit --filter");
         uint64_t got = add_csv_rows(l, &a->fields, left);
         admin_read_left(a, &l->left_behind);
         has_more = next_page(p, a);
@@ -321,20 +308,15 @@ ctl_dlq_list(const struct options *o, char **argv)
 static void
 print_live(const struct options *o, const struct json_object *fields)
 {
-    const struct json_member *csv = json_find(fields, "csv");
+    struct slice csv = reply_text(fields, "csv");
     struct ctl_result r;
-    const uint8_t *at = csv != NULL ? csv->value.data : NULL;
-    const uint8_t *end = csv != NULL ? slice_end(csv->value) : NULL;
     ctl_result_init(&r);
-    for (size_t i = 1; i < COUNTERS.count && at < end; i++) {
-        const uint8_t *comma = memchr(at, ',', (size_t)(end - at));
-        const uint8_t *stop = comma != NULL ? comma : end;
-        struct slice cell = slice_of(at, (size_t)(stop - at));
+    for (size_t i = 1; i < COUNTERS.count && csv.size > 0; i++) {
+        struct slice cell = split_next(&csv, ',');
         if (json_number_size(cell) == cell.size && cell.size > 0)
             json_put_raw(&r.w, COUNTERS.names[i], cell);
         bytes_printf(&r.text, "%s%-16s %.*s", r.text.size > 0 ? "\n" : "", LIVE_LABELS[i],
                      (int)cell.size, (const char *)cell.data);
-        at = comma != NULL ? comma + 1 : end;
     }
     (void)ctl_result_end(o, &r, CTL_DONE);
 }

@@ -1,6 +1,5 @@
-/* Implements backup, backup verify and restore. The node streams a backup, which is
- * written to FILE.partial, fsynced, verified and only then renamed to FILE. All work
- * that depends on the file format is delegated to holdfastd.
+/* Implements backup. The node streams a backup, which is written to FILE.partial, fsynced, verified
+ * and only then renamed to FILE. All work that depends on the file format is delegated to holdfastd.
  *
  * `backup -` copies the stream to standard output without verifying it. If the backup must be
  * filtered first, the command creates it in a temporary directory and then copies it. */
@@ -146,12 +145,6 @@ read_reply(struct download *d)
 
 /* --- the file --- */
 
-static enum ctl_exit
-fail_file(const struct download *d, const char *path)
-{
-    return ctl_fail_file(d->o, path);
-}
-
 /* Creates and locks the partial file. A file that an interrupted backup has left is replaced instead
  * of reused, because its owner or mode could let others read the backup. */
 static enum ctl_exit
@@ -164,7 +157,7 @@ open_partial(struct download *d)
     if (old >= 0)
         (void)close(old);
     if (!is_in_use && (d->fd = open(d->partial, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0)
-        return fail_file(d, d->partial);
+        return ctl_fail_file(d->o, d->partial);
     if (is_in_use || flock(d->fd, LOCK_EX | LOCK_NB) != 0)
         return ctl_fail(d->o, CTL_EXISTS, "%s: another backup is writing to this file", d->partial);
     return CTL_DONE;
@@ -189,7 +182,7 @@ write_out(struct download *d, size_t size)
             continue;
         }
         if (n < 0)
-            return fail_file(d, d->partial);
+            return ctl_fail_file(d->o, d->partial);
         done += (size_t)n;
     }
     size_t kept = size < ERROR_MAX_BYTES ? size : ERROR_MAX_BYTES;
@@ -232,10 +225,10 @@ receive_end(struct download *d)
         return code;
     if (d->reply.exit != CTL_DONE)
         return control_print(d->o, &d->reply);
-    if (!slice_equal(slice_of(d->reply.json.data, d->reply.json.size), slice_from_text(complete)))
+    if (!slice_equal_text(slice_of(d->reply.json.data, d->reply.json.size), complete))
         return ctl_fail(d->o, CTL_FAILED, "the node did not confirm that the backup is complete");
     if (fsync(d->fd) != 0 && errno != EINVAL) /* A pipe cannot be synced. */
-        return fail_file(d, d->partial);
+        return ctl_fail_file(d->o, d->partial);
     return CTL_DONE;
 }
 
@@ -273,7 +266,7 @@ filter_backup(struct download *d)
     enum ctl_exit code = daemon_run(d->o, arguments, &out);
     bytes_fini(&out);
     if (code == CTL_DONE && rename(d->filtered, d->partial) != 0)
-        code = fail_file(d, d->filtered);
+        code = ctl_fail_file(d->o, d->filtered);
     if (code == CTL_NOT_FOUND)
         return ctl_fail(d->o, code, "there is no queue '%s'", d->o->queue);
     return code;
@@ -288,12 +281,12 @@ rename_into_place(struct download *d)
     if (!file_rename_at(AT_FDCWD, d->partial, d->file, d->o->is_sure)) {
         if (errno == EEXIST)
             return ctl_fail(d->o, CTL_EXISTS, "%s exists: --yes replaces it", d->file);
-        return fail_file(d, d->file);
+        return ctl_fail_file(d->o, d->file);
     }
     (void)snprintf(dir, sizeof dir, "%s", d->file);
     int fd = open(dirname(dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || fsync(fd) != 0)
-        return fail_file(d, d->file);
+        return ctl_fail_file(d->o, d->file);
     (void)close(fd);
     return CTL_DONE;
 }
@@ -394,12 +387,12 @@ copy_filtered(struct download *d)
     (void)snprintf(dir, sizeof dir, "%s/holdfast-XXXXXX",
                    parent != NULL && parent[0] != '\0' ? parent : "/var/tmp");
     if (mkdtemp(dir) == NULL)
-        return fail_file(d, dir);
+        return ctl_fail_file(d->o, dir);
     (void)snprintf(file, sizeof file, "%s/backup", dir);
     enum ctl_exit code = backup_to_file(d->o, file, true);
     int fd = code == CTL_DONE ? open(file, O_RDONLY | O_CLOEXEC) : -1;
     if (code == CTL_DONE && fd < 0)
-        code = fail_file(d, file);
+        code = ctl_fail_file(d->o, file);
     (void)unlink(file);
     (void)rmdir(dir);
     bytes_reserve(&d->buffer, COPY_BYTES);
@@ -408,7 +401,7 @@ copy_filtered(struct download *d)
         if (n == 0)
             break;
         d->buffer.size = n < 0 ? 0 : (size_t)n;
-        code = n < 0 ? fail_file(d, file) : write_out(d, d->buffer.size);
+        code = n < 0 ? ctl_fail_file(d->o, file) : write_out(d, d->buffer.size);
     }
     if (fd >= 0)
         (void)close(fd);
@@ -472,34 +465,4 @@ ctl_backup(const struct options *o, char **argv)
     if (code == CTL_DONE && o->queue == NULL && !o->has_no_secrets)
         record_backup(o, begun_ms);
     return code;
-}
-
-enum ctl_exit
-ctl_backup_verify(const struct options *o, char **argv)
-{
-    const char *arguments[] = {"holdfastd", "--backup-check", argv[0], o->is_json ? "--json" : NULL,
-                               NULL};
-    enum ctl_exit code = strcmp(argv[0], "-") == 0 ? CTL_DONE : ctl_check_file(o, argv[0]);
-    return code == CTL_DONE ? daemon_command(o, arguments) : code;
-}
-
-enum ctl_exit
-ctl_restore(const struct options *o, char **argv)
-{
-    const char *arguments[DAEMON_ARGUMENTS_MAX] = {"holdfastd", "--restore", argv[0], "--config",
-                                                   o->config};
-    int count = 5;
-    if (o->config == NULL)
-        return ctl_fail(o, CTL_USAGE,
-                        "usage: holdfastctl restore FILE --config FILE [--queue NAME]");
-    if (o->queue != NULL) {
-        arguments[count++] = "--queue";
-        arguments[count++] = o->queue;
-    }
-    if (o->is_json)
-        arguments[count++] = "--json";
-    enum ctl_exit code = ctl_check_file(o, argv[0]);
-    if (code == CTL_DONE)
-        code = ctl_check_file(o, o->config);
-    return code == CTL_DONE ? daemon_command(o, arguments) : code;
 }

@@ -3,7 +3,10 @@
  * after --count messages or --seconds, and prints the rates and the latency from
  * publish to confirmation. */
 #include "base/mem.h"
+#include "base/now.h"
 #include "base/text/plural.h"
+#include "base/text/split.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/admin.h"
@@ -14,7 +17,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define CLOSE_NONE     1006 /* The close code of a connection that ended without one. */
 /* Sixteen buckets per doubling give a precision of about 6%. */
@@ -59,14 +61,6 @@ struct bench {
     uint64_t histogram[HISTOGRAM_SIZE];
     uint64_t max_us;
 };
-
-static uint64_t
-now_us(void)
-{
-    struct timespec t;
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 static size_t
 bucket_of(uint64_t us)
@@ -155,7 +149,7 @@ serve(struct bench *b, struct worker *w)
 {
     struct slice frame;
     enum status st;
-    uint64_t now = now_us();
+    uint64_t now = now_monotonic_us();
     while ((st = wsclient_receive(w->client, &frame)) == ST_OK) {
         if (w->is_publisher)
             handle_confirm(b, w, frame, now);
@@ -185,12 +179,12 @@ is_finished(const struct bench *b, uint64_t now)
 static void
 run(struct bench *b)
 {
-    b->begin_us = now_us();
+    b->begin_us = now_monotonic_us();
     b->stop_us = b->begin_us + b->options->seconds * 1000000;
     for (size_t i = 0; i < b->count; i++)
         if (b->workers[i].is_publisher)
             fill_window(b, &b->workers[i], b->begin_us);
-    while (!is_finished(b, now_us())) { /* Bounded by --seconds plus --timeout. */
+    while (!is_finished(b, now_monotonic_us())) { /* Bounded by --seconds plus --timeout. */
         for (size_t i = 0; i < b->count; i++) {
             enum status st = wsclient_flush(b->workers[i].client);
             b->fds[i] = (struct pollfd){
@@ -282,11 +276,9 @@ read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
     if (code == CTL_DONE)
         code = admin_send_request(a, "getlivestats");
     struct slice csv = code == CTL_DONE ? reply_text(&a->fields, "csv") : slice_of(NULL, 0);
-    for (size_t i = 0, at = 0; i < LIVE_COUNTERS; i++, at++) {
-        counters[i] = 0;
-        for (; at < csv.size && csv.data[at] >= '0' && csv.data[at] <= '9'; at++)
-            counters[i] = counters[i] * 10 + (uint64_t)(csv.data[at] - '0');
-    }
+    for (size_t i = 0; i < LIVE_COUNTERS; i++)
+        if (!decimal_parse(split_next(&csv, ','), UINT64_MAX, &counters[i]))
+            counters[i] = 0;
     return code;
 }
 

@@ -1,6 +1,7 @@
 /* Describes certificates as text and JSON in a single pass. */
 #include "ctl/commands/cert_show.h"
 
+#include "base/fingerprint.h"
 #include "base/tls/cert.h"
 
 #include <openssl/err.h>
@@ -110,20 +111,6 @@ put_times(const X509 *cert, struct json_writer *w, struct bytes *text)
 }
 
 static void
-put_fingerprint(const X509 *cert, struct json_writer *w, struct bytes *text)
-{
-    uint8_t digest[EVP_MAX_MD_SIZE];
-    unsigned size = 0;
-    char shown[2 * EVP_MAX_MD_SIZE + 1] = "";
-    if (X509_digest(cert, EVP_sha256(), digest, &size) != 1)
-        size = 0;
-    for (unsigned i = 0; i < size; i++)
-        (void)snprintf(shown + (size_t)2 * i, 3, "%02x", digest[i]);
-    json_put_string(w, "sha256", shown);
-    bytes_printf(text, "\n  sha256     %s", shown);
-}
-
-static void
 describe(X509 *cert, struct json_writer *w, struct bytes *text)
 {
     char subject[TEXT_BYTES];
@@ -137,7 +124,8 @@ describe(X509 *cert, struct json_writer *w, struct bytes *text)
     put_names(cert, w, text);
     put_uses(cert, w, text);
     put_times(cert, w, text);
-    put_fingerprint(cert, w, text);
+    json_put_string(w, "sha256", fingerprint_of(cert).text);
+    bytes_printf(text, "\n  sha256     %s", fingerprint_of(cert).text);
     json_object_end(w);
 }
 

@@ -58,7 +58,7 @@ read_reply(struct change *c)
     c->is_done = reply_bool(&c->reply.fields, "done");
     c->is_up = reply_bool(&c->reply.fields, "connected");
     c->has_caught_up = reply_bool(&c->reply.fields, "caught_up");
-    c->is_fetching = slice_equal(state, slice_from_text("needed"));
+    c->is_fetching = slice_equal_text(state, "needed");
     c->lag = reply_u64(&c->reply.fields, c->is_fetching ? "missing_segments" : "lag");
     c->leader = reply_u64(&c->reply.fields, "leader");
     (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size, (const char *)state.data);

@@ -28,7 +28,7 @@ put_reason(const struct options *o, struct slice value, struct bytes *out)
     static const char *const reasons[] = {"nack",     "moved",   "damaged",
                                           "attempts", "expired", "maxlen"};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
-        if (!slice_equal(value, slice_from_text(reasons[i])))
+        if (!slice_equal_text(value, reasons[i]))
             continue;
         bytes_printf(out, ",\"reason\":\"%s\"", reasons[i]);
         return CTL_DONE;
@@ -90,7 +90,7 @@ put_pair(
     size_t size = equals != NULL ? (size_t)(equals - pair.data) : 0;
     for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
         if (size + 1 >= pair.size || (NAMES[i].is_of_dead && !is_dead) ||
-            !slice_equal(slice_of(pair.data, size), slice_from_text(NAMES[i].name)))
+            !slice_equal_text(slice_of(pair.data, size), NAMES[i].name))
             continue;
         if ((*seen & 1u << i) != 0)
             return ctl_fail(o, CTL_USAGE, "--filter contains %s= twice", NAMES[i].name);

@@ -41,13 +41,12 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 14
+#define COLUMNS_MAX 15
 
 struct list {
-    const char *words[3]; /* The command, and then NULL. */
-    const char *array;    /* The name of the array in the node's reply. */
-    struct column columns[COLUMNS_MAX];
-    size_t count;
+    const char *words[3];               /* The command, and then NULL. */
+    const char *array;                  /* The name of the array in the node's reply. */
+    struct column columns[COLUMNS_MAX]; /* A NULL header ends them. */
 };
 
 static const struct list QUEUES = {{"queue", "list"},
@@ -64,16 +63,14 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"kind", "kind", CELL_KIND},
                                     {"paused", "paused", CELL_FLAG},
                                     {"vhost", "vhost", CELL_DETAIL},
-                                    {"declared as", "original_name", CELL_DETAIL}},
-                                   13};
+                                    {"declared as", "original_name", CELL_DETAIL}}};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},
                                      {"role", "role", CELL_TEXT},
                                      {"connected", "connected", CELL_YES},
                                      {"lag", "lag", CELL_NUMBER},
-                                     {"address", "address", CELL_TEXT}},
-                                    5};
+                                     {"address", "address", CELL_TEXT}}};
 static const struct list SESSIONS = {{"consumer", "list"},
                                      "sessions",
                                      {{"queue", "queue", CELL_TEXT},
@@ -89,8 +86,7 @@ static const struct list SESSIONS = {{"consumer", "list"},
                                       {"channel", "channel", CELL_DETAIL},
                                       {"tag", "consumer_tag", CELL_DETAIL},
                                       {"role", "role", CELL_DETAIL},
-                                      {"queue declared as", "original_name", CELL_DETAIL}},
-                                     14};
+                                      {"queue declared as", "original_name", CELL_DETAIL}}};
 static const struct list CONNECTIONS = {{"client", "list"},
                                         "connections",
                                         {{"node", "node", CELL_NUMBER},
@@ -103,16 +99,14 @@ static const struct list CONNECTIONS = {{"client", "list"},
                                          {"vhost", "vhost", CELL_DETAIL},
                                          {"channels", "channels", CELL_DETAIL},
                                          {"blocked", "blocked", CELL_DETAIL},
-                                         {"name", "name", CELL_DETAIL}},
-                                        11};
+                                         {"name", "name", CELL_DETAIL}}};
 static const struct list LOGINS = {{"login", "list"},
                                    "logins",
                                    {{"queue", "queue", CELL_TEXT},
                                     {"role", "role", CELL_TEXT},
                                     {"username", "username", CELL_TEXT},
                                     {"connections", "connections", CELL_NUMBER},
-                                    {"issuer", "issuer", CELL_RARE_TEXT}},
-                                   5};
+                                    {"issuer", "issuer", CELL_RARE_TEXT}}};
 
 static const struct list KEYS = {{"key", "list"},
                                  "keys",
@@ -125,8 +119,7 @@ static const struct list KEYS = {{"key", "list"},
                                   {"expires (UTC)", "expires_ms", CELL_RARE_TIME},
                                   {"old secret until (UTC)", "old_secret_until_ms", CELL_RARE_TIME},
                                   {"quotas", "limits", CELL_RARE_TEXT},
-                                  {"allows", "allow", CELL_TEXT}},
-                                 10};
+                                  {"allows", "allow", CELL_TEXT}}};
 
 static const struct list TASKS = {{"task", "list"},
                                   "tasks",
@@ -136,8 +129,7 @@ static const struct list TASKS = {{"task", "list"},
                                    {"state", "state", CELL_TEXT},
                                    {"moved", "moved", CELL_NUMBER},
                                    {"total", "total", CELL_NUMBER},
-                                   {"started (UTC)", "started_ms", CELL_TIME}},
-                                  7};
+                                   {"started (UTC)", "started_ms", CELL_TIME}}};
 
 static const struct list SCHEDULES = {{"schedule", "list"},
                                       "schedules",
@@ -147,8 +139,7 @@ static const struct list SCHEDULES = {{"schedule", "list"},
                                        {"next (UTC)", "next_ms", CELL_TIME},
                                        {"every (s)", "every_secs", CELL_NUMBER},
                                        {"cron", "cron", CELL_OPTIONAL},
-                                       {"zone", "time_zone", CELL_OPTIONAL}},
-                                      7};
+                                       {"zone", "time_zone", CELL_OPTIONAL}}};
 
 static const struct list TOPICS = {{"topic", "list"},
                                    "topics",
@@ -161,8 +152,7 @@ static const struct list TOPICS = {{"topic", "list"},
                                     {"type", "exchange_type", CELL_DETAIL},
                                     {"unroutable", "unroutable", CELL_DETAIL},
                                     {"vhost", "vhost", CELL_DETAIL},
-                                    {"declared as", "original_name", CELL_DETAIL}},
-                                   10};
+                                    {"declared as", "original_name", CELL_DETAIL}}};
 
 static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                           "subscriptions",
@@ -176,8 +166,7 @@ static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                            {"form", "form", CELL_TEXT},
                                            {"source", "original_source", CELL_DETAIL},
                                            {"destination", "original_destination", CELL_DETAIL},
-                                           {"routing keys", "binding_keys", CELL_DETAIL}},
-                                          11};
+                                           {"routing keys", "binding_keys", CELL_DETAIL}}};
 
 static const struct list EXCHANGES = {{"exchange", "list"},
                                       "exchanges",
@@ -186,8 +175,7 @@ static const struct list EXCHANGES = {{"exchange", "list"},
                                        {"type", "exchange_type", CELL_NAME},
                                        {"destinations", "subscriptions", CELL_NUMBER},
                                        {"published", "published", CELL_NUMBER},
-                                       {"unroutable", "unroutable", CELL_NUMBER}},
-                                      6};
+                                       {"unroutable", "unroutable", CELL_NUMBER}}};
 
 static const struct list BINDINGS = {{"binding", "list"},
                                      "bindings",
@@ -196,8 +184,7 @@ static const struct list BINDINGS = {{"binding", "list"},
                                       {"destination", "destination", CELL_NAME},
                                       {"kind", "destination_type", CELL_TEXT},
                                       {"routing key", "routing_key", CELL_NAME},
-                                      {"arguments", "arguments", CELL_DETAIL}},
-                                     6};
+                                      {"arguments", "arguments", CELL_DETAIL}}};
 
 /* The tables of "status". */
 static const struct list STATUS_NODES = {{"overview", "show"},
@@ -206,8 +193,7 @@ static const struct list STATUS_NODES = {{"overview", "show"},
                                           {"role", "role", CELL_TEXT},
                                           {"lag", "lag_entries", CELL_NUMBER},
                                           {"problem", "severity", CELL_OPTIONAL},
-                                          {"address", "address", CELL_TEXT}},
-                                         5};
+                                          {"address", "address", CELL_TEXT}}};
 static const struct list STATUS_QUEUES = {{"overview", "show"},
                                           "busiest",
                                           {{"queue", "queue", CELL_TEXT},
@@ -219,8 +205,7 @@ static const struct list STATUS_QUEUES = {{"overview", "show"},
                                            {"in/s", "in", CELL_RATE},
                                            {"acked/s", "out", CELL_RATE},
                                            {"consumers", "consumers", CELL_NUMBER},
-                                           {"oldest", "oldest_age_ms", CELL_DURATION}},
-                                          10};
+                                           {"oldest", "oldest_age_ms", CELL_DURATION}}};
 
 #define STATUS_PROBLEMS_MAX 4
 
@@ -243,7 +228,7 @@ static void
 put_details_below(struct grid *g, const struct json_object *row, const struct list *l)
 {
     struct bytes line = {0};
-    for (const struct column *c = l->columns; c < l->columns + l->count; c++) {
+    for (const struct column *c = l->columns; c->header != NULL; c++) {
         const struct json_member *m = json_find(row, c->key);
         if (c->kind != CELL_DETAIL || m == NULL || m->type == JSON_FALSE)
             continue;
@@ -325,15 +310,15 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
     }
 }
 
-/* Returns the list without its rare columns that no row has, which leaves room for the others. */
-static struct list
-without_unused_columns(const struct list *l, struct slice rows, size_t width)
+/* Selects the columns and returns their number. Omits the rare ones that no row has, which leaves
+ * room for the others. */
+static size_t
+select_columns(const struct list *l, struct slice rows, size_t width, struct column *ret_shown)
 {
-    struct list shown = *l;
+    size_t count = 0;
     struct json_object row;
     json_object_init(&row);
-    shown.count = 0;
-    for (const struct column *c = l->columns; c < l->columns + l->count; c++) {
+    for (const struct column *c = l->columns; c->header != NULL; c++) {
         bool is_shown = c->kind != CELL_RARE_TEXT && c->kind != CELL_RARE_TIME &&
                         c->kind != CELL_RARE_NUMBER && c->kind != CELL_DETAIL;
         if (c->kind == CELL_DETAIL && width > 0)
@@ -343,10 +328,10 @@ without_unused_columns(const struct list *l, struct slice rows, size_t width)
                        (c->kind == CELL_RARE_NUMBER ? reply_u64(&row, c->key) > 0
                                                     : json_find(&row, c->key) != NULL);
         if (is_shown)
-            shown.columns[shown.count++] = *c;
+            ret_shown[count++] = *c;
     }
     json_object_fini(&row);
-    return shown;
+    return count;
 }
 
 /* Replaces the reply's text with a table. Keeps the node's text if there are no rows. If `folds` is
@@ -362,32 +347,31 @@ make_table(const struct list *l, struct control_reply *a, bool folds)
     json_object_init(&row);
     struct slice rest = reply_array(&a->fields, l->array);
     size_t width = terminal_width(STDOUT_FILENO);
-    const struct list *all = l;
-    const struct list shown = without_unused_columns(l, rest, width);
-    l = &shown;
-    for (size_t i = 0; i < l->count; i++)
-        right_mask |= l->columns[i].kind == CELL_NUMBER || l->columns[i].kind == CELL_RARE_NUMBER ||
-                              l->columns[i].kind == CELL_RATE
+    struct column shown[COLUMNS_MAX];
+    size_t count = select_columns(l, rest, width, shown);
+    for (size_t i = 0; i < count; i++)
+        right_mask |= shown[i].kind == CELL_NUMBER || shown[i].kind == CELL_RARE_NUMBER ||
+                              shown[i].kind == CELL_RATE
                           ? 1u << i
                           : 0;
-    grid_init(&g, l->count, right_mask);
-    for (size_t i = 0; i < l->count; i++)
-        grid_put_text(&g, l->columns[i].header);
+    grid_init(&g, count, right_mask);
+    for (size_t i = 0; i < count; i++)
+        grid_put_text(&g, shown[i].header);
     while (reply_next(&rest, &element)) {
         if (json_parse(&row, element) != JSON_IS_OBJECT || (folds && folded_add(&folded, &row)))
             continue;
-        for (size_t i = 0; i < l->count; i++)
-            put_cell(&g, &row, &l->columns[i]);
+        for (size_t i = 0; i < count; i++)
+            put_cell(&g, &row, &shown[i]);
         if (width > 0)
-            put_details_below(&g, &row, all);
+            put_details_below(&g, &row, l);
     }
-    if (g.cells > l->count || folded.queues > 0) {
+    if (g.cells > count || folded.queues > 0) {
         struct bytes text = a->text;
         a->text = (struct bytes){0};
         grid_write(&g, width, &a->text);
         folded_describe(&folded, &a->text);
         /* The text describes exchanges that have no row. */
-        if ((all == &TOPICS || all == &EXCHANGES) && text.size > 0)
+        if ((l == &TOPICS || l == &EXCHANGES) && text.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)text.size, (const char *)text.data);
         bytes_fini(&text);
         /* The reply's "note" never contains JSON escapes, so it can be printed as it

@@ -325,9 +325,8 @@ find_import(struct move *m, const char *name, struct import_task *ret_task)
     json_object_init(&task);
     for (struct slice rest = reply_array(&reply.fields, "tasks");
          rest.size > 0 && reply_next(&rest, &element);)
-        if (reply_parse(element, &task) &&
-            slice_equal(reply_text(&task, "kind"), slice_from_text("import")) &&
-            slice_equal(reply_text(&task, "queue"), slice_from_text(name)) &&
+        if (reply_parse(element, &task) && slice_equal_text(reply_text(&task, "kind"), "import") &&
+            slice_equal_text(reply_text(&task, "queue"), name) &&
             !(reply_copy_text(&task, "task", ret_task->id, sizeof ret_task->id) &&
               reply_copy_text(&task, "state", ret_task->state, sizeof ret_task->state)))
             code = ctl_fail(m->o, CTL_FAILED, "cannot parse the node's reply");

@@ -488,7 +488,7 @@ request_invitation(const struct options *o,
     (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
     enum ctl_exit code = request(o, d, WORDS("cluster", "invite", id, address), &answer);
     if (code == CTL_DONE &&
-        (!slice_equal(reply_text(&answer.fields, "cluster_token"), slice_from_text(d->token)) ||
+        (!slice_equal_text(reply_text(&answer.fields, "cluster_token"), d->token) ||
          !reply_copy_text(&answer.fields, "initial_cluster", members, sizeof members) ||
          !setup_nodes_parse(members, ret_members)))
         code = ctl_fail(o, CTL_FAILED,

@@ -40,7 +40,7 @@ read_task(const struct control_reply *a, struct seen *seen)
         seen->is_futile = seen->moved == 0 &&
                           (reply_u64(&a->fields, "remaining") > 0 ||
                            reply_text(&a->fields, "left_in").size > 0) &&
-                          slice_equal(reply_text(&a->fields, "kind"), slice_from_text("redrive"));
+                          slice_equal_text(reply_text(&a->fields, "kind"), "redrive");
     }
     return is_task;
 }

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/text/split.h"
 #include "base/topic_name.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/folded.h"
@@ -224,9 +225,9 @@ put_queues(struct top *t, size_t width, struct bytes *out)
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;
         struct slice kind = reply_text(&q, "kind");
-        if (slice_equal(kind, slice_from_text("dlq")))
+        if (slice_equal_text(kind, "dlq"))
             continue; /* The subscription's row includes its dead letters. */
-        bool is_topic = slice_equal(kind, slice_from_text("topic"));
+        bool is_topic = slice_equal_text(kind, "topic");
         struct top_rates r = rates_of(t, &q);
         if (folded_add(&folded, &q))
             continue;
@@ -334,16 +335,13 @@ draw(const struct bytes *screen)
 {
     struct winsize size = {0};
     size_t lines = 24;
-    size_t at = 0;
+    struct slice rest = slice_of(screen->data, screen->size);
     if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0)
         lines = size.ws_row;
     (void)fputs(HOME_CLEAR, stdout);
-    for (size_t i = 0; i + 1 < lines && at < screen->size; i++) {
-        const uint8_t *end = memchr(screen->data + at, '\n', screen->size - at);
-        size_t stop = end != NULL ? (size_t)(end - screen->data) : screen->size;
-        ctl_write(stdout, slice_of(screen->data + at, stop - at));
+    for (size_t i = 0; i + 1 < lines && rest.size > 0; i++) {
+        ctl_write(stdout, split_next(&rest, '\n'));
         (void)fputs(CLEAR_LINE "\r\n", stdout);
-        at = stop + 1;
     }
     (void)fputs(CLEAR_BELOW, stdout);
     (void)fflush(stdout);

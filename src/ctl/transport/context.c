@@ -2,6 +2,7 @@
  * current context. Files are replaced atomically by renaming a temporary file. */
 #include "ctl/transport/context.h"
 
+#include "base/file.h"
 #include "base/json/json.h"
 #include "base/text/text.h"
 #include "client/connect.h"
@@ -161,13 +162,9 @@ write_private(const struct options *o, const char *path, struct slice text)
     if (size < 0 || (size_t)size >= sizeof temporary)
         return ctl_fail(o, CTL_FAILED, "%s: the name is too long", path);
     (void)unlink(temporary); /* An interrupted invocation may have left this file. */
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return ctl_fail(o, CTL_DENIED, "%s: %s", temporary, strerror(errno));
-    bool is_valid = write(fd, text.data, text.size) == (ssize_t)text.size;
-    is_valid = fsync(fd) == 0 && is_valid;
-    is_valid = close(fd) == 0 && is_valid;
-    if (is_valid && rename(temporary, path) == 0)
+    if (file_create(temporary, text) != ST_OK)
+        return ctl_fail_file(o, temporary);
+    if (rename(temporary, path) == 0)
         return CTL_DONE;
     int error = errno;
     (void)unlink(temporary);

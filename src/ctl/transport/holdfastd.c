@@ -3,6 +3,7 @@
 
 #include "base/file.h"
 #include "base/json/json.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 
 #include <errno.h>
@@ -25,13 +26,6 @@ execute(const char *const *arguments)
 {
     char path[PATH_MAX];
     (void)execvp(file_find_program("holdfastd", path), (char *const *)(uintptr_t)arguments);
-}
-
-enum ctl_exit
-daemon_exec(const struct options *o, const char *const *arguments)
-{
-    execute(arguments);
-    return ctl_fail(o, CTL_FAILED, "holdfastd cannot be run: %s", strerror(errno));
 }
 
 /* Reads from a pipe. Returns fd, or closes it and returns -1 at end of file or on
@@ -69,15 +63,8 @@ pass_errors(struct daemon_pipe *r)
 static void
 save_error(const struct options *o, struct slice error_text)
 {
-    static const char begin[] = "holdfastd: ";
-    const uint8_t *end =
-        error_text.size > 0 ? memchr(error_text.data, '\n', error_text.size) : NULL;
-    if (end != NULL)
-        error_text.size = (size_t)(end - error_text.data);
-    if (error_text.size >= sizeof begin - 1 &&
-        memcmp(error_text.data, begin, sizeof begin - 1) == 0)
-        error_text =
-            slice_of(error_text.data + sizeof begin - 1, error_text.size - (sizeof begin - 1));
+    error_text = split_next(&error_text, '\n');
+    (void)slice_skip_prefix(&error_text, "holdfastd: ");
     if (o->state->error[0] == '\0' && error_text.size > 0)
         (void)snprintf(o->state->error, sizeof o->state->error, "%.*s", (int)error_text.size,
                        (const char *)error_text.data);
@@ -195,8 +182,10 @@ daemon_command(const struct options *o, const char *const *arguments)
 {
     struct bytes out = {0};
     struct json_object parsed;
-    if (!o->is_json)
-        return daemon_exec(o, arguments);
+    if (!o->is_json) {
+        execute(arguments);
+        return ctl_fail(o, CTL_FAILED, "holdfastd cannot be run: %s", strerror(errno));
+    }
     enum ctl_exit code = daemon_run(o, arguments, &out);
     struct slice text = slice_of(out.data, out.size);
     while (text.size > 0 && text.data[text.size - 1] == '\n')

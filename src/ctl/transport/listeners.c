@@ -73,8 +73,7 @@ request_port(const struct options *o, const char *group, const char *key, char r
         code = ctl_fail(o, reply.exit, "%.*s", (int)reply.text.size, (const char *)reply.text.data);
     json_object_init(&object);
     for (struct slice rest = reply_array(&reply.fields, "listeners"); reply_next(&rest, &element);)
-        if (reply_parse(element, &object) &&
-            slice_equal(reply_text(&object, "key"), slice_from_text(key)))
+        if (reply_parse(element, &object) && slice_equal_text(reply_text(&object, "key"), key))
             (void)snprintf(ret_port, PORT_BYTES, "%" PRIu64, reply_u64(&object, "port"));
     json_object_fini(&object);
     control_reply_fini(&reply);

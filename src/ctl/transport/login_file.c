@@ -15,7 +15,7 @@ static bool
 is_field(struct slice key)
 {
     for (size_t i = 0; i < sizeof FIELDS / sizeof FIELDS[0]; i++)
-        if (slice_equal(key, slice_from_text(FIELDS[i])))
+        if (slice_equal_text(key, FIELDS[i]))
             return true;
     return false;
 }
@@ -24,7 +24,7 @@ static bool
 is_role(struct slice key)
 {
     for (size_t i = 0; i < LOGIN_ROLES; i++)
-        if (slice_equal(key, slice_from_text(login_role(i))))
+        if (slice_equal_text(key, login_role(i)))
             return true;
     return false;
 }

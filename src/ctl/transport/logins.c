@@ -2,6 +2,7 @@
 #include "ctl/transport/logins.h"
 
 #include "base/file.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "client/fields.h"
 
@@ -31,7 +32,7 @@ static bool
 is_of_role(const struct fields *f, const char *role)
 {
     const struct slice *named = fields_find(f, "role", JSON_STRING);
-    return named != NULL ? slice_equal(*named, slice_from_text(role)) : f->count == 2;
+    return named != NULL ? slice_equal_text(*named, role) : f->count == 2;
 }
 
 bool
@@ -74,12 +75,12 @@ static bool
 put_line(struct json_writer *w, struct slice line)
 {
     struct slice role = next_word(&line);
-    bool is_login = slice_equal(next_word(&line), slice_from_text("username"));
+    bool is_login = slice_equal_text(next_word(&line), "username");
     struct slice username = next_word(&line);
-    is_login &= slice_equal(next_word(&line), slice_from_text("password"));
+    is_login &= slice_equal_text(next_word(&line), "password");
     struct slice password = next_word(&line);
     for (size_t i = 0; i < LOGIN_ROLES && is_login && password.size > 0; i++) {
-        if (!slice_equal(role, slice_from_text(login_role(i))))
+        if (!slice_equal_text(role, login_role(i)))
             continue;
         json_object_begin(w, login_role(i));
         json_put_text(w, "username", username);
@@ -100,12 +101,8 @@ read_lines(struct bytes *text)
     bool is_found = false;
     json_write_begin(&w, &out);
     json_object_begin(&w, NULL);
-    for (size_t at = 0; at < text->size;) { /* Bounded by the length of the text. */
-        const uint8_t *end = memchr(text->data + at, '\n', text->size - at);
-        size_t size = end != NULL ? (size_t)(end - text->data) - at : text->size - at;
-        is_found |= put_line(&w, slice_of(text->data + at, size));
-        at += size + 1;
-    }
+    for (struct slice rest = slice_of(text->data, text->size); rest.size > 0;)
+        is_found |= put_line(&w, split_next(&rest, '\n'));
     json_object_end(&w);
     bytes_fini(text);
     *text = out;

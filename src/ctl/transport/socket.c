@@ -58,8 +58,7 @@ send_request(int fd, const struct bytes *request)
 bool
 control_is_progress(const struct bytes *b)
 {
-    static const char begin[] = "{\"progress\":";
-    return b->size >= sizeof begin - 1 && memcmp(b->data, begin, sizeof begin - 1) == 0;
+    return slice_begins_with(slice_of(b->data, b->size), "{\"progress\":");
 }
 
 /* Displays the progress lines at the start of the buffer and removes them. */
@@ -323,9 +322,8 @@ control_request(const struct options *o, const char *const *argv, struct control
 static bool
 is_unknown(const struct control_reply *a)
 {
-    static const char begin[] = "there is no command";
-    return a->exit == CTL_USAGE && a->text.size >= sizeof begin &&
-           memcmp(a->text.data, begin, sizeof begin - 1) == 0;
+    return a->exit == CTL_USAGE &&
+           slice_begins_with(slice_of(a->text.data, a->text.size), "there is no command");
 }
 
 enum ctl_exit

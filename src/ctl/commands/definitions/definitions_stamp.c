@@ -4,7 +4,6 @@
 #include "base/file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <openssl/sha.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,12 +56,8 @@ definitions_stamp_write(const struct definitions *file)
             digest_of(&file->items[i], bytes_extend(&stamp, SHA256_DIGEST_LENGTH));
     (void)snprintf(temporary, sizeof temporary, "%s.new", path);
     (void)unlink(temporary);
-    int fd = file_create(temporary, slice_of(stamp.data, stamp.size)) == ST_OK
-                 ? open(temporary, O_RDONLY | O_CLOEXEC)
-                 : -1;
-    bool is_written = fd >= 0 && fsync(fd) == 0 && rename(temporary, path) == 0;
-    if (fd >= 0)
-        (void)close(fd);
+    bool is_written = file_create(temporary, slice_of(stamp.data, stamp.size)) == ST_OK &&
+                      rename(temporary, path) == 0;
     bytes_fini(&stamp);
     return is_written;
 }

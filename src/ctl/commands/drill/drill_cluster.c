@@ -80,7 +80,7 @@ next_element(struct drill_cluster *c, struct slice *rest)
 static bool
 has_text(const struct json_object *o, const char *key, const char *text)
 {
-    return slice_equal(reply_text(o, key), slice_from_text(text));
+    return slice_equal_text(reply_text(o, key), text);
 }
 
 /* --- Health --- */
