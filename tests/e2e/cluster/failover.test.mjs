@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, sleep, until } from "../lib/harness.mjs";
+import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster;
 before(
@@ -153,6 +154,29 @@ test("a paused leader confirms nothing, and its clients get their replies from t
   assert.equal((await publisher.reply()).status, "Success.");
   for (const client of [publisher, other]) client.drop();
   assert.deepEqual([...(await drain())], ["meanwhile", "into the ice"]);
+});
+
+test("a paused leader answers no lookup or receive from its old state when it resumes", async () => {
+  const request = (action, parameters) => sqsRequest(cluster.info.access_key, action, parameters);
+  const sqsOf = (id) => cluster.info.nodes.find((n) => n.id === id).sqs;
+  const succeeds = (id, ...args) =>
+    until(async () => (await HttpConnection.once(sqsOf(id), request(...args))).status === 200);
+  const leader = await cluster.waitLeader();
+  await succeeds(leader, "CreateQueue", { QueueName: "empty-before" });
+  const [lookup, receive] = await Promise.all([1, 2].map(() => HttpConnection.open(sqsOf(leader))));
+  await cluster.command("pause", String(leader));
+  const next = await cluster.waitLeader(leader);
+  await succeeds(next, "CreateQueue", { QueueName: "absent-before" });
+  await succeeds(next, "SendMessage", { QueueUrl: "empty-before", MessageBody: "meanwhile" });
+  const replies = Promise.all([
+    lookup.ask(request("GetQueueUrl", { QueueName: "absent-before" })),
+    receive.ask(request("ReceiveMessage", { QueueUrl: "empty-before" })),
+  ]);
+  await cluster.command("resume", String(leader));
+  const [found, received] = await replies;
+  for (const connection of [lookup, receive]) connection.drop();
+  assert.equal(found.status, 200, found.text);
+  assert.match(received.text, /meanwhile/);
 });
 
 test("a client whose node hangs resumes its session on another node", async () => {
