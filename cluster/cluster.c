@@ -70,12 +70,21 @@ has_voter(const struct rlog_members *members, uint64_t id)
 
 /* --- Callbacks of peers and inbound links --- */
 
+/* Returns true if this node was restored, and the peer's data does not descend from that backup.
+ *
+ * A peer that was added or replaced after the restore has no backup id. However, a node that has
+ * only the backup cannot tell a replaced member from one that has formed a cluster without it. It
+ * therefore rejects both, so that they cannot overwrite its data. */
 static bool
 is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
 {
-    uint64_t own = c->own.features >> FRAME_FEATURE_BACKUP_ID_SHIFT;
-    uint64_t other = hello->features >> FRAME_FEATURE_BACKUP_ID_SHIFT;
-    return own != 0 && other != 0 && own != other;
+    uint32_t own = cluster_feature_backup_id(c->own.features);
+    uint32_t other = cluster_feature_backup_id(hello->features);
+    if (own == 0 || other == own)
+        return false;
+    bool has_run = (hello->features & (FRAME_FEATURE_NEW | FRAME_FEATURE_EMPTY)) == 0;
+    return other != 0 ||
+           ((c->own.features & FRAME_FEATURE_NEW) != 0 && has_run && hello->members_index <= 1);
 }
 
 static void add_peer(struct cluster *c, const struct rlog_member *member);
@@ -376,6 +385,12 @@ uint32_t
 cluster_feature_format_version(uint64_t features)
 {
     return (uint32_t)(features >> FRAME_FEATURE_FORMAT_SHIFT) & FRAME_FEATURE_FORMAT_MASK;
+}
+
+uint32_t
+cluster_feature_backup_id(uint64_t features)
+{
+    return (uint32_t)(features >> FRAME_FEATURE_BACKUP_ID_SHIFT);
 }
 
 /* --- Frames --- */

@@ -55,6 +55,8 @@ struct cluster;
 
 /* Returns the format version that is encoded in features. */
 uint32_t cluster_feature_format_version(uint64_t features);
+/* Returns the backup id that is encoded in features. */
+uint32_t cluster_feature_backup_id(uint64_t features);
 
 struct cluster_peer_info {
     uint64_t id;

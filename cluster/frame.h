@@ -73,7 +73,7 @@ enum frame_refusal {
     FRAME_REFUSE_NAME = 5,      /* The certificate belongs to another node. */
     FRAME_REFUSE_HELLO = 6,     /* The hello is malformed. */
     FRAME_REFUSE_EMPTY = 7,     /* The sender is a voter that has lost its data. */
-    FRAME_REFUSE_BACKUP_ID = 8, /* The sender was restored from a different backup. */
+    FRAME_REFUSE_BACKUP_ID = 8, /* The sender was not restored from the same backup. */
 };
 
 struct frame_header {

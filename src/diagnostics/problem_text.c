@@ -194,6 +194,10 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
                "log. If that member is gone for good, see STARTING WITHOUT DATA in "
                "holdfast-cluster(7). After a restore, you can start again on one host with "
                "'holdfastctl setup restore FILE HOST' (docs/operations/backup.md).";
+    case NODE_WAIT_RESTORE:
+        bytes_printf(out, "Node %" PRIu64 " was restored from a backup, and this node was not.",
+                     peer);
+        return "Stop this node, move its data directory away, and restore it from the same file.";
     case NODE_WAIT_MISMATCH:
         bytes_printf(out, "Node %" PRIu64 " has a different initial-cluster.", peer);
         return "Give all nodes the same value and restart them.";

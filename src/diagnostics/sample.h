@@ -119,6 +119,7 @@ enum node_wait {
     NODE_WAIT_UNLISTED, /* The node is not in its own initial-cluster. */
     NODE_WAIT_QUORUM,   /* The voters that have data are not a quorum. */
     NODE_WAIT_FOUNDING, /* It is about to create a new cluster. */
+    NODE_WAIT_RESTORE,  /* A member was restored from a backup, and the node was not. */
 };
 
 /* The values that each node measures locally and reports to the leader. */

@@ -14,20 +14,35 @@
  * this long to connect. */
 #define FIRST_LOG_MS    1500
 
+/* Returns true if this process has received a hello from the member, and then sets *ret_info. */
+static bool
+has_answered(const struct node *n, uint64_t id, struct cluster_peer_info *ret_info)
+{
+    return n->cluster != NULL && cluster_peer(n->cluster, id, ret_info) == ST_OK &&
+           ret_info->version != 0;
+}
+
+/* Returns true if the member was restored from a backup, and this node was not. */
+static bool
+lacks_backup_of(const struct node *n, uint64_t id)
+{
+    struct cluster_peer_info info;
+    return n->backup_id == 0 && has_answered(n, id, &info) &&
+           cluster_feature_backup_id(info.features) != 0;
+}
+
 uint64_t
 node_awaited_member(const struct node *n)
 {
     struct rlog_members members;
     struct cluster_peer_info info;
-    if (!rlog_is_new(replica_rlog(n->replica), n->restored_index) ||
-        node_now_ms() >= n->bootstrap.await_until_ms)
+    if (!rlog_is_new(replica_rlog(n->replica), n->restored_index))
         return 0;
     node_members(n, &members);
     for (uint32_t i = 0; i < members.count; i++) {
         uint64_t id = members.members[i].id;
-        if (id != n->config->node_id &&
-            (n->cluster == NULL || cluster_peer(n->cluster, id, &info) != ST_OK ||
-             info.version == 0))
+        bool is_silent = id != n->config->node_id && !has_answered(n, id, &info);
+        if (is_silent ? node_now_ms() < n->bootstrap.await_until_ms : lacks_backup_of(n, id))
             return id;
     }
     return 0;
@@ -73,7 +88,9 @@ node_bootstrap_wait(const struct node *n, uint64_t *ret_peer)
         return NODE_WAIT_NONE;
     if (s != NULL)
         return waits[s->state];
-    return *ret_peer != 0 ? NODE_WAIT_ANSWER : NODE_WAIT_DATA;
+    if (*ret_peer == 0)
+        return NODE_WAIT_DATA;
+    return lacks_backup_of(n, *ret_peer) ? NODE_WAIT_RESTORE : NODE_WAIT_ANSWER;
 }
 
 void
@@ -145,8 +162,11 @@ node_watch_bootstrap(struct node *n, uint64_t now_ms)
     struct bootstrap *b = &n->bootstrap;
     const struct rlog *r = replica_rlog(n->replica);
     const struct rlog_bootstrap_status *s = rlog_bootstrap_status(r);
-    if (b->is_awaiting && node_awaited_member(n) == 0)
+    uint64_t awaited = node_awaited_member(n);
+    if (b->is_awaiting && awaited == 0)
         end_awaiting(n, now_ms);
+    if (awaited != 0 && lacks_backup_of(n, awaited))
+        b->is_awaiting = b->is_incomplete = true;
     if (!b->is_incomplete || n->stop_until_ms != 0)
         return;
     if (s != NULL && s->state == RLOG_BOOTSTRAP_FOUND) {

@@ -8,9 +8,9 @@
 
 #include "node/node.h"
 
-/* Returns a member whose hello this node must receive before it grants a vote, or 0. Only a node
- * that has nothing but its initial data waits. After a restore it waits indefinitely, and otherwise
- * for two election timeouts (decision "empty nodes"). */
+/* Returns a member because of which this node grants no vote, or 0. Only a node that has nothing but
+ * its initial data waits (decision "empty nodes"). After a restore, it waits for every member's
+ * hello. Otherwise it does so for two election timeouts, and never votes if a member was restored. */
 uint64_t node_awaited_member(const struct node *n);
 
 /* Sets n->bootstrap. Call it once the log is open. */

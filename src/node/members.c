@@ -85,7 +85,6 @@ follow_members(struct node *n)
     n->members_committed = committed;
     cluster_set_members_index(n->cluster, committed);
     cluster_set_members(n->cluster, &members);
-    cluster_set_features(n->cluster, node_features(n));
 }
 
 /* Returns true if no peer is connected and more than half of the peers reject this node
@@ -170,12 +169,12 @@ void
 node_watch_members(struct node *n, uint64_t now_ms)
 {
     follow_members(n);
-    if (now_ms < n->members_at_ms)
-        return;
-    n->members_at_ms = now_ms + CHECK_INTERVAL_MS;
     /* Update the feature bits for new peer connections, because CLUSTER_FEATURE_NEW may
      * no longer apply. */
     cluster_set_features(n->cluster, node_features(n));
+    if (now_ms < n->members_at_ms)
+        return;
+    n->members_at_ms = now_ms + CHECK_INTERVAL_MS;
     if (n->bootstrap.is_incomplete) {
         /* While this node's log is empty, it learns the member list from its peers.
          * Connect to the members in that list. */
