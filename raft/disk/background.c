@@ -8,6 +8,7 @@
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
+#include "base/now.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -117,18 +118,6 @@ create_segments(struct background *h)
     }
 }
 
-/* Deletes a segment durably. Segments are deleted oldest first, so a crash leaves a
- * suffix of the log. */
-static void
-remove_segment(struct background *h, uint64_t number)
-{
-    char name[DISK_NAME_MAX];
-    disk_segment_name(number, name);
-    if ((unlinkat(h->d->log_fd, name, 0) != 0 && errno != ENOENT) || fsync(h->d->log_fd) != 0) {
-        disk_report_failure(h->d, "deleting a log segment", errno);
-    }
-}
-
 static void
 run_job(struct background *h, struct disk_job *job)
 {
@@ -136,7 +125,9 @@ run_job(struct background *h, struct disk_job *job)
     struct disk_snapshot_writer *w = job->is_incoming ? h->incoming : h->local;
     switch (job->kind) {
     case JOB_REMOVE_SEGMENT:
-        remove_segment(h, job->segment);
+        /* Segments are deleted oldest first, so a crash leaves a suffix of the log. */
+        if (disk_delete_segment(h->d->log_fd, job->segment) != 0)
+            disk_report_failure(h->d, "deleting a log segment", errno);
         break;
     case JOB_SNAPSHOT_BEGIN:
         disk_snapshot_writer_begin(w, job);
@@ -176,7 +167,7 @@ run_job(struct background *h, struct disk_job *job)
 static void
 maintain_reserve(struct background *h)
 {
-    uint64_t now_ms = disk_micros_now() / 1000;
+    uint64_t now_ms = now_monotonic_ms();
     bool is_due = now_ms >= h->check_at_ms || atomic_load(&h->d->is_starved);
     if (is_failed(h) || h->is_quitting || !is_due)
         return;
@@ -190,16 +181,6 @@ wait_for_mail(struct background *h)
     uint64_t wait_ms = atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS;
     if (h->first == NULL)
         (void)disk_wait_wakeup(&h->d->background, is_failed(h) ? 0 : wait_ms);
-}
-
-static void
-drop_all(struct disk_job *job)
-{
-    struct disk_job *next;
-    for (; job != NULL; job = next) {
-        next = (struct disk_job *)job->mail.next;
-        disk_job_free(job);
-    }
 }
 
 static void
@@ -235,8 +216,8 @@ disk_background_run(void *ctx)
     }
     disk_snapshot_writer_free(h->local);
     disk_snapshot_writer_free(h->incoming);
-    drop_all(h->first);
-    drop_all(h->prepare);
+    disk_jobs_free(h->first);
+    disk_jobs_free(h->prepare);
     mem_free(h);
     return NULL;
 }

@@ -16,14 +16,6 @@
 #include <unistd.h>
 
 static void
-close_fd(int *fd)
-{
-    if (*fd >= 0)
-        close(*fd);
-    *fd = -1;
-}
-
-static void
 free_done(struct disk_done *done)
 {
     mem_free(done->meta);
@@ -41,14 +33,14 @@ disk_free(struct disk *d)
     }
     disk_forget_fds(d);
     for (int i = 0; i < DISK_SNAPSHOTS_MAX; i++)
-        close_fd(&d->snapshots[i].fd);
+        disk_close_fd(d->snapshots[i].fd);
     blob_put(d->chunk);
-    close_fd(&d->meta_fd[0]);
-    close_fd(&d->meta_fd[1]);
-    close_fd(&d->snap_fd);
-    close_fd(&d->log_fd);
-    close_fd(&d->lock_fd);
-    close_fd(&d->dir_fd);
+    disk_close_fd(d->meta_fd[0]);
+    disk_close_fd(d->meta_fd[1]);
+    disk_close_fd(d->snap_fd);
+    disk_close_fd(d->log_fd);
+    disk_close_fd(d->lock_fd);
+    disk_close_fd(d->dir_fd);
     mem_free(d->rlog.found.entries);
     mem_free(d->locations);
     mem_free(d->segments);
@@ -56,13 +48,34 @@ disk_free(struct disk *d)
     mem_free(d);
 }
 
+/* Copies the replacement system calls `in`, which may be NULL, and adds the real ones. */
+static void
+fill_system(struct disk_sys *out, const struct disk_sys *in)
+{
+    *out = disk_real_sys;
+    if (in == NULL)
+        return;
+    if (in->pwritev != NULL)
+        out->pwritev = in->pwritev;
+    if (in->fdatasync != NULL)
+        out->fdatasync = in->fdatasync;
+    if (in->fallocate != NULL)
+        out->fallocate = in->fallocate;
+    if (in->fsync != NULL)
+        out->fsync = in->fsync;
+    if (in->mkdirat != NULL)
+        out->mkdirat = in->mkdirat;
+    if (in->renameat != NULL)
+        out->renameat = in->renameat;
+    if (in->fstatvfs != NULL)
+        out->fstatvfs = in->fstatvfs;
+}
+
 struct disk *
 disk_new(const struct disk_options *o)
 {
     struct disk *d = mem_calloc(1, sizeof *d);
-    size_t size = strlen(o->dir) + 1;
-    d->dir = mem_alloc(size);
-    memcpy(d->dir, o->dir, size);
+    d->dir = mem_copy_text(o->dir);
     d->node_id = o->node_id;
     d->cluster = get_u64(o->cluster_id);
     d->segment_bytes = o->segment_bytes == 0 ? DISK_SEGMENT_BYTES : o->segment_bytes;
@@ -72,7 +85,7 @@ disk_new(const struct disk_options *o)
     d->salvage_cb = o->salvage_cb;
     d->progress_cb = o->progress_cb;
     d->progress_ctx = o->progress_ctx;
-    disk_fill_system(&d->sys, o->sys);
+    fill_system(&d->sys, o->sys);
     d->rlog.ops = &disk_ops;
     d->rlog.ctx = d;
     d->dir_fd = d->log_fd = d->snap_fd = d->lock_fd = -1;
@@ -167,8 +180,7 @@ begin_segment(struct disk *d, struct disk_error *e)
         return ST_IO;
     }
     if (!disk_start_threads(d)) {
-        if (fd >= 0)
-            close(fd);
+        disk_close_fd(fd);
         disk_error_set(e, "threads: %s", strerror(errno));
         return ST_IO;
     }
@@ -195,13 +207,7 @@ static enum status
 open_and_lock(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
     char quarantine[DISK_QUARANTINE_NAME_BYTES];
-    enum status st = disk_open_directory(d, e);
-    if (st == ST_OK)
-        st = disk_lock(d, e);
-    if (st == ST_OK)
-        st = disk_read_meta(d, e);
-    if (st == ST_OK)
-        st = disk_check_owner(d, o, e);
+    enum status st = disk_open_owned(d, o, e);
     if (st == ST_OK && d->meta.rejoin == DISK_REJOIN_MOVING)
         st = disk_finish_quarantine(d, quarantine, e);
     return st == ST_OK ? disk_open_dirs(d, e) : st;

@@ -20,6 +20,19 @@ disk_error_set(struct disk_error *e, const char *format, ...)
     va_end(args);
 }
 
+enum status
+disk_fail(struct disk_error *e, const char *format, ...)
+{
+    int error = errno;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(e->text, sizeof e->text, format, args);
+    va_end(args);
+    size_t size = strlen(e->text);
+    snprintf(e->text + size, sizeof e->text - size, ": %s", strerror(error));
+    return disk_errno_status(error);
+}
+
 void
 disk_error_set_location(struct disk_error *e, const char *dir, const char *name, uint64_t at)
 {
@@ -137,6 +150,55 @@ disk_read_at(int fd, void *data, size_t size, uint64_t offset)
     return 0;
 }
 
+enum status
+disk_read_file(int dir_fd, const char *name, void *data, size_t size)
+{
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT ? ST_NOTFOUND : ST_IO;
+    int rv = disk_read_at(fd, data, size, 0);
+    disk_close_fd(fd);
+    return rv == 0 ? ST_OK : rv < 0 ? ST_IO : ST_CORRUPT;
+}
+
+void
+disk_close_fd(int fd)
+{
+    int error = errno;
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+}
+
+DIR *
+disk_open_listing(int dir_fd, const char *name)
+{
+    int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    if (listing == NULL)
+        disk_close_fd(fd);
+    return listing;
+}
+
+int
+disk_delete_segment(int log_fd, uint64_t number)
+{
+    char name[DISK_NAME_MAX];
+    disk_segment_name(number, name);
+    return unlinkat(log_fd, name, 0) != 0 && errno != ENOENT ? -1 : fsync(log_fd);
+}
+
+/* Closes and deletes a temporary file after a failure. Returns -1 and preserves errno. */
+static int
+discard(int dir_fd, const char *name, int fd)
+{
+    int error = errno;
+    close(fd);
+    unlinkat(dir_fd, name, 0);
+    errno = error;
+    return -1;
+}
+
 int
 disk_replace_file(
     const struct disk_sys *sys, int dir_fd, const char *name, const void *data, size_t size)
@@ -146,16 +208,9 @@ disk_replace_file(
     int fd = openat(dir_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -1;
-    int rv = disk_write_at(sys, fd, data, size, 0);
-    if (rv == 0)
-        rv = sys->fdatasync(fd);
-    int error = errno;
+    if (disk_write_at(sys, fd, data, size, 0) != 0 || sys->fdatasync(fd) != 0)
+        return discard(dir_fd, temporary, fd);
     close(fd);
-    if (rv != 0) {
-        unlinkat(dir_fd, temporary, 0);
-        errno = error;
-        return -1;
-    }
     if (renameat(dir_fd, temporary, dir_fd, name) != 0)
         return -1;
     return fsync(dir_fd);
@@ -180,11 +235,7 @@ disk_finish_segment(const struct disk_sys *sys,
         rv = fsync(log_fd);
     if (rv == 0)
         return fd;
-    int error = errno;
-    close(fd);
-    unlinkat(log_fd, "next.tmp", 0);
-    errno = error;
-    return -1;
+    return discard(log_fd, "next.tmp", fd);
 }
 
 int
@@ -203,11 +254,7 @@ disk_create_segment(const struct disk_sys *sys,
         rv = ftruncate(fd, (off_t)bytes);
     if (rv == 0)
         return disk_finish_segment(sys, log_fd, fd, header);
-    int error = errno;
-    close(fd);
-    unlinkat(log_fd, "next.tmp", 0);
-    errno = error;
-    return -1;
+    return discard(log_fd, "next.tmp", fd);
 }
 
 uint64_t
@@ -219,24 +266,5 @@ disk_salt(uint64_t base, uint64_t number)
     return z ^ (z >> 31);
 }
 
-void
-disk_fill_system(struct disk_sys *out, const struct disk_sys *in)
-{
-    *out = (struct disk_sys){pwritev, fdatasync, fallocate, fsync, mkdirat, renameat, fstatvfs};
-    if (in == NULL)
-        return;
-    if (in->pwritev != NULL)
-        out->pwritev = in->pwritev;
-    if (in->fdatasync != NULL)
-        out->fdatasync = in->fdatasync;
-    if (in->fallocate != NULL)
-        out->fallocate = in->fallocate;
-    if (in->fsync != NULL)
-        out->fsync = in->fsync;
-    if (in->mkdirat != NULL)
-        out->mkdirat = in->mkdirat;
-    if (in->renameat != NULL)
-        out->renameat = in->renameat;
-    if (in->fstatvfs != NULL)
-        out->fstatvfs = in->fstatvfs;
-}
+const struct disk_sys disk_real_sys = {pwritev, fdatasync, fallocate, fsync,
+                                       mkdirat, renameat,  fstatvfs};

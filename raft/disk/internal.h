@@ -26,6 +26,7 @@
 #include "base/io_watch.h"
 #include "raft/disk/format.h"
 
+#include <dirent.h>
 #include <pthread.h>
 #include <semaphore.h>
 
@@ -335,6 +336,9 @@ enum status disk_open_dirs(struct disk *d, struct disk_error *e) MUST_USE;
 
 /* Formats the text of an error. */
 void disk_error_set(struct disk_error *e, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Formats the text of an error, appends the description of errno, and returns
+ * disk_errno_status(errno). */
+enum status disk_fail(struct disk_error *e, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Stores the location of corruption in `e`: the file `name` in the subdirectory `dir`,
  * which may be "", and the byte offset `at`. */
 void disk_error_set_location(struct disk_error *e, const char *dir, const char *name, uint64_t at);
@@ -373,6 +377,15 @@ int
 disk_write_at(const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset);
 /* Reads exactly size bytes at offset. Returns 1 if the file is too short. */
 int disk_read_at(int fd, void *data, size_t size, uint64_t offset);
+/* Reads the first size bytes of a file. Returns ST_NOTFOUND, ST_CORRUPT if the file is shorter, or
+ * ST_IO with errno set. */
+enum status disk_read_file(int dir_fd, const char *name, void *data, size_t size);
+/* Closes fd unless it is negative. Preserves errno. */
+void disk_close_fd(int fd);
+/* Opens a directory for readdir(). Returns NULL with errno set on failure. */
+DIR *disk_open_listing(int dir_fd, const char *name);
+/* Deletes a segment durably. A missing segment is not an error. */
+int disk_delete_segment(int log_fd, uint64_t number);
 /* Creates or replaces a file atomically and durably. */
 int disk_replace_file(
     const struct disk_sys *sys, int dir_fd, const char *name, const void *data, size_t size);
@@ -393,9 +406,8 @@ int disk_finish_segment(const struct disk_sys *sys,
 /* Derives the checksum salt of a segment from a random base and the segment number. */
 uint64_t disk_salt(uint64_t base, uint64_t number);
 
-/* Copies the table of replacement system calls `in`, which may be NULL, to `out`. Each
- * call that has no replacement is set to the real function. */
-void disk_fill_system(struct disk_sys *out, const struct disk_sys *in);
+/* The real system calls. */
+extern const struct disk_sys disk_real_sys;
 
 /* ---- metadata.c ---- */
 
@@ -407,9 +419,10 @@ enum status disk_lock(struct disk *d, struct disk_error *e) MUST_USE;
  * missing, ST_CORRUPT if neither is valid, ST_VERSION or ST_IO. */
 enum status disk_read_meta(struct disk *d, struct disk_error *e) MUST_USE;
 
-/* Returns ST_DENIED if d->meta names another cluster or node than the options. */
+/* Opens and locks the data directory and loads d->meta. Returns the errors of those steps, or
+ * ST_DENIED if d->meta names another cluster or node than the options. */
 enum status
-disk_check_owner(struct disk *d, const struct disk_options *o, struct disk_error *e) MUST_USE;
+disk_open_owned(struct disk *d, const struct disk_options *o, struct disk_error *e) MUST_USE;
 
 /* Writes and fsyncs d->meta to both copies in sequence. Returns ST_FULL or ST_IO on
  * failure. */
@@ -500,6 +513,9 @@ bool disk_get_record(const struct disk *d,
                      uint64_t offset,
                      struct record_header *h) MUST_USE;
 
+/* Returns true if all bytes are 0. */
+bool disk_is_zero(const uint8_t *bytes, uint64_t size);
+
 /* Returns true if the record at this location was accepted despite corrupt message
  * bodies. */
 bool disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset);
@@ -524,15 +540,11 @@ void disk_reserve_refill(struct disk *d, bool is_log_waiting);
 
 /* ---- recovery.c ---- */
 
-/* Registers the existing snapshots and stores the newest in d->rlog.found. Returns an
- * error of disk_check_snapshot() if the newest is unusable. */
+/* Registers the existing snapshots and stores the newest in d->rlog.found. Returns
+ * ST_CORRUPT, ST_VERSION or ST_IO if the newest is unusable. */
 enum status disk_find_snapshots(struct disk *d, struct disk_error *e) MUST_USE;
-/* Verifies the header and size of a snapshot file and returns its metadata. Returns
- * ST_CORRUPT, ST_VERSION or ST_IO on failure. */
-enum status
-disk_check_snapshot(struct disk *d, const char *name, struct rlog_snapshot_meta *meta) MUST_USE;
-/* Verifies a snapshot file like disk_check_snapshot(), and also verifies all its data.
- * On ST_CORRUPT, ret_offset receives the location. */
+/* Verifies the header, size and data of a snapshot file, and returns its metadata. Returns
+ * ST_VERSION, ST_IO, or ST_CORRUPT with the location in ret_offset. */
 enum status disk_verify_snapshot(struct disk *d,
                                  const char *name,
                                  struct rlog_snapshot_meta *meta,
@@ -630,6 +642,8 @@ struct disk_job *disk_job_new(enum disk_job_kind kind, uint32_t count);
 
 /* Frees a job with its blobs, descriptor and metadata. */
 void disk_job_free(struct disk_job *job);
+/* Frees a list of jobs that are linked by mail.next. */
+void disk_jobs_free(struct disk_job *first);
 
 /* Sends a job to a disk thread. Takes ownership of job. */
 void disk_post(struct disk_thread *t, struct disk_job *job);
@@ -679,9 +693,6 @@ int disk_timed_read(
 /* Calls disk_write_at() as a monitored operation. */
 int disk_timed_write(
     struct disk *d, enum disk_busy who, int fd, const void *data, size_t size, uint64_t offset);
-
-/* Returns the monotonic time in microseconds. */
-uint64_t disk_micros_now(void);
 
 /* Implements rlog_disk_ops.health. */
 void disk_get_health(void *ctx, struct rlog_disk_health *ret_health);

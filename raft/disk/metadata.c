@@ -21,10 +21,8 @@ disk_lock(struct disk *d, struct disk_error *e)
 {
     char text[32];
     d->lock_fd = openat(d->dir_fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (d->lock_fd < 0) {
-        disk_error_set(e, "%s/lock: %s", d->dir, strerror(errno));
-        return disk_errno_status(errno);
-    }
+    if (d->lock_fd < 0)
+        return disk_fail(e, "%s/lock", d->dir);
     if (flock(d->lock_fd, LOCK_EX | LOCK_NB) != 0) {
         ssize_t n = pread(d->lock_fd, text, sizeof text - 1, 0);
         text[n > 0 ? n : 0] = 0;
@@ -89,8 +87,15 @@ disk_read_meta(struct disk *d, struct disk_error *e)
 }
 
 enum status
-disk_check_owner(struct disk *d, const struct disk_options *o, struct disk_error *e)
+disk_open_owned(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
+    enum status st = disk_open_directory(d, e);
+    if (st == ST_OK)
+        st = disk_lock(d, e);
+    if (st == ST_OK)
+        st = disk_read_meta(d, e);
+    if (st != ST_OK)
+        return st;
     if (memcmp(d->meta.cluster_id, o->cluster_id, DISK_CLUSTER_ID_BYTES) != 0) {
         disk_error_set(e, "%s: belongs to another cluster", d->dir);
         return ST_DENIED;

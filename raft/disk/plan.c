@@ -216,21 +216,13 @@ snapshot_job(struct disk *d, enum disk_job_kind kind, bool is_incoming)
     return job;
 }
 
-static struct rlog_snapshot_meta *
-copy_meta(const struct rlog_snapshot_meta *meta)
-{
-    struct rlog_snapshot_meta *copy = mem_alloc(sizeof *copy);
-    *copy = *meta;
-    return copy;
-}
-
 static void
 op_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta)
 {
     struct disk *d = ctx;
     d->local_generation++;
     struct disk_job *job = snapshot_job(d, JOB_SNAPSHOT_BEGIN, false);
-    job->meta = copy_meta(meta);
+    job->meta = mem_copy(meta, sizeof *meta);
     disk_post(&d->background, job);
 }
 
@@ -276,7 +268,7 @@ op_incoming_begin(void *ctx, const struct rlog_snapshot_meta *meta)
     d->incoming = *meta;
     d->incoming_generation++;
     struct disk_job *job = snapshot_job(d, JOB_SNAPSHOT_BEGIN, true);
-    job->meta = copy_meta(meta);
+    job->meta = mem_copy(meta, sizeof *meta);
     disk_post(&d->background, job);
 }
 
@@ -319,7 +311,7 @@ op_incoming_install(void *ctx)
     record_voters(d);
     struct disk_job *job = disk_job_new(JOB_INSTALL, 0);
     job->segment = d->next_segment;
-    job->meta = copy_meta(&d->incoming);
+    job->meta = mem_copy(&d->incoming, sizeof d->incoming);
     disk_post(&d->writer, job);
     /* Cancel the pending creation of segments for the log that the snapshot replaces.
      * This job must be posted after JOB_INSTALL, because until then the writer thread
@@ -336,7 +328,7 @@ op_incoming_install(void *ctx)
     d->synced_position = d->position;
     rotate(d);
     job = disk_job_new(JOB_BARRIER, 0);
-    job->meta = copy_meta(&d->incoming);
+    job->meta = mem_copy(&d->incoming, sizeof d->incoming);
     disk_post(&d->writer, job);
 }
 

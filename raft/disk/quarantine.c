@@ -38,9 +38,7 @@ static const char *const copied[] = {"boot", "meta-1", "meta-2"};
 static enum status
 fail(struct disk *d, struct disk_error *e, const char *what)
 {
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: cannot quarantine the log: %s: %s", d->dir, what, strerror(errno));
-    return st;
+    return disk_fail(e, "%s: cannot quarantine the log: %s", d->dir, what);
 }
 
 static bool
@@ -86,13 +84,9 @@ static int
 count_quarantines(struct disk *d, struct quarantines *a)
 {
     memset(a, 0, sizeof *a);
-    int fd = openat(d->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL) {
-        if (fd >= 0)
-            close(fd);
+    DIR *dir = disk_open_listing(d->dir_fd, ".");
+    if (dir == NULL)
         return -1;
-    }
     int64_t now = time(NULL);
     const struct dirent *entry;
     while ((entry = readdir(dir)) != NULL) {
@@ -139,8 +133,7 @@ copy_small(struct disk *d, int to_fd, const char *name)
     uint8_t bytes[SMALL_FILE_BYTES];
     int fd = openat(d->dir_fd, name, O_RDONLY | O_CLOEXEC);
     ssize_t size = fd < 0 ? -1 : pread(fd, bytes, sizeof bytes, 0);
-    if (fd >= 0)
-        close(fd);
+    disk_close_fd(fd);
     if (size >= 0)
         (void)disk_replace_file(&d->sys, to_fd, name, bytes, (size_t)size);
 }
@@ -261,13 +254,7 @@ quarantine(struct disk *d,
            char ret_name[DISK_QUARANTINE_NAME_BYTES],
            struct disk_error *e)
 {
-    enum status st = disk_open_directory(d, e);
-    if (st == ST_OK)
-        st = disk_lock(d, e);
-    if (st == ST_OK)
-        st = disk_read_meta(d, e);
-    if (st == ST_OK)
-        st = disk_check_owner(d, o, e);
+    enum status st = disk_open_owned(d, o, e);
     if (st == ST_OK && d->meta.rejoin != DISK_REJOIN_MOVING) {
         st = disk_check_quarantines(d, true, e);
         if (st == ST_OK)

@@ -14,8 +14,7 @@
 void
 disk_forget_fds(struct disk *d)
 {
-    if (d->read_fd >= 0)
-        close(d->read_fd);
+    disk_close_fd(d->read_fd);
     d->read_fd = -1;
     d->read_segment = 0;
 }
@@ -136,11 +135,9 @@ disk_reap_snapshots(struct disk *d)
             !d->is_newest_valid)
             continue;
         struct disk_job *job = disk_job_new(JOB_SNAPSHOT_REMOVE, 0);
-        job->meta = mem_alloc(sizeof *job->meta);
-        *job->meta = snapshot->meta;
+        job->meta = mem_copy(&snapshot->meta, sizeof snapshot->meta);
         disk_post(&d->background, job);
-        if (snapshot->fd >= 0)
-            close(snapshot->fd);
+        disk_close_fd(snapshot->fd);
         memset(snapshot, 0, sizeof *snapshot);
         snapshot->fd = -1;
     }

@@ -18,16 +18,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Verifies the header and size of a snapshot file and returns its metadata. Returns
+ * ST_CORRUPT, ST_VERSION or ST_IO on failure. */
 static enum status
-fail(struct disk *d, struct disk_error *e, const char *what)
-{
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: %s: %s", d->dir, what, strerror(errno));
-    return st;
-}
-
-enum status
-disk_check_snapshot(struct disk *d, const char *name, struct rlog_snapshot_meta *meta)
+check_header(struct disk *d, const char *name, struct rlog_snapshot_meta *meta)
 {
     uint8_t header[SNAPSHOT_FILE_HEADER_BYTES];
     struct stat stat;
@@ -59,7 +53,7 @@ disk_verify_snapshot(struct disk *d,
                      uint64_t *ret_offset)
 {
     *ret_offset = 0;
-    enum status st = disk_check_snapshot(d, name, meta);
+    enum status st = check_header(d, name, meta);
     if (st != ST_OK)
         return st;
     int fd = openat(d->snap_fd, name, O_RDONLY | O_CLOEXEC);
@@ -88,8 +82,7 @@ unsigned
 disk_list_snapshots(struct disk *d, char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX])
 {
     unsigned count = 0;
-    int fd = openat(d->snap_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = disk_open_listing(d->snap_fd, ".");
     const struct dirent *entry;
     uint64_t index;
     uint64_t term;
@@ -118,13 +111,9 @@ enum status
 disk_find_snapshots(struct disk *d, struct disk_error *e)
 {
     char newest[DISK_NAME_MAX] = "";
-    int fd = openat(d->snap_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL) {
-        if (fd >= 0)
-            close(fd);
-        return fail(d, e, "snapshots");
-    }
+    DIR *dir = disk_open_listing(d->snap_fd, ".");
+    if (dir == NULL)
+        return disk_fail(e, "%s: snapshots", d->dir);
     const struct dirent *entry;
     int count = 0;
     while ((entry = readdir(dir)) != NULL) {
@@ -136,8 +125,7 @@ disk_find_snapshots(struct disk *d, struct disk_error *e)
         /* The names have fixed-width hexadecimal numbers, so they sort by index. */
         if (strcmp(entry->d_name, newest) > 0)
             memcpy(newest, entry->d_name, 39);
-        if (count < DISK_SNAPSHOTS_MAX / 2 &&
-            disk_check_snapshot(d, entry->d_name, &meta) == ST_OK) {
+        if (count < DISK_SNAPSHOTS_MAX / 2 && check_header(d, entry->d_name, &meta) == ST_OK) {
             d->snapshots[count].meta = meta;
             count++;
         }
@@ -146,7 +134,7 @@ disk_find_snapshots(struct disk *d, struct disk_error *e)
     if (newest[0] == 0)
         return ST_OK;
     struct rlog_snapshot_meta meta;
-    enum status st = disk_check_snapshot(d, newest, &meta);
+    enum status st = check_header(d, newest, &meta);
     if (st != ST_OK) {
         disk_error_set(e, "%s/snapshots/%s: %s", d->dir, newest,
                        st == ST_VERSION ? "written by a newer version"
@@ -224,16 +212,6 @@ disk_check_continuity(struct disk *d,
     return ST_OK;
 }
 
-static int
-remove_segment(struct disk *d, uint64_t number)
-{
-    char name[DISK_NAME_MAX];
-    disk_segment_name(number, name);
-    if (unlinkat(d->log_fd, name, 0) != 0 && errno != ENOENT)
-        return -1;
-    return fsync(d->log_fd);
-}
-
 /* Finds the segment that contains the log's last intact record, truncates it after that
  * record and fsyncs it. */
 static int
@@ -252,9 +230,7 @@ settle_tail(struct disk *d, struct disk_scan *s)
     int rv = ftruncate(fd, (off_t)s->tail_offset);
     if (rv == 0)
         rv = fsync(fd);
-    int error = errno;
-    close(fd);
-    errno = error;
+    disk_close_fd(fd);
     segment->bytes = s->tail_offset;
     return rv;
 }
@@ -264,7 +240,7 @@ settle_segments(struct disk *d, struct disk_scan *s, bool is_discarded)
 {
     size_t keep = s->has_record && !is_discarded ? s->tail + 1 : 0;
     for (size_t i = s->segment_count; i-- > keep;)
-        if (remove_segment(d, s->segments[i].number) != 0)
+        if (disk_delete_segment(d->log_fd, s->segments[i].number) != 0)
             return -1;
     if (keep > 0 && settle_tail(d, s) != 0)
         return -1;
@@ -305,7 +281,7 @@ require_recovery_if_torn(struct disk *d, const struct disk_scan *s, struct disk_
     if (!s->is_torn || d->boot.is_clean || d->boot.is_crashed)
         return ST_OK;
     d->boot.is_crashed = true;
-    return disk_write_boot(d) == ST_OK ? ST_OK : fail(d, e, "boot");
+    return disk_write_boot(d) == ST_OK ? ST_OK : disk_fail(e, "%s: boot", d->dir);
 }
 
 enum status
@@ -333,7 +309,7 @@ disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
                   " consequence=continuing",
                   s->first, s->first + s->count - 1, d->rlog.found.snapshot.index);
     if (settle_segments(d, s, is_discarded) != 0)
-        return fail(d, e, "log");
+        return disk_fail(e, "%s: log", d->dir);
     fill_found(d, s, is_discarded);
     d->number_base = is_discarded ? 0 : s->number;
     d->next_segment = s->segment_count == 0 ? 1 : s->segments[s->segment_count - 1].number + 1;

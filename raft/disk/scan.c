@@ -93,12 +93,9 @@ enum status
 disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
     size_t capacity = 0;
-    int fd = openat(d->log_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = disk_open_listing(d->log_fd, ".");
     if (dir == NULL) {
         disk_error_set(e, "%s/log: %s", d->dir, strerror(errno));
-        if (fd >= 0)
-            close(fd);
         return ST_IO;
     }
     const struct dirent *entry;
@@ -130,8 +127,7 @@ disk_load_segment(struct disk *d,
     int fd = openat(d->log_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &stat) != 0) {
         disk_error_set(e, "%s/log/%s: %s", d->dir, name, strerror(errno));
-        if (fd >= 0)
-            close(fd);
+        disk_close_fd(fd);
         return ST_IO;
     }
     if (stat.st_size < SEGMENT_HEADER_BYTES || stat.st_size > SEGMENT_BYTES_MAX) {
@@ -323,8 +319,8 @@ is_known_durable(struct disk *d,
     return false;
 }
 
-static bool
-is_zero(const uint8_t *bytes, uint64_t size)
+bool
+disk_is_zero(const uint8_t *bytes, uint64_t size)
 {
     for (uint64_t i = 0; i < size; i++)
         if (bytes[i] != 0)
@@ -382,7 +378,7 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
         return st;
     st = disk_check_segment(d, segment, bytes, e);
     if (st == ST_CORRUPT && i + 1 == s->segment_count &&
-        is_zero(bytes + SEGMENT_HEADER_BYTES, segment->bytes - SEGMENT_HEADER_BYTES)) {
+        disk_is_zero(bytes + SEGMENT_HEADER_BYTES, segment->bytes - SEGMENT_HEADER_BYTES)) {
         mem_free(bytes);
         return ST_OK; /* The segment is preallocated and unused. */
     }
@@ -394,7 +390,7 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
     }
     /* If the rest of the segment is neither zeros nor a valid record, it is a torn
      * tail: the remains of an interrupted write. */
-    if (st == ST_OK && end < segment->bytes && !is_zero(bytes + end, segment->bytes - end) &&
+    if (st == ST_OK && end < segment->bytes && !disk_is_zero(bytes + end, segment->bytes - end) &&
         !disk_get_record(d, segment, bytes, end, &h) && !s->is_torn) {
         s->is_torn = true;
         s->tail = i;

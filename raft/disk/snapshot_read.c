@@ -20,44 +20,25 @@ struct disk_snapshot_reader {
     uint8_t *buffer; /* A buffer of SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES. */
 };
 
-/* Opens the snapshot with this index in the directory snap_fd. Returns -1 with errno
- * set on failure. */
-static int
-open_index(int snap_fd, uint64_t index)
-{
-    DIR *listing = NULL;
-    int copy = openat(snap_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const struct dirent *entry;
-    uint64_t found;
-    uint64_t term;
-    int fd = -1;
-    if (copy < 0 || (listing = fdopendir(copy)) == NULL) {
-        if (copy >= 0)
-            close(copy);
-        return -1;
-    }
-    errno = ENOENT;
-    while (fd < 0 && (entry = readdir(listing)) != NULL)
-        if (disk_snapshot_parse(entry->d_name, &found, &term) && found == index)
-            fd = openat(snap_fd, entry->d_name, O_RDONLY | O_CLOEXEC);
-    int error = fd < 0 && errno == 0 ? ENOENT : errno;
-    closedir(listing);
-    errno = error;
-    return fd;
-}
-
+/* Opens the snapshot with this index in a data directory. Returns -1 with errno set on failure. */
 static int
 open_file(const char *dir, uint64_t index)
 {
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (dir_fd < 0)
+    DIR *listing = dir_fd < 0 ? NULL : disk_open_listing(dir_fd, "snapshots");
+    const struct dirent *entry;
+    uint64_t found;
+    uint64_t term;
+    int fd = -1;
+    disk_close_fd(dir_fd);
+    if (listing == NULL)
         return -1;
-    int snap_fd = openat(dir_fd, "snapshots", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int fd = snap_fd < 0 ? -1 : open_index(snap_fd, index);
-    int error = errno;
-    if (snap_fd >= 0)
-        close(snap_fd);
-    close(dir_fd);
+    errno = ENOENT;
+    while (fd < 0 && (entry = readdir(listing)) != NULL)
+        if (disk_snapshot_parse(entry->d_name, &found, &term) && found == index)
+            fd = openat(dirfd(listing), entry->d_name, O_RDONLY | O_CLOEXEC);
+    int error = fd < 0 && errno == 0 ? ENOENT : errno;
+    closedir(listing);
     errno = error;
     return fd;
 }

@@ -67,8 +67,7 @@ report(struct disk_snapshot_writer *w, enum rlog_snapshot_event event, uint64_t 
     done->is_incoming = w->is_incoming;
     done->generation = w->generation;
     done->bytes = bytes;
-    done->meta = mem_alloc(sizeof *done->meta);
-    *done->meta = w->meta;
+    done->meta = mem_copy(&w->meta, sizeof w->meta);
     disk_report(w->d, done);
 }
 

@@ -5,20 +5,10 @@
 #include "base/minmax.h"
 #include "base/now.h"
 
-#include <assert.h>
 #include <errno.h>
-#include <time.h>
 
 /* A shorter step of the background thread (DISK_BUSY_STEP) is possible on a healthy disk. */
 #define SLOW_STEP_MS 5000
-
-uint64_t
-disk_micros_now(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 void
 disk_begin_busy(struct disk *d, enum disk_busy who)
@@ -50,10 +40,10 @@ disk_get_health(void *ctx, struct rlog_disk_health *ret_health)
 int
 disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_micros)
 {
-    uint64_t began_us = disk_micros_now();
+    uint64_t began_us = now_monotonic_us();
     io_watch_begin(&d->busy[who], began_us / 1000);
     int rv = d->sys.fdatasync(fd);
-    uint64_t ended_us = disk_micros_now();
+    uint64_t ended_us = now_monotonic_us();
     io_watch_end(&d->busy[who], ended_us / 1000);
     if (ret_micros != NULL)
         *ret_micros = ended_us - began_us;
@@ -106,8 +96,7 @@ disk_syncer_run(void *ctx)
     struct disk *d = ctx;
     bool is_quitting = false;
     while (!is_quitting) {
-        while (sem_wait(&d->syncer.wakeup) != 0)
-            assert(errno == EINTR);
+        (void)disk_wait_wakeup(&d->syncer, 0);
         struct mail *next;
         for (struct mail *m = mailbox_take(&d->syncer.box); m != NULL; m = next) {
             struct disk_job *job = (struct disk_job *)m;

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 struct disk_job *
 disk_job_new(enum disk_job_kind kind, uint32_t count)
@@ -30,10 +29,19 @@ disk_job_free(struct disk_job *job)
         for (uint32_t i = 0; i < job->count; i++)
             blob_put(job->records[i].blob);
     blob_put(job->one.blob);
-    if (job->fd >= 0)
-        close(job->fd);
+    disk_close_fd(job->fd);
     mem_free(job->meta);
     mem_free(job);
+}
+
+void
+disk_jobs_free(struct disk_job *first)
+{
+    struct disk_job *next;
+    for (struct disk_job *job = first; job != NULL; job = next) {
+        next = (struct disk_job *)job->mail.next;
+        disk_job_free(job);
+    }
 }
 
 void
@@ -115,17 +123,6 @@ disk_start_threads(struct disk *d)
            start_thread(d, &d->syncer, disk_syncer_run);
 }
 
-static void
-free_mail(struct disk_thread *t)
-{
-    struct mail *next;
-    for (struct mail *m = mailbox_take(&t->box); m != NULL; m = next) {
-        next = m->next;
-        disk_job_free((struct disk_job *)m);
-    }
-    sem_destroy(&t->wakeup);
-}
-
 void
 disk_stop_threads(struct disk *d)
 {
@@ -138,9 +135,11 @@ disk_stop_threads(struct disk *d)
             pthread_join(threads[i]->thread, NULL);
     /* Free the remaining jobs only after all threads have exited, because a thread may
      * post a job to another that has already exited. */
-    for (int i = 0; i < 3; i++)
-        if (threads[i]->is_running)
-            free_mail(threads[i]);
-    for (int i = 0; i < 3; i++)
+    for (int i = 0; i < 3; i++) {
+        if (!threads[i]->is_running)
+            continue;
+        disk_jobs_free((struct disk_job *)mailbox_take(&threads[i]->box));
+        sem_destroy(&threads[i]->wakeup);
         threads[i]->is_running = false;
+    }
 }

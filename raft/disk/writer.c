@@ -13,6 +13,7 @@
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
+#include "base/now.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -132,11 +133,7 @@ flush(struct writer *w)
     atomic_fetch_sub(&w->d->waiting_bytes, w->gather_bytes);
     w->iov_count = 0;
     w->gather_bytes = 0;
-    struct disk_job *next;
-    for (struct disk_job *job = w->gathered; job != NULL; job = next) {
-        next = (struct disk_job *)job->mail.next;
-        disk_job_free(job);
-    }
+    disk_jobs_free(w->gathered);
     w->gathered = NULL;
     if (!is_failed(w) && w->position > w->written) {
         w->written = w->position;
@@ -187,7 +184,7 @@ append(struct writer *w, struct disk_job *job)
     w->appends++;
     if (job->has_unsynced) {
         w->is_awaited = true;
-        w->unsynced_at_us = disk_micros_now();
+        w->unsynced_at_us = now_monotonic_us();
     }
     job->mail.next = (struct mail *)w->gathered;
     w->gathered = job;
@@ -220,7 +217,7 @@ static bool
 is_own_sync_best(const struct writer *w)
 {
     return w->appends <= 1 && w->sync_us <= OWN_SYNC_US && !w->is_syncing && !has_mail(w) &&
-           disk_micros_now() - w->unsynced_at_us > ALL_SYNCED_US;
+           now_monotonic_us() - w->unsynced_at_us > ALL_SYNCED_US;
 }
 
 static void
@@ -265,10 +262,10 @@ write_sync_marker(struct writer *w)
 
 /* Deletes a segment durably. Returns false with errno set on failure. */
 static bool
-delete_segment(struct disk *d, const char *name)
+delete_segment(struct disk *d, uint64_t number)
 {
     disk_begin_busy(d, DISK_BUSY_WRITER);
-    bool is_done = (unlinkat(d->log_fd, name, 0) == 0 || errno == ENOENT) && fsync(d->log_fd) == 0;
+    bool is_done = disk_delete_segment(d->log_fd, number) == 0;
     disk_end_busy(d, DISK_BUSY_WRITER);
     return is_done;
 }
@@ -278,7 +275,6 @@ delete_segment(struct disk *d, const char *name)
 static void
 drop_ready(struct writer *w, uint64_t below)
 {
-    char name[DISK_NAME_MAX];
     struct disk_job **at = &w->ready;
     while (*at != NULL) {
         struct disk_job *job = *at;
@@ -287,9 +283,9 @@ drop_ready(struct writer *w, uint64_t below)
             continue;
         }
         *at = (struct disk_job *)job->mail.next;
-        disk_segment_name(job->segment, name);
+        uint64_t number = job->segment;
         disk_job_free(job);
-        if (!delete_segment(w->d, name))
+        if (!delete_segment(w->d, number))
             fail(w, "deleting a log segment");
     }
 }
@@ -312,8 +308,7 @@ rotate(struct writer *w, struct disk_job *job)
         return is_failed(w);
     struct disk_job *ready = *at;
     *at = (struct disk_job *)ready->mail.next;
-    if (w->fd >= 0)
-        close(w->fd);
+    disk_close_fd(w->fd);
     w->fd = ready->fd;
     ready->fd = -1;
     w->segment = ready->segment;
@@ -340,16 +335,13 @@ forget_gathered(struct writer *w)
 static bool
 delete_log(struct disk *d, uint64_t below)
 {
-    char name[DISK_NAME_MAX];
     struct disk_error e;
     struct disk_scan s = {0};
     disk_begin_busy(d, DISK_BUSY_WRITER);
     bool is_done = disk_list_segments(d, &s, &e) == ST_OK;
     disk_end_busy(d, DISK_BUSY_WRITER);
-    for (size_t i = s.segment_count; is_done && i-- > 0;) {
-        disk_segment_name(s.segments[i].number, name);
-        is_done = s.segments[i].number >= below || delete_segment(d, name);
-    }
+    for (size_t i = s.segment_count; is_done && i-- > 0;)
+        is_done = s.segments[i].number >= below || delete_segment(d, s.segments[i].number);
     int error = errno;
     disk_scan_fini(&s);
     errno = error;
@@ -367,8 +359,7 @@ install(struct writer *w, struct disk_job *job)
     struct disk *d = w->d;
     if (!flush(w))
         forget_gathered(w);
-    if (w->fd >= 0)
-        close(w->fd);
+    disk_close_fd(w->fd);
     w->fd = -1;
     w->synced = w->written;
     w->number = 0; /* An empty log gets no sync marker. */
@@ -407,15 +398,12 @@ run_job(struct writer *w, struct disk_job *job)
         install(w, job);
         break;
     case JOB_BARRIER:
+        if (is_failed(w))
+            break;
         done = disk_done_new(DONE_INSTALLED);
         done->meta = job->meta;
         job->meta = NULL;
-        if (is_failed(w)) {
-            mem_free(done->meta);
-            mem_free(done);
-        } else {
-            disk_report(w->d, done);
-        }
+        disk_report(w->d, done);
         break;
     case JOB_QUIT:
         w->is_quitting = true;
@@ -535,22 +523,11 @@ disk_writer_run(void *ctx)
         run_waiting(w, !was_woken);
         assert(w->synced <= w->written && w->written <= w->position);
     }
-    struct disk_job *next;
-    for (struct disk_job *job = w->first; job != NULL; job = next) {
-        next = (struct disk_job *)job->mail.next;
-        disk_job_free(job);
-    }
-    for (struct disk_job *job = w->ready; job != NULL; job = next) {
-        next = (struct disk_job *)job->mail.next;
-        disk_job_free(job);
-    }
-    for (struct disk_job *job = w->gathered; job != NULL; job = next) {
-        next = (struct disk_job *)job->mail.next;
-        /* These records were never written, because the disk stayed full. */
-        disk_job_free(job);
-    }
-    if (w->fd >= 0)
-        close(w->fd);
+    disk_jobs_free(w->first);
+    disk_jobs_free(w->ready);
+    disk_jobs_free(
+        w->gathered); /* These records were never written, because the disk stayed full. */
+    disk_close_fd(w->fd);
     mem_free(w);
     return NULL;
 }

@@ -53,17 +53,6 @@ lock_shared(struct disk *d, struct disk_error *e)
 
 /* --- Meta and boot files --- */
 
-static enum status
-read_small(struct disk *d, const char *name, uint8_t *bytes, size_t size)
-{
-    int fd = openat(d->dir_fd, name, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return errno == ENOENT ? ST_NOTFOUND : ST_IO;
-    int rv = disk_read_at(fd, bytes, size, 0);
-    close(fd);
-    return rv == 0 ? ST_OK : rv < 0 ? ST_IO : ST_CORRUPT;
-}
-
 static void
 mark_damaged(struct disk_finding *f, enum status st)
 {
@@ -83,7 +72,7 @@ check_meta(struct check *c)
         uint8_t bytes[META_BYTES];
         struct disk_meta m;
         struct disk_finding f = finding_of(DISK_FILE_META, "", names[i]);
-        enum status st = read_small(c->d, names[i], bytes, sizeof bytes);
+        enum status st = disk_read_file(c->d->dir_fd, names[i], bytes, sizeof bytes);
         if (st == ST_OK)
             st = disk_meta_get(bytes, &m);
         if (st == ST_OK) {
@@ -108,7 +97,7 @@ check_boot(struct check *c)
     uint8_t bytes[BOOT_BYTES];
     struct disk_boot b;
     struct disk_finding f = finding_of(DISK_FILE_BOOT, "", "boot");
-    enum status st = read_small(c->d, "boot", bytes, sizeof bytes);
+    enum status st = disk_read_file(c->d->dir_fd, "boot", bytes, sizeof bytes);
     if (st == ST_OK)
         st = disk_boot_get(bytes, &b);
     if (st == ST_OK)
@@ -144,15 +133,6 @@ count_later(const struct disk *d,
     return count;
 }
 
-static bool
-is_all_zeros(const uint8_t *bytes, uint64_t size)
-{
-    for (uint64_t i = 0; i < size; i++)
-        if (bytes[i] != 0)
-            return false;
-    return true;
-}
-
 uint64_t
 disk_walk_segment(const struct disk *d,
                   const struct disk_segment *segment,
@@ -178,7 +158,7 @@ disk_walk_segment(const struct disk *d,
                  f->last_index);
     else
         snprintf(f->detail, sizeof f->detail, "no records");
-    f->has_offset = later > 0 || !is_all_zeros(bytes + rest, segment->bytes - rest);
+    f->has_offset = later > 0 || !disk_is_zero(bytes + rest, segment->bytes - rest);
     f->offset = offset;
     size_t size = strlen(f->detail);
     if (later > 0) {
@@ -242,7 +222,7 @@ check_segments(struct check *c, struct disk_error *e)
              * the start truncates them. */
             f.is_damaged = false;
         else if (st != ST_OK && bytes != NULL &&
-                 is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
+                 disk_is_zero(bytes + SEGMENT_HEADER_BYTES,
                               s.segments[i].bytes - SEGMENT_HEADER_BYTES))
             snprintf(f.detail, sizeof f.detail, "no records; damaged header");
         if (st != ST_OK)
@@ -310,8 +290,7 @@ check_snapshots(struct check *c)
 static void
 check_quarantines(struct check *c)
 {
-    int fd = openat(c->d->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = disk_open_listing(c->d->dir_fd, ".");
     const struct dirent *entry;
     int64_t at;
     while (dir != NULL && (entry = readdir(dir)) != NULL) {

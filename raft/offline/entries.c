@@ -10,7 +10,6 @@
 #include "raft/offline/internal.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
@@ -25,13 +24,7 @@ struct disk_entries {
 static enum status
 open_writable(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
-    enum status st = disk_open_directory(d, e);
-    if (st == ST_OK)
-        st = disk_lock(d, e);
-    if (st == ST_OK)
-        st = disk_read_meta(d, e);
-    if (st == ST_OK)
-        st = disk_check_owner(d, o, e);
+    enum status st = disk_open_owned(d, o, e);
     if (st == ST_OK)
         st = disk_open_dirs(d, e);
     return st == ST_OK ? disk_read_boot(d, o->boot_id, e) : st;
@@ -125,14 +118,6 @@ location_of(const struct disk *d, const struct rlog_entry *entry)
     return &d->locations[entry->index & d->locations_mask];
 }
 
-static enum status
-write_failed(const struct disk *d, const char *name, struct disk_error *e)
-{
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: cannot write %s: %s", d->dir, name, strerror(errno));
-    return st;
-}
-
 /* Loads a segment and overwrites the payload of each of its entries that has an element
  * in `replacements`. Writes the result atomically to the directory to_fd. */
 static enum status
@@ -167,7 +152,7 @@ write_segment(struct disk *d,
         memcpy(bytes + location->offset + DISK_RECORD_HEADER_BYTES, payload.data, payload.size);
     }
     if (st == ST_OK && disk_replace_file(&d->sys, to_fd, name, bytes, segment.bytes) != 0)
-        st = write_failed(d, name, e);
+        st = disk_fail(e, "%s: cannot write %s", d->dir, name);
     mem_free(bytes);
     return st;
 }
@@ -205,9 +190,7 @@ create_copy_directory(struct disk *d)
         return -1;
     if (d->sys.mkdirat(parent_fd, "log", 0700) == 0 && d->sys.fsync(parent_fd) == 0)
         fd = openat(parent_fd, "log", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int error = errno;
-    close(parent_fd);
-    errno = error;
+    disk_close_fd(parent_fd);
     return fd;
 }
 
@@ -227,7 +210,7 @@ disk_entries_replace(struct disk_entries *entries,
         return st;
     int copy_fd = create_copy_directory(d);
     if (copy_fd < 0)
-        return write_failed(d, "the quarantine directory", ret_error);
+        return disk_fail(ret_error, "%s: cannot write the quarantine directory", d->dir);
     st = write_segments(d, replacements, count, true, copy_fd, ret_error);
     close(copy_fd);
     if (st == ST_OK)

@@ -19,14 +19,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static enum status
-fail(const char *dir, struct disk_error *e)
-{
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: %s", dir, strerror(errno));
-    return st;
-}
-
 /* Sets the error text for a directory that is not empty. The text also states whether
  * the directory already contains a node's data. */
 static void
@@ -47,13 +39,9 @@ check_empty(const char *dir, int dir_fd, struct disk_error *e)
     struct stat stat;
     if (fstatat(dir_fd, "initialising", &stat, 0) == 0)
         return ST_OK;
-    int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
-    if (listing == NULL) {
-        if (fd >= 0)
-            close(fd);
-        return fail(dir, e);
-    }
+    DIR *listing = disk_open_listing(dir_fd, ".");
+    if (listing == NULL)
+        return disk_fail(e, "%s", dir);
     const struct dirent *entry;
     enum status st = ST_OK;
     while ((entry = readdir(listing)) != NULL && st == ST_OK)
@@ -69,9 +57,7 @@ check_empty(const char *dir, int dir_fd, struct disk_error *e)
 static void
 sync_parent(const char *dir)
 {
-    size_t size = strlen(dir) + 1;
-    char *copy = mem_alloc(size);
-    memcpy(copy, dir, size);
+    char *copy = mem_copy_text(dir);
     int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd >= 0) {
         fsync(fd);
@@ -82,12 +68,12 @@ sync_parent(const char *dir)
 
 /* Writes segment 1 with entry 1, which is the initial configuration in term 1. */
 static int
-write_first_entry(const struct disk_sys *sys,
-                  int log_fd,
+write_first_entry(int log_fd,
                   uint64_t cluster,
                   uint64_t node_id,
                   const struct rlog_members *members)
 {
+    const struct disk_sys *sys = &disk_real_sys;
     struct bytes record = {0};
     struct bytes payload = {0};
     struct segment_header header = {.number = 1, .cluster = cluster, .node_id = node_id};
@@ -112,8 +98,7 @@ write_first_entry(const struct disk_sys *sys,
     if (rv == 0)
         rv = sys->fdatasync(fd);
     int error = errno;
-    if (fd >= 0)
-        close(fd);
+    disk_close_fd(fd);
     bytes_fini(&record);
     bytes_fini(&payload);
     errno = error;
@@ -127,18 +112,15 @@ create_empty_dir(int dir_fd, const char *name)
 {
     if (mkdirat(dir_fd, name, 0700) != 0 && errno != EEXIST)
         return -1;
-    int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    DIR *listing = disk_open_listing(dir_fd, name);
     const struct dirent *entry;
     int rv = listing == NULL ? -1 : 0;
     while (rv == 0 && (entry = readdir(listing)) != NULL)
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            rv = unlinkat(fd, entry->d_name, 0);
+            rv = unlinkat(dirfd(listing), entry->d_name, 0);
     int error = errno;
     if (listing != NULL)
         closedir(listing);
-    else if (fd >= 0)
-        close(fd);
     errno = error;
     return rv;
 }
@@ -154,7 +136,7 @@ disk_check_unused(const char *dir, struct disk_error *ret_error)
 {
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0)
-        return errno == ENOENT ? ST_OK : fail(dir, ret_error);
+        return errno == ENOENT ? ST_OK : disk_fail(ret_error, "%s", dir);
     enum status st = check_empty(dir, dir_fd, ret_error);
     close(dir_fd);
     return st;
@@ -164,9 +146,8 @@ static enum status
 mark_initialising(const char *dir, int dir_fd, struct disk_error *e)
 {
     int fd = openat(dir_fd, "initialising", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    enum status st = fd < 0 || fsync(dir_fd) != 0 ? fail(dir, e) : ST_OK;
-    if (fd >= 0)
-        close(fd);
+    enum status st = fd < 0 || fsync(dir_fd) != 0 ? disk_fail(e, "%s", dir) : ST_OK;
+    disk_close_fd(fd);
     return st;
 }
 
@@ -174,10 +155,10 @@ enum status
 disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e)
 {
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return fail(dir, e);
+        return disk_fail(e, "%s", dir);
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0)
-        return fail(dir, e);
+        return disk_fail(e, "%s", dir);
     enum status st = check_empty(dir, dir_fd, e);
     if (st == ST_OK)
         st = mark_initialising(dir, dir_fd, e);
@@ -193,11 +174,9 @@ enum status
 disk_mark_restoring(const char *dir, int dir_fd, struct disk_error *e)
 {
     static const char text[] = "restore\n";
-    struct disk_sys sys;
-    disk_fill_system(&sys, NULL);
-    return disk_replace_file(&sys, dir_fd, "initialising", (const uint8_t *)text,
+    return disk_replace_file(&disk_real_sys, dir_fd, "initialising", (const uint8_t *)text,
                              sizeof text - 1) != 0
-               ? fail(dir, e)
+               ? disk_fail(e, "%s", dir)
                : ST_OK;
 }
 
@@ -222,20 +201,15 @@ disk_finish_directory(const char *dir,
                       const struct disk_boot *boot,
                       struct disk_error *e)
 {
-    struct disk_sys sys;
     uint8_t meta_bytes[META_BYTES];
     uint8_t boot_bytes[BOOT_BYTES];
     disk_meta_put(meta_bytes, meta);
     disk_boot_put(boot_bytes, boot);
-    disk_fill_system(&sys, NULL);
-    if (disk_replace_file(&sys, dir_fd, "boot", boot_bytes, sizeof boot_bytes) != 0 ||
-        disk_replace_file(&sys, dir_fd, "meta-1", meta_bytes, sizeof meta_bytes) != 0 ||
-        disk_replace_file(&sys, dir_fd, "meta-2", meta_bytes, sizeof meta_bytes) != 0 ||
-        unlinkat(dir_fd, "initialising", 0) != 0 || fsync(dir_fd) != 0) {
-        enum status st = disk_errno_status(errno);
-        disk_error_set(e, "%s: boot, meta-1 or meta-2: %s", dir, strerror(errno));
-        return st;
-    }
+    if (disk_replace_file(&disk_real_sys, dir_fd, "boot", boot_bytes, sizeof boot_bytes) != 0 ||
+        disk_replace_file(&disk_real_sys, dir_fd, "meta-1", meta_bytes, sizeof meta_bytes) != 0 ||
+        disk_replace_file(&disk_real_sys, dir_fd, "meta-2", meta_bytes, sizeof meta_bytes) != 0 ||
+        unlinkat(dir_fd, "initialising", 0) != 0 || fsync(dir_fd) != 0)
+        return disk_fail(e, "%s: boot, meta-1 or meta-2", dir);
     sync_parent(dir);
     return ST_OK;
 }
@@ -246,15 +220,11 @@ create_log(int dir_fd,
            const uint8_t *cluster_id,
            const struct rlog_members *members)
 {
-    struct disk_sys sys;
-    disk_fill_system(&sys, NULL);
     int log_fd = openat(dir_fd, "log", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (log_fd < 0)
         return -1;
-    int rv = write_first_entry(&sys, log_fd, get_u64(cluster_id), node_id, members);
-    int error = errno;
-    close(log_fd);
-    errno = error;
+    int rv = write_first_entry(log_fd, get_u64(cluster_id), node_id, members);
+    disk_close_fd(log_fd);
     return rv;
 }
 
@@ -276,7 +246,7 @@ create_directory(const char *dir,
         return st;
     if (disk_create_dirs(dir_fd) != 0 ||
         (members != NULL && create_log(dir_fd, meta.node_id, cluster_id, members) != 0))
-        st = fail(dir, e);
+        st = disk_fail(e, "%s", dir);
     else
         st = disk_finish_directory(dir, dir_fd, &meta, &boot, e);
     close(dir_fd);

@@ -21,14 +21,6 @@
 
 #define COPY_BYTES (64u << 10)
 
-static enum status
-fail(struct disk *d, struct disk_error *e, const char *what)
-{
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: repair failed: %s: %s", d->dir, what, strerror(errno));
-    return st;
-}
-
 /* --- Planning --- */
 
 /* Selects the newest intact snapshot. Newer snapshots will be deleted. */
@@ -294,10 +286,8 @@ copy_file(int from_fd, const char *name, int to_fd)
     if (n == 0 && fsync(out) != 0)
         n = -1;
     int error = errno;
-    if (in >= 0)
-        close(in);
-    if (out >= 0)
-        close(out);
+    disk_close_fd(in);
+    disk_close_fd(out);
     mem_free(buffer);
     errno = error;
     return (int)n;
@@ -313,8 +303,7 @@ preserve_dir(struct disk *d, int from_fd, const char *path, const char *written)
     int to_fd = -1;
     if (mkdirat(d->dir_fd, path, 0700) == 0)
         to_fd = openat(d->dir_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int fd = openat(from_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = disk_open_listing(from_fd, ".");
     if (to_fd >= 0 && dir != NULL)
         rv = 0;
     const struct dirent *entry;
@@ -330,8 +319,7 @@ preserve_dir(struct disk *d, int from_fd, const char *path, const char *written)
     int error = errno;
     if (dir != NULL)
         closedir(dir);
-    if (to_fd >= 0)
-        close(to_fd);
+    disk_close_fd(to_fd);
     errno = error;
     return rv;
 }
@@ -350,7 +338,7 @@ preserve_all(struct disk *d,
         st = disk_create_quarantine(d, m->reason, e);
     if (st == ST_OK && (preserve_dir(d, d->log_fd, "quarantine/log", written) != 0 ||
                         preserve_dir(d, d->snap_fd, "quarantine/snapshots", "") != 0))
-        st = fail(d, e, "copying");
+        st = disk_fail(e, "%s: repair failed: copying", d->dir);
     return st == ST_OK ? disk_name_quarantine(d, ret_quarantine, e) : st;
 }
 
@@ -369,9 +357,8 @@ truncate_log(struct disk *d, const struct disk_repair *m)
         if (m->truncate_segment != 0)
             is_dropped = number > m->truncate_segment ||
                          (number == m->truncate_segment && m->truncate_offset == 0);
-        disk_segment_name(number, name);
         if (is_dropped)
-            rv = unlinkat(d->log_fd, name, 0) == 0 ? fsync(d->log_fd) : -1;
+            rv = disk_delete_segment(d->log_fd, number);
     }
     disk_scan_fini(&s);
     if (rv != 0 || m->truncate_segment == 0 || m->truncate_offset == 0)
@@ -381,8 +368,7 @@ truncate_log(struct disk *d, const struct disk_repair *m)
     rv = fd < 0 ? -1 : ftruncate(fd, (off_t)m->truncate_offset);
     if (rv == 0)
         rv = fsync(fd);
-    if (fd >= 0)
-        close(fd);
+    disk_close_fd(fd);
     return rv;
 }
 
@@ -431,7 +417,7 @@ repair(struct disk *d,
     d->boot = (struct disk_boot){.is_crashed = true};
     if (disk_write_boot(d) != ST_OK || disk_write_meta(d) != ST_OK || drop_snapshots(d, m) != 0 ||
         truncate_log(d, m) != 0)
-        return fail(d, e, "writing");
+        return disk_fail(e, "%s: repair failed: writing", d->dir);
     return ST_OK;
 }
 

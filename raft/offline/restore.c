@@ -20,7 +20,6 @@
 #define BACKUP_ID_VERSION    1
 
 struct disk_restore {
-    struct disk_sys sys;
     struct disk_restore_options options;
     struct rlog_snapshot_meta meta;
     char *dir;
@@ -31,19 +30,9 @@ struct disk_restore {
 };
 
 static enum status
-fail(const struct disk_restore *s, const char *file, struct disk_error *e)
-{
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s/%s: %s", s->dir, file, strerror(errno));
-    return st;
-}
-
-static enum status
 fail_snapshot(const struct disk_restore *s, struct disk_error *e)
 {
-    enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s/snapshots/%s: %s", s->dir, disk_temporary_name(false), strerror(errno));
-    return st;
+    return disk_fail(e, "%s/snapshots/%s", s->dir, disk_temporary_name(false));
 }
 
 void
@@ -51,12 +40,9 @@ disk_restore_abandon(struct disk_restore *s)
 {
     if (s == NULL)
         return;
-    if (s->fd >= 0)
-        close(s->fd);
-    if (s->snap_fd >= 0)
-        close(s->snap_fd);
-    if (s->dir_fd >= 0)
-        close(s->dir_fd);
+    disk_close_fd(s->fd);
+    disk_close_fd(s->snap_fd);
+    disk_close_fd(s->dir_fd);
     mem_free(s->dir);
     mem_free(s);
 }
@@ -70,10 +56,10 @@ begin(struct disk_restore *s, struct disk_error *e)
     if (st != ST_OK)
         return st;
     if (disk_create_dirs(s->dir_fd) != 0)
-        return fail(s, "log or snapshots", e);
+        return disk_fail(e, "%s/log or snapshots", s->dir);
     s->snap_fd = openat(s->dir_fd, "snapshots", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (s->snap_fd < 0)
-        return fail(s, "snapshots", e);
+        return disk_fail(e, "%s/snapshots", s->dir);
     s->fd = openat(s->snap_fd, disk_temporary_name(false), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC,
                    0600);
     return s->fd < 0 ? fail_snapshot(s, e) : ST_OK;
@@ -89,9 +75,7 @@ disk_restore_begin(const struct disk_restore_options *options,
     if (disk_sort_first_members(&sorted, options->node_id, ret_error) != ST_OK)
         return ST_INVALID;
     struct disk_restore *s = mem_calloc(1, sizeof *s);
-    size_t size = strlen(options->dir) + 1;
-    s->dir = mem_alloc(size);
-    memcpy(s->dir, options->dir, size);
+    s->dir = mem_copy_text(options->dir);
     s->options = *options;
     s->meta = (struct rlog_snapshot_meta){.index = options->index,
                                           .term = options->term,
@@ -99,7 +83,6 @@ disk_restore_begin(const struct disk_restore_options *options,
                                           .members_index = 1,
                                           .members = sorted};
     s->dir_fd = s->snap_fd = s->fd = -1;
-    disk_fill_system(&s->sys, NULL);
     enum status st = begin(s, ret_error);
     if (st == ST_OK)
         *ret_restore = s;
@@ -115,8 +98,8 @@ disk_restore_write(struct disk_restore *s, struct slice chunk, struct disk_error
     uint64_t offset = snapshot_chunk_offset(s->chunk);
     assert(chunk.size > 0 && chunk.size <= SNAPSHOT_CHUNK_BYTES);
     snapshot_chunk_put(header, s->chunk, chunk.data, (uint32_t)chunk.size);
-    if (disk_write_at(&s->sys, s->fd, header, sizeof header, offset) != 0 ||
-        disk_write_at(&s->sys, s->fd, chunk.data, chunk.size, offset + sizeof header) != 0)
+    if (disk_write_at(&disk_real_sys, s->fd, header, sizeof header, offset) != 0 ||
+        disk_write_at(&disk_real_sys, s->fd, chunk.data, chunk.size, offset + sizeof header) != 0)
         return fail_snapshot(s, ret_error);
     s->meta.crc = crc32c(s->meta.crc, chunk.data, chunk.size);
     s->meta.size_bytes += chunk.size;
@@ -133,7 +116,7 @@ write_backup_id(const struct disk_restore *s, const uint8_t backup_id[DISK_BACKU
     memcpy(bytes + 16, backup_id, DISK_BACKUP_ID_BYTES);
     put_u64(bytes + 32, s->meta.index);
     put_u32(bytes + BACKUP_ID_FILE_BYTES - 4, crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4));
-    return disk_replace_file(&s->sys, s->dir_fd, "origin", bytes, sizeof bytes);
+    return disk_replace_file(&disk_real_sys, s->dir_fd, "origin", bytes, sizeof bytes);
 }
 
 static int
@@ -143,8 +126,8 @@ name_snapshot(struct disk_restore *s)
     char name[DISK_NAME_MAX];
     snapshot_header_put(header, &s->meta, get_u64(s->options.cluster_id));
     disk_snapshot_name(&s->meta, name);
-    if (disk_write_at(&s->sys, s->fd, header, sizeof header, 0) != 0 ||
-        s->sys.fdatasync(s->fd) != 0 ||
+    if (disk_write_at(&disk_real_sys, s->fd, header, sizeof header, 0) != 0 ||
+        fdatasync(s->fd) != 0 ||
         renameat(s->snap_fd, disk_temporary_name(false), s->snap_fd, name) != 0)
         return -1;
     return fsync(s->snap_fd);
@@ -162,7 +145,7 @@ disk_restore_finish(struct disk_restore *s,
     if (name_snapshot(s) != 0)
         st = fail_snapshot(s, ret_error);
     else if (write_backup_id(s, backup_id) != 0)
-        st = fail(s, "origin", ret_error);
+        st = disk_fail(ret_error, "%s/origin", s->dir);
     else
         st = disk_finish_directory(s->dir, s->dir_fd, &meta, &boot, ret_error);
     disk_restore_abandon(s);
@@ -176,16 +159,12 @@ disk_read_backup_id(const char *dir,
 {
     uint8_t bytes[BACKUP_ID_FILE_BYTES];
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int fd = dir_fd < 0 ? -1 : openat(dir_fd, "origin", O_RDONLY | O_CLOEXEC);
-    int error = errno;
-    if (dir_fd >= 0)
-        close(dir_fd);
-    if (fd < 0)
-        return error == ENOENT ? ST_NOTFOUND : ST_IO;
-    int rv = disk_read_at(fd, bytes, sizeof bytes, 0);
-    close(fd);
-    if (rv != 0)
-        return rv < 0 ? ST_IO : ST_CORRUPT;
+    if (dir_fd < 0)
+        return errno == ENOENT ? ST_NOTFOUND : ST_IO;
+    enum status st = disk_read_file(dir_fd, "origin", bytes, sizeof bytes);
+    close(dir_fd);
+    if (st != ST_OK)
+        return st;
     if (memcmp(bytes, BACKUP_ID_MAGIC, 8) != 0 || get_u32(bytes + 8) != BACKUP_ID_VERSION ||
         get_u32(bytes + BACKUP_ID_FILE_BYTES - 4) != crc32c(0, bytes, BACKUP_ID_FILE_BYTES - 4))
         return ST_CORRUPT;
