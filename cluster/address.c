@@ -2,6 +2,7 @@
 #include "cluster/address.h"
 
 #include <arpa/inet.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -81,15 +82,7 @@ address_equal(const struct sockaddr_storage *a, const struct sockaddr_storage *b
 void
 address_format_ip(const struct sockaddr_storage *addr, char out[64])
 {
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-
-    snprintf(out, 64, "unknown");
-    if (addr->ss_family == AF_INET) {
-        memcpy(&v4, addr, sizeof v4);
-        inet_ntop(AF_INET, &v4.sin_addr, out, 64);
-    } else if (addr->ss_family == AF_INET6) {
-        memcpy(&v6, addr, sizeof v6);
-        inet_ntop(AF_INET6, &v6.sin6_addr, out, 64);
-    }
+    if (getnameinfo((const struct sockaddr *)addr, sizeof *addr, out, 64, NULL, 0,
+                    NI_NUMERICHOST) != 0)
+        snprintf(out, 64, "unknown");
 }

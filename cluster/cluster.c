@@ -23,8 +23,6 @@
 #include <string.h>
 
 static_assert(CLUSTER_FRAME_USER == FRAME_USER_FIRST, "kinds differ");
-static_assert(CLUSTER_FEATURE_EMPTY == FRAME_FEATURE_EMPTY, "features differ");
-static_assert(CLUSTER_FEATURE_NEW == FRAME_FEATURE_NEW, "features differ");
 static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "more members than peers");
 
 struct cluster {
@@ -55,7 +53,7 @@ static struct peer *
 find_peer(const struct cluster *c, uint64_t id)
 {
     for (uint32_t i = 0; i < c->peer_count; i++) {
-        if (peer_id(c->peers[i]) == id)
+        if (peer_info(c->peers[i])->id == id)
             return c->peers[i];
     }
     return NULL;
@@ -82,9 +80,9 @@ is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
     uint32_t other = cluster_feature_backup_id(hello->features);
     if (own == 0 || other == own)
         return false;
-    bool has_run = (hello->features & (FRAME_FEATURE_NEW | FRAME_FEATURE_EMPTY)) == 0;
+    bool has_run = (hello->features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) == 0;
     return other != 0 ||
-           ((c->own.features & FRAME_FEATURE_NEW) != 0 && has_run && hello->members_index <= 1);
+           ((c->own.features & CLUSTER_FEATURE_NEW) != 0 && has_run && hello->members_index <= 1);
 }
 
 static void add_peer(struct cluster *c, const struct rlog_member *member);
@@ -118,7 +116,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
         p = add_provisional_peer(c, hello);
     if (p == NULL)
         return FRAME_REFUSE_UNKNOWN;
-    if ((hello->features & FRAME_FEATURE_EMPTY) != 0 && has_voter(&c->members, hello->node))
+    if ((hello->features & CLUSTER_FEATURE_EMPTY) != 0 && has_voter(&c->members, hello->node))
         return FRAME_REFUSE_EMPTY;
     if (is_of_another_backup(c, hello))
         return FRAME_REFUSE_BACKUP_ID;
@@ -321,7 +319,7 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
         LIMIT_PEERS - members->count + (rlog_members_find(members, c->own.node) != NULL);
     for (uint32_t i = c->peer_count; i-- > 0;) {
         struct peer *p = c->peers[i];
-        uint64_t id = peer_id(p);
+        uint64_t id = peer_info(p)->id;
         if (rlog_members_find(members, id) != NULL)
             continue;
         if (peer_info(p)->members_index > c->own.members_index && spare_slots > 0) {
@@ -384,13 +382,13 @@ cluster_set_members_index(struct cluster *c, uint64_t index)
 uint32_t
 cluster_feature_format_version(uint64_t features)
 {
-    return (uint32_t)(features >> FRAME_FEATURE_FORMAT_SHIFT) & FRAME_FEATURE_FORMAT_MASK;
+    return (uint8_t)(features / CLUSTER_FEATURE_FORMAT_VERSION(1));
 }
 
 uint32_t
 cluster_feature_backup_id(uint64_t features)
 {
-    return (uint32_t)(features >> FRAME_FEATURE_BACKUP_ID_SHIFT);
+    return (uint32_t)(features / CLUSTER_FEATURE_BACKUP_ID(1));
 }
 
 /* --- Frames --- */
@@ -496,7 +494,7 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
      * and the refused dial shows it at once that this node is gone. */
     listener_close(c->listener);
     for (uint32_t i = 0; i < c->peer_count; i++) {
-        (void)relay_remove_peer(&c->relay, peer_id(c->peers[i]));
+        (void)relay_remove_peer(&c->relay, peer_info(c->peers[i])->id);
         peer_close(c->peers[i]);
     }
     c->peer_count = 0;

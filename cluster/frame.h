@@ -46,12 +46,6 @@
 /* The size of an address, including the terminating NUL. */
 #define FRAME_ADDRESS_MAX     128
 
-#define FRAME_FEATURE_EMPTY           1u
-#define FRAME_FEATURE_NEW             2u
-#define FRAME_FEATURE_FORMAT_SHIFT    8
-#define FRAME_FEATURE_FORMAT_MASK     0xffu
-#define FRAME_FEATURE_BACKUP_ID_SHIFT 32
-
 enum frame_kind {
     FRAME_RAFT_FIRST = 1,
     FRAME_RAFT_LAST = 31,

@@ -284,10 +284,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
     struct peer *p = ctx;
     if (hello->node != p->info.id)
         return FRAME_REFUSE_NAME;
-    enum frame_refusal refusal = p->o.callbacks->hello_cb(p->o.ctx, hello);
-    if (refusal == FRAME_REFUSE_NONE)
-        peer_apply_hello(p, hello);
-    return refusal;
+    return p->o.callbacks->hello_cb(p->o.ctx, hello);
 }
 
 static void
@@ -484,12 +481,6 @@ peer_set_address(struct peer *p, const char *address)
         set_state(p, PEER_WAITING);
     }
     uv_timer_start(&p->retry, on_retry, 0, 0);
-}
-
-uint64_t
-peer_id(const struct peer *p)
-{
-    return p->info.id;
 }
 
 uint64_t

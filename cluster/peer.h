@@ -35,7 +35,7 @@ struct peer;
 
 struct peer_callbacks {
     /* Receives the peer's hello as described in link.h. The node id has already been
-     * checked. */
+     * checked. The callback passes an accepted hello to peer_apply_hello(). */
     enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello);
     void (*up_cb)(void *ctx, uint64_t peer);
     void (*down_cb)(void *ctx, uint64_t peer, bool was_refused);
@@ -63,9 +63,6 @@ void peer_close(struct peer *p);
 void peer_set_address(struct peer *p, const char *address);
 /* Closes the link and dials again, if the link is up. down_cb follows from the event loop. */
 void peer_reconnect(struct peer *p, const char *cause);
-
-/* Returns the peer's node id. */
-uint64_t peer_id(const struct peer *p);
 
 /* Returns the peer's current information, which is valid until the peer is closed. */
 const struct cluster_peer_info *peer_info(const struct peer *p);

@@ -19,8 +19,9 @@ set_option(int fd, int level, int name, int value)
     (void)setsockopt(fd, level, name, &value, sizeof value);
 }
 
-void
-sock_tune(int fd)
+/* Enables TCP_NODELAY, TCP keepalives and TCP_USER_TIMEOUT. Errors are ignored. */
+static void
+tune(int fd)
 {
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
     set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
@@ -42,7 +43,7 @@ sock_connect(const struct sockaddr_storage *addr, int *ret_fd)
     int fd = socket(addr->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return errno;
-    sock_tune(fd);
+    tune(fd);
     if (connect(fd, (const struct sockaddr *)addr, address_size(addr)) != 0 &&
         errno != EINPROGRESS) {
         int error = errno;
@@ -79,7 +80,7 @@ sock_accept(int listener, struct sockaddr_storage *ret_addr, int *ret_fd)
     int fd = accept4(listener, (struct sockaddr *)ret_addr, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0)
         return errno;
-    sock_tune(fd);
+    tune(fd);
     *ret_fd = fd;
     return 0;
 }

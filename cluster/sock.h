@@ -23,9 +23,6 @@ int sock_listen(const struct sockaddr_storage *addr, int is_dual, int *ret_fd) M
  * another errno value of accept(). */
 int sock_accept(int listener, struct sockaddr_storage *ret_addr, int *ret_fd) MUST_USE;
 
-/* Enables TCP_NODELAY, TCP keepalives and TCP_USER_TIMEOUT. Errors are ignored. */
-void sock_tune(int fd);
-
 /* While is_corked is true, makes the kernel send only full TCP segments. Setting it to
  * false sends the remaining bytes immediately. */
 void sock_cork(int fd, bool is_corked);

@@ -29,12 +29,6 @@ struct cluster_tls {
     char *key_file;
 };
 
-void
-cluster_tls_node_name(uint64_t id, char out[TLS_NAME_MAX])
-{
-    snprintf(out, TLS_NAME_MAX, "node-%" PRIu64 ".holdfast.internal", id);
-}
-
 /* The certificate verification callback. It returns OpenSSL's own result, but accepts a
  * certificate that is not yet valid, because a local clock that is behind must not
  * disconnect the node. */
@@ -72,7 +66,7 @@ is_node_certificate(X509 *cert, uint64_t id, uint32_t usage)
     uint32_t has = X509_get_extended_key_usage(cert);
     unsigned flags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS;
 
-    cluster_tls_node_name(id, name);
+    snprintf(name, sizeof name, "node-%" PRIu64 ".holdfast.internal", id);
     if (has == UINT32_MAX || (has & usage) != usage)
         return false;
     return X509_check_host(cert, name, strlen(name), flags, NULL) == 1;

@@ -90,8 +90,6 @@ void cluster_tls_shutdown(SSL *ssl);
  * last returned ST_INVALID. */
 void cluster_tls_error(const SSL *ssl, char out[TLS_REASON_MAX]);
 
-/* Writes the certificate name of a node, such as "node-7.holdfast.internal", to out. */
-void cluster_tls_node_name(uint64_t id, char out[TLS_NAME_MAX]);
 /* Verifies after the handshake that the peer's certificate belongs to node id. Returns
  * ST_DENIED if it does not. */
 enum status cluster_tls_check_peer(const SSL *ssl, uint64_t id) MUST_USE;

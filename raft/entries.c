@@ -28,8 +28,7 @@ static void
 drop_cached(struct rlog_entries *e, uint64_t index)
 {
     struct rlog_cached *c = &e->cached[index & e->cached_mask];
-    if (c->blob != NULL)
-        blob_put(c->blob);
+    blob_put(c->blob);
     c->blob = NULL;
     e->cached_bytes -= RLOG_ENTRY_OVERHEAD + e->rows[index & e->mask].size;
 }

@@ -433,10 +433,6 @@ void rlog_store_entries(struct rlog *r,
                         const struct rlog_entry *entries,
                         uint32_t count);
 
-/* Advances the index up to which entries are stored locally, and reports it to the Raft
- * library. Call it when the disk has completed a write or fsync. */
-void rlog_report_stored(struct rlog *r);
-
 /* Requests an fsync if a new entry needs one or the node is recovering. */
 void rlog_request_sync(struct rlog *r);
 
@@ -477,7 +473,7 @@ void rlog_send_heartbeat(struct rlog *r, struct rlog_peer *p);
 void rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index);
 
 /* Sends a heartbeat to all other members if this node is the leader. */
-void rlog_send_heartbeats(struct rlog *r, uint64_t now_ms);
+void rlog_send_heartbeats(struct rlog *r);
 
 /* Appends a barrier, the empty entry that starts a leader's term (rule G2 in
  * docs/internals/raft.md). */
@@ -508,9 +504,6 @@ bool rlog_has_healthy_disk(const struct rlog *r, const struct rlog_peer *p);
 /* Returns a leader's rlog_status.majority_heard_ms. */
 uint64_t rlog_majority_heard(const struct rlog *r);
 
-/* Returns the length of the silence after which this follower suspects its leader. */
-uint64_t rlog_suspicion_ms(const struct rlog *r);
-
 /* Records a frame from the leader of the current term or a newer one. Returns false if
  * the frame must be dropped, because that leader cannot hear its followers. */
 bool rlog_detect_heard(struct rlog *r, uint64_t leader, uint64_t term, uint64_t timestamp_ms);
@@ -526,9 +519,6 @@ void rlog_tick_detector(struct rlog *r);
 
 /* Records that this node has just written its term and vote. */
 void rlog_vote_stored(struct rlog *r);
-
-/* Passes a RAFT_TIMEOUT event to the Raft library. */
-void rlog_fire_timeout(struct rlog *r);
 
 /* Fires the fast election or the Raft library's timer if it is due. */
 void rlog_tick_election(struct rlog *r);

@@ -143,6 +143,20 @@ rlog_members_can_spare(const struct rlog_members *m, uint64_t id)
     return others > voters / 2;
 }
 
+uint64_t
+rlog_majority_value(const uint64_t *values, uint32_t count)
+{
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t reached = 0;
+        for (uint32_t j = 0; j < count; j++)
+            reached += values[j] >= values[i];
+        if (reached > count / 2 && values[i] > highest)
+            highest = values[i];
+    }
+    return highest;
+}
+
 bool
 rlog_members_equal(const struct rlog_members *a, const struct rlog_members *b)
 {

@@ -34,6 +34,10 @@ bool rlog_members_is_sole_voter(const struct rlog_members *m, uint64_t id);
 /* Returns true if the voters still form a majority without the node `id`. */
 bool rlog_members_can_spare(const struct rlog_members *m, uint64_t id);
 
+/* Returns the highest value that a majority of the voters has reached, or 0 if there is no voter.
+ * `values` has one element for each voter. */
+uint64_t rlog_majority_value(const uint64_t *values, uint32_t count);
+
 /* Returns true if a and b have the same ids, roles and addresses in the same order. */
 bool rlog_members_equal(const struct rlog_members *a, const struct rlog_members *b);
 

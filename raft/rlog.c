@@ -297,8 +297,7 @@ rlog_close(struct rlog *r)
     if (r == NULL)
         return;
     r->is_stopped = true;
-    for (int i = 0; i < RLOG_PEERS_MAX; i++)
-        rlog_offer_stop(r, &r->peers[i]);
+    rlog_offer_stop_all(r);
     if (r->snapshot.index != 0)
         r->disk->ops->snapshot_release(r->disk->ctx, r->snapshot.index);
     if (r->is_snapshotting)
@@ -362,17 +361,11 @@ rlog_majority_heard(const struct rlog *r)
         const struct raft_server *s = &r->raft.configuration.servers[i];
         if (s->role != RAFT_VOTER || count == RLOG_PEERS_MAX)
             continue;
+        const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
         /* The leader always counts as being in contact with itself. */
-        uint64_t ms = s->id == r->options.id ? UINT64_MAX / 2 : 0;
-        for (int k = 0; k < RLOG_PEERS_MAX; k++)
-            if (r->peers[k].id == s->id)
-                ms = r->peers[k].heard_ms;
-        unsigned j = count++;
-        for (; j > 0 && heard[j - 1] < ms; j--)
-            heard[j] = heard[j - 1];
-        heard[j] = ms;
+        heard[count++] = p != NULL ? p->heard_ms : s->id == r->options.id ? UINT64_MAX / 2 : 0;
     }
-    return count == 0 ? 0 : heard[count / 2];
+    return rlog_majority_value(heard, count);
 }
 
 static void
@@ -385,14 +378,14 @@ fill_peers(const struct rlog *r, struct rlog_status *s)
         struct rlog_peer_status *out = &s->peers[s->peer_count++];
         out->id = server->id;
         out->is_voter = server->role == RAFT_VOTER;
-        for (int j = 0; j < RLOG_PEERS_MAX; j++)
-            if (r->peers[j].id == server->id) {
-                out->is_connected = r->peers[j].is_connected;
-                out->is_full = r->peers[j].is_full;
-                out->is_slow = r->peers[j].is_slow;
-                out->is_recovering = !r->peers[j].has_recovered;
-                out->last_heard_ms = r->peers[j].heard_ms;
-            }
+        const struct rlog_peer *p = rlog_peer_find_const(r, server->id);
+        if (p != NULL) {
+            out->is_connected = p->is_connected;
+            out->is_full = p->is_full;
+            out->is_slow = p->is_slow;
+            out->is_recovering = !p->has_recovered;
+            out->last_heard_ms = p->heard_ms;
+        }
         raft_index match = 0;
         if (rlog_is_leader(r) && raft_match_index(&r->raft, server->id, &match) == 0)
             out->match_index = match;
@@ -470,8 +463,7 @@ rlog_members_generation(const struct rlog *r)
 uint64_t
 rlog_log_bytes(const struct rlog *r)
 {
-    return rlog_entries_bytes(&r->log, r->log.last) -
-           rlog_entries_bytes(&r->log, r->snapshot.index);
+    return rlog_bytes_after(r, r->snapshot.index);
 }
 
 uint64_t

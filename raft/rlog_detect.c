@@ -56,8 +56,9 @@ overdue_ms(const struct rlog *r)
     return suspicion_min_ms(r) - OVERDUE_LEAD_MS;
 }
 
-uint64_t
-rlog_suspicion_ms(const struct rlog *r)
+/* Returns the length of the silence after which this follower suspects its leader. */
+static uint64_t
+suspicion_ms(const struct rlog *r)
 {
     const struct rlog_detector *d = &r->detector;
     /* A new leader has long iterations while it takes over the queues and clients. If
@@ -215,7 +216,7 @@ answer_probe(struct rlog *r, uint64_t leader, const struct rlog_probe *probe)
     s->sent_ms = probe->timestamp_ms;
     s->heard_ms = probe->heard_ms;
     send_reply(r, leader, probe->timestamp_ms);
-    if (overdue_ms(r) + s->last_ms - s->first_ms >= rlog_suspicion_ms(r)) {
+    if (overdue_ms(r) + s->last_ms - s->first_ms >= suspicion_ms(r)) {
         s->is_deaf = true;
         suspect(r);
     }
@@ -229,7 +230,7 @@ check_silence(struct rlog *r)
     const struct rlog_peer *p = leader == 0 ? NULL : rlog_peer_find(r, leader);
     if (p != NULL)
         d->silent_since_ms = max_u64(d->silent_since_ms, p->data_ms);
-    uint64_t due_ms = max_u64(d->silent_since_ms + rlog_suspicion_ms(r), r->listen_until_ms);
+    uint64_t due_ms = max_u64(d->silent_since_ms + suspicion_ms(r), r->listen_until_ms);
     /* If this check is late, the cause may also have delayed the leader, or its frames
      * may be waiting in the socket (rule LISTEN in docs/internals/raft.md). */
     if (r->now_ms > d->check_ms + SLACK_MS)
@@ -262,7 +263,6 @@ static uint64_t
 quorum_data_ms(struct rlog *r)
 {
     uint64_t times[RLOG_MEMBERS_MAX];
-    uint64_t newest_ms = 0;
     unsigned voters = 0;
     for (unsigned i = 0; i < r->raft.configuration.n; i++) {
         const struct raft_server *s = &r->raft.configuration.servers[i];
@@ -271,14 +271,7 @@ quorum_data_ms(struct rlog *r)
         if (s->role == RAFT_VOTER)
             times[voters++] = s->id == r->options.id ? r->now_ms : data_ms;
     }
-    for (unsigned i = 0; i < voters; i++) {
-        unsigned count = 0;
-        for (unsigned j = 0; j < voters; j++)
-            count += times[j] >= times[i];
-        if (count > voters / 2)
-            newest_ms = max_u64(newest_ms, times[i]);
-    }
-    return newest_ms;
+    return rlog_majority_value(times, voters);
 }
 
 static void

@@ -92,7 +92,7 @@ listen_first(struct rlog *r)
     if (r->is_stopped || rlog_known_leader(r) == 0 || !(is_leader || was_heard))
         return;
     r->listen_until_ms = r->now_ms + (is_leader ? wait_ms / 2 : wait_ms);
-    rlog_send_heartbeats(r, r->now_ms);
+    rlog_send_heartbeats(r);
 }
 
 void
@@ -111,8 +111,9 @@ rlog_update_time(struct rlog *r, uint64_t now_ms)
         listen_first(r);
 }
 
-void
-rlog_fire_timeout(struct rlog *r)
+/* Passes a RAFT_TIMEOUT event to the Raft library. */
+static void
+fire_timeout(struct rlog *r)
 {
     struct raft_event event;
     memset(&event, 0, sizeof event);
@@ -289,7 +290,7 @@ tick_fast(struct rlog *r)
     uint64_t due = raft_timeout(&r->raft);
     if (due > raft_clock(r))
         r->clock_offset_ms += due - raft_clock(r);
-    rlog_fire_timeout(r);
+    fire_timeout(r);
 }
 
 void
@@ -307,7 +308,7 @@ rlog_tick_election(struct rlog *r)
         r->fired_ms = r->now_ms; /* Check again after RLOG_TIMEOUT_PAUSE_MS. */
         return;
     }
-    rlog_fire_timeout(r);
+    fire_timeout(r);
 }
 
 uint64_t

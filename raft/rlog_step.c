@@ -152,8 +152,7 @@ rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry)
         return false;
     }
     if (e.index != index || e.term != row->term || e.size != row->size || e.type != row->type) {
-        if (e.blob != NULL)
-            blob_put(e.blob);
+        blob_put(e.blob);
         rlog_fatal(r, ST_CORRUPT, "an entry on disk does not match the log in memory");
         return false;
     }

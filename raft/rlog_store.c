@@ -46,8 +46,8 @@ rlog_store_entries(struct rlog *r, uint64_t index, const struct rlog_entry *entr
 /* Reports the newly stored entries to the Raft library, in index order and with a
  * single event. The library acknowledges entries to the leader only after that event
  * (rules R2 and R3 in docs/internals/raft.md). */
-void
-rlog_report_stored(struct rlog *r)
+static void
+report_stored(struct rlog *r)
 {
     if (r->is_installing || r->is_stopped)
         return;
@@ -124,7 +124,7 @@ advance_positions(struct rlog *r, uint64_t written, uint64_t synced)
         r->written_position = written;
     if (synced > r->synced_position)
         r->synced_position = synced;
-    rlog_report_stored(r);
+    report_stored(r);
 }
 
 void

@@ -122,10 +122,7 @@ is_one_step(const struct rlog_members *a, const struct rlog_members *b)
     for (uint32_t i = 0; i < b->count; i++)
         if (b->members[i].is_voter && rlog_members_find(a, b->members[i].id) == NULL)
             changes++;
-    bool has_voter = false;
-    for (uint32_t i = 0; i < b->count; i++)
-        has_voter = has_voter || b->members[i].is_voter;
-    return changes <= 1 && has_voter;
+    return changes <= 1 && rlog_members_voters(b) > 0;
 }
 
 enum status
@@ -160,9 +157,8 @@ rlog_change_members(struct rlog *r, const struct rlog_members *members, uint64_t
 }
 
 void
-rlog_send_heartbeats(struct rlog *r, uint64_t now_ms)
+rlog_send_heartbeats(struct rlog *r)
 {
-    rlog_update_time(r, now_ms);
     if (r->is_stopped || !rlog_is_leader(r))
         return;
     for (unsigned i = 0; i < r->raft.configuration.n && !r->is_stopped; i++) {

@@ -146,20 +146,14 @@ consistency_majority_index(const struct consistency *a, const struct rlog *log)
 {
     struct rlog_members members;
     struct rlog_status s;
-    uint64_t sorted[RLOG_MEMBERS_MAX];
+    uint64_t indexes[RLOG_MEMBERS_MAX];
     uint32_t count = 0;
     rlog_get_status(log, &s);
     (void)rlog_newest_members(log, &members);
-    for (uint32_t i = 0; i < members.count; i++) {
-        if (!members.members[i].is_voter)
-            continue;
-        uint64_t index = same_as(a, log, members.members[i].id, s.id);
-        uint32_t at = count++;
-        for (; at > 0 && sorted[at - 1] < index; at--)
-            sorted[at] = sorted[at - 1];
-        sorted[at] = index;
-    }
-    return count == 0 ? 0 : sorted[count / 2];
+    for (uint32_t i = 0; i < members.count; i++)
+        if (members.members[i].is_voter)
+            indexes[count++] = same_as(a, log, members.members[i].id, s.id);
+    return rlog_majority_value(indexes, count);
 }
 
 enum consistency_verdict

@@ -258,12 +258,14 @@ START_TEST(the_quorum_contact_time_advances_with_each_answered_round)
     rig->now_ms += 20; /* Advance to a time between two heartbeats. */
     uint64_t round_ms = rig->now_ms;
     ck_assert_uint_lt(rig_status(leader).majority_heard_ms, round_ms);
-    rlog_send_heartbeats(leader->r, round_ms);
+    rlog_update_time(leader->r, round_ms);
+    rlog_send_heartbeats(leader->r);
     rig_run(rig, 2);
     ck_assert_uint_ge(rig_status(leader).majority_heard_ms, round_ms);
     rig_cut(rig, leader->id, true);
     round_ms = rig->now_ms;
-    rlog_send_heartbeats(leader->r, round_ms);
+    rlog_update_time(leader->r, round_ms);
+    rlog_send_heartbeats(leader->r);
     rig_run(rig, 500);
     ck_assert_uint_lt(rig_status(leader).majority_heard_ms, round_ms);
     rig_run(rig, 2000);
