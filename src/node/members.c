@@ -142,15 +142,11 @@ uint32_t
 node_common_format_version(const struct node *n)
 {
     struct rlog_members members;
-    uint32_t common = FORMAT_VERSION_CURRENT;
+    uint64_t common = FORMAT_VERSION_CURRENT;
     node_members(n, &members);
-    for (uint32_t i = 0; i < members.count; i++) {
-        uint32_t version = node_max_format_version(n, members.members[i].id);
-        if (version < FORMAT_VERSION_FIRST)
-            version = FORMAT_VERSION_FIRST;
-        common = version < common ? version : common;
-    }
-    return common;
+    for (uint32_t i = 0; i < members.count; i++)
+        common = min_u64(common, node_max_format_version(n, members.members[i].id));
+    return (uint32_t)max_u64(common, FORMAT_VERSION_FIRST);
 }
 
 /* Disconnecting the clients of a blocked node helps them only if the other nodes can take over.

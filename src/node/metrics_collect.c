@@ -5,11 +5,12 @@
 #include "broker/admin/stats.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/memory.h"
+#include "broker/tenant/disk_space.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/members.h"
 #include "node/node.h"
-#include "replica/archiving.h"
+#include "replica/storage.h"
 
 #define NS_PER_US 1000
 
@@ -96,7 +97,7 @@ metrics_collect(struct node *n, struct metrics *m)
     m->verified_index = replica_verified_index(n->replica);
     m->archive = *storage_status(n->replica, STORE_ARCHIVE);
     m->stats_discarded = broker_stats_discarded(replica_broker(n->replica));
-    m->archive_trimmed_bytes = archiving_trimmed_bytes(n->replica);
+    m->archive_trimmed_bytes = broker_trimmed_bytes(b);
     m->backup = s->backup;
     m->cluster_time_ms = (uint64_t)((int64_t)node_wall_ms() - m->replica.node_skew_ms);
     m->backlog.store = *storage_status(n->replica, STORE_BACKLOG);

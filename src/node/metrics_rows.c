@@ -136,13 +136,6 @@ magnitude(uint64_t value)
 /* --- Queues and topics --- */
 
 static uint64_t
-oldest_age_ms(const struct queue *q, uint64_t now_ms)
-{
-    uint64_t received_ms = backlog_first_received_ms(q);
-    return now_ms > received_ms ? now_ms - received_ms : 0;
-}
-
-static uint64_t
 backlog_age_ms(const struct queue *q, uint64_t now_ms)
 {
     uint64_t ready_ms = backlog_first_ready_ms(q);
@@ -170,7 +163,7 @@ collect_queue(const struct broker *b,
     to->rate_limited = live.rate_limited_until_ms != 0;
     uint64_t elsewhere = q->counts.in_flight + q->counts.dead + live.columns[STATS_DELAYED];
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
-    to->oldest_age_ms = oldest_age_ms(q, now_ms);
+    to->oldest_age_ms = excess_u64(now_ms, backlog_first_received_ms(q));
     to->backlog_age_ms = backlog_age_ms(q, now_ms);
     to->max_messages = q->settings[SETTING_MAX_MESSAGES];
     to->max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
@@ -275,9 +268,7 @@ add_to_others(struct others *o, const struct metrics_queue *q)
 static int
 compare_numbers_cb(const void *a, const void *b)
 {
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
+    return compare_u64(*(const uint64_t *)a, *(const uint64_t *)b);
 }
 
 static const struct shown_queue *

@@ -1,6 +1,7 @@
 /* Implements sd_notify(3) on a non-blocking datagram socket, including the watchdog
  * timer. */
 #include "node/sd_notify.h"
+#include "base/now.h"
 #include "base/text/text.h"
 
 #include <errno.h>
@@ -10,7 +11,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
 #define TEXT_MAX 256
@@ -81,10 +81,8 @@ void
 notify_reloading(struct notify *n)
 {
     char text[TEXT_MAX];
-    struct timespec t;
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
     (void)snprintf(text, sizeof text, "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading\n",
-                   (unsigned long long)t.tv_sec * 1000000 + (unsigned long long)t.tv_nsec / 1000);
+                   (unsigned long long)now_monotonic_us());
     send_text(n, text);
 }
 

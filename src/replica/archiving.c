@@ -6,8 +6,6 @@
 #include "replica/internal.h"
 #include "store/listing.h"
 
-#include <stdio.h>
-
 #define ENTRY_BYTES 128 /* The memory overhead of an entry. */
 
 void
@@ -182,22 +180,14 @@ archiving_eviction(const struct replica *r)
 static void
 log_trims(struct replica *r)
 {
-    char fields[160];
-    uint64_t dropped = archiving_trimmed_bytes(r) - r->archiving.logged_trimmed_bytes;
+    uint64_t dropped = broker_trimmed_bytes(r->broker) - r->archiving.logged_trimmed_bytes;
     if (dropped == 0)
         return;
     r->archiving.logged_trimmed_bytes += dropped;
-    (void)snprintf(fields, sizeof fields,
-                   "bytes=%llu consequence=\"the oldest messages of the largest topics "
-                   "cannot be replayed\"",
-                   (unsigned long long)dropped);
-    r->callbacks.event_cb(r->callbacks.ctx, "archive.trimmed", fields);
-}
-
-uint64_t
-archiving_trimmed_bytes(const struct replica *r)
-{
-    return broker_trimmed_bytes(r->broker);
+    replica_log(r, "archive.trimmed",
+                "bytes=%llu consequence=\"the oldest messages of the largest topics "
+                "cannot be replayed\"",
+                (unsigned long long)dropped);
 }
 
 /* --- Event loop iterations --- */
@@ -222,9 +212,9 @@ archiving_watch(struct replica *r)
      * manifest. Send one early after a trim, because fast publishers could fill a small
      * disk before the next periodic update. */
     bool has_trimmed =
-        archiving_trimmed_bytes(r) >= a->listed_trimmed_bytes + ARCHIVE_SEGMENT_BYTES;
+        broker_trimmed_bytes(r->broker) >= a->listed_trimmed_bytes + ARCHIVE_SEGMENT_BYTES;
     if (a->listing == NULL && (is_poll_due || has_trimmed) && replica_accepts_commands(r)) {
-        a->listed_trimmed_bytes = archiving_trimmed_bytes(r);
+        a->listed_trimmed_bytes = broker_trimmed_bytes(r->broker);
         begin_listing(r, false);
     }
     if (!is_poll_due)

@@ -6,17 +6,12 @@
  * follower, it also stops queueing entries while STORAGE_BUSY_BYTES are waiting, and the
  * store later fetches the missing data from the peers.
  *
- * The module is inactive until a topic or an archive file exists. Core thread only. */
+ * The module is inactive until a topic or an archive file exists. Private to src/replica. Core
+ * thread only. */
 #ifndef HF_REPLICA_ARCHIVING_H
 #define HF_REPLICA_ARCHIVING_H
 
 #include "replica/storage.h"
-
-/* Returns the total size in bytes of the old archive segments that this node, as the
- * leader, has dropped to free disk space. */
-uint64_t archiving_trimmed_bytes(const struct replica *r);
-
-/* --- Private to src/replica --- */
 
 struct archiving {
     bool relies_on_peers;
@@ -24,7 +19,7 @@ struct archiving {
      * is none. A shortage means that writes fail or that less than the margin
      * (store/space.c) is free. */
     uint64_t short_since_ms;
-    /* The values of archiving_trimmed_bytes() when trims were last logged, and when the
+    /* The values of broker_trimmed_bytes() when trims were last logged, and when the
      * last copy of the manifest for the archive store was begun. */
     uint64_t logged_trimmed_bytes;
     uint64_t listed_trimmed_bytes;

@@ -7,8 +7,6 @@
 #include "replica/internal.h"
 #include "store/listing.h"
 
-#include <stdio.h>
-
 #define READ_STEPS 512 /* The cost of reading an entry from disk, apart from its bytes. */
 
 static void
@@ -151,12 +149,10 @@ has_stalled(struct replica *r)
 static void
 log_incomplete(struct replica *r)
 {
-    char fields[200];
-    (void)snprintf(fields, sizeof fields,
-                   "index=%llu consequence=\"this node gives up its copy of some "
-                   "paged-out messages; run: holdfastctl backlog status\"",
-                   (unsigned long long)r->catch_up.index);
-    r->callbacks.event_cb(r->callbacks.ctx, "snapshot.incomplete", fields);
+    replica_log(r, "snapshot.incomplete",
+                "index=%llu consequence=\"this node gives up its copy of some "
+                "paged-out messages; run: holdfastctl backlog status\"",
+                (unsigned long long)r->catch_up.index);
 }
 
 static void

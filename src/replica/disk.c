@@ -4,8 +4,6 @@
 #include "raft/rlog.h"
 #include "replica/internal.h"
 
-#include <stdio.h>
-
 /* The delay after a snapshot failed for lack of space. */
 #define SNAPSHOT_RETRY_MS   5000
 /* On a full disk, an extra snapshot is taken to free the old log entries that the
@@ -22,11 +20,8 @@
 static void
 log_transfer(struct replica *r, uint64_t target, enum leader_reason reason)
 {
-    char fields[96];
-    (void)snprintf(fields, sizeof fields, "term=%llu to=%llu reason=%s",
-                   (unsigned long long)r->term, (unsigned long long)target,
-                   leader_reason_name(reason));
-    r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer", fields);
+    replica_log(r, "leader.transfer", "term=%llu to=%llu reason=%s", (unsigned long long)r->term,
+                (unsigned long long)target, leader_reason_name(reason));
 }
 
 static void

@@ -19,5 +19,4 @@ src_replica_libreplica_a_SOURCES = \
 	src/replica/snapshot.c src/replica/snapshot.h \
 	src/replica/space.c \
 	src/replica/status.c \
-	src/replica/storage.c src/replica/storage.h \
-	src/replica/transfer.c src/replica/transfer.h
+	src/replica/storage.c src/replica/storage.h

@@ -12,7 +12,6 @@
 #include "replica/paging.h"
 #include "replica/replica.h"
 #include "replica/snapshot.h"
-#include "replica/transfer.h"
 
 /* The phases through which a node passes from follower to serving leader. replica.h has
  * the diagram. */
@@ -24,6 +23,21 @@ enum phase {
     PHASE_CLAIMED,
     PHASE_LEADING,
     PHASE_COUNT,
+};
+
+/* The steps of a planned leadership transfer. In the step SUBMITTING, the leader submits its last
+ * batches to the log. In the step MOVING, Raft transfers the leadership.
+ *
+ *         begin             all is submitted           another node leads
+ *   NONE ───────► SUBMITTING ────────────────► MOVING ────────────────────► NONE
+ *    ▲                │ rejected                 │ failed
+ *    └────────────────┴──────────────────────────┘
+ *
+ * Invariant: no request or tick reaches the broker in SUBMITTING or MOVING. */
+enum transfer_step {
+    TRANSFER_NONE,
+    TRANSFER_SUBMITTING,
+    TRANSFER_MOVING,
 };
 
 /* The progress of installing a snapshot (restore.c). */
@@ -58,7 +72,8 @@ struct replica {
     struct rlog_commit reported_commit;
     struct snapshotter snapshotter;
     struct restore restore;
-    struct transfer transfer;
+    enum transfer_step transfer;
+    uint64_t transfer_target; /* The node that should become the leader, or 0 for the best peer. */
     struct leader_change leader_change;
     struct cluster_clock time;
     struct consistency consistency;
@@ -117,9 +132,13 @@ struct replica {
     struct key_uses key_uses;
 };
 
+/* Logs the event `name` with the formatted fields. */
+void replica_log(struct replica *r, const char *name, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Logs the event `name`, with the current term and the given log index as its
  * fields. */
 void replica_event(struct replica *r, const char *name, uint64_t index);
+/* Sends a peer a frame without log entries. */
+void replica_send(struct replica *r, uint64_t peer, uint8_t kind, struct slice body);
 /* Starts loading the newest snapshot, as rlog_callbacks.restore_cb. At startup it loads
  * the snapshot completely. Later it returns ST_AGAIN, and replica_continue_restoring()
  * does the work. */

@@ -31,9 +31,7 @@ send_pending(struct replica *r)
     struct bytes body = {0};
     for (uint32_t i = 0; i < r->key_uses.count; i++)
         bytes_put_u32(&body, r->key_uses.pending[i]);
-    const struct rlog_frame frame = {.kind = KEY_USE_FRAME,
-                                     .header = slice_of(body.data, body.size)};
-    r->callbacks.send_cb(r->callbacks.ctx, r->leader, &frame);
+    replica_send(r, r->leader, KEY_USE_FRAME, slice_of(body.data, body.size));
     bytes_fini(&body);
 }
 

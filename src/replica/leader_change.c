@@ -30,12 +30,10 @@ leader_change_announce(struct replica *r, enum leader_reason reason)
     uint8_t body[9];
     put_u64(body, r->term);
     body[8] = (uint8_t)reason;
-    const struct rlog_frame frame = {.kind = LEADER_CHANGE_FRAME,
-                                     .header = slice_of(body, sizeof body)};
     r->leader_change.announced = reason;
     r->leader_change.announced_term = r->term;
     for (uint32_t i = 0; i < r->time.count; i++)
-        r->callbacks.send_cb(r->callbacks.ctx, r->time.peers[i].id, &frame);
+        replica_send(r, r->time.peers[i].id, LEADER_CHANGE_FRAME, slice_of(body, sizeof body));
 }
 
 void

@@ -8,16 +8,12 @@
 #include "replica/internal.h"
 #include "store/frame.h"
 
-#include <stdio.h>
-
 static void
 send_time(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
     uint8_t body[CLUSTER_CLOCK_FRAME_BYTES];
     cluster_clock_put(&r->time, now_ms, body);
-    const struct rlog_frame frame = {.kind = CLUSTER_CLOCK_FRAME,
-                                     .header = slice_of(body, sizeof body)};
-    r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
+    replica_send(r, peer, CLUSTER_CLOCK_FRAME, slice_of(body, sizeof body));
 }
 
 static void
@@ -34,9 +30,7 @@ update_voters(struct replica *r)
 static void
 log_clock_event(struct replica *r, struct clock_event event)
 {
-    char fields[32];
-    (void)snprintf(fields, sizeof fields, "skew_ms=%lld", (long long)event.skew_ms);
-    r->callbacks.event_cb(r->callbacks.ctx, event.name, fields);
+    replica_log(r, event.name, "skew_ms=%lld", (long long)event.skew_ms);
 }
 
 void
@@ -110,23 +104,19 @@ send_applied_hash(struct replica *r, uint64_t peer)
 {
     uint8_t body[CONSISTENCY_FRAME_BYTES];
     consistency_put(&r->consistency, r->rlog, peer, body);
-    const struct rlog_frame frame = {.kind = CONSISTENCY_FRAME,
-                                     .header = slice_of(body, sizeof body)};
-    r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
+    replica_send(r, peer, CONSISTENCY_FRAME, slice_of(body, sizeof body));
 }
 
 static void
 log_mismatch(struct replica *r, const struct consistency_peer *p)
 {
-    char fields[200];
     uint64_t own = 0;
     (void)rlog_applied_hash_at(r->rlog, p->differs_index, &own);
-    (void)snprintf(fields, sizeof fields,
-                   "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
-                   "consequence=\"a node that differs from the majority stops\"",
-                   (unsigned long long)p->id, (unsigned long long)p->differs_index,
-                   (unsigned long long)own, (unsigned long long)p->applied_hash);
-    r->callbacks.event_cb(r->callbacks.ctx, "state.hash_mismatch", fields);
+    replica_log(r, "state.hash_mismatch",
+                "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
+                "consequence=\"a node that differs from the majority stops\"",
+                (unsigned long long)p->id, (unsigned long long)p->differs_index,
+                (unsigned long long)own, (unsigned long long)p->applied_hash);
 }
 
 static void

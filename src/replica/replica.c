@@ -15,6 +15,7 @@
 #include "replica/internal.h"
 
 #include <assert.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -24,12 +25,28 @@
 #define LEADER_TICK_MS 100 /* The maximum interval between a leader's iterations. */
 
 void
+replica_log(struct replica *r, const char *name, const char *format, ...)
+{
+    char fields[256];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(fields, sizeof fields, format, args);
+    va_end(args);
+    r->callbacks.event_cb(r->callbacks.ctx, name, fields);
+}
+
+void
 replica_event(struct replica *r, const char *name, uint64_t index)
 {
-    char fields[64];
-    (void)snprintf(fields, sizeof fields, "term=%llu index=%llu", (unsigned long long)r->term,
-                   (unsigned long long)index);
-    r->callbacks.event_cb(r->callbacks.ctx, name, fields);
+    replica_log(r, name, "term=%llu index=%llu", (unsigned long long)r->term,
+                (unsigned long long)index);
+}
+
+void
+replica_send(struct replica *r, uint64_t peer, uint8_t kind, struct slice body)
+{
+    r->callbacks.send_cb(r->callbacks.ctx, peer,
+                         &(struct rlog_frame){.kind = kind, .header = body});
 }
 
 static void
@@ -69,7 +86,7 @@ stop_leading(struct replica *r)
     r->is_fenced = false;
     r->unfence_batch = 0;
     r->snapshotter.is_wanted = false;
-    r->transfer.step = TRANSFER_NONE;
+    r->transfer = TRANSFER_NONE;
     cluster_clock_follow(&r->time);
     if (was_leading) {
         serving_end_epoch(r);
@@ -388,25 +405,47 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
 enum status
 replica_transfer_for(struct replica *r, enum leader_reason reason, uint64_t target, uint64_t now_ms)
 {
-    uint64_t dropped = 0;
-    if (!replica_is_transferring(r) && rlog_can_transfer(r->rlog, target) == ST_OK)
+    enum status st = replica_is_transferring(r) ? ST_AGAIN : rlog_can_transfer(r->rlog, target);
+    if (st == ST_OK)
         leader_change_announce(r, reason);
     if (r->phase != PHASE_LEADING)
         return rlog_transfer(r->rlog, target, now_ms);
-    enum status st = transfer_begin(&r->transfer, r->rlog, r->broker, target, &dropped);
-    if (dropped > 0) {
-        char fields[64];
-        (void)snprintf(fields, sizeof fields, "term=%llu messages=%llu",
-                       (unsigned long long)r->term, (unsigned long long)dropped);
-        r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer_dropped_messages", fields);
+    if (st != ST_OK)
+        return st;
+    r->transfer = TRANSFER_SUBMITTING;
+    r->transfer_target = target;
+    uint64_t dropped = broker_begin_transfer(r->broker);
+    if (dropped > 0)
+        replica_log(r, "leader.transfer_dropped_messages", "term=%llu messages=%llu",
+                    (unsigned long long)r->term, (unsigned long long)dropped);
+    return ST_OK;
+}
+
+/* Starts Raft's transfer once all batches are submitted. Resumes serving if Raft rejects or
+ * abandons it. */
+static void
+advance_transfer(struct replica *r)
+{
+    struct rlog_status log;
+    bool has_failed = false;
+    assert(broker_is_leading(r->broker));
+    if (r->transfer == TRANSFER_MOVING) {
+        rlog_get_status(r->rlog, &log);
+        has_failed = !log.is_transferring;
+    } else if (!r->has_waiting && broker_is_settled(r->broker)) {
+        r->transfer = TRANSFER_MOVING;
+        has_failed = rlog_transfer(r->rlog, r->transfer_target, r->now_ms) != ST_OK;
     }
-    return st;
+    if (has_failed) {
+        r->transfer = TRANSFER_NONE;
+        broker_abort_transfer(r->broker);
+    }
 }
 
 bool
 replica_is_transferring(const struct replica *r)
 {
-    return r->transfer.step != TRANSFER_NONE;
+    return r->transfer != TRANSFER_NONE;
 }
 
 /* Submits one batch to the log. Returns false if no more can be submitted now. */
@@ -498,8 +537,7 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
          * loop. */
         ;
     if (r->phase == PHASE_LEADING && replica_is_transferring(r))
-        transfer_advance(&r->transfer, r->rlog, r->broker,
-                         !r->has_waiting && broker_is_settled(r->broker), now_ms);
+        advance_transfer(r);
     leader_change_watch(r);
     try_epoch(r);
     replica_continue_restoring(r);

@@ -71,10 +71,8 @@ storage_close(struct storage *s)
 static void
 send_frame(struct replica *r, const struct storage *s, uint64_t peer, const struct blob *body)
 {
-    const struct rlog_frame frame = {.kind =
-                                         s->kind == STORE_ARCHIVE ? ARCHIVE_FRAME : BACKLOG_FRAME,
-                                     .header = blob_slice(body)};
-    r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
+    replica_send(r, peer, s->kind == STORE_ARCHIVE ? ARCHIVE_FRAME : BACKLOG_FRAME,
+                 blob_slice(body));
 }
 
 /* Returns true if the store has failed to write. Returns false if the store also

@@ -419,12 +419,6 @@ close_handle_cb(uv_handle_t *handle, void *ctx)
         uv_close(handle, NULL);
 }
 
-static void
-nothing_cb(void *ctx)
-{
-    (void)ctx;
-}
-
 void
 node_close(struct node *n)
 {
@@ -441,7 +435,7 @@ node_close(struct node *n)
     struct cluster *cluster = n->cluster;
     n->cluster = NULL; /* Makes the remaining cluster callbacks return early. */
     if (cluster != NULL)
-        cluster_close(cluster, nothing_cb, NULL);
+        cluster_close(cluster, NULL, NULL);
     (void)uv_prepare_stop(&n->prepare);
     (void)uv_run(&n->loop, UV_RUN_NOWAIT);
     replica_close(n->replica);
@@ -456,15 +450,8 @@ node_close(struct node *n)
     uv_walk(&n->loop, close_handle_cb, NULL);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&n->loop);
-    struct mail *mail = n->mail;
-    for (int round = 0; round < 2; round++) {
-        while (mail != NULL) {
-            struct mail *next = mail->next;
-            rpc_free((struct rpc_msg *)(void *)mail);
-            mail = next;
-        }
-        mail = mailbox_take(&n->box);
-    }
+    rpc_list_free(&(struct mail_list){.first = n->mail});
+    rpc_list_free(&(struct mail_list){.first = mailbox_take(&n->box)});
     http_dispatcher_free(n->http_dispatcher);
     notify_close(&n->notify);
     keyring_fini(&n->keyring);

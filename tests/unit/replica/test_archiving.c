@@ -1,6 +1,7 @@
 /* Tests replicas together with their archive stores. */
 #include "base/crc32c.h"
 #include "broker/internal.h"
+#include "broker/tenant/disk_space.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/topics.h"
 #include "replica/archiving.h"
@@ -374,7 +375,7 @@ START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
                              ST_OK);
     blob_put(body);
     three_run(&t, 2000);
-    ck_assert_uint_eq(archiving_trimmed_bytes(leader->replica), 0);
+    ck_assert_uint_eq(broker_trimmed_bytes(replica_broker(leader->replica)), 0);
 }
 END_TEST
 
