@@ -8,6 +8,7 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -110,12 +111,12 @@ read_pipe(const int ends[2], char ret_text[TEXT_BYTES])
 static void
 translate(char *backtrace, char ret_text[TEXT_BYTES])
 {
-    char program[32];
+    char program[PATH_MAX] = "";
     char *arguments[16] = {(char *)"addr2line", (char *)"-fie", program};
     int ends[2];
     pid_t child;
     posix_spawn_file_actions_t actions;
-    (void)snprintf(program, sizeof program, "/proc/%d/exe", (int)getpid());
+    ck_assert_int_gt(readlink("/proc/self/exe", program, sizeof program - 1), 0);
     for (size_t i = 3; i < 15 && backtrace != NULL; i++)
         arguments[i] = strsep(&backtrace, " \"");
     ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
