@@ -668,6 +668,11 @@ connection_start(struct connection *l, const char *queue, struct holdfast_error 
         return client_fail(error, HOLDFAST_SYSTEM, "eventfd: %s", strerror(errno));
     /* The thread inherits the signal mask. It does nothing until it has the lock. */
     (void)sigfillset(&all);
+    /* A blocked fault would end the process without the program's crash handler. */
+    (void)sigdelset(&all, SIGSEGV);
+    (void)sigdelset(&all, SIGBUS);
+    (void)sigdelset(&all, SIGFPE);
+    (void)sigdelset(&all, SIGILL);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     int rc = pthread_create(&l->thread, NULL, run_cb, l);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);

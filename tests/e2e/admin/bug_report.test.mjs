@@ -1,9 +1,11 @@
 // Runs the commands that the bug report template asks for, after a crash of every kind of thread. Their output must lead
 // to function names and lines, and must contain no secret or body.
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { appendFileSync, readdirSync, readFileSync } from "node:fs";
+import { once } from "node:events";
+import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { constants } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
@@ -87,6 +89,24 @@ for (const [thread, file] of [
     cluster.run("start", "1");
     await cluster.waitLeader();
   });
+
+test("no thread of holdfastctl blocks a fault, and its crash is logged", { skip }, async (t) => {
+  const logins = join(cluster.dir, "test-logins.json");
+  writeFileSync(logins, JSON.stringify(cluster.info.logins));
+  const options = ["--url", node.url, "--ca", cluster.info.ca, "--login-file", logins];
+  const sub = spawn(program("ctl", "holdfastctl"), ["sub", "--no-ack", ...options]);
+  t.after(() => sub.kill());
+  let errors = "";
+  sub.stderr.on("data", (data) => (errors += data));
+  await once(sub.stdout, "data");
+  for (const id of readdirSync(`/proc/${sub.pid}/task`)) {
+    const blocked = /^SigBlk:\s*(\w+)/m.exec(readFileSync(`/proc/${sub.pid}/task/${id}/status`, "utf8"))[1];
+    assert.equal((BigInt(`0x${blocked}`) >> BigInt(constants.signals.SIGSEGV - 1)) & 1n, 0n);
+  }
+  sub.kill("SIGSEGV");
+  assert.deepEqual(await once(sub, "close"), [null, "SIGSEGV"]);
+  assert.match(errors, / event=process\.crashed signal=SIGSEGV .* backtrace="/);
+});
 
 test("the commands print the settings, but no secret or body", () => {
   const environment = { HOLDFAST_CLUSTER_TOKEN: secret(), HOLDFAST_DRAIN_SECS: "9" };
