@@ -90,11 +90,9 @@ find_with_topic(struct command *command, const char *queue, const char *topic)
     return sub;
 }
 
-const struct subscription *
-command_find_subscription(struct command *command, const char *queue)
+static const struct subscription *
+find_only(struct command *command, const char *queue)
 {
-    if (command->options.topic != NULL)
-        return find_with_topic(command, queue, command->options.topic);
     const struct subscription *sub = first_visible(command, queue);
     const struct subscription *other = sub != NULL ? next_visible(command, sub) : NULL;
     if (other != NULL) {
@@ -108,6 +106,17 @@ command_find_subscription(struct command *command, const char *queue)
         command_refuse(command, FAILURE_NO_SUBSCRIPTION,
                        "there is no subscription '%s': no queue of that name is bound to a topic",
                        queue);
+    return sub;
+}
+
+const struct subscription *
+command_find_subscription(struct command *command, const char *queue)
+{
+    const char *topic = command->options.topic;
+    const struct subscription *sub =
+        topic != NULL ? find_with_topic(command, queue, topic) : find_only(command, queue);
+    if (sub != NULL && !command->allows_frozen && command_refuse_frozen(command, sub->topic))
+        return NULL;
     return sub;
 }
 

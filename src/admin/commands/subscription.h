@@ -7,8 +7,9 @@
 #include "diagnostics/subscriptions.h"
 
 /* Returns the subscription of the named queue to the topic that --topic names. Without that
- * option, the caller must be allowed to see exactly one subscription of the queue. On failure,
- * sends an error reply, frees the command and returns NULL. */
+ * option, the caller must be allowed to see exactly one subscription of the queue. Rejects a frozen
+ * topic as command_find() does. On failure, sends an error reply, frees the command and returns
+ * NULL. */
 const struct subscription *command_find_subscription(struct command *command,
                                                      const char *queue) MUST_USE;
 

@@ -498,6 +498,16 @@ test("a dead letter cannot be deleted while its dead-letter queue is moving", as
   assert.equal(show(source, "leaving-dead").messages, 1);
 });
 
+test("a subscription cannot be paused, resumed or unbound while its topic is moving", async () => {
+  source.ctl(1, "topic", "create", "sealed");
+  source.ctl(1, "queue", "create", "sealed-bound");
+  source.ctl(1, "subscription", "bind", "sealed-bound", "--topic", "sealed");
+  await fence("topics/sealed", "draining", "closed");
+  for (const [verb, ...more] of [["pause"], ["resume"], ["unbind", "--yes"], ["pause", "--topic", "sealed"]])
+    fails(ctl("subscription", verb, "sealed-bound", ...more), /is moving to another cluster/);
+  assert.equal(source.ctl(1, "subscription", "show", "sealed-bound").state, "live");
+});
+
 test("a restore rejects a truncated export", () => {
   // holdfastctl runs the holdfastd in its own directory to export the queue.
   const [copy, backup] = ["holdfastctl", "truncated.backup"].map((name) => join(target.dir, name));
