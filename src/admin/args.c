@@ -203,6 +203,15 @@ command_fail_code(struct command *command, unsigned code)
         command_refuse(command, code, "%s", failure_text(code));
 }
 
+struct json_writer
+command_begin_json(struct command *command)
+{
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    return w;
+}
+
 void
 command_reply(struct command *command)
 {

@@ -40,6 +40,8 @@ command_stored_name(enum queue_kind kind, const char *name, char buffer[STORED_N
  * permission on that topic. Error messages therefore do not reveal to other callers
  * that the topic exists. */
 const struct queue *command_lookup(const struct command *command, const char *name);
+/* Opens the JSON object of the command's reply, and returns its writer. */
+struct json_writer command_begin_json(struct command *command);
 /* Sends the command's reply once all changes proposed so far are committed, so that the
  * reply is never stale. Takes ownership of the command. */
 void command_reply(struct command *command);

@@ -242,7 +242,6 @@ end(struct backup *b)
 static void
 begin_stream(struct backup *b)
 {
-    struct json_writer w;
     const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(b->source->snapshot_reader);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
         size_t count;
@@ -253,8 +252,7 @@ begin_stream(struct backup *b)
     b->command->stream = stream_of(b);
     log_event(LOG_INFO, "backup.begun", "index=%llu bytes=%llu", (unsigned long long)meta->index,
               (unsigned long long)control_stream_bytes(b->command->stream));
-    json_write_begin(&w, &b->command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(b->command);
     json_put_u64(&w, "node", b->node->config->node_id);
     json_put_u64(&w, "index", meta->index);
     json_put_u64(&w, "term", meta->term);
@@ -578,9 +576,7 @@ handle_backup_stream(struct command *command)
 static void
 reply_position_cb(struct command *command)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "index", replica_state(command->node->replica)->applied);
     json_object_end(&w);
     command_done(command);
@@ -623,10 +619,8 @@ read_age(struct command *command, uint64_t min_secs, uint64_t *ret_secs)
 static void
 reply_status(struct command *command)
 {
-    struct json_writer w;
     struct replica *r = command->node->replica;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     report_backup(&w, &replica_state(r)->backup, broker_cluster_time_ms(replica_broker(r)));
     json_object_end(&w);
     command_reply(command);

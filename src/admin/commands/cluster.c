@@ -55,12 +55,10 @@ handle_cluster_status(struct command *command)
 {
     struct node *n = command->node;
     struct replica_status s;
-    struct json_writer w;
     replica_get_status(n->replica, &s);
     bool is_ready = !n->is_split && !n->bootstrap.is_incomplete && !n->definitions.is_pending &&
                     (s.is_serving || (s.log.role != RLOG_LEADER && n->accepts_clients));
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "node", n->config->node_id);
     json_put_string(&w, "role", rlog_role_name(s.log.role));
     json_put_string(&w, "member", node_membership(n));
@@ -108,14 +106,12 @@ void
 handle_cluster_leader(struct command *command)
 {
     struct replica_status s;
-    struct json_writer w;
     replica_get_status(command->node->replica, &s);
     if (s.log.leader == 0) {
         command_fail(command, EXIT_NO_LEADER, "no leader is currently known");
         return;
     }
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "leader", s.log.leader);
     json_put_u64(&w, "term", s.log.term);
     json_object_end(&w);
@@ -157,7 +153,6 @@ handle_cluster_digest(struct command *command)
     struct replica *replica = command->node->replica;
     struct digest_context *context = command->context;
     struct replica_digest digest;
-    struct json_writer w;
     char text[17];
     if (context == NULL) {
         struct replica_status s;
@@ -171,8 +166,7 @@ handle_cluster_digest(struct command *command)
         return;
     }
     (void)snprintf(text, sizeof text, "%016llx", (unsigned long long)digest.value);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "node", command->node->config->node_id);
     json_put_u64(&w, "applied_index", digest.index);
     json_put_string(&w, "digest", text);
@@ -184,11 +178,9 @@ handle_cluster_digest(struct command *command)
 void
 handle_cluster_step_time(struct command *command)
 {
-    struct json_writer w;
     struct broker *broker = replica_broker(command->node->replica);
     uint64_t step_ms = replica_step_time(command->node->replica);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "step_ms", step_ms);
     json_object_end(&w);
     if (step_ms == 0) {
@@ -223,9 +215,7 @@ handle_cluster_step_down(struct command *command)
     }
     log_event(LOG_INFO, "leader.step_down", "to=%llu cause=operator", (unsigned long long)to);
     uint64_t dropped = state_count_volatile(replica_state(n->replica));
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "volatile_messages", dropped);
     json_object_end(&w);
     bytes_put_text(&command->text, "leadership transfer started");

@@ -3,6 +3,7 @@
  * The list is ordered by node and then by connection id, and a position is "NODE,ID". Each page has
  * the rows of one node. If that is another node, this node asks it for the page. Nodes that cannot
  * be reached are skipped, and every page names them. No state is kept between pages. */
+#include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
@@ -161,11 +162,9 @@ reply_here(struct command *command, struct position at)
 {
     struct node *n = command->node;
     struct net_connection c;
-    struct json_writer w;
     uint64_t rows = 0, visits = 0;
     bool has_more = at.node != 0 && node_next_connection(n, at.id, &c);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_array_begin(&w, "connections");
     for (; has_more && rows < rows_max(&command->options) && visits < VISITS_MAX &&
            command->json.size < PAGE_BYTES;
@@ -190,7 +189,6 @@ peer_replied_cb(void *ctx, struct command *reply)
     struct slice json = slice_of(reply->json.data, reply->json.size);
     const struct json_member *rows = NULL;
     struct json_object page;
-    struct json_writer w;
     json_object_init(&page);
     if (reply->exit == EXIT_DONE && utf8_is_valid(json) &&
         json_parse(&page, json) == JSON_IS_OBJECT)
@@ -204,8 +202,7 @@ peer_replied_cb(void *ctx, struct command *reply)
         command_fail(command, EXIT_NO_LEADER,
                      "node %" PRIu64 " did not list its connections: try again", reply->peer);
     } else if (caller_recheck(command)) {
-        json_write_begin(&w, &command->json);
-        json_object_begin(&w, NULL);
+        struct json_writer w = command_begin_json(command);
         json_put_raw(&w, "connections", is_lost ? slice_from_text("[]") : rows->value);
         if (next != NULL)
             json_put_text(&w, "next", next->value);

@@ -52,9 +52,7 @@ put_note(const struct creation *c, struct json_writer *w)
 static void
 describe_declaration(const struct creation *c)
 {
-    struct json_writer w;
-    json_write_begin(&w, &c->command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(c->command);
     json_put_bool(&w, "created", true);
     json_put_raw(&w, "differences", slice_from_text("{}"));
     bytes_printf(&c->command->text, "%s %s is created", command_kind_name(c->kind), c->name);
@@ -67,9 +65,7 @@ describe_creation(const struct creation *c)
 {
     struct command *command = c->command;
     const struct config *config = command->node->config;
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", c->name);
     json_put_string(&w, "kind", command_kind_name(c->kind));
     bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind), c->name);
@@ -305,13 +301,11 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
     const struct state *s = replica_state(command->node->replica);
     const struct options *o = &command->options;
     struct record_settings_set set;
-    struct json_writer w;
     if (!command_read_settings(command, kind, SETTINGS_TO_COMPARE, &set))
         return;
     bytes_printf(&command->text, "%s %s already exists and is unchanged", command_kind_name(kind),
                  name_plain_text(q->name));
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_bool(&w, "created", false);
     json_object_begin(&w, "differences");
     command_compare_option(command, &w, "tier", o->tier,

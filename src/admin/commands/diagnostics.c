@@ -74,8 +74,7 @@ begin(struct command *command)
         .can_see_subscription_cb = sees_subscription_cb,
         .ctx = command,
     };
-    json_write_begin(&r.w, &command->json);
-    json_object_begin(&r.w, NULL);
+    r.w = command_begin_json(command);
     json_put_u64(&r.w, "at_ms", r.now_ms);
     return r;
 }
@@ -230,9 +229,7 @@ handle_node_health(struct command *command)
 void
 handle_node_ports(struct command *command)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_array_begin(&w, "listeners");
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
         const struct config_listen *listen = &command->node->config->listen[id];
@@ -279,14 +276,12 @@ handle_node_endpoint(struct command *command)
     struct node *n = command->node;
     const struct config_listen *listen = &n->config->listen[LISTENER_WEBSOCKET];
     uint64_t id = command_integer(command->args[0]);
-    struct json_writer w;
     if (id != 0 && id != n->config->node_id) {
         control_request_peer(n, id, "{\"argv\":[\"node\",\"endpoint\"]}", endpoint_reported_cb,
                              command);
         return;
     }
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "node", n->config->node_id);
     json_put_string(&w, "websocket", public_address(listen));
     json_put_string(&w, "certificate", certificates_server_fingerprint(n).text);
@@ -418,11 +413,9 @@ void
 handle_queue_explain(struct command *command)
 {
     const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
-    struct json_writer w;
     if (q == NULL)
         return;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_array_begin(&w, "settings");
     for (enum setting_group group = 0; group < SETTING_GROUPS; group++) {
         unsigned listed = 0;

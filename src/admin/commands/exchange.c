@@ -142,9 +142,7 @@ reply_declared(struct command *command, const char *stored, bool is_new)
 {
     const struct queue *q =
         state_queue_by_name(replica_state(command->node->replica), slice_from_text(stored));
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_bool(&w, "created", is_new);
     json_put_string(&w, "topic", name_plain_text(stored));
     json_object_end(&w);

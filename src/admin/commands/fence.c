@@ -89,12 +89,10 @@ reply(struct command *command,
       const struct fence_group *group,
       bool has_keys)
 {
-    struct json_writer w;
     struct uuid cluster;
     const char *phase = q == NULL ? "absent" : fence_phase_name(q->fence.phase);
     config_cluster_id(command->node->config, cluster.b);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     put_id(&w, "cluster", &cluster);
     json_put_string(&w, "phase", phase);
     if (q != NULL && q->fence.phase != FENCE_NONE) {

@@ -13,7 +13,6 @@ static void
 reply(struct command *command, unsigned code, struct import_progress *p)
 {
     char id[UUID_TEXT_SIZE + 1] = "";
-    struct json_writer w;
     if (code != 0) {
         bytes_fini(&p->notes);
         if (code == FAILURE_NO_TASK)
@@ -23,8 +22,7 @@ reply(struct command *command, unsigned code, struct import_progress *p)
         return;
     }
     uuid_format(&p->task, id);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "task", id);
     json_put_string(&w, "queue", p->queue->name);
     json_put_bool(&w, "finished", p->is_finished);

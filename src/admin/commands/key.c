@@ -140,15 +140,13 @@ handle_key_list(struct command *command)
 static void
 set_key(struct command *command, struct record_access *key, const char *old_secret)
 {
-    struct json_writer w;
     char *secret = mem_alloc(AUTH_PASSWORD_BYTES);
     uint64_t batch = 0;
     auth_make_password(secret);
     key->secrets[0] = slice_from_text(secret);
     enum status st = broker_set_access(replica_broker(command->node->replica), key, &batch);
     if (st == ST_OK) {
-        json_write_begin(&w, &command->json);
-        json_object_begin(&w, NULL);
+        struct json_writer w = command_begin_json(command);
         put_key(command, &w, &access_find(replica_state(command->node->replica), key->id)->fields);
         json_put_string(&w, "secret", secret);
         key_quotas_summarize(&w, tenant_find(replica_state(command->node->replica), key->id));
@@ -232,9 +230,7 @@ find_key(struct command *command, const char *id)
 static void
 describe_key(struct command *command, const struct record_access *key)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     put_key(command, &w, key);
     bytes_printf(&command->text, "key %.*s allows %.*s", (int)key->id.size,
                  (const char *)key->id.data, (int)key->rules.size, (const char *)key->rules.data);
@@ -353,11 +349,9 @@ handle_key_rotate(struct command *command)
 static void
 reply_deleted_cb(struct command *command)
 {
-    struct json_writer w;
     bytes_printf(&command->text, "key %s is deleted", command->args[0]);
     key_change_print(command->context, &command->text);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     key_change_put(command->context, &w);
     json_object_end(&w);
     command_reply(command);
@@ -392,7 +386,6 @@ void
 handle_key_export(struct command *command)
 {
     const struct record_access *key = find_key(command, command->args[0]);
-    struct json_writer w;
     if (key == NULL)
         return;
     broker_audit_key_export(replica_broker(command->node->replica), key->id);
@@ -403,8 +396,7 @@ handle_key_export(struct command *command)
     access_encode(&encoded, key);
     base64_encode(slice_of(encoded.data, encoded.size),
                   bytes_extend(&text, base64_encoded_size(encoded.size)));
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_text(&w, "secret", key->secrets[0]);
     put_key(command, &w, key);
     json_put_text(&w, "data", slice_of(text.data, text.size));

@@ -68,9 +68,7 @@ static void
 describe(const struct rotation *r, uint32_t closed)
 {
     struct command *command = r->command;
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", r->queue);
     json_put_string(&w, "role", command_role_name(r->role));
     json_put_string(&w, "username", r->username);

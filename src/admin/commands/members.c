@@ -94,12 +94,10 @@ handle_cluster_members(struct command *command)
     struct node *n = command->node;
     struct rlog_members members;
     struct replica_status s;
-    struct json_writer w;
     char note[120] = "";
     node_members(n, &members);
     replica_get_status(n->replica, &s);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "node", n->config->node_id);
     json_put_u64(&w, "leader", s.log.leader);
     json_put_u64(&w, "volatile_messages", state_count_volatile(replica_state(n->replica)));
@@ -166,9 +164,7 @@ print_change(struct command *command,
     const struct rlog_peer_status *p = find_peer(s, change->id);
     bool is_connected = p != NULL && p->is_connected;
     uint64_t lag = is_connected ? rlog_peer_lag(s, p) : 0;
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "id", change->id);
     json_put_bool(&w, "done", state == RLOG_CHANGE_DONE);
     json_put_string(&w, "state", state_name(state));
@@ -346,10 +342,8 @@ show_format_version(struct command *command, uint32_t version)
     struct node *n = command->node;
     uint32_t common = node_common_format_version(n);
     struct rlog_members members;
-    struct json_writer w;
     node_members(n, &members);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "format_version", version);
     json_put_u64(&w, "max_format_version", common);
     json_array_begin(&w, "members");
@@ -433,7 +427,6 @@ handle_cluster_invite(struct command *command)
 {
     struct node *n = command->node;
     struct bytes ca = {0};
-    struct json_writer w;
     uint64_t id = command_integer(command->args[0]);
     if (!check_address(command, command->args[1]))
         return;
@@ -444,8 +437,7 @@ handle_cluster_invite(struct command *command)
                      st == ST_RANGE ? "the file is too large" : strerror(errno));
         return;
     }
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "invite", 1);
     json_put_u64(&w, "node", id);
     json_put_string(&w, "address", command->args[1]);

@@ -224,10 +224,8 @@ describe_settings(struct command *command, const struct queue *q)
 void
 command_reply_show(struct command *command, const struct queue *q, const struct subscription *only)
 {
-    struct json_writer w;
     enum queue_kind kind = command_kind_of(command, q);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     put_queue(&w, command, q);
     bytes_printf(&command->text, "%s %s (%s)", noun_of(command, q), name_plain_text(q->name),
                  q->tier == TIER_DEV ? "dev" : "standard");
@@ -269,7 +267,6 @@ handle_queue_pause_or_resume(struct command *command)
 {
     bool is_pause = strcmp(command->argv[1], "pause") == 0;
     const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
-    struct json_writer w;
     if (q == NULL)
         return;
     if (q->topic != NULL) {
@@ -280,8 +277,7 @@ handle_queue_pause_or_resume(struct command *command)
         return;
     }
     broker_pause_queue(replica_broker(command->node->replica), q, is_pause);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     put_queue(&w, command, q);
     json_object_end(&w);
     bytes_printf(&command->text, "delivery from %s is %s; messages %llu, in flight %llu", q->name,

@@ -89,7 +89,6 @@ handle_admin_events(struct command *command)
 {
     struct broker *b = replica_broker(command->node->replica);
     struct request *r = parse(slice_from_text(command->args[0]));
-    struct json_writer w;
     if (r == NULL) {
         command_fail_status(command, ST_NOMEM, "");
         return;
@@ -98,8 +97,7 @@ handle_admin_events(struct command *command)
         command_fail(command, EXIT_USAGE, "%s",
                      failure_text(r->code != 0 ? r->code : FAILURE_COMMAND));
     } else {
-        json_write_begin(&w, &command->json);
-        json_object_begin(&w, NULL);
+        struct json_writer w = command_begin_json(command);
         broker_read_events(
             b, &r->admin->events,
             &(struct viewer){.is_operator = command->caller == NULL, .key = command->caller}, &w);

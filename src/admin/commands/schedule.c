@@ -277,8 +277,7 @@ static void
 begin_reply(struct command *command, struct json_writer *w, const struct queue *q, uint64_t from_ms)
 {
     const struct schedule *x = schedule_find(q, name_of(command));
-    json_write_begin(w, &command->json);
-    json_object_begin(w, NULL);
+    *w = command_begin_json(command);
     put_summary(w, x);
     describe(&command->text, x);
     if (is_own(command, x) || caller_has(command, ACCESS_TO_READ, q->name))

@@ -84,7 +84,6 @@ handle_consumer_end(struct command *command)
 {
     uint64_t number = command_integer(command->args[0]);
     uint64_t batch = 0;
-    struct json_writer w;
     const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
@@ -96,8 +95,7 @@ handle_consumer_end(struct command *command)
         command_fail_status(command, st, "there is no such consumer");
         return;
     }
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_u64(&w, "session", number);
     json_put_u64(&w, "returned", unacked);

@@ -421,15 +421,13 @@ describe(struct command *command,
          const struct subscription_change *change)
 {
     const struct state *s = replica_state(command->node->replica);
-    struct json_writer w;
     struct queue_live live = {.tasks = 0};
     struct bytes notes = {0};
     char old[COMMAND_SETTING_BYTES];
     char now[COMMAND_SETTING_BYTES];
     if (q != NULL)
         broker_queue_live(replica_broker(command->node->replica), q, &live);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     if (change->sub != NULL) {
         json_put_string(&w, "subscription", subscription_queue_name(change->sub));
         describe_options(command, &w, change);

@@ -441,15 +441,13 @@ void
 handle_subscription_show(struct command *command)
 {
     const struct subscription *sub = command_find_subscription(command, command->args[0]);
-    struct json_writer w;
     if (sub == NULL)
         return;
     if (sub->queue != NULL && caller_may_see(command, sub->queue)) {
         command_reply_show(command, sub->queue, sub);
         return;
     }
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     subscription_put(&w, sub, FILTER_TEXT_BYTES);
     json_object_end(&w);
     bytes_printf(&command->text, "subscription %s", subscription_queue_name(sub));
@@ -501,12 +499,10 @@ handle_subscription_list(struct command *command)
 static void
 reply_already_bound(struct command *command, const struct subscription *sub)
 {
-    struct json_writer w;
     bytes_printf(&command->text,
                  "queue %s is already bound to topic %s, and the subscription is unchanged",
                  subscription_queue_name(sub), topic_name_of(sub));
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_bool(&w, "created", false);
     json_object_begin(&w, "differences");
     command_compare_subscription(command, &w, sub);
@@ -606,9 +602,7 @@ handle_subscription_unbind(struct command *command)
 void
 command_put_deleted(struct command *command, uint64_t messages, uint64_t lag)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "messages", messages);
     json_put_u64(&w, "lag", lag);
     json_object_end(&w);

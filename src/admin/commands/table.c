@@ -1,16 +1,14 @@
 /* The table of command handlers, and the command that lists all commands. */
 #include "admin/commands/table.h"
 
+#include "admin/args.h"
 #include "admin/commands/storage/archive_scan.h"
-#include "base/json/json.h"
 
 void
 handle_command_list(struct command *command)
 {
     struct bytes usage = {0};
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_array_begin(&w, "commands");
     for (const struct command_def *c = COMMANDS; c->noun != NULL; c++) {
         if ((c->handlers & HAS_SERVER) == 0)

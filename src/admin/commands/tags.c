@@ -133,9 +133,7 @@ read_changes(const struct command *command, struct bytes *changes)
 static void
 reply_with_tags(struct command *command, const struct queue *q)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     put_entries(&w, "tags", q, METADATA_TAG);
     json_object_end(&w);
     bytes_printf(&command->text, "the tags of %s are updated", command->args[0]);

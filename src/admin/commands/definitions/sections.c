@@ -176,11 +176,9 @@ run_batch(struct command *command, const struct json_node *request)
     const struct json_node *earlier = json_tree_get(request, "tally");
     uint32_t tally[TALLY_COUNT] = {0};
     bool awaits_key = false;
-    struct json_writer w;
     for (uint32_t i = 0; i < TALLY_COUNT && i < earlier->count; i++)
         tally[i] = (uint32_t)min_u64(command_integer(earlier->children[i].text), LIMIT_QUEUES);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_array_begin(&w, "results");
     for (uint32_t i = 0; i < items->count && command->json.size < REPLY_BYTES; i++) {
         const struct json_node *item = &items->children[i];

@@ -328,13 +328,11 @@ put_next(const struct view *v, struct json_writer *w)
 static void
 reply(const struct view *v)
 {
-    struct json_writer w;
     if (v->exit != EXIT_DONE) {
         command_fail(v->command, v->exit, "%s", v->error);
         return;
     }
-    json_write_begin(&w, &v->command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(v->command);
     json_put_text(&w, "body", slice_of(v->body.data, v->body.size));
     if (v->has_more)
         put_next(v, &w);

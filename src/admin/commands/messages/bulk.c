@@ -162,9 +162,7 @@ reply(struct command *command, const struct bulk_context *context)
 {
     const char *verb =
         context->bulk.is_redrive || context->bulk.is_forwarded ? "redriven" : "purged";
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", context->queue);
     json_put_u64(&w, verb, context->done);
     json_put_u64(&w, "records", context->records);

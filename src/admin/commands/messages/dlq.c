@@ -87,7 +87,6 @@ redrive_one(struct command *command, const struct queue *q)
     const struct options *o = &command->options;
     struct uuid id;
     uint64_t batch = 0;
-    struct json_writer w;
     if (!command_read_id(command->args[0], &id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
         return;
@@ -123,8 +122,7 @@ redrive_one(struct command *command, const struct queue *q)
         command_fail_status(command, st, "there is no such message in the DLQ");
         return;
     }
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "id", command->args[0]);
     json_put_u64(&w, "redriven", 1);
@@ -276,13 +274,11 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
 {
     struct groups_context *context = command->context;
     struct reasons *reasons = &context->reasons;
-    struct json_writer w;
     /* Dead letters can come and go during the scan. */
     if (is_complete || reasons->total < reasons->scanned)
         reasons->total = reasons->scanned;
     reasons_sort(reasons);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     reasons_put(&w, reasons, GROUPS_LISTED);
     print_groups(&command->text, q, context);

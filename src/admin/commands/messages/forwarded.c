@@ -266,9 +266,7 @@ admit_return(struct command *command, struct message *m)
 static void
 reply_dry(struct command *command, const struct queue *holder, const struct queue *origin)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", holder->name);
     json_put_string(&w, "id", command->args[0]);
     json_put_u64(&w, "redriven", 1);

@@ -56,9 +56,7 @@ put_job(struct command *command,
 {
     char id[UUID_TEXT_SIZE + 1] = {0};
     char time[COMMAND_TIME_BYTES];
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "job", command->args[0]);
     json_put_string(&w, field, value);
@@ -83,14 +81,12 @@ put_finished(struct command *command, const struct queue *q, struct message_outc
 {
     char id[UUID_TEXT_SIZE + 1] = {0};
     char time[COMMAND_TIME_BYTES];
-    struct json_writer w;
     o.texts[OUTCOME_TEXT_JOB_ID].size = 0;
     if (!caller_has(command, ACCESS_TO_READ, q->name))
         o.texts[OUTCOME_TEXT_CONSUMER].size = o.texts[OUTCOME_TEXT_ERROR].size = 0;
     uuid_format(&o.id, id);
     command_time(o.at_ms, time);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "job", command->args[0]);
     json_put_string(&w, "state", "finished");

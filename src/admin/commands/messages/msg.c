@@ -100,10 +100,8 @@ put_history_report(struct command *command,
                    const struct message_outcome *outcome)
 {
     char id[UUID_TEXT_SIZE + 1] = {0};
-    struct json_writer w;
     uuid_format(&history_report->id, id);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "id", id);
     json_put_string(&w, "state", history_report->state);
@@ -271,9 +269,7 @@ handle_msg_outcomes(struct command *command)
     if (q == NULL)
         return;
     char time[COMMAND_TIME_BYTES];
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_array_begin(&w, "outcomes");
     bool has_more = put_outcomes(command, &w, q);
@@ -325,9 +321,7 @@ promote_one(struct command *command, const struct queue *q)
         return;
     }
     bool is_promoted = st == ST_OK;
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "id", command->args[0]);
     json_put_u64(&w, "promoted", is_promoted);

@@ -133,14 +133,12 @@ drop(struct command *command,
 {
     const struct topic *t = q->topic;
     char until[COMMAND_TIME_BYTES];
-    struct json_writer w;
     uint32_t count = 0;
     uint64_t messages = 0;
     for (const struct archive_segment *s = &t->segments[t->first]; s <= last; s++, count++)
         messages += s->count;
     command_time(last->last_ms, until);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "topic", name_plain_text(q->name));
     json_put_u64(&w, "segments", count);
     json_put_u64(&w, "messages", messages);

@@ -148,9 +148,7 @@ handle_backlog_status(struct command *command)
     struct replica *r = command->node->replica;
     const struct store_status *status = storage_status(r, STORE_BACKLOG);
     struct bytes *text = &command->text;
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "node", command->node->config->node_id);
     put_queues(command, &w, replica_state(r));
     store_status_put_nodes(command, &w, STORE_BACKLOG, backlog_file_count(replica_state(r)) > 0);
@@ -177,9 +175,7 @@ handle_backlog_status(struct command *command)
 static void
 describe_drop(struct command *command, const struct queue *q, uint64_t recovered, uint64_t dropped)
 {
-    struct json_writer w;
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
+    struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_u64(&w, "messages", recovered + dropped);
     json_put_bool(&w, "dry_run", command->options.is_dry_run);
