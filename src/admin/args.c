@@ -30,7 +30,7 @@ command_kind_of(const struct command *command, const struct queue *q)
         return KIND_TOPIC;
     if (queue_is_topic_controlled(q))
         return KIND_SUBSCRIPTION;
-    return queue_of_dlq(replica_state(command->node->replica), q) != NULL ? KIND_DLQ : KIND_QUEUE;
+    return queue_of_dlq(command_state(command), q) != NULL ? KIND_DLQ : KIND_QUEUE;
 }
 
 const char *
@@ -65,8 +65,7 @@ command_stored_name(enum queue_kind kind, const char *name, char buffer[STORED_N
 const struct queue *
 command_lookup(const struct command *command, const char *name)
 {
-    const struct queue *q =
-        state_queue_or_topic(replica_state(command->node->replica), slice_from_text(name));
+    const struct queue *q = state_queue_or_topic(command_state(command), slice_from_text(name));
     bool is_exact = q != NULL && strcmp(q->name, name) == 0;
     return is_exact || (q != NULL && caller_has(command, ACCESS_ANY, q->name)) ? q : NULL;
 }
@@ -95,7 +94,7 @@ command_fence_text(const struct queue *q)
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     char buffer[STORED_NAME_BYTES + 1];
     const char *stored = command_stored_name(kind, name, buffer);
     const struct queue *q = command_lookup(command, stored);
@@ -135,7 +134,7 @@ first_queue(const struct state *s)
 const struct queue *
 command_find_queue(struct command *command)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const char *name = command->options.queue != NULL ? command->options.queue : command->own_queue;
     const struct queue *q = NULL;
     if (name != NULL) {
@@ -215,7 +214,7 @@ command_begin_json(struct command *command)
 void
 command_reply(struct command *command)
 {
-    command_wait_batch(command, broker_barrier(replica_broker(command->node->replica)));
+    command_wait_batch(command, broker_barrier(command_broker(command)));
 }
 
 void
@@ -245,8 +244,8 @@ command_login_name(const char *queue, enum login_role role, char ret_name[LIMIT_
 bool
 command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
 {
-    const struct broker *b = replica_broker(command->node->replica);
-    uint64_t offset_ms = replica_state(command->node->replica)->time_offset.ms;
+    const struct broker *b = command_broker(command);
+    uint64_t offset_ms = command_state(command)->time_offset.ms;
     /* A follower's cluster time advances only with log entries, so a follower uses its
      * wall clock. */
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) + offset_ms : node_wall_ms();

@@ -70,15 +70,15 @@ bool
 caller_has(const struct command *command, uint8_t permissions, const char *name)
 {
     /* Every listing calls this for each queue, also for those that it omits. */
-    work_charge(replica_broker(command->node->replica), WORK_VISIT_STEPS);
+    work_charge(command_broker(command), WORK_VISIT_STEPS);
     return command->caller == NULL ||
-           access_allows(replica_state(command->node->replica), command->caller, name, permissions);
+           access_allows(command_state(command), command->caller, name, permissions);
 }
 
 struct tenant *
 command_tenant(const struct command *command)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     if (command->caller == NULL)
         return NULL;
     const struct queue *q = command->own_queue == NULL
@@ -100,8 +100,7 @@ next_controlling(const struct command *command,
         return NULL;
     const struct subscription *sub =
         after != NULL ? subscription_next_of(after)
-                      : subscription_first_of(replica_state(command->node->replica),
-                                              slice_from_text(q->name));
+                      : subscription_first_of(command_state(command), slice_from_text(q->name));
     while (sub != NULL && sub->fields.options.outlives_queue)
         sub = subscription_next_of(sub);
     return sub;
@@ -159,7 +158,7 @@ caller_may_see_task(const struct command *command,
 {
     if (!task_is_replay(task->kind))
         return caller_may_see(command, q);
-    const struct queue *topic = state_queue(replica_state(command->node->replica), task->topic);
+    const struct queue *topic = state_queue(command_state(command), task->topic);
     return caller_has(command, ACCESS_TO_SEE, q->name) ||
            (topic != NULL && caller_has(command, ACCESS_TO_SEE, topic->name));
 }
@@ -195,14 +194,14 @@ caller_require(struct command *command, uint8_t permissions, const char *name)
 bool
 caller_may_read_shared(const struct command *command, const struct queue *q)
 {
-    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
+    const struct queue *dlq = dead_letters_shared_queue(command_state(command), q);
     return dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name);
 }
 
 bool
 caller_require_shared(struct command *command, uint8_t permissions, const struct queue *q)
 {
-    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
+    const struct queue *dlq = dead_letters_shared_queue(command_state(command), q);
     return dlq == NULL || caller_require(command, permissions, dlq->name);
 }
 

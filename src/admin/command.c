@@ -37,7 +37,7 @@ static void
 command_free(struct command *command)
 {
     if (command->node->replica != NULL) /* It is NULL if the node is stopping. */
-        admin_op_end(replica_broker(command->node->replica), &command->charge);
+        admin_op_end(command_broker(command), &command->charge);
     for (size_t i = 0; i < command->argc; i++)
         mem_free_secret(command->argv[i]);
     bytes_fini(&command->json);
@@ -47,6 +47,24 @@ command_free(struct command *command)
     mem_free(command->context);
     mem_free_secret(command->login);
     mem_free(command);
+}
+
+struct state *
+command_state(const struct command *command)
+{
+    return replica_state(command->node->replica);
+}
+
+struct broker *
+command_broker(const struct command *command)
+{
+    return replica_broker(command->node->replica);
+}
+
+uint64_t
+command_now_ms(const struct command *command)
+{
+    return broker_cluster_time_ms(command_broker(command));
 }
 
 void

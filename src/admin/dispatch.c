@@ -119,7 +119,7 @@ must_defer(const struct node *n, const struct replica_status *status)
 static void
 act(struct command *command, void (*step_cb)(struct command *command))
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     broker_set_actor(b, &command->actor);
     work_start(b, WORK_COMMANDS, "admin-command");
     work_charge(b, COMMAND_STEPS);
@@ -259,8 +259,8 @@ command_wait_batch(struct command *command, uint64_t batch)
 bool
 command_begin_op(struct command *command)
 {
-    struct broker *b = replica_broker(command->node->replica);
-    const struct state *s = replica_state(command->node->replica);
+    struct broker *b = command_broker(command);
+    const struct state *s = command_state(command);
     const char *own = command->own_queue != NULL ? command->own_queue : "";
     if (command->charge.owner != 0)
         return true;
@@ -308,7 +308,7 @@ command_has_scanned(struct command *command,
 void
 command_yield(struct command *command)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     /* Spend the rest of the budget, so that tick_over_budget() stops. */
     work_charge(b, excess_u64(WORK_TURN_STEPS, work_turn_steps(b)));
     bytes_clear(&command->json);

@@ -10,18 +10,6 @@
 
 #define PAGE_STEPS (WORK_TURN_STEPS / 2)
 
-static const struct broker *
-broker_of(const struct page *p)
-{
-    return replica_broker(p->command->node->replica);
-}
-
-static const struct state *
-state_of(const struct page *p)
-{
-    return replica_state(p->command->node->replica);
-}
-
 static bool
 read_position(const char *text, bool is_of_topics, struct page_position *ret_position)
 {
@@ -74,7 +62,7 @@ pass(struct page *p, struct page_position position)
     if (p->has_more)
         return;
     p->last = position;
-    p->has_more = work_turn_steps(broker_of(p)) >= p->end_steps;
+    p->has_more = work_turn_steps(command_broker(p->command)) >= p->end_steps;
 }
 
 void
@@ -103,7 +91,7 @@ page_visit_subscriptions(struct page *p, const struct topic *t, page_subscriptio
     for (; sub != NULL && !p->has_more; sub = topic_subscription_next(t, sub)) {
         p->current.other = sub->fields.queue;
         p->listed_part = slice_equal(sub->fields.queue, after) ? p->after.part : 0;
-        work_charge(broker_of(p), WORK_DECISION_STEPS);
+        work_charge(command_broker(p->command), WORK_DECISION_STEPS);
         cb(p, sub, ctx);
         page_skip(p, NAME_LAST_PART);
     }
@@ -113,7 +101,7 @@ page_visit_subscriptions(struct page *p, const struct topic *t, page_subscriptio
 static struct name_walk
 walk_of(const struct page *p, enum name_index index, struct slice prefix)
 {
-    return (struct name_walk){.broker = broker_of(p),
+    return (struct name_walk){.broker = command_broker(p->command),
                               .index = index,
                               .prefix = prefix,
                               .viewer = index == NAMES_OF_KEYS ? NULL : p->command->caller,
@@ -152,7 +140,8 @@ is_listed_under_topic(const struct page *p, const struct subscription *sub)
         return false;
     if (p->index == NAMES_OF_SUBSCRIPTIONS)
         return true;
-    const struct subscription *first = subscription_first_of(state_of(p), sub->fields.queue);
+    const struct subscription *first =
+        subscription_first_of(command_state(p->command), sub->fields.queue);
     while (first != sub && !caller_has(p->command, ACCESS_TO_SEE, first->topic->name))
         first = subscription_next_of(first);
     return first == sub && sub->queue != NULL;
@@ -230,7 +219,7 @@ page_write(struct page *p, const char *array)
         p->prefix = stored_form(p->prefix, &prefix);
         p->after.name = stored_form(p->after.name, &after);
     }
-    p->end_steps = work_turn_steps(broker_of(p)) + PAGE_STEPS;
+    p->end_steps = work_turn_steps(command_broker(p->command)) + PAGE_STEPS;
     json_write_begin(&p->w, &p->command->json);
     json_object_begin(&p->w, NULL);
     json_array_begin(&p->w, array);

@@ -50,9 +50,8 @@ find_original(const struct command *command, const char *name, bool is_topic)
         rest = slice_from_text(name + host.size + 1);
     if (rest.size > ORIGINAL_NAME_BYTES)
         return NULL;
-    const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica),
-                            virtual_host_store_name(host, rest, is_topic, stored));
+    const struct queue *q = state_queue_by_name(
+        command_state(command), virtual_host_store_name(host, rest, is_topic, stored));
     return q != NULL && caller_has(command, ACCESS_ANY, q->name) ? q : NULL;
 }
 
@@ -61,7 +60,7 @@ find_original(const struct command *command, const char *name, bool is_topic)
 static char *
 replace_original(struct command *command, const char *name, bool is_topic)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     if (name == NULL ||
         (is_topic ? state_topic_by_name : state_queue_by_name)(s, slice_from_text(name)) != NULL)
         return NULL;

@@ -125,6 +125,13 @@ control_frame(struct control *c, uint64_t peer, uint8_t kind, struct slice body)
  * rpc. */
 void control_handle_rpc(struct control *c, struct rpc_msg *rpc);
 
+/* Returns the replicated state of the node that runs the command. */
+struct state *command_state(const struct command *command);
+/* Returns the broker of the node that runs the command. */
+struct broker *command_broker(const struct command *command);
+/* Returns the cluster time. */
+uint64_t command_now_ms(const struct command *command);
+
 /* Passes the reply to done_cb and frees the command. */
 void command_done(struct command *command);
 

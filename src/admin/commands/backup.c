@@ -577,7 +577,7 @@ static void
 reply_position_cb(struct command *command)
 {
     struct json_writer w = command_begin_json(command);
-    json_put_u64(&w, "index", replica_state(command->node->replica)->applied);
+    json_put_u64(&w, "index", command_state(command)->applied);
     json_object_end(&w);
     command_done(command);
 }
@@ -588,7 +588,7 @@ reply_position_cb(struct command *command)
 void
 handle_backup_position(struct command *command)
 {
-    struct broker *broker = replica_broker(command->node->replica);
+    struct broker *broker = command_broker(command);
     struct node_event event = {
         .action = EVENT_BACKUP,
         .node = command_integer(command->args[1]),
@@ -629,7 +629,7 @@ reply_status(struct command *command)
 void
 handle_backup_expect(struct command *command)
 {
-    uint64_t secs = replica_state(command->node->replica)->backup.max_age_ms / 1000;
+    uint64_t secs = command_state(command)->backup.max_age_ms / 1000;
     /* The key of a backup job may turn the alert on, but must not delay it or turn it off. */
     if (command->arg_count > 0 && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
         return;
@@ -639,7 +639,7 @@ handle_backup_expect(struct command *command)
         secs = 0;
     else if (!read_age(command, 1, &secs))
         return;
-    broker_expect_backups(replica_broker(command->node->replica), secs * 1000);
+    broker_expect_backups(command_broker(command), secs * 1000);
     if (secs == 0)
         bytes_put_text(&command->text, "no backups are expected until a scheduled one runs");
     else
@@ -654,7 +654,7 @@ handle_backup_record(struct command *command)
     uint64_t secs = 0;
     if (!read_age(command, 0, &secs))
         return;
-    broker_record_backup(replica_broker(command->node->replica), secs * 1000);
+    broker_record_backup(command_broker(command), secs * 1000);
     bytes_put_text(&command->text, "the backup is recorded as good");
     reply_status(command);
 }

@@ -73,7 +73,7 @@ handle_cluster_status(struct command *command)
     (void)snprintf(hash, sizeof hash, "%016llx", (unsigned long long)s.log.applied_hash);
     json_put_string(&w, "applied_hash", hash);
     json_put_bool(&w, "serving", s.is_serving);
-    json_put_u64(&w, "queues", replica_state(command->node->replica)->queue_count);
+    json_put_u64(&w, "queues", command_state(command)->queue_count);
     json_put_bool(&w, "ready", is_ready);
     json_put_bool(&w, "recovering", s.log.is_recovering);
     json_put_bool(&w, "rejoining", s.log.is_rejoining);
@@ -178,7 +178,7 @@ handle_cluster_digest(struct command *command)
 void
 handle_cluster_step_time(struct command *command)
 {
-    struct broker *broker = replica_broker(command->node->replica);
+    struct broker *broker = command_broker(command);
     uint64_t step_ms = replica_step_time(command->node->replica);
     struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "step_ms", step_ms);

@@ -115,7 +115,7 @@ finish(struct command *command, struct json_writer *w, uint64_t node, bool has_n
 static bool
 put_row(const struct command *command, struct json_writer *w, const struct net_connection *c)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct tenant *t = tenant_of_key(s, c->key, NULL);
     const struct queue *q = state_queue(s, c->queue);
     const char *prefix = command->options.prefix != NULL ? command->options.prefix : "";

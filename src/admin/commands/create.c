@@ -71,7 +71,7 @@ describe_creation(const struct creation *c)
     bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind), c->name);
     /* Clients can address a topic by host name only if no queue has the topic's
      * name. */
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     bool is_hidden =
         c->kind == KIND_TOPIC && state_queue_by_name(s, slice_from_text(c->name)) != NULL;
     if (broker_is_host_label(slice_from_text(c->name)) && !is_hidden) {
@@ -194,7 +194,7 @@ static void
 reply(const struct creation *c, unsigned code)
 {
     struct command *command = c->command;
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
     const char *name = c->name;
     if (code == 0 && c->is_declared) {
@@ -278,7 +278,7 @@ handle_create(struct command *command)
 static void
 compare_subscription(struct command *command, struct json_writer *w, const struct queue *q)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct queue *topic = state_topic_by_name(s, slice_from_text(command->options.topic));
     const struct subscription *sub =
         topic != NULL ? subscription_find(topic, slice_from_text(q->name)) : NULL;
@@ -288,7 +288,7 @@ compare_subscription(struct command *command, struct json_writer *w, const struc
             command, w, "topic", command->options.topic,
             slice_from_text(sub != NULL ? name_plain_text(sub->topic->name) : ""));
     } else {
-        grants_repeat_binding(replica_broker(command->node->replica), sub);
+        grants_repeat_binding(command_broker(command), sub);
     }
     if (sub != NULL)
         command_compare_subscription(command, w, sub);
@@ -298,7 +298,7 @@ compare_subscription(struct command *command, struct json_writer *w, const struc
 static void
 compare(struct command *command, const struct queue *q, enum queue_kind kind)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct options *o = &command->options;
     struct record_settings_set set;
     if (!command_read_settings(command, kind, SETTINGS_TO_COMPARE, &set))
@@ -317,7 +317,7 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
         char actual[COMMAND_SETTING_BYTES];
         if (id == SETTING_DEAD_LETTER_QUEUE && set.items[i].value == q->settings[id] &&
             set.items[i].value != 0)
-            grants_repeat_target(replica_broker(command->node->replica), q);
+            grants_repeat_target(command_broker(command), q);
         if (set.items[i].value == q->settings[id])
             continue;
         command_put_setting(&w, s, id, q->settings[id]);
@@ -337,8 +337,7 @@ handle_declare(struct command *command)
     enum queue_kind kind = command_noun_kind(command);
     char buffer[STORED_NAME_BYTES + 1];
     const char *stored = command_stored_name(kind, name, buffer);
-    const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica), slice_from_text(stored));
+    const struct queue *q = state_queue_by_name(command_state(command), slice_from_text(stored));
     struct creation c = {.is_declared = true};
     if (!caller_has(command, ACCESS_ANY, stored))
         command_refuse(command, FAILURE_DENIED, "the access key has no permission on '%.200s'",

@@ -111,8 +111,7 @@ put_tasks(struct command *command, struct json_writer *w, const struct ranking *
 {
     json_array_begin(w, "tasks");
     for (uint32_t i = 0; i < ranking->count; i++) {
-        const struct queue *q =
-            state_queue(replica_state(command->node->replica), ranking->top[i].queue);
+        const struct queue *q = state_queue(command_state(command), ranking->top[i].queue);
         const struct queue_task *task = task_by_age(q, ranking->top[i].part);
         if (caller_may_see_task(command, q, task))
             command_put_task(command, w, NULL, q, task);
@@ -323,7 +322,7 @@ put_setting(const struct command *command,
     uint64_t value = q->settings[id];
     const struct setting_info *info = setting_info(id);
     char text[COMMAND_SETTING_BYTES];
-    command_format_setting(replica_state(command->node->replica), id, value, text);
+    command_format_setting(command_state(command), id, value, text);
     json_object_begin(w, NULL);
     json_put_string(w, "name", info->name);
     json_put_string(w, "help", info->help);
@@ -392,7 +391,7 @@ print_setting(struct command *command, const struct queue *q, enum setting_id id
 {
     const char *help = setting_info(id)->help;
     char value[COMMAND_SETTING_BYTES];
-    command_format_setting(replica_state(command->node->replica), id, q->settings[id], value);
+    command_format_setting(command_state(command), id, q->settings[id], value);
     bytes_printf(&command->text, "\n  %s=%s", setting_info(id)->name, value);
     while (*help != '\0') {
         size_t size = strnlen(help, HELP_COLUMNS);
@@ -501,12 +500,11 @@ handle_msg_search(struct command *command)
         return;
     search.may_read_shared = caller_may_read_shared(command, search.queue);
     struct report r = begin(command);
-    enum status status =
-        browse_put_page(&r.w, r.state, replica_broker(command->node->replica), &search);
+    enum status status = browse_put_page(&r.w, r.state, command_broker(command), &search);
     json_object_end(&r.w);
     if (!command_has_scanned(command, status, command_run))
         return;
-    broker_audit_read(replica_broker(command->node->replica), search.queue);
+    broker_audit_read(command_broker(command), search.queue);
     command_reply_query(command);
 }
 
@@ -525,10 +523,10 @@ struct copy_search {
 static bool
 search_copies(const struct command *command, const struct uuid *id)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     struct copy_search *search = command->context;
     struct name_walk walk = {
-        .broker = replica_broker(command->node->replica),
+        .broker = command_broker(command),
         .viewer = command->caller,
         .permissions = ACCESS_TO_READ,
         .omits_topics = true,
@@ -557,7 +555,7 @@ search_copies(const struct command *command, const struct uuid *id)
 static const struct queue *
 next_with(const struct command *command, const struct uuid *id, uint32_t *at)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct copy_search *search = command->context;
     while (*at < search->count) {
         const struct queue *q = state_queue(s, search->queues[(*at)++]);
@@ -593,7 +591,7 @@ static enum scan_action
 keep_readable_cb(void *ctx, struct message *m)
 {
     struct inspection *found = ctx;
-    const struct state *s = replica_state(found->command->node->replica);
+    const struct state *s = command_state(found->command);
     const struct queue *subscription = queue_of_dlq(s, m->queue);
     const struct queue *q = subscription != NULL ? subscription : m->queue;
     if (!reads_cb(found->command, q))
@@ -620,7 +618,7 @@ find_to_inspect(struct broker *b, const struct uuid *id, struct inspection *foun
 static bool
 has_searched(struct command *command, const struct uuid *id, struct inspection *found)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     bool is_everywhere = found->queue == NULL;
     if (command->context == NULL)
         command->context = mem_calloc(1, sizeof(struct copy_search));
@@ -648,7 +646,7 @@ has_searched(struct command *command, const struct uuid *id, struct inspection *
 void
 handle_msg_inspect(struct command *command)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     struct inspection found = {.command = command};
     struct uuid id;
     if (!command_read_id(command->args[0], &id)) {
@@ -669,7 +667,7 @@ handle_msg_inspect(struct command *command)
         return;
     }
     struct report r = begin(command);
-    browse_put_message(&r.w, replica_broker(command->node->replica), q, m, r.now_ms);
+    browse_put_message(&r.w, command_broker(command), q, m, r.now_ms);
     put_also_in(command, &r.w, q, m);
     scan_release(b, m);
     broker_audit_read(b, q);

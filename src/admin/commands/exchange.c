@@ -19,12 +19,6 @@
 
 #define ARGUMENT_VALUES_MAX 4096
 
-static struct broker *
-broker_of(const struct command *command)
-{
-    return replica_broker(command->node->replica);
-}
-
 /* The administrator of all names could give itself any permission. */
 static bool
 has_all_permissions(const struct command *command)
@@ -140,8 +134,7 @@ refuse_declaration(struct command *command, const struct api_request *r, unsigne
 static void
 reply_declared(struct command *command, const char *stored, bool is_new)
 {
-    const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica), slice_from_text(stored));
+    const struct queue *q = state_queue_by_name(command_state(command), slice_from_text(stored));
     struct json_writer w = command_begin_json(command);
     json_put_bool(&w, "created", is_new);
     json_put_string(&w, "topic", name_plain_text(stored));
@@ -161,7 +154,7 @@ declare(struct command *command, const struct exchange_declaration *d, struct ap
     (void)virtual_host_store_name(d->host, name, true, stored);
     bool is_operator = has_all_permissions(command);
     if (!is_operator &&
-        !caller_require(command, declare_permissions(broker_of(command), NULL, r), stored))
+        !caller_require(command, declare_permissions(command_broker(command), NULL, r), stored))
         return;
     if (is_operator || command->node->config->auto_create)
         r->flags |= API_MAY_CREATE;
@@ -176,7 +169,7 @@ declare(struct command *command, const struct exchange_declaration *d, struct ap
             command, FAILURE_QUEUE_DIFFERS,
             "'%s' is a standard exchange, which always exists and has another value of %s",
             command->args[0], difference);
-    else if (!is_standard && (code = declare_execute(broker_of(command), r)) != 0)
+    else if (!is_standard && (code = declare_execute(command_broker(command), r)) != 0)
         refuse_declaration(command, r, code);
     else
         reply_declared(command, stored, r->is_new);
@@ -211,9 +204,8 @@ find_exchange(struct command *command)
     struct slice host;
     if (!read_host(command, 1, &host))
         return NULL;
-    const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica),
-                            virtual_host_store_name(host, slice_from_text(name), true, stored));
+    const struct queue *q = state_queue_by_name(
+        command_state(command), virtual_host_store_name(host, slice_from_text(name), true, stored));
     if (q == NULL && command->options.vhost == NULL)
         q = command_lookup(command, command_stored_name(KIND_TOPIC, name, buffer));
     if (!caller_require(command, ACCESS_TO_SEE, q != NULL ? q->name : stored))
@@ -266,11 +258,11 @@ change_binding(struct command *command,
                const struct binding_spec *spec)
 {
     struct api_request *r = binding_request_new(operation, 0, spec);
-    bool existed = exchange_has_binding(broker_of(command), spec);
+    bool existed = exchange_has_binding(command_broker(command), spec);
     unsigned code = FAILURE_NO_MEMORY;
     if (r != NULL) {
         r->key = has_all_permissions(command) ? KEY_NONE : command->caller->number;
-        code = exchange_execute(broker_of(command), r);
+        code = exchange_execute(command_broker(command), r);
         rpc_free(&r->rpc);
     }
     if (code != 0) {

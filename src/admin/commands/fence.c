@@ -54,7 +54,7 @@ put_keys(struct json_writer *w, const struct state *s, const struct fence_group 
 static void
 put_links(struct json_writer *w, const struct command *command, const struct queue *q)
 {
-    const struct queue *to = queue_dead_target(replica_state(command->node->replica), q);
+    const struct queue *to = queue_dead_target(command_state(command), q);
     json_put_u64(w, "subscriptions", q->topic != NULL ? q->topic->subscription_count : 0);
     json_put_string(w, "dead_letter_queue", to != NULL ? to->name : "");
 }
@@ -103,7 +103,7 @@ reply(struct command *command,
         put_links(&w, command, q);
     put_members(&w, command, group);
     if (has_keys)
-        put_keys(&w, replica_state(command->node->replica), group);
+        put_keys(&w, command_state(command), group);
     json_object_end(&w);
     bytes_put_text(&command->text, phase);
     command_reply(command);
@@ -194,7 +194,7 @@ would_age(const struct state *s, const struct fence_group *group)
 static bool
 plan(struct command *command, const struct queue *q, struct fence_group *ret_group)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     struct fence_obstacle obstacle = fence_plan(s, q, ret_group);
     if (obstacle.kind == OBSTACLE_NONE && !would_age(s, ret_group))
         return true;
@@ -254,8 +254,8 @@ advance(struct command *command,
         struct queue_fence fence,
         struct fence_group *group)
 {
-    struct broker *b = replica_broker(command->node->replica);
-    const struct state *s = replica_state(command->node->replica);
+    struct broker *b = command_broker(command);
+    const struct state *s = command_state(command);
     const char *error = NULL;
     bool needs_plan = fence.phase == FENCE_DRAINING || fence.phase == FENCE_CLOSED;
     if (q->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, &fence.move) != 0)
@@ -310,7 +310,7 @@ read_fence(struct command *command, struct queue_fence *ret_fence)
 static void
 run(struct command *command, struct fence_group *group)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     struct slice name = slice_from_text(command->args[0]);
     const struct queue *q = state_queue_by_name(s, name);
     bool is_plan = strcmp(command->args[1], "plan") == 0;

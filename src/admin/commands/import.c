@@ -58,9 +58,8 @@ handle_import_begin(struct command *command)
     unsigned code = FAILURE_ARGUMENT;
     if ((!has_move || command_read_id(command->args[1], &move)) &&
         base64_decode(slice_from_text(command->args[0]), &header) == ST_OK)
-        code = broker_import_begin(replica_broker(command->node->replica),
-                                   slice_of(header.data, header.size), has_move ? &move : NULL,
-                                   &progress);
+        code = broker_import_begin(command_broker(command), slice_of(header.data, header.size),
+                                   has_move ? &move : NULL, &progress);
     bytes_fini(&header);
     reply(command, code, &progress);
 }
@@ -74,8 +73,7 @@ handle_import_write(struct command *command)
     unsigned code = FAILURE_ARGUMENT;
     if (command_read_id(command->args[0], &id) &&
         base64_decode(slice_from_text(command->args[2]), &data) == ST_OK)
-        code = broker_import_write(replica_broker(command->node->replica), &id,
-                                   command_integer(command->args[1]),
+        code = broker_import_write(command_broker(command), &id, command_integer(command->args[1]),
                                    slice_of(data.data, data.size), &progress);
     bytes_fini(&data);
     reply(command, code, &progress);
@@ -88,7 +86,7 @@ handle_import_finish(struct command *command)
     struct uuid id;
     unsigned code = FAILURE_ARGUMENT;
     if (command_read_id(command->args[0], &id))
-        code = broker_import_finish(replica_broker(command->node->replica), &id,
-                                    command_integer(command->args[1]), &progress);
+        code = broker_import_finish(command_broker(command), &id, command_integer(command->args[1]),
+                                    &progress);
     reply(command, code, &progress);
 }

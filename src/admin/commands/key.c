@@ -28,7 +28,7 @@
 static uint64_t
 wall_ms(const struct command *command)
 {
-    const struct broker *b = replica_broker(command->node->replica);
+    const struct broker *b = command_broker(command);
     return broker_is_leading(b) ? broker_access_time_ms(b) : node_wall_ms();
 }
 
@@ -38,7 +38,7 @@ put_key(const struct command *command, struct json_writer *w, const struct recor
 {
     json_put_text(w, "id", key->id);
     json_put_text(w, "allow", key->rules);
-    if (key->until_ms > broker_cluster_time_ms(replica_broker(command->node->replica)))
+    if (key->until_ms > command_now_ms(command))
         json_put_u64(w, "old_secret_until_ms", key->until_ms);
     json_put_u64(w, "created_ms", key->created_ms);
     if (key->used_ms != 0)
@@ -144,12 +144,12 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     uint64_t batch = 0;
     auth_make_password(secret);
     key->secrets[0] = slice_from_text(secret);
-    enum status st = broker_set_access(replica_broker(command->node->replica), key, &batch);
+    enum status st = broker_set_access(command_broker(command), key, &batch);
     if (st == ST_OK) {
         struct json_writer w = command_begin_json(command);
-        put_key(command, &w, &access_find(replica_state(command->node->replica), key->id)->fields);
+        put_key(command, &w, &access_find(command_state(command), key->id)->fields);
         json_put_string(&w, "secret", secret);
-        key_quotas_summarize(&w, tenant_find(replica_state(command->node->replica), key->id));
+        key_quotas_summarize(&w, tenant_find(command_state(command), key->id));
         json_object_end(&w);
         print_notes(command, key);
         bytes_printf(&command->text,
@@ -193,7 +193,7 @@ check_dependents(struct command *command, struct slice id, const struct slice *r
 void
 handle_key_create(struct command *command)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     struct access_key rules;
     const char *error = NULL;
     struct record_access key = {.id = slice_from_text(command->args[0]),
@@ -219,7 +219,7 @@ handle_key_create(struct command *command)
 static const struct record_access *
 find_key(struct command *command, const char *id)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct stored_access *stored = access_find(s, slice_from_text(id));
     if (stored == NULL)
         command_fail(command, EXIT_NOT_FOUND, "there is no key '%s'", id);
@@ -243,7 +243,7 @@ describe_key(struct command *command, const struct record_access *key)
     print_time(command,
                access_has_expired(key, wall_ms(command)) ? "\nEXPIRED    " : "\nexpires    ",
                key->expires_ms);
-    key_quotas_show(command, &w, tenant_find(replica_state(command->node->replica), key->id));
+    key_quotas_show(command, &w, tenant_find(command_state(command), key->id));
     if (command->context != NULL) {
         key_change_put(command->context, &w);
         key_change_print(command->context, &command->text);
@@ -311,7 +311,7 @@ handle_key_set(struct command *command)
     bool disables = command->options.expires != NULL && access_has_expired(&key, wall_ms(command));
     if (!check_dependents(command, key.id, disables ? NULL : &key.rules))
         return;
-    enum status st = broker_set_access(replica_broker(command->node->replica), &key, &batch);
+    enum status st = broker_set_access(command_broker(command), &key, &batch);
     if (st == ST_OK)
         key_change_finish(command, reply_set_cb);
     else
@@ -335,8 +335,7 @@ handle_key_rotate(struct command *command)
         bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
     } else if (o->keep_secs > 0) {
         key.secrets[1] = old->secrets[0];
-        key.until_ms =
-            broker_cluster_time_ms(replica_broker(command->node->replica)) + o->keep_secs * 1000ull;
+        key.until_ms = command_now_ms(command) + o->keep_secs * 1000ull;
         bytes_printf(&text, "The old secret remains valid for %u s.\n", (unsigned)o->keep_secs);
     } else {
         bytes_put_text(&text, "The old secret is no longer valid.\n");
@@ -375,7 +374,7 @@ handle_key_delete(struct command *command)
     if ((!command->options.is_unbind && find_key(command, command->args[0]) == NULL) ||
         !check_dependents(command, id, NULL))
         return;
-    enum status st = broker_delete_access(replica_broker(command->node->replica), id, &batch);
+    enum status st = broker_delete_access(command_broker(command), id, &batch);
     if (st == ST_OK || st == ST_NOTFOUND)
         key_change_finish(command, st == ST_OK ? reply_deleted_cb : reply_missing_cb);
     else
@@ -388,8 +387,8 @@ handle_key_export(struct command *command)
     const struct record_access *key = find_key(command, command->args[0]);
     if (key == NULL)
         return;
-    broker_audit_key_export(replica_broker(command->node->replica), key->id);
-    uint32_t version = broker_format_version(replica_broker(command->node->replica));
+    broker_audit_key_export(command_broker(command), key->id);
+    uint32_t version = broker_format_version(command_broker(command));
     struct bytes encoded = {.is_secret = true, .version = (uint8_t)version};
     struct bytes text = {.is_secret = true};
     bytes_put_u8(&encoded, encoded.version);
@@ -471,7 +470,7 @@ handle_key_self(struct command *command)
         return;
     }
     const struct stored_access *stored =
-        access_find_number(replica_state(command->node->replica), command->caller->number);
+        access_find_number(command_state(command), command->caller->number);
     if (stored == NULL) {
         command_refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
         return;

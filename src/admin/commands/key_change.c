@@ -23,12 +23,6 @@ struct key_change {
     struct grants_search search;
 };
 
-static struct broker *
-broker_of(const struct command *command)
-{
-    return replica_broker(command->node->replica);
-}
-
 static void
 begin(struct key_change *c,
       const struct command *command,
@@ -36,7 +30,7 @@ begin(struct key_change *c,
       const struct slice *rules)
 {
     const struct options *o = &command->options;
-    const struct stored_access *old = access_find(replica_state(command->node->replica), id);
+    const struct stored_access *old = access_find(command_state(command), id);
     struct record_access key = {.id = id, .rules = slice_from_text("")};
     struct grants_search *search = &c->search;
     memset(c, 0, sizeof *c);
@@ -70,7 +64,7 @@ key_change_prepare(struct command *command, struct slice id, const struct slice 
     struct key_change *c = command->context;
     if (!c->is_preparing)
         begin(c, command, id, rules);
-    if (c->is_preparing && !grants_search_step(broker_of(command), &c->search))
+    if (c->is_preparing && !grants_search_step(command_broker(command), &c->search))
         return NULL;
     c->is_preparing = false;
     return c;
@@ -115,7 +109,7 @@ key_change_search_again(struct command *command)
     if (c->search.next == 0 && c->needs_choice)
         c->search.schedules = c->search.listed_count = 0; /* They are found again. */
     c->search.lists_rest = true;
-    c->is_relevant = !grants_search_step(broker_of(command), &c->search);
+    c->is_relevant = !grants_search_step(command_broker(command), &c->search);
     return !c->is_relevant;
 }
 

@@ -68,8 +68,7 @@ key_quotas_read(struct command *command, struct quotas *quotas)
 static void
 show_quota(struct command *command, struct json_writer *w, const struct tenant *t, enum quota_id id)
 {
-    bool is_known =
-        quota_usage_is_known(id, broker_is_leading(replica_broker(command->node->replica)));
+    bool is_known = quota_usage_is_known(id, broker_is_leading(command_broker(command)));
     uint64_t limit = quota_limit(&t->quotas, id);
     json_object_begin(w, quota_info(id)->name);
     quota_put_json(w, "limit", limit);
@@ -97,7 +96,7 @@ key_quotas_show(struct command *command, struct json_writer *w, const struct ten
     json_object_end(w);
     bytes_printf(&command->text,
                  "\n\nThe connections and rejections are those of node %" PRIu64 " only.", node);
-    if (!broker_is_leading(replica_broker(command->node->replica)))
+    if (!broker_is_leading(command_broker(command)))
         bytes_printf(&command->text,
                      "\nOnly the leader knows the other usage: run 'holdfastctl key show %s'.",
                      t->id);

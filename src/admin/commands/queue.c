@@ -41,7 +41,7 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
     static const char *const columns[STATS_COLUMNS] = {
         "messages",       "publishers",  "subscribers", "saved_sessions", "administrators",
         "unacknowledged", "dead_letter", "delayed",     "durable"};
-    broker_queue_live(replica_broker(command->node->replica), q, &live);
+    broker_queue_live(command_broker(command), q, &live);
     live.columns[STATS_DELAYED] -= live.retrying;
     json_put_string(w, "queue", q->name);
     declared_put_summary(w, q);
@@ -75,7 +75,7 @@ put_settings(struct json_writer *w, const struct command *command, const struct 
     json_object_begin(w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (setting_exists_for(kind, id))
-            command_put_setting(w, replica_state(command->node->replica), id, q->settings[id]);
+            command_put_setting(w, command_state(command), id, q->settings[id]);
     json_object_end(w);
 }
 
@@ -89,7 +89,7 @@ list_queue(struct page *p, const struct name_entry *e)
 {
     struct command *command = p->command;
     const struct queue *q = e->queue;
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     if (!caller_may_see(command, q) || !page_add(p, e->part))
         return;
     const struct forwarded_holder forwarded =
@@ -119,7 +119,7 @@ handle_queue_list(struct command *command)
 {
     struct queue_list list = {
         .page = {.command = command, .follows_topics = true, .rows_cb = list_queue}};
-    forwarded_tally_init(&list.tally, replica_state(command->node->replica), LIST_TALLY_STEPS);
+    forwarded_tally_init(&list.tally, command_state(command), LIST_TALLY_STEPS);
     bool is_written = page_write(&list.page, "queues");
     forwarded_tally_fini(&list.tally);
     if (!is_written)
@@ -136,14 +136,14 @@ static void
 describe_counts(struct command *command, const struct queue *q)
 {
     struct queue_live live;
-    broker_queue_live(replica_broker(command->node->replica), q, &live);
+    broker_queue_live(command_broker(command), q, &live);
     bytes_printf(&command->text,
                  "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
                  "bytes\nretrying %llu, delayed %llu, leased %llu, waiting polls %llu"
                  "\nresident %llu bytes, on disk %llu bytes, paged-out messages %llu, segments "
                  "%llu",
                  (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
-                 (unsigned long long)dead_letters_count(replica_state(command->node->replica), q),
+                 (unsigned long long)dead_letters_count(command_state(command), q),
                  (unsigned long long)q->counts.memory_bytes, (unsigned long long)live.retrying,
                  (unsigned long long)(live.columns[STATS_DELAYED] - live.retrying),
                  (unsigned long long)q->counts.leased, (unsigned long long)live.polls,
@@ -181,7 +181,7 @@ describe_setting(struct command *command,
                  uint64_t default_value,
                  const char **heading)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     char text[COMMAND_SETTING_BYTES];
     if (!setting_exists_for(command_kind_of(command, q), id))
         return;
@@ -276,7 +276,7 @@ handle_queue_pause_or_resume(struct command *command)
                        q->name, command->argv[1]);
         return;
     }
-    broker_pause_queue(replica_broker(command->node->replica), q, is_pause);
+    broker_pause_queue(command_broker(command), q, is_pause);
     struct json_writer w = command_begin_json(command);
     put_queue(&w, command, q);
     json_object_end(&w);
@@ -319,12 +319,11 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
     if ((topic == NULL || !caller_has(command, ACCESS_ADMIN, topic)) &&
         !caller_require(command, ACCESS_ADMIN, stored))
         return;
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct queue *dlq = dead_letters_queue(s, q);
     uint64_t messages = q->counts.messages + (dlq == NULL ? 0 : dlq->counts.messages);
     uint64_t lag = queue_lag(s, q);
-    enum status st = broker_delete_queue(replica_broker(command->node->replica),
-                                         slice_from_text(stored), &batch);
+    enum status st = broker_delete_queue(command_broker(command), slice_from_text(stored), &batch);
     if (st == ST_OK) {
         bytes_printf(&command->text, "%s %s is deleted", noun, name);
         command_put_deleted(command, messages, lag);

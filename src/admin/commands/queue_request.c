@@ -51,7 +51,7 @@ find_queue(struct command *command, size_t size)
 static bool
 admit_shared(struct command *command, const struct queue *q, struct request *r)
 {
-    const struct queue *dlq = dead_letters_shared_queue(replica_state(command->node->replica), q);
+    const struct queue *dlq = dead_letters_shared_queue(command_state(command), q);
     if (dlq == NULL || r->rpc.kind != RPC_ADMIN)
         return true;
     if (r->admin->command == ADMIN_HISTORY && !caller_has(command, permissions_for(r), dlq->name))
@@ -77,8 +77,7 @@ handle_admin_request(struct command *command)
     if (r->rpc.kind == RPC_ADMIN) /* See authz_allow_parked(). */
         r->admin->remote.credential = command->grant.credential;
     r->rpc.conn = command_wait_reply(command);
-    enum status st =
-        broker_admin_request(replica_broker(command->node->replica), slice_from_text(q->name), r);
+    enum status st = broker_admin_request(command_broker(command), slice_from_text(q->name), r);
     if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
 }
@@ -87,7 +86,7 @@ handle_admin_request(struct command *command)
 void
 handle_admin_events(struct command *command)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     struct request *r = parse(slice_from_text(command->args[0]));
     if (r == NULL) {
         command_fail_status(command, ST_NOMEM, "");

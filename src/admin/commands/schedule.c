@@ -27,12 +27,6 @@
 #define UPCOMING_DEFAULT 5
 #define EVERY_MAX_SECS   (UINT64_C(366) * 86400)
 
-static struct broker *
-broker_of(const struct command *command)
-{
-    return replica_broker(command->node->replica);
-}
-
 static struct slice
 name_of(const struct command *command)
 {
@@ -64,7 +58,7 @@ is_operator(const struct command *command)
 static bool
 is_revoked(const struct command *command, const struct schedule *x)
 {
-    return !schedules_allow_owner(broker_of(command), x->queue, x->fields.owner);
+    return !schedules_allow_owner(command_broker(command), x->queue, x->fields.owner);
 }
 
 static bool
@@ -96,11 +90,11 @@ find_target(struct command *command, uint8_t permissions)
 static const struct schedule *
 next_visible(const struct command *command, uint64_t after_queue)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct schedule *x = schedule_named(s, name_of(command), after_queue);
     while (x != NULL && !is_own(command, x) &&
            !caller_has(command, ACCESS_TO_SEE, x->queue->name)) {
-        work_charge(broker_of(command), WORK_DECISION_STEPS);
+        work_charge(command_broker(command), WORK_DECISION_STEPS);
         x = schedule_named(s, name_of(command), x->queue->number);
     }
     return x;
@@ -232,7 +226,7 @@ put_message(struct command *command, struct json_writer *w, const struct schedul
 static void
 put_local_time(struct command *command, const struct schedule_definition *d, uint64_t at_ms)
 {
-    struct broker *b = broker_of(command);
+    struct broker *b = command_broker(command);
     if (d->every_secs > 0 || slice_equal(d->zone, slice_from_text(OCCURRENCE_UTC)) ||
         !occurrence_has_zone(b, d))
         return;
@@ -252,7 +246,7 @@ put_upcoming(struct command *command,
              const struct schedule_fields *f,
              uint64_t from_ms)
 {
-    struct broker *b = broker_of(command);
+    struct broker *b = command_broker(command);
     uint64_t count =
         command->options.given[OPTION_COUNT] ? command->options.count : UPCOMING_DEFAULT;
     uint64_t at_ms = from_ms != 0            ? occurrence_after(b, f, from_ms)
@@ -340,7 +334,7 @@ read_attributes(struct command *command, struct schedule_definition *d)
     mem_free(command->context);
     command->context = json.data;
     d->attributes = slice_of(json.data, json.size);
-    work_charge(broker_of(command), json.size / 4 * WORK_VISIT_STEPS);
+    work_charge(command_broker(command), json.size / 4 * WORK_VISIT_STEPS);
     const char *reserved = schedule_message_reserved_attribute(d);
     if (!is_valid)
         command_fail(command, EXIT_USAGE, "%s", error);
@@ -387,7 +381,7 @@ check_cron(struct command *command, const struct schedule_definition *d)
     struct cron cron;
     if (d->every_secs == 0 && cron_parse(d->cron, &cron, &error) != ST_OK)
         command_fail(command, EXIT_USAGE, "%.*s", (int)error.size, (const char *)error.data);
-    else if (!occurrence_has_zone(broker_of(command), d))
+    else if (!occurrence_has_zone(command_broker(command), d))
         command_fail(command, EXIT_USAGE,
                      "unknown time zone '%.*s': use the name of a zone in the leader's tzdata, "
                      "such as Europe/Berlin or UTC",
@@ -404,7 +398,7 @@ static bool
 start_from_now(struct command *command, struct schedule_fields *f)
 {
     const struct schedule_definition *d = &f->definition;
-    struct broker *b = broker_of(command);
+    struct broker *b = command_broker(command);
     if (!check_cron(command, d))
         return false;
     f->progress.done_ms = schedules_now_ms(b, f);
@@ -441,7 +435,7 @@ store(struct command *command,
       enum event_action action,
       struct schedule_fields *f)
 {
-    struct broker *b = broker_of(command);
+    struct broker *b = command_broker(command);
     f->progress.failure = 0;
     unsigned code =
         schedule_is_valid(RECORD_SCHEDULE_SET, f) ? schedules_admit(b, q, f) : FAILURE_ARGUMENT;
@@ -465,7 +459,7 @@ define(struct command *command,
     if (old != NULL)
         f.progress = old->fields.progress;
     if (old == NULL || !has_same_timing(d, &old->fields.definition)) {
-        f.progress.next_ms = broker_cluster_time_ms(broker_of(command));
+        f.progress.next_ms = command_now_ms(command);
         if (!start_from_now(command, &f))
             return false;
     }
@@ -520,8 +514,7 @@ read_new(struct command *command, struct schedule_definition *ret_definition)
 bool
 command_check_timing(struct command *command, const struct schedule_definition *d)
 {
-    struct schedule_fields f = {.definition = *d,
-                                .progress.next_ms = broker_cluster_time_ms(broker_of(command))};
+    struct schedule_fields f = {.definition = *d, .progress.next_ms = command_now_ms(command)};
     return start_from_now(command, &f);
 }
 
@@ -604,7 +597,7 @@ handle_schedule_pause(struct command *command)
     f.progress.is_paused = true;
     f.progress.failure = 0;
     if (!x->fields.progress.is_paused)
-        schedules_change(broker_of(command), q, EVENT_SCHEDULE_PAUSE, &f);
+        schedules_change(command_broker(command), q, EVENT_SCHEDULE_PAUSE, &f);
     reply(command, q);
 }
 
@@ -634,7 +627,7 @@ handle_schedule_run(struct command *command)
     if (x == NULL || !require_publish(command, x->queue->name))
         return;
     const struct queue *q = x->queue;
-    unsigned code = schedules_run_now(broker_of(command), x, caller_id(command));
+    unsigned code = schedules_run_now(command_broker(command), x, caller_id(command));
     if (code != 0) {
         command_fail_code(command, code);
         return;
@@ -651,7 +644,7 @@ handle_schedule_delete(struct command *command)
         return;
     bytes_printf(&command->json, "{\"deleted\":\"%s\"}", command->args[0]);
     bytes_printf(&command->text, "schedule %s of %s is deleted", command->args[0], x->queue->name);
-    schedules_change(broker_of(command), x->queue, EVENT_SCHEDULE_DELETE, &x->fields);
+    schedules_change(command_broker(command), x->queue, EVENT_SCHEDULE_DELETE, &x->fields);
     command_reply(command);
 }
 
@@ -674,7 +667,7 @@ list_of_queue(struct page *p, const struct name_entry *e)
     bool sees_all = caller_has(p->command, ACCESS_TO_SEE, e->queue->name);
     const struct schedule *x = schedule_after(e->queue, p->listed_part);
     for (; x != NULL && !p->has_more; x = schedule_after(e->queue, x->number)) {
-        work_charge(broker_of(p->command), WORK_DECISION_STEPS);
+        work_charge(command_broker(p->command), WORK_DECISION_STEPS);
         if (!sees_all && !is_own(p->command, x)) {
             page_skip(p, x->number);
         } else if (page_add(p, x->number)) {

@@ -16,12 +16,6 @@
 #define FIRST_POLLER_PART (UINT64_C(1) << 63)
 
 static uint64_t
-now_ms(const struct command *command)
-{
-    return broker_cluster_time_ms(replica_broker(command->node->replica));
-}
-
-static uint64_t
 part_of(const struct consumer_row *row)
 {
     return row->session != NULL ? row->session->number : FIRST_POLLER_PART + row->poller->number;
@@ -37,10 +31,10 @@ static void
 put_row(struct page *p, const struct queue *q, const struct consumer_row *row)
 {
     struct bytes *text = &p->command->text;
-    work_charge(replica_broker(p->command->node->replica), WORK_VISIT_STEPS);
+    work_charge(command_broker(p->command), WORK_VISIT_STEPS);
     if (!page_add(p, part_of(row)))
         return;
-    consumer_put(&p->w, row, now_ms(p->command));
+    consumer_put(&p->w, row, command_now_ms(p->command));
     bytes_printf(text, "%s%s: %s", text->size > 0 ? "\n" : "", q->name, consumer_protocol(row));
     if (row->session != NULL)
         bytes_printf(text, " consumer %llu", (unsigned long long)row->session->number);
@@ -63,8 +57,8 @@ list_of_queue(struct page *p, const struct name_entry *e)
     }
     if (p->has_more)
         return;
-    struct poller_rows pollers = consumer_find_pollers(q, now_ms(p->command));
-    work_charge(replica_broker(p->command->node->replica),
+    struct poller_rows pollers = consumer_find_pollers(q, command_now_ms(p->command));
+    work_charge(command_broker(p->command),
                 WORK_VISIT_STEPS * (q->counts.leased - pollers.unattributed));
     if (pollers.count > 0)
         qsort(pollers.rows, pollers.count, sizeof *pollers.rows, compare_parts_cb);
@@ -89,8 +83,8 @@ handle_consumer_end(struct command *command)
         return;
     const struct session *x = queue_session_by_number(q, number);
     uint32_t unacked = x == NULL ? 0 : x->unacked_count;
-    enum status st = broker_end_session(replica_broker(command->node->replica),
-                                        slice_from_text(q->name), number, &batch);
+    enum status st =
+        broker_end_session(command_broker(command), slice_from_text(q->name), number, &batch);
     if (st != ST_OK) {
         command_fail_status(command, st, "there is no such consumer");
         return;

@@ -116,8 +116,7 @@ command_read_target(struct command *command, const char *name, uint64_t *ret_num
 static uint64_t
 compared_target(const struct command *command, const char *name)
 {
-    const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica), slice_from_text(name));
+    const struct queue *q = state_queue_by_name(command_state(command), slice_from_text(name));
     return name[0] == '\0' ? 0 : q != NULL ? q->number : UINT64_MAX;
 }
 
@@ -420,13 +419,13 @@ describe(struct command *command,
          const struct record_settings_set *set,
          const struct subscription_change *change)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     struct queue_live live = {.tasks = 0};
     struct bytes notes = {0};
     char old[COMMAND_SETTING_BYTES];
     char now[COMMAND_SETTING_BYTES];
     if (q != NULL)
-        broker_queue_live(replica_broker(command->node->replica), q, &live);
+        broker_queue_live(command_broker(command), q, &live);
     struct json_writer w = command_begin_json(command);
     if (change->sub != NULL) {
         json_put_string(&w, "subscription", subscription_queue_name(change->sub));
@@ -498,7 +497,7 @@ apply(struct command *command,
       const struct record_settings_set *set,
       const struct subscription_change *change)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     uint64_t batch = 0;
     describe(command, q, set, change);
     if (command->options.is_dry_run) {

@@ -25,18 +25,6 @@
  * it. */
 #define POLICY_TEXT_BYTES 4096
 
-static const struct state *
-state_of(const struct command *command)
-{
-    return replica_state(command->node->replica);
-}
-
-static struct broker *
-broker_of(const struct command *command)
-{
-    return replica_broker(command->node->replica);
-}
-
 static const char *
 topic_name_of(const struct subscription *sub)
 {
@@ -58,7 +46,8 @@ skip_hidden(const struct command *command, const struct subscription *sub)
 static const struct subscription *
 first_visible(const struct command *command, const char *queue)
 {
-    return skip_hidden(command, subscription_first_of(state_of(command), slice_from_text(queue)));
+    return skip_hidden(command,
+                       subscription_first_of(command_state(command), slice_from_text(queue)));
 }
 
 static const struct subscription *
@@ -71,7 +60,8 @@ next_visible(const struct command *command, const struct subscription *sub)
 static const struct subscription *
 find_pair(const struct command *command, const char *queue, const char *topic_name)
 {
-    const struct queue *topic = state_topic_by_name(state_of(command), slice_from_text(topic_name));
+    const struct queue *topic =
+        state_topic_by_name(command_state(command), slice_from_text(topic_name));
     return topic != NULL ? subscription_find(topic, slice_from_text(queue)) : NULL;
 }
 
@@ -342,7 +332,7 @@ put_row(const struct command *command, struct json_writer *w, const struct subsc
     subscription_put(w, sub, POLICY_LISTED_BYTES);
     if (sub->queue != NULL && caller_may_see(command, sub->queue)) {
         json_put_u64(w, "messages", sub->queue->counts.messages);
-        json_put_u64(w, "dead_letter", dead_letters_count(state_of(command), sub->queue));
+        json_put_u64(w, "dead_letter", dead_letters_count(command_state(command), sub->queue));
     }
     json_object_end(w);
 }
@@ -398,7 +388,7 @@ show_tasks(struct command *command,
            const struct queue *q,
            const struct subscription *only)
 {
-    bool is_today = q->daily_tasks.day == broker_cluster_time_ms(broker_of(command)) / DAY_MS;
+    bool is_today = q->daily_tasks.day == command_now_ms(command) / DAY_MS;
     uint32_t replays = is_today ? q->daily_tasks.replays : 0;
     uint32_t redrives = is_today ? q->daily_tasks.redrives : 0;
     json_put_u64(w, "replays_today", replays);
@@ -517,7 +507,7 @@ static const struct queue *
 find_bindable(struct command *command)
 {
     const char *name = command->args[0];
-    const struct queue *q = state_queue_by_name(state_of(command), slice_from_text(name));
+    const struct queue *q = state_queue_by_name(command_state(command), slice_from_text(name));
     if (!caller_require(command, ACCESS_TO_SET, name))
         return NULL;
     if (q == NULL || q->topic != NULL)
@@ -547,7 +537,7 @@ bind_queue(struct command *command, struct bytes *storage)
     if (topic == NULL || !command_read_subscription_options(command, &options, storage))
         return;
     unsigned code =
-        broker_bind(broker_of(command), topic, slice_from_text(q->name), &options, from_ms);
+        broker_bind(command_broker(command), topic, slice_from_text(q->name), &options, from_ms);
     if (code == FAILURE_RANGE) {
         command_refuse_range(command, topic, from_ms, 0);
     } else if (code == FAILURE_IS_EXCHANGE) {
@@ -572,7 +562,7 @@ handle_subscription_bind(struct command *command)
     const struct subscription *sub = find_pair(command, name, command->options.topic);
     struct bytes storage = {0};
     if (sub != NULL && caller_has(command, ACCESS_ANY, name)) {
-        grants_repeat_binding(broker_of(command), sub);
+        grants_repeat_binding(command_broker(command), sub);
         reply_already_bound(command, sub);
     } else {
         bind_queue(command, &storage);
@@ -595,7 +585,7 @@ handle_subscription_unbind(struct command *command)
                  name_plain_text(subscription_queue_name(sub)),
                  topic_is_exchange(sub->topic) ? "exchange" : "topic", topic_name_of(sub));
     command_put_deleted(command, 0, subscription_lag(sub));
-    broker_unbind(broker_of(command), sub);
+    broker_unbind(command_broker(command), sub);
     command_reply(command);
 }
 
@@ -633,7 +623,7 @@ handle_pause_or_resume(struct command *command)
                        command->argv[1]);
         return;
     }
-    broker_set_paused(broker_of(command), sub, is_pause);
+    broker_set_paused(command_broker(command), sub, is_pause);
     json_write_begin(&w, &command->json);
     put_row(command, &w, sub);
     bytes_printf(&command->text, "subscription %s is %s; its lag behind topic %s is %llu",

@@ -143,7 +143,7 @@ reply_with_tags(struct command *command, const struct queue *q)
 void
 handle_tag_or_untag(struct command *command)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     const struct queue *q = command_find(command, command_noun_kind(command), command->args[0]);
     struct bytes changes = {0};
     struct bytes map = {0};

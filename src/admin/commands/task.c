@@ -32,7 +32,7 @@ put_replay(struct command *command,
            const struct queue_task *task)
 {
     char from[COMMAND_TIME_BYTES], to[COMMAND_TIME_BYTES];
-    const struct queue *topic = state_queue(replica_state(command->node->replica), task->topic);
+    const struct queue *topic = state_queue(command_state(command), task->topic);
     struct bytes *text = &command->text;
     bool is_dry = task->kind == TASK_DRY_REPLAY;
     if (topic != NULL)
@@ -101,7 +101,7 @@ put_redrive_note(struct command *command,
                  const struct queue *q,
                  const struct queue_task *task)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     if (task_returns_forwarded(task) || dead_letters_report_left(s, q, w, "; ", &command->text))
         return;
     if (task->total == 0 && q->counts.messages > 0 && senders_have_dead_letters_for(s, q))
@@ -164,7 +164,7 @@ command_put_task(struct command *command,
         put_outcome(text, w, task);
     if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0))
         put_redrive_note(command, w, q, task);
-    const char *waits_for = broker_task_waits_for(replica_broker(command->node->replica), q, task);
+    const char *waits_for = broker_task_waits_for(command_broker(command), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);
         bytes_printf(text, ". It is waiting for %s", waits_for);
@@ -228,8 +228,7 @@ command_reply_start(struct command *command,
 static const struct queue *
 find_task(struct command *command, struct uuid *ret_id)
 {
-    struct name_walk walk = {.broker = replica_broker(command->node->replica),
-                             .index = NAMES_OF_TASK_QUEUES};
+    struct name_walk walk = {.broker = command_broker(command), .index = NAMES_OF_TASK_QUEUES};
     if (!command_read_id(command->args[0], ret_id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not a valid task id: see 'task list'",
                      command->args[0]);
@@ -260,8 +259,8 @@ handle_task_show(struct command *command)
 static void
 cancel_import(struct command *command, const struct queue *q, struct queue_task task)
 {
-    struct broker *b = replica_broker(command->node->replica);
-    const struct queue *owner = queue_of_dlq(replica_state(command->node->replica), q);
+    struct broker *b = command_broker(command);
+    const struct queue *owner = queue_of_dlq(command_state(command), q);
     const char *name = owner != NULL ? owner->name : q->name;
     struct json_writer w;
     uint64_t batch = 0;
@@ -288,7 +287,7 @@ handle_task_cancel(struct command *command)
         return;
     if (task_by_id(q, &id) == task_running(q, TASK_IMPORT))
         cancel_import(command, q, *task_by_id(q, &id));
-    else if (broker_cancel_task(replica_broker(command->node->replica), q, &id) == 0)
+    else if (broker_cancel_task(command_broker(command), q, &id) == 0)
         reply(command, q, task_by_id(q, &id));
     else
         command_fail(command, EXIT_REFUSED, "the task has already ended: %s",
@@ -309,7 +308,7 @@ static bool
 sees_subscription_of(const struct command *command, const char *name)
 {
     const struct subscription *sub =
-        subscription_first_of(replica_state(command->node->replica), slice_from_text(name));
+        subscription_first_of(command_state(command), slice_from_text(name));
     while (sub != NULL && !caller_may_see_subscription(command, sub))
         sub = subscription_next_of(sub);
     return sub != NULL;

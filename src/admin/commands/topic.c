@@ -14,12 +14,6 @@
 
 #include <string.h>
 
-static uint64_t
-now_ms(const struct command *command)
-{
-    return broker_cluster_time_ms(replica_broker(command->node->replica));
-}
-
 /* --- Topics --- */
 
 static uint64_t
@@ -36,7 +30,7 @@ put_topic(const struct command *command, struct json_writer *w, const struct que
     json_put_u64(w, "published", q->topic->end.sequence - 1);
     json_put_u64(w, "archive_messages", archived(q->topic));
     json_put_u64(w, "archive_bytes", topic_archive_bytes(q->topic));
-    json_put_u64(w, "archive_since_ms", topic_replayable_since_ms(q, now_ms(command)));
+    json_put_u64(w, "archive_since_ms", topic_replayable_since_ms(q, command_now_ms(command)));
 }
 
 void
@@ -87,7 +81,7 @@ put_unroutable(struct command *command, const char *stored, const char *shown, u
 static void
 put_builtin_exchanges(struct command *command)
 {
-    const struct unroutable_totals *t = broker_unroutable(replica_broker(command->node->replica));
+    const struct unroutable_totals *t = broker_unroutable(command_broker(command));
     put_unroutable(command, ALL_NAMES, "amq.default", t->without_queue);
     for (const struct unroutable_row *row = t->rows; row < t->rows + t->row_count; row++)
         put_unroutable(command, row->topic, name_plain_text(row->topic), row->messages);
@@ -137,16 +131,15 @@ command_refuse_range(struct command *command,
                      uint64_t to_ms)
 {
     char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
-    uint64_t start_ms =
-        broker_earliest_timestamp_ms(replica_broker(command->node->replica), from_ms);
-    const char *wrong = start_ms > now_ms(command)          ? "in the future"
+    uint64_t start_ms = broker_earliest_timestamp_ms(command_broker(command), from_ms);
+    const char *wrong = start_ms > command_now_ms(command)  ? "in the future"
                         : to_ms != 0 && to_ms < from_ms     ? "after its end"
                         : to_ms == from_ms                  ? "the same as its end"
                         : from_ms >= topic->topic->since_ms ? "more than archive-days ago"
                                                             : "before the start of the archive";
     command_time(from_ms, from);
     command_time(topic->topic->since_ms, since);
-    command_time(now_ms(command), now);
+    command_time(command_now_ms(command), now);
     command_refuse(command, FAILURE_RANGE,
                    "the range begins at %s, which is %s: topic %s has %llu message%s "
                    "from %s up to now, %s",
@@ -183,7 +176,7 @@ handle_replay_start(struct command *command)
         return;
     }
     spec.topic = sub->topic;
-    unsigned code = broker_start_task(replica_broker(command->node->replica), q, &spec);
+    unsigned code = broker_start_task(command_broker(command), q, &spec);
     if (code == FAILURE_RANGE)
         command_refuse_range(command, spec.topic, spec.from_ms, spec.before_ms);
     else

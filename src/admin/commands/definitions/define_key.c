@@ -52,7 +52,7 @@ rows_cb(struct page *p, const struct name_entry *e)
     if (!page_add(p, e->part))
         return;
     item_row_begin(p, "", key->id, !is_in_use(p->command, key->id));
-    json_put_bool(&p->w, "operator", is_operator(replica_broker(p->command->node->replica), key));
+    json_put_bool(&p->w, "operator", is_operator(command_broker(p->command), key));
     json_object_begin(&p->w, "definition");
     item_put_fields(&p->w, fields.list);
     if (key->quotas.explicit_mask != 0) {

@@ -76,7 +76,7 @@ use_declared_defaults(const struct command *command,
 static void
 get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
 {
-    const struct queue *owner = queue_of_dlq(replica_state(command->node->replica), q);
+    const struct queue *owner = queue_of_dlq(command_state(command), q);
     if (owner != NULL) {
         topics_dlq_defaults(q->tier, owner->settings, ret_values);
         return;
@@ -121,7 +121,7 @@ next_tag(struct reader *r, char ret_name[METADATA_NAME_BYTES + 1], struct slice 
 static void
 find_changed(const struct command *command, const struct queue *q, struct record_settings_set *set)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     enum queue_kind kind = command_kind_of(command, q);
     bool is_listed[SETTING_COUNT] = {false};
     uint64_t values[SETTING_COUNT];
@@ -150,7 +150,7 @@ put_settings(struct page *p, const struct queue *q)
         if (setting_is_unlimited(set.items[i].id, set.items[i].value))
             json_put_string(&p->w, setting_info(set.items[i].id)->name, SETTING_UNLIMITED);
         else
-            command_put_setting(&p->w, replica_state(p->command->node->replica), set.items[i].id,
+            command_put_setting(&p->w, command_state(p->command), set.items[i].id,
                                 set.items[i].value);
     json_object_end(&p->w);
 }
@@ -174,7 +174,7 @@ put_tags(struct json_writer *w, const struct queue *q)
 static bool
 is_dlq_listed(const struct command *command, const struct queue *q)
 {
-    const struct queue *owner = queue_of_dlq(replica_state(command->node->replica), q);
+    const struct queue *owner = queue_of_dlq(command_state(command), q);
     struct record_settings_set set = {.count = 0};
     struct reader r = reader_of(metadata_slice(q->metadata));
     char name[METADATA_NAME_BYTES + 1];

@@ -49,7 +49,7 @@ rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct schedule *x = schedule_after(e->queue, p->listed_part);
     for (; x != NULL && !p->has_more; x = schedule_after(e->queue, x->number)) {
-        work_charge(replica_broker(p->command->node->replica), WORK_DECISION_STEPS);
+        work_charge(command_broker(p->command), WORK_DECISION_STEPS);
         if (!caller_may_read_schedule(p->command, x) || e->queue->fence.phase == FENCE_MOVED)
             page_skip(p, x->number);
         else if (page_add(p, x->number))

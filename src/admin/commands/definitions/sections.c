@@ -103,8 +103,8 @@ run_item(const struct command *batch,
          struct json_writer *w)
 {
     struct item item = {
-        .broker = replica_broker(batch->node->replica),
-        .state = replica_state(batch->node->replica),
+        .broker = command_broker(batch),
+        .state = command_state(batch),
         .name = json_tree_get(request, "name")->text,
         .parent = json_tree_get(request, "parent")->text,
         .secret = json_tree_get(request, "secret")->text,
@@ -193,7 +193,7 @@ run_batch(struct command *command, const struct json_node *request)
         awaits_key = has_key && is_done &&
                      (!key_change_search_again(command) || key_change_has_unseen(command->context));
         if (awaits_key || (!is_done && !command->options.is_dry_run) ||
-            !work_may_continue(replica_broker(command->node->replica)))
+            !work_may_continue(command_broker(command)))
             break;
     }
     json_array_end(&w);
@@ -214,7 +214,7 @@ handle_definitions_batch(struct command *command)
     struct slice text = slice_from_text(command->args[0]);
     struct json_tree_error error;
     struct json_node request;
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     /* Even a large request leaves half a turn, so that prepare_key() advances. */
     work_charge(b, min_u64(BYTE_STEPS * text.size, WORK_TURN_STEPS / 2));
     if (json_tree_parse(text, BATCH_VALUES_MAX, &request, &error) != ST_OK)

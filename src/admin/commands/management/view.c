@@ -347,8 +347,8 @@ static void
 run(struct command *command, const struct route *routes)
 {
     struct view v = {.command = command,
-                     .state = replica_state(command->node->replica),
-                     .broker = replica_broker(command->node->replica),
+                     .state = command_state(command),
+                     .broker = command_broker(command),
                      .monitor = diagnostics_monitor(command->node),
                      .page_size = PAGE_SIZE_DEFAULT};
     struct slice target = slice_from_text(command->args[0]);

@@ -134,7 +134,7 @@ bool
 command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filter_storage *storage)
 {
     const char *filter = command->options.filter;
-    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    uint64_t now_ms = command_now_ms(command);
     const char *match = command->options.match;
     if (match != NULL && !read_condition(bulk->match.text, &bulk->match.text_size, match)) {
         command_fail(command, EXIT_USAGE, "--match takes at most %d bytes", LIMIT_MATCH_BYTES);
@@ -188,7 +188,7 @@ reply(struct command *command, const struct bulk_context *context)
         bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
                      (unsigned long long)context->lag);
     }
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct queue *q = state_queue_by_name(s, slice_from_text(context->queue));
     if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
@@ -227,15 +227,14 @@ step(struct command *command)
 {
     struct bulk_context *context = command->context;
     const struct queue *q =
-        state_queue_by_name(replica_state(command->node->replica), slice_from_text(context->queue));
+        state_queue_by_name(command_state(command), slice_from_text(context->queue));
     /* The queue can get another dead-letter queue between two steps. */
     if (q != NULL && context->bulk.states == BULK_STATE_DEAD &&
         !caller_require_shared(command, ACCESS_MANAGE, q))
         return;
     context->bulk.max = context->is_all ? 0 : context->left;
-    enum status st =
-        broker_bulk(replica_broker(command->node->replica), slice_from_text(context->queue),
-                    &context->bulk, context->is_dry, &context->result);
+    enum status st = broker_bulk(command_broker(command), slice_from_text(context->queue),
+                                 &context->bulk, context->is_dry, &context->result);
     if (!command_has_scanned(command, st, step))
         return;
     if (st == ST_DENIED) {
@@ -299,7 +298,7 @@ static void
 start_task(struct command *command, const struct queue *q, enum task_kind kind, struct bulk bulk)
 {
     const struct options *o = &command->options;
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     if (kind == TASK_REDRIVE && o->count > 0 &&
         !command_has_scanned(command, broker_prepare_redrive(b, q, bulk.is_forwarded), command_run))
         return;

@@ -30,7 +30,7 @@
 static bool
 admit(struct command *command, const struct queue *q, uint8_t permissions)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct queue *dlq = queue_dead_target(s, q);
     if (!caller_require_shared(command, permissions, q))
         return false;
@@ -48,7 +48,7 @@ admit(struct command *command, const struct queue *q, uint8_t permissions)
 static void
 redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     const struct task_spec spec = {
         .kind = TASK_REDRIVE, .credential = command->grant.credential, .max = 1, .only = m};
     /* Both a command that has read from the disk and a new task count against
@@ -68,7 +68,7 @@ admit_one(struct command *command, const struct queue *q, struct message *m)
     unsigned code = job_index_is_taken(q, m) ? FAILURE_JOB_TAKEN : trim_check_keeps(q->settings, q);
     if (code == 0 && !is_damaged && !is_in_flight)
         return true;
-    scan_release(replica_broker(command->node->replica), m);
+    scan_release(command_broker(command), m);
     if (code != 0)
         command_fail_code(command, code);
     else if (is_damaged)
@@ -91,7 +91,7 @@ redrive_one(struct command *command, const struct queue *q)
         command_fail(command, EXIT_USAGE, "'%s' is not a valid message id", command->args[0]);
         return;
     }
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     struct message *m = NULL;
     enum status st =
         scan_find(b, q, &id, FIND_DEAD | FIND_SHARED | (o->is_dry_run ? 0 : FIND_PAGE_IN), &m);
@@ -140,8 +140,7 @@ redrive_many(struct command *command, const struct queue *q)
     struct forwarded_scope scope;
     if (!command_find_forwarded(command, q, ACCESS_MANAGE, &scope))
         return;
-    bool is_task =
-        scope.holder != NULL || queue_dead_target(replica_state(command->node->replica), q) != NULL;
+    bool is_task = scope.holder != NULL || queue_dead_target(command_state(command), q) != NULL;
     if (is_task && o->count > TASK_STEP_MESSAGES)
         command_fail(command, EXIT_USAGE,
                      "--count must be at most %d for dead letters in another queue: use --all "
@@ -285,8 +284,7 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     if (context->is_forwarded)
         json_put_bool(&w, "forwarded", true);
     else
-        dead_letters_report_left(replica_state(command->node->replica), q, &w, "\n",
-                                 &command->text);
+        dead_letters_report_left(command_state(command), q, &w, "\n", &command->text);
     json_object_end(&w);
     command->then_cb = NULL;
     command_reply_query(command);
@@ -298,8 +296,8 @@ static void
 groups_step(struct command *command)
 {
     struct groups_context *context = command->context;
-    const struct state *s = replica_state(command->node->replica);
-    struct broker *b = replica_broker(command->node->replica);
+    const struct state *s = command_state(command);
+    struct broker *b = command_broker(command);
     const struct queue *q = state_queue(s, context->queue);
     struct scan_progress progress;
     if (q == NULL) {
@@ -348,8 +346,7 @@ handle_dlq_groups(struct command *command)
     q = context->is_forwarded ? scope.holder : q;
     context->queue = q->number;
     context->until_ms = node_now_ms() + GROUPS_SCAN_MS;
-    context->reasons.total = context->is_forwarded
-                                 ? q->counts.messages - q->counts.dead
-                                 : queue_dead_letters(replica_state(command->node->replica), q);
+    context->reasons.total = context->is_forwarded ? q->counts.messages - q->counts.dead
+                                                   : queue_dead_letters(command_state(command), q);
     groups_step(command);
 }

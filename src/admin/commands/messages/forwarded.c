@@ -110,7 +110,7 @@ fail_search(struct command *command, const struct queue *q, enum status st)
 static bool
 search_step(struct command *command, struct search *search, const struct queue *q)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     search->q = q;
     search->step_left = STEP_MESSAGES;
     for (; search->next < search->count; search->next++) {
@@ -179,7 +179,7 @@ command_find_forwarded(struct command *command,
                        uint8_t permissions,
                        struct forwarded_scope *ret)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     command->then_cb = NULL; /* An earlier step of the search may have set it. */
     *ret = (struct forwarded_scope){command_filters_origin(command) ? q : NULL, ""};
     if (ret->holder != NULL || (queue_dead_letters(s, q) > 0 && !forward_is_flowing(q)))
@@ -224,7 +224,7 @@ find_message(const struct command *command,
              unsigned flags,
              struct message **ret_message)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     struct forwarded_destinations to;
     forwarded_find_destinations(q->state, q, &to);
     enum status st = find_in(b, (struct forwarded_scope){q, ""}, id, flags, ret_message);
@@ -239,7 +239,7 @@ find_message(const struct command *command,
 static bool
 admit_return(struct command *command, struct message *m)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     const struct queue *origin = origin_queue(m);
     const char *obstacle = origin == NULL                ? "its origin no longer exists"
                            : m->is_damaged               ? "its body is corrupt"
@@ -281,7 +281,7 @@ reply_dry(struct command *command, const struct queue *holder, const struct queu
 void
 command_redrive_forwarded(struct command *command, const struct queue *q, const struct uuid *id)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     bool is_dry = command->options.is_dry_run;
     struct message *m = NULL;
     enum status st = find_message(command, q, id, is_dry ? 0 : FIND_PAGE_IN, &m);

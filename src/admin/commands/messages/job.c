@@ -105,7 +105,7 @@ handle_job_show(struct command *command)
                                          [JOB_DELAYED] = "delayed",
                                          [JOB_RETRYING] = "retrying",
                                          [JOB_IN_FLIGHT] = "in_flight"};
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     uint8_t stored[JOB_STORED_BYTES];
     struct slice job_id;
     struct message_outcome outcome;
@@ -139,7 +139,7 @@ is_application(const struct command *command, const struct queue *q)
 static void
 change_job(struct command *command, uint64_t at_ms)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     char text[FAILURE_TEXT_BYTES];
     uint8_t stored[JOB_STORED_BYTES];
     struct job_change change = {.at_ms = at_ms};
@@ -176,8 +176,7 @@ void
 handle_job_reschedule(struct command *command)
 {
     const struct options *o = &command->options;
-    uint64_t at_ms =
-        broker_cluster_time_ms(replica_broker(command->node->replica)) + 1000 * o->delay_secs;
+    uint64_t at_ms = command_now_ms(command) + 1000 * o->delay_secs;
     if (o->given[OPTION_AT] == o->given[OPTION_DELAY])
         command_fail(command, EXIT_USAGE, "job reschedule needs either --at or --delay");
     else if (o->at != NULL && calendar_parse(o->at, at_ms, &at_ms) != ST_OK)

@@ -180,7 +180,7 @@ read_message_id(struct command *command, struct uuid *ret_id)
 void
 handle_msg_history(struct command *command)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     struct uuid id;
     struct history_report history_report;
     if (!read_message_id(command, &id))
@@ -280,7 +280,7 @@ handle_msg_outcomes(struct command *command)
     command_time(outcomes_horizon_ms(q), time);
     bytes_printf(&command->text, "%sthe records reach back to %s",
                  has_more ? "older outcomes are not shown: " : "", time);
-    work_charge(replica_broker(command->node->replica), command->json.size);
+    work_charge(command_broker(command), command->json.size);
     command_reply_query(command);
 }
 
@@ -295,7 +295,7 @@ handle_msg_move(struct command *command)
 static void
 promote_one(struct command *command, const struct queue *q)
 {
-    struct broker *b = replica_broker(command->node->replica);
+    struct broker *b = command_broker(command);
     struct message *m = NULL;
     struct uuid id;
     if (!read_message_id(command, &id))

@@ -57,7 +57,7 @@ list_topic(struct page *p, const struct name_entry *e)
 static void
 put_lost(struct command *command, struct json_writer *w, struct segment_name name)
 {
-    const struct queue *q = state_queue(replica_state(command->node->replica), name.queue);
+    const struct queue *q = state_queue(command_state(command), name.queue);
     const struct archive_segment *s = q == NULL ? NULL : topic_segment_at(q->topic, name.id);
     char file[SEGMENT_FILE_BYTES];
     char first[COMMAND_TIME_BYTES];
@@ -150,7 +150,7 @@ drop(struct command *command,
                  is_dry ? "would drop" : "dropped", count, plural(count), name_plain_text(q->name),
                  messages, plural(messages), until);
     if (!is_dry)
-        broker_drop_segments(replica_broker(command->node->replica), q->number, count);
+        broker_drop_segments(command_broker(command), q->number, count);
     command_reply(command);
 }
 
@@ -163,7 +163,7 @@ handle_archive_drop(struct command *command)
                      "a segment file name is required, as shown by 'archive status'");
         return;
     }
-    const struct queue *q = state_queue(replica_state(command->node->replica), name.queue);
+    const struct queue *q = state_queue(command_state(command), name.queue);
     const struct archive_segment *s =
         q == NULL || q->topic == NULL ? NULL : topic_segment_at(q->topic, name.id);
     if (s == NULL || s->start.position != name.id)
@@ -341,8 +341,8 @@ read_scope(struct command *command, struct archive_scope *ret_scope)
         !command_read_time(command, o->to, &ret_scope->before_ms))
         return false;
     if (o->to == NULL || ret_scope->from_ms < ret_scope->before_ms) {
-        ret_scope->from_ms = broker_earliest_timestamp_ms(replica_broker(command->node->replica),
-                                                          ret_scope->from_ms);
+        ret_scope->from_ms =
+            broker_earliest_timestamp_ms(command_broker(command), ret_scope->from_ms);
         if (q != NULL)
             ret_scope->from_ms = import_earliest_archived_ms(q, ret_scope->from_ms);
         return true;

@@ -62,12 +62,12 @@ static void
 put_queues(struct command *command, struct json_writer *w, const struct state *s)
 {
     struct ranking ranking = {.max = RANKING_MAX};
-    uint64_t budget_bytes = broker_resident_budget(replica_broker(command->node->replica));
+    uint64_t budget_bytes = broker_resident_budget(command_broker(command));
     uint64_t resident_bytes = s->messages_bytes + s->shared_bytes;
     SUBSET_FOREACH (q, s, SUBSET_BACKLOGS)
         ranking_offer(&ranking, (struct ranked){.score = q->counts.segment_bytes, .item = q});
     /* The charge includes the visits of put_all_unreadable(). */
-    work_charge(replica_broker(command->node->replica), 2 * WORK_VISIT_STEPS * ranking.offered);
+    work_charge(command_broker(command), 2 * WORK_VISIT_STEPS * ranking.offered);
     json_array_begin(w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++)
         put_queue(&command->text, w, ranking.top[i].item);
@@ -98,7 +98,7 @@ put_unreadable(struct command *command,
                struct segment_name name,
                bool is_lost)
 {
-    const struct state *s = replica_state(command->node->replica);
+    const struct state *s = command_state(command);
     const struct backlog_segment *g = find_segment(s, name);
     char file[SEGMENT_FILE_BYTES];
     if (g == NULL)
