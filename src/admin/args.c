@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 bool
 command_read_id(const char *text, struct uuid *ret_id)
@@ -261,13 +260,20 @@ command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
     return true;
 }
 
-void
-command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
+struct value_text
+command_time(uint64_t ms)
 {
-    time_t secs = (time_t)(ms / 1000);
-    struct tm tm;
-    char text[COMMAND_TIME_BYTES];
-    if (gmtime_r(&secs, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
-        text[0] = '\0';
-    (void)snprintf(ret_text, COMMAND_TIME_BYTES, "%.24s.%03uZ", text, (unsigned)(ms % 1000));
+    struct calendar_time t = calendar_time_of(ms / 1000);
+    struct value_text time;
+    (void)snprintf(time.text, sizeof time.text, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", t.year,
+                   t.month, t.day, t.hour, t.minute, t.second, (unsigned)(ms % 1000));
+    return time;
+}
+
+struct value_text
+command_id(const struct uuid *id)
+{
+    struct value_text value = {""};
+    uuid_format(id, value.text);
+    return value;
 }

@@ -72,10 +72,15 @@ bool command_read_id(const char *text, struct uuid *ret_id);
  * leader, relative times use cluster time plus its offset. The result is 0 only if text is NULL. On
  * failure, sends an error reply, frees the command and returns false. */
 bool command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
-#define COMMAND_TIME_BYTES 32
+
+struct value_text {
+    char text[STORED_NAME_BYTES + 1];
+};
 
 /* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
-void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);
+struct value_text command_time(uint64_t ms);
+/* Formats a UUID. */
+struct value_text command_id(const struct uuid *id);
 
 /* If q is frozen (broker/admin/fence.h), sends an error reply, frees the command and returns
  * true. */

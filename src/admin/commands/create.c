@@ -314,15 +314,14 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
         compare_subscription(command, &w, q);
     for (uint32_t i = 0; i < set.count; i++) {
         enum setting_id id = set.items[i].id;
-        char actual[COMMAND_SETTING_BYTES];
         if (id == SETTING_DEAD_LETTER_QUEUE && set.items[i].value == q->settings[id] &&
             set.items[i].value != 0)
             grants_repeat_target(command_broker(command), q);
         if (set.items[i].value == q->settings[id])
             continue;
         command_put_setting(&w, s, id, q->settings[id]);
-        command_format_setting(s, id, q->settings[id], actual);
-        bytes_printf(&command->text, "\n%-28s remains %s", setting_info(id)->name, actual);
+        bytes_printf(&command->text, "\n%-28s remains %s", setting_info(id)->name,
+                     command_format_setting(s, id, q->settings[id]).text);
     }
     json_object_end(&w);
     json_object_end(&w);

@@ -321,12 +321,11 @@ put_setting(const struct command *command,
     struct setting_permission needed = command_setting_permission(command, q, id);
     uint64_t value = q->settings[id];
     const struct setting_info *info = setting_info(id);
-    char text[COMMAND_SETTING_BYTES];
-    command_format_setting(command_state(command), id, value, text);
+    struct value_text shown = command_format_setting(command_state(command), id, value);
     json_object_begin(w, NULL);
     json_put_string(w, "name", info->name);
     json_put_string(w, "help", info->help);
-    json_put_string(w, "text", text);
+    json_put_string(w, "text", shown.text);
     json_array_begin(w, "protocols");
     for (enum setting_protocol p = 0; p < SETTING_PROTOCOLS; p++)
         if (info->protocols >> p & 1)
@@ -334,12 +333,12 @@ put_setting(const struct command *command,
     json_array_end(w);
     json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
     if (id == SETTING_DEAD_LETTER_QUEUE) {
-        json_put_string(w, "value", text);
+        json_put_string(w, "value", shown.text);
     } else if (setting_rule(id) != NULL) {
-        json_put_string(w, "value", text);
+        json_put_string(w, "value", shown.text);
         json_put_string(w, "range", setting_rule(id));
     } else if (setting_value_name(id, value).size > 0) {
-        json_put_string(w, "value", text);
+        json_put_string(w, "value", shown.text);
         json_array_begin(w, "words");
         for (uint64_t word = info->min; word <= info->max; word++)
             json_put_text(w, NULL, setting_value_name(id, word));
@@ -390,9 +389,8 @@ static void
 print_setting(struct command *command, const struct queue *q, enum setting_id id)
 {
     const char *help = setting_info(id)->help;
-    char value[COMMAND_SETTING_BYTES];
-    command_format_setting(command_state(command), id, q->settings[id], value);
-    bytes_printf(&command->text, "\n  %s=%s", setting_info(id)->name, value);
+    bytes_printf(&command->text, "\n  %s=%s", setting_info(id)->name,
+                 command_format_setting(command_state(command), id, q->settings[id]).text);
     while (*help != '\0') {
         size_t size = strnlen(help, HELP_COLUMNS);
         while (help[size] != '\0' && help[size] != ' ' && size > 1)

@@ -18,14 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void
-put_id(struct json_writer *w, const char *name, const struct uuid *id)
-{
-    char text[UUID_TEXT_SIZE + 1] = "";
-    uuid_format(id, text);
-    json_put_string(w, name, text);
-}
-
 /* Lists the access keys that may publish to or consume from a member of the group. It omits the keys
  * that administer the whole cluster, because the target cluster has its own. */
 static void
@@ -93,11 +85,11 @@ reply(struct command *command,
     const char *phase = q == NULL ? "absent" : fence_phase_name(q->fence.phase);
     config_cluster_id(command->node->config, cluster.b);
     struct json_writer w = command_begin_json(command);
-    put_id(&w, "cluster", &cluster);
+    json_put_string(&w, "cluster", command_id(&cluster).text);
     json_put_string(&w, "phase", phase);
     if (q != NULL && q->fence.phase != FENCE_NONE) {
-        put_id(&w, "move", &q->fence.move);
-        put_id(&w, "target", &q->fence.target);
+        json_put_string(&w, "move", command_id(&q->fence.move).text);
+        json_put_string(&w, "target", command_id(&q->fence.target).text);
     }
     if (q != NULL)
         put_links(&w, command, q);

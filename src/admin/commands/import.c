@@ -12,7 +12,6 @@
 static void
 reply(struct command *command, unsigned code, struct import_progress *p)
 {
-    char id[UUID_TEXT_SIZE + 1] = "";
     if (code != 0) {
         bytes_fini(&p->notes);
         if (code == FAILURE_NO_TASK)
@@ -21,9 +20,8 @@ reply(struct command *command, unsigned code, struct import_progress *p)
             command_refuse(command, code, "%s", failure_text(code));
         return;
     }
-    uuid_format(&p->task, id);
     struct json_writer w = command_begin_json(command);
-    json_put_string(&w, "task", id);
+    json_put_string(&w, "task", command_id(&p->task).text);
     json_put_string(&w, "queue", p->queue->name);
     json_put_bool(&w, "finished", p->is_finished);
     json_put_u64(&w, "messages", p->messages);

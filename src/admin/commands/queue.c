@@ -182,23 +182,22 @@ describe_setting(struct command *command,
                  const char **heading)
 {
     const struct state *s = command_state(command);
-    char text[COMMAND_SETTING_BYTES];
     if (!setting_exists_for(command_kind_of(command, q), id))
         return;
     if (*heading != NULL)
         bytes_printf(&command->text, "\n\n%s:", *heading);
     *heading = NULL;
-    command_format_setting(s, id, q->settings[id], text);
+    struct value_text value = command_format_setting(s, id, q->settings[id]);
     bytes_printf(&command->text, "\n  %-28s %s", setting_info(id)->name,
-                 text[0] != '\0' ? text : "-");
+                 value.text[0] != '\0' ? value.text : "-");
     if (q->settings[id] == default_value)
         return;
-    if (text[0] == '\0') {
+    if (value.text[0] == '\0') {
         bytes_put_text(&command->text, " (the queue was deleted)");
         return;
     }
-    command_format_setting(s, id, default_value, text);
-    bytes_printf(&command->text, " (default %s)", text[0] != '\0' ? text : "none");
+    value = command_format_setting(s, id, default_value);
+    bytes_printf(&command->text, " (default %s)", value.text[0] != '\0' ? value.text : "none");
 }
 
 /* Lists the settings that differ from their defaults, and then the others by group. Omits the

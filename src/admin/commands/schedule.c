@@ -161,10 +161,8 @@ put_summary(struct json_writer *w, const struct schedule *x)
     if (!p->is_paused && p->next_ms != SCHEDULE_NEVER_MS)
         json_put_u64(w, "next_ms", p->next_ms);
     if (p->published > 0) {
-        char id[UUID_TEXT_SIZE + 1] = "";
-        uuid_format(&p->last_id, id);
         json_put_u64(w, "last_ms", uuid7_ms(&p->last_id));
-        json_put_string(w, "last_id", id);
+        json_put_string(w, "last_id", command_id(&p->last_id).text);
     }
     json_put_u64(w, "published", p->published);
     json_put_u64(w, "skipped", p->skipped);
@@ -190,7 +188,6 @@ describe(struct bytes *out, const struct schedule *x)
 {
     const struct schedule_definition *d = &x->fields.definition;
     const struct schedule_progress *p = &x->fields.progress;
-    char last[UUID_TEXT_SIZE + 1] = "";
     bytes_printf(out, "schedule %.*s of %s is %s", (int)x->fields.name.size,
                  (const char *)x->fields.name.data, x->queue->name, state_name(p));
     if (p->failure != 0)
@@ -202,9 +199,7 @@ describe(struct bytes *out, const struct schedule *x)
     put_line(out, "overlap", slice_from_text(d->skips_overlap ? "skip" : "allow"));
     put_line(out, "owner", x->fields.owner);
     bytes_printf(out, "\npublished  %" PRIu64 "\nskipped    %" PRIu64, p->published, p->skipped);
-    if (p->published > 0)
-        uuid_format(&p->last_id, last);
-    put_line(out, "last id", slice_from_text(last));
+    put_line(out, "last id", slice_from_text(p->published > 0 ? command_id(&p->last_id).text : ""));
 }
 
 static void
@@ -254,10 +249,9 @@ put_upcoming(struct command *command,
                                              : f->progress.next_ms;
     json_array_begin(w, "upcoming");
     for (uint64_t i = 1; at_ms != SCHEDULE_NEVER_MS; i++) {
-        char text[COMMAND_TIME_BYTES];
-        command_time(at_ms, text);
-        json_put_string(w, NULL, text);
-        put_line(&command->text, i == 1 ? "next" : "", slice_from_text(text));
+        struct value_text time = command_time(at_ms);
+        json_put_string(w, NULL, time.text);
+        put_line(&command->text, i == 1 ? "next" : "", slice_from_text(time.text));
         put_local_time(command, &f->definition, at_ms);
         if (i == count || !work_may_continue(b))
             break;

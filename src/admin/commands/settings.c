@@ -23,27 +23,26 @@
 #include <stdio.h>
 #include <string.h>
 
-void
-command_format_setting(const struct state *s,
-                       enum setting_id id,
-                       uint64_t value,
-                       char ret_text[COMMAND_SETTING_BYTES])
+struct value_text
+command_format_setting(const struct state *s, enum setting_id id, uint64_t value)
 {
+    struct value_text shown;
     struct slice word = setting_value_name(id, value);
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         const struct queue *q = state_queue(s, value);
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s", q == NULL ? "" : q->name);
+        (void)snprintf(shown.text, sizeof shown.text, "%s", q == NULL ? "" : q->name);
     } else if (setting_is_unlimited(id, value)) {
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, SETTING_UNLIMITED);
+        (void)snprintf(shown.text, sizeof shown.text, SETTING_UNLIMITED);
     } else if (setting_is_rate(id)) {
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.32s", rate_format(value).text);
+        (void)snprintf(shown.text, sizeof shown.text, "%.32s", rate_format(value).text);
     } else if (word.size > 0) {
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.*s", (int)word.size,
+        (void)snprintf(shown.text, sizeof shown.text, "%.*s", (int)word.size,
                        (const char *)word.data);
     } else {
-        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s",
+        (void)snprintf(shown.text, sizeof shown.text, "%s",
                        quantity_format(value, quantity_unit_of(setting_info(id)->name)).text);
     }
+    return shown;
 }
 
 void
@@ -52,11 +51,9 @@ command_put_setting(struct json_writer *w,
                     enum setting_id id,
                     uint64_t value)
 {
-    char text[COMMAND_SETTING_BYTES];
-    command_format_setting(s, id, value, text);
     if (id == SETTING_DEAD_LETTER_QUEUE || setting_is_rate(id) ||
         setting_value_name(id, value).size > 0)
-        json_put_string(w, setting_info(id)->name, text);
+        json_put_string(w, setting_info(id)->name, command_format_setting(s, id, value).text);
     else
         json_put_u64(w, setting_info(id)->name, value);
 }
@@ -422,8 +419,6 @@ describe(struct command *command,
     const struct state *s = command_state(command);
     struct queue_live live = {.tasks = 0};
     struct bytes notes = {0};
-    char old[COMMAND_SETTING_BYTES];
-    char now[COMMAND_SETTING_BYTES];
     if (q != NULL)
         broker_queue_live(command_broker(command), q, &live);
     struct json_writer w = command_begin_json(command);
@@ -442,12 +437,12 @@ describe(struct command *command,
     json_object_begin(&w, "before");
     for (uint32_t i = 0; i < set->count; i++) {
         enum setting_id id = set->items[i].id;
-        command_format_setting(s, id, q->settings[id], old);
-        command_format_setting(s, id, set->items[i].value, now);
+        struct value_text old = command_format_setting(s, id, q->settings[id]);
+        struct value_text now = command_format_setting(s, id, set->items[i].value);
         command_put_setting(&w, s, id, q->settings[id]);
         bytes_printf(&command->text, "%s%-28s %s, was %s", command->text.size > 0 ? "\n" : "",
-                     setting_info(id)->name, now[0] != '\0' ? now : "-",
-                     old[0] != '\0' ? old : "-");
+                     setting_info(id)->name, now.text[0] != '\0' ? now.text : "-",
+                     old.text[0] != '\0' ? old.text : "-");
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);

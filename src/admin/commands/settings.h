@@ -63,15 +63,10 @@ command_deletion_warning(const struct state *s, const struct queue *q, const uin
 /* Works like command_deletion_warning() for new options of a subscription. */
 const char *command_filter_warning(const struct subscription *sub,
                                    const struct subscription_options *options);
-#define COMMAND_SETTING_BYTES (STORED_NAME_BYTES + 1)
-
 /* Formats a setting's value as a keyword, a number or a queue name. For
  * dead-letter-queue, an empty string means that dead letters stay in their own
  * queue. */
-void command_format_setting(const struct state *s,
-                            enum setting_id id,
-                            uint64_t value,
-                            char ret_text[COMMAND_SETTING_BYTES]);
+struct value_text command_format_setting(const struct state *s, enum setting_id id, uint64_t value);
 /* Writes a setting as a member of a JSON object. */
 void command_put_setting(struct json_writer *w,
                          const struct state *s,

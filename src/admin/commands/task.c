@@ -31,14 +31,11 @@ put_replay(struct command *command,
            const struct queue *q,
            const struct queue_task *task)
 {
-    char from[COMMAND_TIME_BYTES], to[COMMAND_TIME_BYTES];
     const struct queue *topic = state_queue(command_state(command), task->topic);
     struct bytes *text = &command->text;
     bool is_dry = task->kind == TASK_DRY_REPLAY;
     if (topic != NULL)
         json_put_string(w, "topic", name_plain_text(topic->name));
-    command_time(task->from_ms, from);
-    command_time(task->before_ms, to);
     json_put_u64(w, "from_ms", task->from_ms);
     json_put_u64(w, "to_ms", task->before_ms);
     const uint8_t needed = ACCESS_TO_READ | ACCESS_ADMIN;
@@ -49,7 +46,8 @@ put_replay(struct command *command,
         bytes_printf(text, " of at most %llu", (unsigned long long)task->total);
     bytes_printf(text, " message%s %sreplayed to %s, from %s to %s",
                  plural(task->state == TASK_FINISHED ? task->moved : task->total),
-                 is_dry ? "would be " : "", q->name, from, to);
+                 is_dry ? "would be " : "", q->name, command_time(task->from_ms).text,
+                 command_time(task->before_ms).text);
     if (!is_dry || task->state != TASK_FINISHED)
         return;
     json_put_u64(w, "estimate_ms", estimate_ms(task));
@@ -119,10 +117,9 @@ command_put_task(struct command *command,
                  const struct queue_task *task)
 {
     struct bytes *text = &command->text;
-    char id[UUID_TEXT_SIZE + 1] = "";
-    uuid_format(&task->id, id);
+    struct value_text id = command_id(&task->id);
     json_object_begin(w, key);
-    json_put_string(w, "task", id);
+    json_put_string(w, "task", id.text);
     json_put_string(w, "queue", q->name);
     json_put_string(w, "kind", task_kind_name(task->kind));
     json_put_string(w, "state", task_state_name(task->state));
@@ -146,7 +143,7 @@ command_put_task(struct command *command,
         json_put_string(w, "to", task->target_name);
     if (task->state == TASK_FAILED)
         json_put_string(w, "failure", failure_text(task->failure));
-    bytes_printf(text, "%stask %s %s: %llu", text->size > 0 ? "\n" : "", id,
+    bytes_printf(text, "%stask %s %s: %llu", text->size > 0 ? "\n" : "", id.text,
                  task_state_name(task->state), (unsigned long long)task->moved);
     if (task_is_replay(task->kind))
         put_replay(command, w, q, task);

@@ -37,8 +37,6 @@ void
 command_show_topic(struct command *command, struct json_writer *w, const struct queue *q)
 {
     const struct topic *t = q->topic;
-    char since[COMMAND_TIME_BYTES];
-    command_time(t->since_ms, since);
     put_topic(command, w, q);
     if (topic_is_exchange(q))
         bytes_printf(&command->text,
@@ -51,7 +49,7 @@ command_show_topic(struct command *command, struct json_writer *w, const struct 
                      "\narchive: %llu message%s, %llu bytes, all since %s",
                      (unsigned long long)t->end.sequence - 1, t->subscription_count,
                      (unsigned long long)archived(t), plural(archived(t)),
-                     (unsigned long long)topic_archive_bytes(t), since);
+                     (unsigned long long)topic_archive_bytes(t), command_time(t->since_ms).text);
     command_show_subscribers(command, w, q);
 }
 
@@ -130,22 +128,19 @@ command_refuse_range(struct command *command,
                      uint64_t from_ms,
                      uint64_t to_ms)
 {
-    char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
     uint64_t start_ms = broker_earliest_timestamp_ms(command_broker(command), from_ms);
     const char *wrong = start_ms > command_now_ms(command)  ? "in the future"
                         : to_ms != 0 && to_ms < from_ms     ? "after its end"
                         : to_ms == from_ms                  ? "the same as its end"
                         : from_ms >= topic->topic->since_ms ? "more than archive-days ago"
                                                             : "before the start of the archive";
-    command_time(from_ms, from);
-    command_time(topic->topic->since_ms, since);
-    command_time(command_now_ms(command), now);
     command_refuse(command, FAILURE_RANGE,
                    "the range begins at %s, which is %s: topic %s has %llu message%s "
                    "from %s up to now, %s",
-                   from, wrong, name_plain_text(topic->name),
+                   command_time(from_ms).text, wrong, name_plain_text(topic->name),
                    (unsigned long long)archived(topic->topic), plural(archived(topic->topic)),
-                   since, now);
+                   command_time(topic->topic->since_ms).text,
+                   command_time(command_now_ms(command)).text);
 }
 
 void

@@ -20,12 +20,12 @@ struct key_fields {
 
 /* The result borrows from `key` and from `expires`. */
 static struct key_fields
-fields_of(const struct record_access *key, char expires[COMMAND_TIME_BYTES])
+fields_of(const struct record_access *key, struct value_text *expires)
 {
-    command_time(key->expires_ms, expires);
+    *expires = command_time(key->expires_ms);
     return (struct key_fields){{
         {"allow", key->rules},
-        {"expires", slice_from_text(key->expires_ms != 0 ? expires : "")},
+        {"expires", slice_from_text(key->expires_ms != 0 ? expires->text : "")},
     }};
 }
 
@@ -47,8 +47,8 @@ static void
 rows_cb(struct page *p, const struct name_entry *e)
 {
     const struct record_access *key = &e->key->fields;
-    char expires[COMMAND_TIME_BYTES];
-    const struct key_fields fields = fields_of(key, expires);
+    struct value_text expires;
+    const struct key_fields fields = fields_of(key, &expires);
     if (!page_add(p, e->part))
         return;
     item_row_begin(p, "", key->id, !is_in_use(p->command, key->id));
@@ -125,8 +125,8 @@ read_key(struct item *item, struct record_access *key)
 static void
 compare(struct item *item, const struct record_access *old, const struct record_access *key)
 {
-    char times[2][COMMAND_TIME_BYTES];
-    const struct key_fields from = fields_of(old, times[0]), to = fields_of(key, times[1]);
+    struct value_text times[2];
+    const struct key_fields from = fields_of(old, &times[0]), to = fields_of(key, &times[1]);
     item_compare_fields(item, from.list, to.list);
     for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
         item_compare(item, "quotas", quota_info(id)->name,

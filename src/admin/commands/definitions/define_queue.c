@@ -361,7 +361,6 @@ plan_settings(struct item *item, struct queue_plan *plan)
                          "a queue with a dead-letter exchange cannot have a dead-letter-queue");
     }
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
-        char from[COMMAND_SETTING_BYTES], to[COMMAND_SETTING_BYTES];
         uint64_t old = q != NULL ? value_of(item->state, q, id) : defaults[id];
         bool is_target = id == SETTING_DEAD_LETTER_QUEUE;
         if (!setting_exists_for(plan->kind, id) || old == wanted[id])
@@ -372,10 +371,10 @@ plan_settings(struct item *item, struct queue_plan *plan)
             return item_check_code(item, FAILURE_IS_EXCHANGE);
         if (q != NULL && !check_change(item, q, id, wanted[id]))
             return false;
-        command_format_setting(item->state, id, old, from);
-        command_format_setting(item->state, id, wanted[id], to);
-        item_compare(item, "settings", setting_info(id)->name, slice_from_text(from),
-                     slice_from_text(is_target ? m->text : to));
+        struct value_text from = command_format_setting(item->state, id, old);
+        struct value_text to = command_format_setting(item->state, id, wanted[id]);
+        item_compare(item, "settings", setting_info(id)->name, slice_from_text(from.text),
+                     slice_from_text(is_target ? m->text : to.text));
         if (is_target && wanted[id] == TARGET_PLANNED) {
             plan->lacks_target = true;
             wanted[id] = old; /* holdfastctl sends the definition again after the target's. */
@@ -534,16 +533,15 @@ override(struct item *item, struct queue_plan *plan)
     use_declared_defaults(item->command, q->name, metadata_slice(q->metadata), q->tier, before);
     use_declared_defaults(item->command, q->name, map, q->tier, after);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
-        char from[COMMAND_SETTING_BYTES], to[COMMAND_SETTING_BYTES];
         wanted[id] = before[id] != after[id] ? after[id] : q->settings[id];
         if (wanted[id] == q->settings[id])
             continue;
         if (!check_change(item, q, id, wanted[id]))
             return false;
-        command_format_setting(item->state, id, q->settings[id], from);
-        command_format_setting(item->state, id, wanted[id], to);
-        item_compare(item, "settings", setting_info(id)->name, slice_from_text(from),
-                     slice_from_text(to));
+        struct value_text from = command_format_setting(item->state, id, q->settings[id]);
+        struct value_text to = command_format_setting(item->state, id, wanted[id]);
+        item_compare(item, "settings", setting_info(id)->name, slice_from_text(from.text),
+                     slice_from_text(to.text));
         add_setting(&plan->changes, id, wanted[id]);
     }
     item->warning = command_deletion_warning(item->state, q, wanted);

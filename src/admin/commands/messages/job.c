@@ -54,8 +54,6 @@ put_job(struct command *command,
         const char *field,
         const char *value)
 {
-    char id[UUID_TEXT_SIZE + 1] = {0};
-    char time[COMMAND_TIME_BYTES];
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "job", command->args[0]);
@@ -63,14 +61,13 @@ put_job(struct command *command,
     bytes_printf(&command->text, "job %s in queue %s: %s", command->args[0], q->name,
                  job->state == JOB_IN_FLIGHT ? "in flight" : value);
     if (job->ready_ms != 0) {
-        command_time(job->ready_ms, time);
         json_put_u64(&w, "ready_ms", job->ready_ms);
-        bytes_printf(&command->text, ", due %s", time);
+        bytes_printf(&command->text, ", due %s", command_time(job->ready_ms).text);
     }
     if (job->state != JOB_ABSENT) {
-        uuid_format(&job->id, id);
-        json_put_string(&w, "id", id);
-        bytes_printf(&command->text, ", message %s", id);
+        struct value_text id = command_id(&job->id);
+        json_put_string(&w, "id", id.text);
+        bytes_printf(&command->text, ", message %s", id.text);
     }
     json_object_end(&w);
 }
@@ -79,21 +76,18 @@ put_job(struct command *command,
 static void
 put_finished(struct command *command, const struct queue *q, struct message_outcome o)
 {
-    char id[UUID_TEXT_SIZE + 1] = {0};
-    char time[COMMAND_TIME_BYTES];
     o.texts[OUTCOME_TEXT_JOB_ID].size = 0;
     if (!caller_has(command, ACCESS_TO_READ, q->name))
         o.texts[OUTCOME_TEXT_CONSUMER].size = o.texts[OUTCOME_TEXT_ERROR].size = 0;
-    uuid_format(&o.id, id);
-    command_time(o.at_ms, time);
+    struct value_text id = command_id(&o.id);
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "job", command->args[0]);
     json_put_string(&w, "state", "finished");
-    json_put_string(&w, "id", id);
+    json_put_string(&w, "id", id.text);
     bytes_printf(&command->text,
                  "job %s in queue %s: finished %s, message %s\noutcome: ", command->args[0],
-                 q->name, time, id);
+                 q->name, command_time(o.at_ms).text, id.text);
     command_put_outcome(command, &w, &o);
     json_object_end(&w);
 }

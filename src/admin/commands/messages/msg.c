@@ -54,11 +54,9 @@ last_before_gap(const struct history_report *history_report)
 static void
 put_event(struct command *command, struct json_writer *w, const struct history_report_event *e)
 {
-    char time[COMMAND_TIME_BYTES] = "-";
-    if (e->at_ms != 0)
-        command_time(e->at_ms, time);
     message_history_write_event(w, e);
-    bytes_printf(&command->text, "\n%-24s  %s", time, e->name);
+    bytes_printf(&command->text, "\n%-24s  %s", e->at_ms != 0 ? command_time(e->at_ms).text : "-",
+                 e->name);
     if (e->reason[0] != '\0')
         bytes_printf(&command->text, " (%s)", readable(e->reason));
     if (e->session != 0)
@@ -99,16 +97,15 @@ put_history_report(struct command *command,
                    const struct history_report *history_report,
                    const struct message_outcome *outcome)
 {
-    char id[UUID_TEXT_SIZE + 1] = {0};
-    uuid_format(&history_report->id, id);
+    struct value_text id = command_id(&history_report->id);
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
-    json_put_string(&w, "id", id);
+    json_put_string(&w, "id", id.text);
     json_put_string(&w, "state", history_report->state);
     json_put_u64(&w, "deliveries", history_report->deliveries);
     json_put_u64(&w, "dropped", history_report->dropped);
     json_array_begin(&w, "events");
-    bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id, q->name,
+    bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id.text, q->name,
                  readable(history_report->state), history_report->deliveries);
     for (uint32_t i = 0; i < history_report->count; i++) {
         put_event(command, &w, &history_report->events[i]);
@@ -118,10 +115,9 @@ put_history_report(struct command *command,
     }
     json_array_end(&w);
     if (history_report->lease_until_ms != 0) {
-        char time[COMMAND_TIME_BYTES];
-        command_time(history_report->lease_until_ms, time);
         json_put_u64(&w, "lease_until_ms", history_report->lease_until_ms);
-        bytes_printf(&command->text, "\n%-24s  the lease will end", time);
+        bytes_printf(&command->text, "\n%-24s  the lease will end",
+                     command_time(history_report->lease_until_ms).text);
     }
     if (outcome != NULL) {
         bytes_put_text(&command->text, "\noutcome: ");
@@ -154,13 +150,11 @@ command_describe_horizon(const struct queue *q)
     bool may_have_dropped =
         removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] + removed[REMOVED_EXPIRED_UNDELIVERED] >
         0;
-    char time[COMMAND_TIME_BYTES];
-    command_time(outcomes_horizon_ms(q), time);
     struct horizon_text horizon;
-    (void)snprintf(horizon.text, sizeof horizon.text,
-                   "the records of finished messages reach back to %s%s", time,
-                   may_have_dropped ? ", but can omit messages that were purged or expired on disk"
-                                    : "");
+    (void)snprintf(
+        horizon.text, sizeof horizon.text, "the records of finished messages reach back to %.32s%s",
+        command_time(outcomes_horizon_ms(q)).text,
+        may_have_dropped ? ", but can omit messages that were purged or expired on disk" : "");
     return horizon;
 }
 
@@ -243,18 +237,15 @@ put_outcomes(struct command *command, struct json_writer *w, const struct queue 
     struct outcome_walk walk = {.queue = q};
     struct message_outcome o;
     while (outcomes_next(&walk, &o)) {
-        char id[UUID_TEXT_SIZE + 1] = {0};
-        char time[COMMAND_TIME_BYTES];
         if (options->outcome != NULL && strcmp(options->outcome, outcome_name(&o)) != 0)
             continue;
         if (left == 0 || command->json.size > OUTCOMES_JSON_MAX_BYTES)
             return true;
         left--;
-        uuid_format(&o.id, id);
-        command_time(o.at_ms, time);
-        bytes_printf(&command->text, "%s  %s  ", time, id);
+        struct value_text id = command_id(&o.id);
+        bytes_printf(&command->text, "%s  %s  ", command_time(o.at_ms).text, id.text);
         json_object_begin(w, NULL);
-        json_put_string(w, "id", id);
+        json_put_string(w, "id", id.text);
         command_put_outcome(command, w, &o);
         json_object_end(w);
         bytes_put_u8(&command->text, '\n');
@@ -268,7 +259,6 @@ handle_msg_outcomes(struct command *command)
     const struct queue *q = check_outcome_option(command) ? command_find_queue(command) : NULL;
     if (q == NULL)
         return;
-    char time[COMMAND_TIME_BYTES];
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", q->name);
     json_array_begin(&w, "outcomes");
@@ -277,9 +267,9 @@ handle_msg_outcomes(struct command *command)
     json_put_bool(&w, "has_more", has_more);
     json_put_u64(&w, "horizon_ms", outcomes_horizon_ms(q));
     json_object_end(&w);
-    command_time(outcomes_horizon_ms(q), time);
     bytes_printf(&command->text, "%sthe records reach back to %s",
-                 has_more ? "older outcomes are not shown: " : "", time);
+                 has_more ? "older outcomes are not shown: " : "",
+                 command_time(outcomes_horizon_ms(q)).text);
     work_charge(command_broker(command), command->json.size);
     command_reply_query(command);
 }

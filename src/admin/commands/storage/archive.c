@@ -27,11 +27,9 @@ static void
 put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
 {
     const struct topic *t = q->topic;
-    char since[COMMAND_TIME_BYTES];
     uint64_t messages = 0;
     for (uint32_t i = t->first; i < t->count; i++)
         messages += t->segments[i].count;
-    command_time(t->since_ms, since);
     json_object_begin(w, NULL);
     json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "number", q->number);
@@ -43,8 +41,9 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
     bytes_printf(text,
                  "topic %s (number %" PRIu64 "): %" PRIu64 " message%s since %s, %" PRIu64
                  " bytes in %u segment%s\n",
-                 name_plain_text(q->name), q->number, messages, plural(messages), since,
-                 topic_archive_bytes(t), t->count - t->first, plural(t->count - t->first));
+                 name_plain_text(q->name), q->number, messages, plural(messages),
+                 command_time(t->since_ms).text, topic_archive_bytes(t), t->count - t->first,
+                 plural(t->count - t->first));
 }
 
 static void
@@ -60,13 +59,9 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
     const struct queue *q = state_queue(command_state(command), name.queue);
     const struct archive_segment *s = q == NULL ? NULL : topic_segment_at(q->topic, name.id);
     char file[SEGMENT_FILE_BYTES];
-    char first[COMMAND_TIME_BYTES];
-    char last[COMMAND_TIME_BYTES];
     if (s == NULL)
         return; /* The segment has just been dropped. */
     segment_name_format(name, file);
-    command_time(s->first_ms, first);
-    command_time(s->last_ms, last);
     json_object_begin(w, NULL);
     json_put_string(w, "topic", name_plain_text(q->name));
     json_put_string(w, "file", file);
@@ -75,7 +70,8 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
     json_put_u64(w, "last_ms", s->last_ms);
     json_object_end(w);
     bytes_printf(&command->text, "lost: %s, %u message%s of topic %s from %s to %s\n", file,
-                 s->count, plural(s->count), name_plain_text(q->name), first, last);
+                 s->count, plural(s->count), name_plain_text(q->name),
+                 command_time(s->first_ms).text, command_time(s->last_ms).text);
 }
 
 static void
@@ -132,12 +128,10 @@ drop(struct command *command,
      bool is_dry)
 {
     const struct topic *t = q->topic;
-    char until[COMMAND_TIME_BYTES];
     uint32_t count = 0;
     uint64_t messages = 0;
     for (const struct archive_segment *s = &t->segments[t->first]; s <= last; s++, count++)
         messages += s->count;
-    command_time(last->last_ms, until);
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "topic", name_plain_text(q->name));
     json_put_u64(&w, "segments", count);
@@ -148,7 +142,7 @@ drop(struct command *command,
     bytes_printf(&command->text,
                  "%s %u segment%s of topic %s: %" PRIu64 " message%s, accepted until %s",
                  is_dry ? "would drop" : "dropped", count, plural(count), name_plain_text(q->name),
-                 messages, plural(messages), until);
+                 messages, plural(messages), command_time(last->last_ms).text);
     if (!is_dry)
         broker_drop_segments(command_broker(command), q->number, count);
     command_reply(command);
@@ -415,16 +409,14 @@ static void
 put_message(struct draft *d, const struct record_publish *p)
 {
     const struct envelope envelope = envelope_read(p->envelope);
-    char id[UUID_TEXT_SIZE + 1] = "";
-    char time[COMMAND_TIME_BYTES];
-    uuid_format(&p->id, id);
-    command_time(p->fields.received_ms, time);
+    struct value_text id = command_id(&p->id);
     json_object_begin(&d->w, NULL);
-    json_put_string(&d->w, "id", id);
+    json_put_string(&d->w, "id", id.text);
     json_put_u64(&d->w, "sequence_number", envelope.sequence);
     json_put_u64(&d->w, "accepted_ms", p->fields.received_ms);
     json_put_u64(&d->w, "body_bytes", p->body.size);
-    bytes_printf(&d->text, "%s %s sequence=%" PRIu64 " bytes=%zu", time, id, envelope.sequence,
+    bytes_printf(&d->text, "%s %s sequence=%" PRIu64 " bytes=%zu",
+                 command_time(p->fields.received_ms).text, id.text, envelope.sequence,
                  p->body.size);
     put_name(d, p, envelope.labels.kind);
     put_field(d, "key", p->key);
@@ -477,16 +469,14 @@ static void
 reply_find_cb(void *ctx, struct command *command)
 {
     struct search *s = ctx;
-    char next[COMMAND_TIME_BYTES];
     json_array_end(&s->draft.w);
     json_put_u64(&s->draft.w, "read_bytes", s->read_bytes);
     bytes_printf(&s->draft.text, "%u message%s", s->count, plural(s->count));
     if (s->next_ms != 0) {
-        command_time(s->next_ms, next);
         json_put_u64(&s->draft.w, "next_ms", s->next_ms);
         json_put_u64(&s->draft.w, "next_after", s->after);
-        bytes_printf(&s->draft.text, "; for the next page, use --from %s --after %" PRIu64, next,
-                     s->after);
+        bytes_printf(&s->draft.text, "; for the next page, use --from %s --after %" PRIu64,
+                     command_time(s->next_ms).text, s->after);
     }
     draft_reply(&s->draft, command);
 }
