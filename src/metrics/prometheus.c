@@ -8,31 +8,13 @@
 #define US_PER_SECOND 1000000
 #define MS_PER_SECOND 1000
 
-static const char *
-type_name(enum prom_type type)
-{
-    switch (type) {
-    case PROM_COUNTER:
-        return "counter";
-    case PROM_GAUGE:
-        return "gauge";
-    case PROM_HISTOGRAM:
-        return "histogram";
-    }
-    return "untyped";
-}
-
-void
-prom_init(struct prom *p, struct bytes *out)
-{
-    *p = (struct prom){.out = out};
-}
-
 void
 prom_family(struct prom *p, const char *name, enum prom_type type, const char *help)
 {
+    static const char *const types[] = {
+        [PROM_COUNTER] = "counter", [PROM_GAUGE] = "gauge", [PROM_HISTOGRAM] = "histogram"};
     p->name = name;
-    bytes_printf(p->out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type_name(type));
+    bytes_printf(p->out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, types[type]);
 }
 
 void

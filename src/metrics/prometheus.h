@@ -26,8 +26,6 @@ struct prom {
     bool has_labels;   /* True if the current sample has a label. */
 };
 
-/* Initializes a writer that appends to out. */
-void prom_init(struct prom *p, struct bytes *out);
 /* Starts a family by writing its HELP and TYPE lines. name must match [a-z_]+, must end
  * in _total for a counter, and must remain valid until the next family. help must be a
  * single line. */

@@ -11,8 +11,18 @@
 #include "metrics/prometheus.h"
 #include "queue/events.h"
 #include "queue/message/ledger.h"
+#include "queue/message/message_history.h"
 
 #include <stddef.h>
+
+/* Writes a sample that has one label. */
+static void
+put_sample(struct prom *p, const char *key, const char *label, uint64_t value)
+{
+    prom_begin(p);
+    prom_label(p, key, label);
+    prom_u64(p, value);
+}
 
 /* --- topics, subscriptions and events --- */
 
@@ -82,11 +92,9 @@ put_topic_family(struct prom *p, const struct metrics *m, const struct family *f
     if (!begin_family(p, m, family))
         return;
     for (uint32_t i = 0; i < m->queue_count; i++) {
-        if (!m->queues[i].is_topic)
-            continue;
-        prom_begin(p);
-        prom_label(p, "topic", name_plain_text(m->queues[i].name));
-        prom_u64(p, value_of(family, &m->queues[i]));
+        if (m->queues[i].is_topic)
+            put_sample(p, "topic", name_plain_text(m->queues[i].name),
+                       value_of(family, &m->queues[i]));
     }
 }
 
@@ -109,11 +117,8 @@ put_events(struct prom *p, const struct event_totals *totals)
     prom_family(p, "holdfast_notifications_total", PROM_COUNTER,
                 "Notifications created while this node was the leader, by action.");
     for (enum event_action action = 0; action < EVENT_ACTION_COUNT; action++) {
-        if (!events_action_is_in(action, EVENTS_NOTIFICATIONS))
-            continue;
-        prom_begin(p);
-        prom_label(p, "action", events_action_name(action));
-        prom_u64(p, totals->added[action]);
+        if (events_action_is_in(action, EVENTS_NOTIFICATIONS))
+            put_sample(p, "action", events_action_name(action), totals->added[action]);
     }
     prom_single(p, "holdfast_events_dropped_total", PROM_COUNTER,
                 "Audit events and notifications evicted by newer events while this "
@@ -132,8 +137,6 @@ metrics_put_topics(struct prom *p, const struct metrics *m)
 
 static const char *const ROLE_NAMES[ROLE_COUNT] = {"publisher", "subscriber", "admin"};
 static const char *const TYPE_NAMES[] = {"distribute", "copy"};
-static const char *const REASON_NAMES[DEAD_REASONS] = {NULL,       "nack",    "moved", "damaged",
-                                                       "attempts", "expired", "maxlen"};
 
 /* --- this process --- */
 
@@ -196,11 +199,8 @@ put_closes(struct prom *p, const struct net_counts *net)
                 "Client connections closed, by WebSocket close code. The code is "
                 "'client' if the client sent the close frame, and 'none' if the server "
                 "closed without a close frame.");
-    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
-        prom_begin(p);
-        prom_label(p, "code", codes[i]);
-        prom_u64(p, net->closes_total[i]);
-    }
+    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
+        put_sample(p, "code", codes[i], net->closes_total[i]);
 }
 
 static void
@@ -209,11 +209,8 @@ put_auth_failures(struct prom *p, const struct net_counts *net)
     prom_family(p, "holdfast_auth_failures_total", PROM_COUNTER,
                 "Failed authentications, by protocol. The leader counts those of the "
                 "protocol 'websocket'.");
-    for (enum auth_protocol protocol = 0; protocol < AUTH_PROTOCOLS; protocol++) {
-        prom_begin(p);
-        prom_label(p, "protocol", auth_protocol_name(protocol));
-        prom_u64(p, net->auth_failures_total[protocol]);
-    }
+    for (enum auth_protocol protocol = 0; protocol < AUTH_PROTOCOLS; protocol++)
+        put_sample(p, "protocol", auth_protocol_name(protocol), net->auth_failures_total[protocol]);
 }
 
 /* Writes one sample for each failure code that has occurred. The fixed set of failure
@@ -233,24 +230,16 @@ put_refusals(struct prom *p, const struct metrics *m)
 }
 
 static void
-put_unroutable_row(struct prom *p, const char *topic, uint64_t messages)
-{
-    prom_begin(p);
-    prom_label(p, "topic", topic);
-    prom_u64(p, messages);
-}
-
-static void
 put_unroutable(struct prom *p, const struct unroutable_totals *totals)
 {
     prom_family(p, "holdfast_builtin_unroutable_total", PROM_COUNTER,
                 "Unroutable messages of the default exchange, and of standard exchanges that have "
                 "never had a binding.");
-    put_unroutable_row(p, "amq.default", totals->without_queue);
+    put_sample(p, "topic", "amq.default", totals->without_queue);
     for (uint32_t i = 0; i < totals->row_count; i++)
-        put_unroutable_row(p, name_plain_text(totals->rows[i].topic), totals->rows[i].messages);
+        put_sample(p, "topic", name_plain_text(totals->rows[i].topic), totals->rows[i].messages);
     if (totals->unlisted > 0)
-        put_unroutable_row(p, "(other)", totals->unlisted);
+        put_sample(p, "topic", "(other)", totals->unlisted);
 }
 
 static void
@@ -258,12 +247,8 @@ put_transactions(struct prom *p, const struct transaction_totals *totals)
 {
     prom_family(p, "holdfast_transactions_total", PROM_COUNTER,
                 "Commit requests handled while this node was the leader, by result.");
-    prom_begin(p);
-    prom_label(p, "result", "committed");
-    prom_u64(p, totals->committed);
-    prom_begin(p);
-    prom_label(p, "result", "rejected");
-    prom_u64(p, totals->rejected);
+    put_sample(p, "result", "committed", totals->committed);
+    put_sample(p, "result", "rejected", totals->rejected);
 }
 
 static void
@@ -415,75 +400,68 @@ put_memory(struct prom *p, const struct metrics *m)
 
 /* --- queues --- */
 
-struct queue_family {
-    const char *name;
-    const char *help;
-    size_t offset; /* The offset of a uint64_t in struct metrics_queue. */
-};
-
-#define FIELD(field) offsetof(struct metrics_queue, field)
-
-static const struct queue_family GAUGES[] = {
-    {"holdfast_queue_bytes",
+static const struct family GAUGES[] = {
+    {"holdfast_queue_bytes", PROM_GAUGE, FIELD(counts.memory_bytes),
      "Size of the queue's messages in memory and on disk, as counted against "
-     "max-messages-memory.",
-     FIELD(counts.memory_bytes)},
-    {"holdfast_queue_resident_bytes", "Memory used by the queue's resident messages.",
-     FIELD(resident_bytes)},
-    {"holdfast_queue_resident_limit_bytes", "Memory that the queue's resident messages may use.",
-     FIELD(max_resident_bytes)},
-    {"holdfast_queue_disk_bytes", "Size of the queue's backlog segments on each node's disk.",
-     FIELD(counts.segment_bytes)},
-    {"holdfast_queue_paged_messages", "Messages of the queue that are paged out to disk.",
-     FIELD(counts.paged)},
-    {"holdfast_queue_segments", "Number of the queue's backlog segments.", FIELD(segments)},
-    {"holdfast_queue_unreadable_messages",
-     "Messages in backlog segments that the leader cannot read.", FIELD(unreadable_messages)},
-    {"holdfast_queue_durable_messages", "Messages in the queue with durability 1 or 2.",
-     FIELD(counts.durable)},
-    {"holdfast_queue_leased_messages",
-     "In-flight messages that are leased to SQS or SMQ consumers.", FIELD(counts.leased)},
-    {"holdfast_queue_long_polls", "SQS and SMQ receive requests that are waiting for a message.",
-     FIELD(polls)},
-    {"holdfast_queue_paused", "1 while an operator has paused the delivery of messages.",
-     FIELD(paused)},
-    {"holdfast_queue_rate_limited",
-     "1 if a consumer has waited for a delivery rate in the last minute.", FIELD(rate_limited)},
-    {"holdfast_queue_saved_sessions", "Sessions saved for disconnected consumers.",
-     FIELD(counts.saved_sessions)},
-    {"holdfast_queue_messages_limit",
-     "Value of the queue's max-messages setting. 2^40 means unlimited.", FIELD(max_messages)},
-    {"holdfast_queue_bytes_limit",
-     "Value of the queue's max-messages-memory setting. 2^46 means unlimited.", FIELD(max_bytes)},
-    {"holdfast_queue_tasks", "Running tasks (redrives, moves and replays).", FIELD(tasks)},
-    {"holdfast_queue_tasks_remaining_messages",
-     "Upper bound on the messages that running tasks have yet to move.", FIELD(tasks_left)},
+     "max-messages-memory."},
+    {"holdfast_queue_resident_bytes", PROM_GAUGE, FIELD(resident_bytes),
+     "Memory used by the queue's resident messages."},
+    {"holdfast_queue_resident_limit_bytes", PROM_GAUGE, FIELD(max_resident_bytes),
+     "Memory that the queue's resident messages may use."},
+    {"holdfast_queue_disk_bytes", PROM_GAUGE, FIELD(counts.segment_bytes),
+     "Size of the queue's backlog segments on each node's disk."},
+    {"holdfast_queue_paged_messages", PROM_GAUGE, FIELD(counts.paged),
+     "Messages of the queue that are paged out to disk."},
+    {"holdfast_queue_segments", PROM_GAUGE, FIELD(segments),
+     "Number of the queue's backlog segments."},
+    {"holdfast_queue_unreadable_messages", PROM_GAUGE, FIELD(unreadable_messages),
+     "Messages in backlog segments that the leader cannot read."},
+    {"holdfast_queue_durable_messages", PROM_GAUGE, FIELD(counts.durable),
+     "Messages in the queue with durability 1 or 2."},
+    {"holdfast_queue_leased_messages", PROM_GAUGE, FIELD(counts.leased),
+     "In-flight messages that are leased to SQS or SMQ consumers."},
+    {"holdfast_queue_long_polls", PROM_GAUGE, FIELD(polls),
+     "SQS and SMQ receive requests that are waiting for a message."},
+    {"holdfast_queue_paused", PROM_GAUGE, FIELD(paused),
+     "1 while an operator has paused the delivery of messages."},
+    {"holdfast_queue_rate_limited", PROM_GAUGE, FIELD(rate_limited),
+     "1 if a consumer has waited for a delivery rate in the last minute."},
+    {"holdfast_queue_saved_sessions", PROM_GAUGE, FIELD(counts.saved_sessions),
+     "Sessions saved for disconnected consumers."},
+    {"holdfast_queue_messages_limit", PROM_GAUGE, FIELD(max_messages),
+     "Value of the queue's max-messages setting. 2^40 means unlimited."},
+    {"holdfast_queue_bytes_limit", PROM_GAUGE, FIELD(max_bytes),
+     "Value of the queue's max-messages-memory setting. 2^46 means unlimited."},
+    {"holdfast_queue_tasks", PROM_GAUGE, FIELD(tasks),
+     "Running tasks (redrives, moves and replays)."},
+    {"holdfast_queue_tasks_remaining_messages", PROM_GAUGE, FIELD(tasks_left),
+     "Upper bound on the messages that running tasks have yet to move."},
+    {.name = NULL},
 };
 
-static const struct queue_family COUNTERS[] = {
-    {"holdfast_queue_received_bytes_total", "Bytes of message bodies published.",
-     FIELD(totals.received_bytes)},
-    {"holdfast_queue_redelivered_total", "Deliveries of messages that had been delivered before.",
-     FIELD(totals.redelivered)},
-    {"holdfast_queue_acked_total", "Messages acknowledged.", FIELD(totals.acked)},
-    {"holdfast_queue_nacked_total", "Messages negatively acknowledged by a consumer.",
-     FIELD(totals.nacked)},
-    {"holdfast_queue_failed_total",
+static const struct family COUNTERS[] = {
+    {"holdfast_queue_received_bytes_total", PROM_COUNTER, FIELD(totals.received_bytes),
+     "Bytes of message bodies published."},
+    {"holdfast_queue_redelivered_total", PROM_COUNTER, FIELD(totals.redelivered),
+     "Deliveries of messages that had been delivered before."},
+    {"holdfast_queue_acked_total", PROM_COUNTER, FIELD(totals.acked), "Messages acknowledged."},
+    {"holdfast_queue_nacked_total", PROM_COUNTER, FIELD(totals.nacked),
+     "Messages negatively acknowledged by a consumer."},
+    {"holdfast_queue_failed_total", PROM_COUNTER, FIELD(totals.failed),
      "Deliveries that ended with a nack, an expired lease, an ack timeout or the loss "
-     "of the consumer.",
-     FIELD(totals.failed)},
-    {"holdfast_queue_requeued_total", "Messages requeued because a session or a lease ended.",
-     FIELD(totals.requeued)},
-    {"holdfast_queue_redriven_total",
-     "Dead letters redriven, plus messages moved to another queue.", FIELD(totals.redriven)},
-    {"holdfast_queue_tasks_failed_total", "Failed tasks (redrives, moves and replays).",
-     FIELD(totals.tasks_failed)},
-    {"holdfast_queue_paged_out_total", "Messages moved from memory to disk.",
-     FIELD(totals.paged_out)},
-    {"holdfast_queue_paged_in_total", "Messages moved from disk to memory.",
-     FIELD(totals.paged_in)},
+     "of the consumer."},
+    {"holdfast_queue_requeued_total", PROM_COUNTER, FIELD(totals.requeued),
+     "Messages requeued because a session or a lease ended."},
+    {"holdfast_queue_redriven_total", PROM_COUNTER, FIELD(totals.redriven),
+     "Dead letters redriven, plus messages moved to another queue."},
+    {"holdfast_queue_tasks_failed_total", PROM_COUNTER, FIELD(totals.tasks_failed),
+     "Failed tasks (redrives, moves and replays)."},
+    {"holdfast_queue_paged_out_total", PROM_COUNTER, FIELD(totals.paged_out),
+     "Messages moved from memory to disk."},
+    {"holdfast_queue_paged_in_total", PROM_COUNTER, FIELD(totals.paged_in),
+     "Messages moved from disk to memory."},
+    {.name = NULL},
 };
-#define COUNT_OF(table) (sizeof(table) / sizeof((table)[0]))
 
 static void
 begin_queue(struct prom *p, const struct metrics_queue *q)
@@ -493,19 +471,12 @@ begin_queue(struct prom *p, const struct metrics_queue *q)
 }
 
 static void
-put_families(struct prom *p,
-             const struct metrics *m,
-             const struct queue_family *families,
-             size_t count,
-             enum prom_type type)
+put_families(struct prom *p, const struct metrics *m, const struct family *families)
 {
-    for (size_t i = 0; i < count; i++) {
-        prom_family(p, families[i].name, type, families[i].help);
-        for (uint32_t k = 0; k < m->queue_count; k++) {
-            const struct metrics_queue *q = &m->queues[k];
-            begin_queue(p, q);
-            prom_u64(p, *(const uint64_t *)(const void *)((const char *)q + families[i].offset));
-        }
+    for (const struct family *family = families; family->name != NULL; family++) {
+        uint32_t count = begin_family(p, m, family) ? m->queue_count : 0;
+        for (uint32_t i = 0; i < count; i++)
+            put_sample(p, "queue", m->queues[i].name, value_of(family, &m->queues[i]));
     }
 }
 
@@ -564,7 +535,7 @@ put_queue_connections(struct prom *p, const struct metrics *m, uint32_t count)
     prom_family(p, "holdfast_queue_connections", PROM_GAUGE,
                 "Logged-in clients, by role and type.");
     for (uint32_t i = 0; i < count; i++) {
-        for (unsigned type = 0; type < COUNT_OF(TYPE_NAMES); type++) {
+        for (unsigned type = 0; type < sizeof TYPE_NAMES / sizeof TYPE_NAMES[0]; type++) {
             for (unsigned role = 0; role < ROLE_COUNT; role++) {
                 begin_queue(p, &m->queues[i]);
                 prom_label(p, "role", ROLE_NAMES[role]);
@@ -580,9 +551,9 @@ put_queue_connections(struct prom *p, const struct metrics *m, uint32_t count)
 static void
 put_reasons(struct prom *p, const struct metrics_queue *q, bool is_total)
 {
-    for (unsigned reason = 1; reason < DEAD_REASONS; reason++) {
+    for (uint8_t reason = 1; reason < DEAD_REASONS; reason++) {
         begin_queue(p, q);
-        prom_label(p, "reason", REASON_NAMES[reason]);
+        prom_label(p, "reason", msg_history_dead_reason_name(reason));
         prom_u64(p, is_total ? q->totals.dead_for[reason] : q->counts.dead_for[reason]);
     }
 }
@@ -639,7 +610,7 @@ put_queue_totals(struct prom *p, const struct metrics *m)
     for (uint32_t i = 0; i < m->queue_count; i++)
         put_by_type(p, &m->queues[i], m->queues[i].totals.delivered,
                     m->queues[i].totals.copy_delivered);
-    put_families(p, m, COUNTERS, COUNT_OF(COUNTERS), PROM_COUNTER);
+    put_families(p, m, COUNTERS);
     prom_family(p, "holdfast_queue_dead_lettered_total", PROM_COUNTER,
                 "Messages that became dead letters, by reason.");
     for (uint32_t i = 0; i < m->queue_count; i++)
@@ -650,9 +621,7 @@ put_queue_totals(struct prom *p, const struct metrics *m)
 static void
 put_queues(struct prom *p, const struct metrics *m)
 {
-    struct metrics none = {.queue_count = 0};
-    bool is_leader = m->replica.log.role == RLOG_LEADER;
-    uint32_t count = is_leader ? m->queue_count : 0;
+    uint32_t count = m->replica.log.role == RLOG_LEADER ? m->queue_count : 0;
     put_messages(p, m, count);
     put_failing(p, m, count);
     put_queue_connections(p, m, count);
@@ -660,7 +629,7 @@ put_queues(struct prom *p, const struct metrics *m)
                 "Current number of dead letters, by reason.");
     for (uint32_t i = 0; i < count; i++)
         put_reasons(p, &m->queues[i], false);
-    put_families(p, is_leader ? m : &none, GAUGES, COUNT_OF(GAUGES), PROM_GAUGE);
+    put_families(p, m, GAUGES);
     put_removed(p, m, count);
     put_queue_totals(p, m);
 }
@@ -672,11 +641,9 @@ put_role(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_raft_role", PROM_GAUGE,
                 "1 for this node's current Raft role, and 0 for the other roles.");
-    for (unsigned i = 0; i <= RLOG_STOPPED; i++) {
-        prom_begin(p);
-        prom_label(p, "role", rlog_role_name((enum rlog_role)i));
-        prom_u64(p, (unsigned)m->replica.log.role == i);
-    }
+    for (unsigned i = 0; i <= RLOG_STOPPED; i++)
+        put_sample(p, "role", rlog_role_name((enum rlog_role)i),
+                   (unsigned)m->replica.log.role == i);
     prom_single(p, "holdfast_raft_leader_id", PROM_GAUGE,
                 "Node id of the current leader, or 0 if this node knows no leader.",
                 m->replica.log.leader);
@@ -822,8 +789,7 @@ put_problems(struct prom *p, const struct metrics *m)
 void
 metrics_text(const struct metrics *m, const struct process_status *process, struct bytes *out)
 {
-    struct prom p;
-    prom_init(&p, out);
+    struct prom p = {.out = out};
     put_queues(&p, m);
     metrics_put_topics(&p, m);
     metrics_put_tenants(&p, m);

@@ -9,7 +9,7 @@ static struct prom prom;
 static void
 set_up(void)
 {
-    prom_init(&prom, &out);
+    prom = (struct prom){.out = &out};
 }
 
 static void
