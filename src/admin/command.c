@@ -252,19 +252,18 @@ read_actor(struct command *command, const struct json_object *o)
 enum status
 command_read(struct command *command, struct slice line)
 {
-    struct json_object *o = mem_calloc(1, sizeof *o);
+    struct json_object o;
     enum status st = ST_INVALID;
-    json_object_init(o);
-    if (utf8_is_valid(line) && json_parse(o, line) == JSON_IS_OBJECT) {
+    json_object_init(&o);
+    if (utf8_is_valid(line) && json_parse(&o, line) == JSON_IS_OBJECT) {
         bool is_passed_on = command->actor.kind == ACTOR_CLUSTER;
         if (is_passed_on)
-            read_actor(command, o);
-        const struct json_member *m = json_find(o, is_passed_on ? argv_name(command) : "argv");
+            read_actor(command, &o);
+        const struct json_member *m = json_find(&o, is_passed_on ? argv_name(command) : "argv");
         if (m != NULL && m->type == JSON_ARRAY)
             st = read_argv(command, m->value);
     }
-    json_object_fini(o);
-    mem_free(o);
+    json_object_fini(&o);
     return st;
 }
 

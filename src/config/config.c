@@ -20,6 +20,7 @@
 #include <ini.h>
 #include <netinet/in.h>
 #include <openssl/evp.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -146,14 +147,13 @@ struct reading {
     enum source setting_sources[SETTING_COUNT];
 };
 
-static bool
-fail(struct reading *r, const char *format, const char *name, const char *value)
+static PRINTF_LIKE(2, 3) bool fail(struct reading *r, const char *format, ...)
 {
     if (r->what[0] == '\0') {
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wformat-nonliteral"
-        (void)snprintf(r->what, sizeof r->what, format, name, value);
-#pragma GCC diagnostic pop
+        va_list args;
+        va_start(args, format);
+        (void)vsnprintf(r->what, sizeof r->what, format, args);
+        va_end(args);
         r->bad_line = r->line;
     }
     return false;
@@ -273,15 +273,10 @@ reject_value(struct reading *r, const struct key *key, const char *value)
         [KEY_LEVEL] = "error, warn, info or debug",
         [KEY_FORMAT] = "logfmt or json",
     };
-    bool is_first = r->what[0] == '\0';
-    (void)fail(r, "%s: invalid value '%s'", key->name, value);
-    size_t used = strlen(r->what);
-    if (is_first && key->type == KEY_NUMBER)
-        (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s",
-                       quantity_describe(key->min, key->max, quantity_unit_of(key->name)).text);
-    else if (is_first)
-        (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s", wanted[key->type]);
-    return false;
+    return fail(r, "%s: invalid value '%s': expected %s", key->name, value,
+                key->type == KEY_NUMBER
+                    ? quantity_describe(key->min, key->max, quantity_unit_of(key->name)).text
+                    : wanted[key->type]);
 }
 
 bool
@@ -359,7 +354,7 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     if (st != ST_OK)
         (void)fail(r, "%s: %s", origin, strerror(error));
     else if (strlen((char *)text.data) != text.size - 1)
-        (void)fail(r, "%s: %s", origin, "the file contains a NUL byte");
+        (void)fail(r, "%s: the file contains a NUL byte", origin);
     else
         is_valid = set_secret(r, file_key - 1, origin, trim((char *)text.data));
     bytes_fini(&text);
@@ -458,7 +453,7 @@ set_setting(struct reading *r, const char *name, const char *value)
     enum setting_id id = setting_find(slice_from_text(name));
     uint64_t number = 0;
     if (!is_configurable(id))
-        return fail(r, "unknown key '%s'%.0s", name, value);
+        return fail(r, "unknown key '%s'", name);
     if (r->config->has_setting[id] && r->setting_sources[id] != r->source)
         return true;
     r->setting_sources[id] = r->source;
@@ -499,7 +494,7 @@ set_value(struct reading *r, const char *name, const char *value)
             return true;
         if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS &&
             KEYS[i].type != KEY_NETWORKS && KEYS[i].type != KEY_TEXT_LIST)
-            return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
+            return fail(r, "%s is set more than once", KEYS[row].name);
         r->key_sources[row] = r->source;
         bool is_secret = KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY;
         bytes_printf(&r->config->listing, "%s = %s\n", name, is_secret ? "(hidden)" : value);
@@ -513,7 +508,7 @@ line_cb(void *ctx, const char *section, const char *name, const char *value)
 {
     struct reading *r = ctx;
     if (section[0] != '\0')
-        return fail(r, "section '[%s]': sections are not supported%.0s", section, "");
+        return fail(r, "section '[%s]': sections are not supported", section);
     return set_value(r, name, value == NULL ? "" : value);
 }
 

@@ -4,6 +4,7 @@
 #include "diagnostics/consumers.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/admin/operate.h"
 #include "broker/delivery/roles.h"
 #include "broker/delivery/selective.h"
@@ -38,7 +39,7 @@ compare_number(const void *key, const void *element)
 {
     uint64_t wanted = *(const uint64_t *)key;
     uint64_t number = ((const struct consumer_row *)element)->poller->number;
-    return (wanted > number) - (wanted < number);
+    return compare_u64(wanted, number);
 }
 
 /* Orders rows by their oldest lease, and then by number. */

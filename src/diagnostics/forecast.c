@@ -12,9 +12,7 @@
 static int
 compare_cb(const void *left, const void *right)
 {
-    uint64_t a = *(const uint64_t *)left;
-    uint64_t b = *(const uint64_t *)right;
-    return (a > b) - (a < b);
+    return compare_u64(*(const uint64_t *)left, *(const uint64_t *)right);
 }
 
 /* Returns the rate of the last `minutes`, which is less than f->peak_count. */

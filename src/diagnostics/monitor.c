@@ -3,6 +3,7 @@
 #include "diagnostics/monitor.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/work.h"
 #include "queue/message/waiting.h"
@@ -30,9 +31,8 @@ monitored(const struct tree_node *node)
 static int
 by_number_cb(const void *key, const struct tree_node *node)
 {
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b = CONTAINER_OF(node, struct monitored_queue, in_monitor)->number;
-    return (a > b) - (a < b);
+    return compare_u64(*(const uint64_t *)key,
+                       CONTAINER_OF(node, struct monitored_queue, in_monitor)->number);
 }
 
 static int

@@ -6,7 +6,6 @@
 #include "base/exit_code.h"
 #include "base/file.h"
 #include "base/json/json.h"
-#include "base/mem.h"
 #include "base/text/text.h"
 #include "offline/check_user.h"
 #include "offline/data.h"
@@ -149,23 +148,22 @@ check_names_of_peers(const struct json_object *o, const struct config *c)
 static int
 use_invite(const struct config *c, struct slice text)
 {
-    struct json_object *o = mem_calloc(1, sizeof *o);
+    struct json_object o;
     int code = EXIT_FAILED;
-    json_object_init(o);
-    if (!utf8_is_valid(text) || json_parse(o, text) != JSON_IS_OBJECT)
+    json_object_init(&o);
+    if (!utf8_is_valid(text) || json_parse(&o, text) != JSON_IS_OBJECT)
         (void)fail("the file is not a valid invitation");
     else
-        code = check_names(o, c);
+        code = check_names(&o, c);
     if (code == EXIT_DONE)
-        code = check_names_of_peers(o, c);
+        code = check_names_of_peers(&o, c);
     if (code == EXIT_DONE)
-        code = put_file(o, "ca", c->cluster_ca, c);
+        code = put_file(&o, "ca", c->cluster_ca, c);
     if (code == EXIT_DONE)
-        code = put_file(o, "cert", c->cluster_cert, c);
+        code = put_file(&o, "cert", c->cluster_cert, c);
     if (code == EXIT_DONE)
-        code = put_file(o, "key", c->cluster_key, c);
-    json_object_fini(o);
-    mem_free(o);
+        code = put_file(&o, "key", c->cluster_key, c);
+    json_object_fini(&o);
     return code;
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/assert_hook.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/now.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_skip.h"
@@ -365,7 +366,7 @@ compare_failures(const void *left, const void *right)
     const struct failed_record *b = right;
     if (a->index != b->index)
         return a->index < b->index ? -1 : 1;
-    return (a->position > b->position) - (a->position < b->position);
+    return compare_u64(a->position, b->position);
 }
 
 static enum status

@@ -7,7 +7,6 @@
 #include "base/exit_code.h"
 #include "base/json/json.h"
 #include "offline/check_user.h"
-#include "offline/data.h"
 #include "offline/data_backlog.h"
 #include "offline/probe.h"
 #include "queue/record/salvage.h"
@@ -88,7 +87,7 @@ write_entry(struct recovery *r, uint64_t id)
 }
 
 static int
-advance(const struct recover_options *o, struct recovery *r)
+advance(const struct data_options *o, struct recovery *r)
 {
     const struct rlog_found *found = &r->log->found;
     uint64_t id = o->config->node_id;
@@ -145,7 +144,7 @@ report_json(const struct recovery *r, uint64_t id, int code)
 }
 
 int
-recover(const struct recover_options *o)
+recover(const struct data_options *o)
 {
     const struct config *c = o->config;
     char boot_id[DISK_BOOT_ID_MAX + 1];

@@ -4,13 +4,7 @@
 #ifndef HF_OFFLINE_RECOVER_H
 #define HF_OFFLINE_RECOVER_H
 
-#include "config/config.h"
-
-struct recover_options {
-    const struct config *config;
-    bool is_json;
-    bool is_confirmed; /* --yes: skip the confirmation prompt. */
-};
+#include "offline/data.h"
 
 /* Makes a stopped node the only member of its cluster. First prints the node's log
  * position and the possible losses to stderr, and prompts for confirmation.
@@ -18,6 +12,6 @@ struct recover_options {
  * Returns the exit code: 0 if it succeeded or the node is already the only voter, 1 if
  * it failed or is impossible, 2 if it was not confirmed, 4 if there is no data, and 5
  * if a running node has the data directory open. */
-int recover(const struct recover_options *options);
+int recover(const struct data_options *options);
 
 #endif

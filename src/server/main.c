@@ -405,9 +405,7 @@ main(int argc, char **argv)
     else if (arguments.is_join)
         code = join_cluster(c, arguments.invite, arguments.data.is_json);
     else if (arguments.is_recovery)
-        code = recover(&(struct recover_options){.config = c,
-                                                 .is_json = arguments.data.is_json,
-                                                 .is_confirmed = arguments.data.is_confirmed});
+        code = recover(&arguments.data);
     else if (!arguments.is_value_check && c != NULL)
         code = arguments.is_check ? config_check(c, arguments.user) : run_configured(c);
     config_free(c);

@@ -26,6 +26,7 @@
 #include "base/json/json.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/process/crash_log.h"
 #include "base/text/quantity.h"
 #include "base/version.h"
@@ -264,9 +265,7 @@ begin_stream(struct backup *b)
 static int
 compare_numbers(const void *x, const void *y)
 {
-    uint64_t a = *(const uint64_t *)x;
-    uint64_t b = *(const uint64_t *)y;
-    return (a > b) - (a < b);
+    return compare_u64(*(const uint64_t *)x, *(const uint64_t *)y);
 }
 
 static void
@@ -502,17 +501,16 @@ backup_stop(struct node *n)
 static enum status
 read_index(const struct command *reply, uint64_t *ret_index)
 {
-    struct json_object *o = mem_calloc(1, sizeof *o);
+    struct json_object o;
     enum status st = ST_INVALID;
     int64_t index = 0;
-    json_object_init(o);
-    if (json_parse(o, slice_of(reply->json.data, reply->json.size)) == JSON_IS_OBJECT) {
-        const struct json_member *m = json_find(o, "index");
+    json_object_init(&o);
+    if (json_parse(&o, slice_of(reply->json.data, reply->json.size)) == JSON_IS_OBJECT) {
+        const struct json_member *m = json_find(&o, "index");
         if (m != NULL && json_integer(m->value, &index) == ST_OK && index > 0)
             st = ST_OK;
     }
-    json_object_fini(o);
-    mem_free(o);
+    json_object_fini(&o);
     *ret_index = (uint64_t)index;
     return st;
 }

@@ -6,6 +6,7 @@
 #include "admin/page.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/admin/operate.h"
 #include "broker/work.h"
 #include "diagnostics/consumers.h"
@@ -24,7 +25,7 @@ part_of(const struct consumer_row *row)
 static int
 compare_parts_cb(const void *a, const void *b)
 {
-    return (part_of(a) > part_of(b)) - (part_of(a) < part_of(b));
+    return compare_u64(part_of(a), part_of(b));
 }
 
 static void

@@ -43,8 +43,8 @@ skip_hidden(const struct command *command, const struct subscription *sub)
     return sub;
 }
 
-static const struct subscription *
-first_visible(const struct command *command, const char *queue)
+const struct subscription *
+command_first_subscription(const struct command *command, const char *queue)
 {
     return skip_hidden(command,
                        subscription_first_of(command_state(command), slice_from_text(queue)));
@@ -83,7 +83,7 @@ find_with_topic(struct command *command, const char *queue, const char *topic)
 static const struct subscription *
 find_only(struct command *command, const char *queue)
 {
-    const struct subscription *sub = first_visible(command, queue);
+    const struct subscription *sub = command_first_subscription(command, queue);
     const struct subscription *other = sub != NULL ? next_visible(command, sub) : NULL;
     if (other != NULL) {
         command_fail(command, EXIT_USAGE,
@@ -407,7 +407,7 @@ command_show_subscriptions(struct command *command,
                            const struct queue *q,
                            const struct subscription *only)
 {
-    const struct subscription *sub = first_visible(command, q->name);
+    const struct subscription *sub = command_first_subscription(command, q->name);
     uint32_t count = 0;
     if (only == NULL && sub != NULL && next_visible(command, sub) == NULL)
         only = sub;
@@ -465,7 +465,8 @@ handle_subscription_list(struct command *command)
         return;
     /* A subscription can exist without its queue, so a missing queue is an error only
      * if the caller sees no subscription for that queue name. */
-    if (topic == NULL && o->queue != NULL && first_visible(command, o->queue) == NULL) {
+    if (topic == NULL && o->queue != NULL &&
+        command_first_subscription(command, o->queue) == NULL) {
         const struct queue *q = command_find(command, KIND_QUEUE, o->queue);
         if (q == NULL)
             return;

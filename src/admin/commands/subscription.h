@@ -6,6 +6,9 @@
 #include "admin/args.h"
 #include "diagnostics/subscriptions.h"
 
+/* Returns the first subscription of the named queue that the caller may see, or NULL. */
+const struct subscription *command_first_subscription(const struct command *command,
+                                                      const char *queue);
 /* Returns the subscription of the named queue to the topic that --topic names. Without that
  * option, the caller must be allowed to see exactly one subscription of the queue. Rejects a frozen
  * topic as command_find() does. On failure, sends an error reply, frees the command and returns

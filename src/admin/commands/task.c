@@ -6,6 +6,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/messages/forwarded.h"
+#include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/text/plural.h"
@@ -300,17 +301,6 @@ list_of_queue(struct page *p, const struct name_entry *e)
             command_put_task(p->command, &p->w, NULL, e->queue, task);
 }
 
-/* Returns true if the caller may see a subscription of the named queue. */
-static bool
-sees_subscription_of(const struct command *command, const char *name)
-{
-    const struct subscription *sub =
-        subscription_first_of(command_state(command), slice_from_text(name));
-    while (sub != NULL && !caller_may_see_subscription(command, sub))
-        sub = subscription_next_of(sub);
-    return sub != NULL;
-}
-
 /* The owner of a topic sees the replays from that topic even in a queue that is otherwise hidden. */
 void
 handle_task_list(struct command *command)
@@ -322,7 +312,7 @@ handle_task_list(struct command *command)
                      .follows_topics = true,
                      .only_queue = name,
                      .rows_cb = list_of_queue};
-    if (name != NULL && !sees_subscription_of(command, name)) {
+    if (name != NULL && command_first_subscription(command, name) == NULL) {
         const struct queue *q =
             command_find(command, o->subscription != NULL ? KIND_SUBSCRIPTION : KIND_QUEUE, name);
         if (q == NULL)
