@@ -14,7 +14,6 @@
 #include "base/log_limit.h"
 #include "base/log_relay.h"
 #include "base/now.h"
-#include "base/text/text.h"
 
 #include <pthread.h>
 #include <stdarg.h>
@@ -24,14 +23,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LINE_MAX_BYTES   4096
-#define RAW_MAX_BYTES    (LINE_MAX_BYTES - 256) /* The caller's formatted fields. */
-#define TAIL             ",\"truncated\":\"true\"}\n"
-#define QUOTES           8
-#define QUOTE_BYTES      512
-#define ELLIPSIS         "..."
-#define ELLIPSIS_BYTES   3
-#define ESCAPE_MAX_BYTES 6
+#define LINE_MAX_BYTES 4096
+#define RAW_MAX_BYTES  (LINE_MAX_BYTES - 256) /* The caller's formatted fields. */
+#define TAIL           ",\"truncated\":\"true\"}\n"
 
 static struct {
     _Atomic int fd;
@@ -215,88 +209,4 @@ log_limited(enum log_level level, const char *event, const char *format, ...)
     pthread_mutex_unlock(&limit.lock);
     if (is_written)
         write_line(level, event, raw, length, suppressed);
-}
-
-static bool
-must_escape(unsigned char c)
-{
-    return c < 0x20 || c == 0x7f || c == '"' || c == '\\';
-}
-
-/* Returns true if s is empty or has a character that a bare logfmt value cannot
- * contain. */
-static bool
-needs_quotes(struct slice s)
-{
-    bool needs = s.size == 0;
-    for (size_t i = 0; i < s.size; i++)
-        needs = needs || s.data[i] == ' ' || s.data[i] == '=' || s.data[i] >= 0x80 ||
-                must_escape(s.data[i]);
-    return needs;
-}
-
-/* Escapes the first character of s into out and returns the output size. Stores the
- * input size in ret_taken. Invalid UTF-8 becomes U+FFFD. */
-static size_t
-quote_character(struct slice s, char out[ESCAPE_MAX_BYTES + 1], size_t *ret_taken)
-{
-    unsigned char c = s.data[0];
-    *ret_taken = 1;
-    if (c == '"' || c == '\\')
-        return (size_t)snprintf(out, ESCAPE_MAX_BYTES + 1, "\\%c", c);
-    if (must_escape(c))
-        return (size_t)snprintf(out, ESCAPE_MAX_BYTES + 1, "\\u%04x", c);
-    if (c < 0x80) {
-        out[0] = (char)c;
-        return 1;
-    }
-    for (size_t size = 2; size <= 4 && size <= s.size; size++) {
-        if (utf8_is_valid(slice_of(s.data, size))) {
-            memcpy(out, s.data, size);
-            *ret_taken = size;
-            return size;
-        }
-    }
-    return (size_t)snprintf(out, ESCAPE_MAX_BYTES + 1, "\\ufffd");
-}
-
-/* Quotes s into out. Text that does not fit is truncated at a character boundary. */
-static void
-quote(struct slice s, char out[QUOTE_BYTES])
-{
-    /* The 2 bytes leave space for the closing quote and the NUL. */
-    const size_t capacity = QUOTE_BYTES - ELLIPSIS_BYTES - 2;
-    size_t size = 0;
-    out[size++] = '"';
-    while (s.size > 0) {
-        char chunk[ESCAPE_MAX_BYTES + 1];
-        size_t taken;
-        size_t chunk_size = quote_character(s, chunk, &taken);
-        if (size + chunk_size > capacity) {
-            memcpy(out + size, ELLIPSIS, ELLIPSIS_BYTES);
-            size += ELLIPSIS_BYTES;
-            break;
-        }
-        memcpy(out + size, chunk, chunk_size);
-        size += chunk_size;
-        s = slice_of(s.data + taken, s.size - taken);
-    }
-    out[size++] = '"';
-    out[size] = '\0';
-}
-
-const char *
-log_quote(const char *text)
-{
-    static _Thread_local char buffers[QUOTES][QUOTE_BYTES];
-    static _Thread_local unsigned next_buffer;
-    char *out = buffers[next_buffer++ % QUOTES];
-    struct slice s = slice_of(text, strnlen(text, 2 * QUOTE_BYTES));
-    if (s.size < QUOTE_BYTES && !needs_quotes(s)) {
-        memcpy(out, text, s.size);
-        out[s.size] = '\0';
-    } else {
-        quote(s, out);
-    }
-    return out;
 }

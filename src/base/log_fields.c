@@ -1,7 +1,9 @@
 /* Parses log fields in one pass. A key ends at '='. A bare value ends at the next
- * space. A quoted value uses JSON escapes, so it is copied unchanged. */
+ * space. A quoted value uses JSON escapes, so it is copied unchanged. log_quote() is here
+ * because it produces such values. */
 #include "base/log_fields.h"
 
+#include "base/log.h"
 #include "base/text/text.h"
 
 #include <stdio.h>
@@ -12,6 +14,8 @@
 #define NUMBER_DIGITS_MAX 15
 #define REPLACEMENT       "\\ufffd"
 #define ELLIPSIS          "..."
+#define QUOTES            8
+#define QUOTE_BYTES       512
 
 struct field {
     struct slice key;
@@ -223,4 +227,21 @@ log_field_put(struct log_line *l, const char *key, const char *text)
 {
     struct field f = {.key = slice_from_text(key), .value = slice_from_text(text)};
     put_field(l, &f);
+}
+
+const char *
+log_quote(const char *text)
+{
+    static _Thread_local char buffers[QUOTES][QUOTE_BYTES];
+    static _Thread_local unsigned next_buffer;
+    char *out = buffers[next_buffer++ % QUOTES];
+    struct slice s = slice_of(text, strnlen(text, 2 * QUOTE_BYTES));
+    if (s.size < QUOTE_BYTES && is_word(s))
+        return memcpy(out, text, s.size + 1);
+    struct log_line l = {.text = out, .capacity = QUOTE_BYTES - sizeof(ELLIPSIS "\"")};
+    put_text(&l, "\"");
+    while (s.size > 0 && !l.is_truncated)
+        s = slice_after(s, put_character(&l, s, false));
+    (void)snprintf(out + l.size, QUOTE_BYTES - l.size, "%s\"", l.is_truncated ? ELLIPSIS : "");
+    return out;
 }
