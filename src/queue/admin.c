@@ -116,11 +116,7 @@ queue_set_settings(struct state *s,
 void
 queue_set_paused(struct state *s, struct queue *q, bool is_paused)
 {
-    struct undo_record *undo = undo_log_add(s, UNDO_PAUSE);
-    if (undo != NULL) {
-        undo->pause.queue = q;
-        undo->pause.was_paused = q->is_paused;
-    }
+    UNDO_SAVE(s, q->is_paused);
     q->is_paused = is_paused;
 }
 
@@ -190,38 +186,29 @@ state_raise_format_version(struct state *s, uint32_t version)
 {
     if (version <= s->format_version)
         return;
-    struct undo_record *undo = undo_log_add(s, UNDO_FORMAT_VERSION);
-    if (undo != NULL)
-        undo->format_version.old = s->format_version;
+    UNDO_SAVE(s, s->format_version);
     s->format_version = version;
 }
 
 void
 state_set_time_offset(struct state *s, struct time_offset offset)
 {
-    struct undo_record *undo = undo_log_add(s, UNDO_TIME_OFFSET);
-    if (undo != NULL)
-        undo->old_time_offset = s->time_offset;
+    UNDO_SAVE(s, s->time_offset);
     s->time_offset = offset;
 }
 
 void
 state_set_backup_status(struct state *s, struct backup_status status)
 {
-    struct undo_record *undo = undo_log_add(s, UNDO_BACKUP_STATUS);
-    if (undo != NULL)
-        undo->old_backup = s->backup;
+    UNDO_SAVE(s, s->backup);
     s->backup = status;
 }
 
 void
 state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
 {
-    struct undo_record *undo = undo_log_add(s, UNDO_EPOCH);
-    if (undo != NULL) {
-        undo->epoch.old_leader = s->epoch_leader;
-        undo->epoch.old_floor_ms = s->epoch_floor_ms;
-    }
+    UNDO_SAVE(s, s->epoch_leader);
+    UNDO_SAVE(s, s->epoch_floor_ms);
     s->epoch_leader = leader;
     s->epoch_floor_ms = s->timestamp_ms;
     SUBSET_FOREACH (q, s, SUBSET_SESSIONS) {

@@ -331,11 +331,7 @@ static struct notified *
 touch_notified(struct state *s, struct queue *q)
 {
     snapshot_touch_queue(s->snapshot, q);
-    struct undo_record *undo = undo_log_add(s, UNDO_NOTIFIED);
-    if (undo != NULL) {
-        undo->notified.queue = q;
-        undo->notified.old = q->notified;
-    }
+    UNDO_SAVE(s, q->notified);
     return &q->notified;
 }
 
@@ -399,9 +395,7 @@ events_count_missed(struct state *s, struct queue *q, uint64_t count)
 void
 events_undo(struct state *s, const struct undo_record *undo)
 {
-    if (undo->kind == UNDO_NOTIFIED) {
-        undo->notified.queue->notified = undo->notified.old;
-    } else if (undo->kind == UNDO_EVENT_GONE) {
+    if (undo->kind == UNDO_EVENT_GONE) {
         insert_event(s->events, undo->event);
     } else {
         remove_event(s->events, undo->event);

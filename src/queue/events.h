@@ -88,7 +88,7 @@ struct events *events_new(void);
 /* Frees an event store and its events. */
 void events_free(struct events *events);
 
-/* Rolls back an UNDO_EVENT_NEW, UNDO_EVENT_GONE or UNDO_NOTIFIED record. */
+/* Rolls back an UNDO_EVENT_NEW or UNDO_EVENT_GONE record. */
 void events_undo(struct state *s, const struct undo_record *undo);
 
 /* Appends the encoded fields of an event. */

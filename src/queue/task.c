@@ -233,11 +233,7 @@ task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *count
 {
     snapshot_touch_queue(s->snapshot, q);
     queue_request_scan(q);
-    struct undo_record *undo = undo_log_add(s, UNDO_DAILY_TASKS);
-    if (undo != NULL) {
-        undo->daily_tasks.queue = q;
-        undo->daily_tasks.old = q->daily_tasks;
-    }
+    UNDO_SAVE(s, q->daily_tasks);
     q->daily_tasks = *counts;
 }
 

@@ -102,6 +102,17 @@ undo_log_add(struct state *s, enum undo_kind kind)
     return undo;
 }
 
+void
+undo_log_save(struct state *s, void *field, size_t size_bytes)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_VALUE);
+    if (undo == NULL)
+        return;
+    undo->value.field = field;
+    undo->value.size_bytes = size_bytes;
+    memcpy(undo->value.old, field, size_bytes);
+}
+
 /* Returns the number of undo records up to and including the last mark at or below `index`. */
 static size_t
 count_committed(const struct undo_log *j, uint64_t index)
@@ -201,25 +212,17 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_TRIM:
         stats_history_free(undo->history.history);
         break;
+    case UNDO_VALUE:
     case UNDO_SESSION:
     case UNDO_SESSION_NEW:
     case UNDO_PAGED_OUTCOME:
     case UNDO_OUTCOMES:
     case UNDO_QUEUE_NEW:
     case UNDO_EVENT_NEW:
-    case UNDO_NOTIFIED:
     case UNDO_PAGED_GONE:
-    case UNDO_LEDGER:
     case UNDO_SETTING:
-    case UNDO_PAUSE:
     case UNDO_FENCE:
-    case UNDO_POSITION:
-    case UNDO_DAILY_TASKS:
     case UNDO_ROW:
-    case UNDO_EPOCH:
-    case UNDO_FORMAT_VERSION:
-    case UNDO_TIME_OFFSET:
-    case UNDO_BACKUP_STATUS:
     case UNDO_MSG_HISTORY:
         break;
     }
@@ -275,15 +278,15 @@ undo_one(struct state *s, const struct undo_record *undo)
     switch (undo->kind) {
     case UNDO_MARK:
         break;
+    case UNDO_VALUE:
+        memcpy(undo->value.field, undo->value.old, undo->value.size_bytes);
+        break;
     case UNDO_MESSAGE:
         if (undo->message.is_counted)
             message_uncount(undo);
         if (undo->message.has_outcome)
             outcomes_undo_add(undo->message.old.queue);
         undo_message(s, undo->message.message, &undo->message.old);
-        break;
-    case UNDO_LEDGER:
-        undo->ledger.queue->ledger = undo->ledger.old;
         break;
     case UNDO_SESSION:
         session_set_fields(undo->session.session, &undo->session.old);
@@ -312,7 +315,6 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_EVENT_NEW:
     case UNDO_EVENT_GONE:
-    case UNDO_NOTIFIED:
         events_undo(s, undo);
         break;
     case UNDO_LOGIN:
@@ -330,9 +332,6 @@ undo_one(struct state *s, const struct undo_record *undo)
         undo->fence.queue->fence = undo->fence.old;
         subset_add(undo->fence.queue, SUBSET_MOVING);
         break;
-    case UNDO_PAUSE:
-        undo->pause.queue->is_paused = undo->pause.was_paused;
-        break;
     case UNDO_METADATA:
         blob_put(metadata_swap(s, undo->metadata.queue, undo->metadata.old));
         undo->metadata.queue->changed_ms = undo->metadata.old_changed_ms;
@@ -343,10 +342,6 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_TRIM:
         stats_history_free(*undo->history.field);
         *undo->history.field = undo->history.history;
-        break;
-    case UNDO_EPOCH:
-        s->epoch_leader = undo->epoch.old_leader;
-        s->epoch_floor_ms = undo->epoch.old_floor_ms;
         break;
     case UNDO_ACCESS:
         access_undo(s, undo->access.old, undo->access.now);
@@ -379,21 +374,6 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_SUBSCRIPTION:
         subscription_undo(s, undo);
-        break;
-    case UNDO_POSITION:
-        *undo->position.position = undo->position.old;
-        break;
-    case UNDO_DAILY_TASKS:
-        undo->daily_tasks.queue->daily_tasks = undo->daily_tasks.old;
-        break;
-    case UNDO_FORMAT_VERSION:
-        s->format_version = undo->format_version.old;
-        break;
-    case UNDO_TIME_OFFSET:
-        s->time_offset = undo->old_time_offset;
-        break;
-    case UNDO_BACKUP_STATUS:
-        s->backup = undo->old_backup;
         break;
     case UNDO_TEXT:
         msg_history_undo_text(s, undo->text.message, undo->text.old);

@@ -15,8 +15,12 @@
 #include "queue/tenant/access.h"
 #include "queue/undo.h"
 
+/* The size of the largest field that UNDO_SAVE() accepts. */
+#define UNDO_VALUE_BYTES 96
+
 enum undo_kind {
     UNDO_MARK,         /* A log entry ends here. */
+    UNDO_VALUE,        /* A field changed that owns nothing and is in no index. */
     UNDO_MESSAGE,      /* A message was created, moved or removed. */
     UNDO_SESSION,      /* A session's fields changed. */
     UNDO_SESSION_NEW,  /* A session was created. */
@@ -28,19 +32,12 @@ enum undo_kind {
     UNDO_QUEUE_GONE,
     UNDO_EVENT_NEW,
     UNDO_EVENT_GONE,
-    UNDO_NOTIFIED,
-    UNDO_LEDGER,
     UNDO_LOGIN,
     UNDO_SETTING,
-    UNDO_PAUSE,
     UNDO_FENCE,
     UNDO_METADATA,
-    UNDO_ROW,  /* A stats history row was added. */
-    UNDO_TRIM, /* Stats history rows were sealed or trimmed. */
-    UNDO_EPOCH,
-    UNDO_FORMAT_VERSION,
-    UNDO_TIME_OFFSET,
-    UNDO_BACKUP_STATUS,
+    UNDO_ROW,          /* A stats history row was added. */
+    UNDO_TRIM,         /* Stats history rows were sealed or trimmed. */
     UNDO_MSG_HISTORY,  /* An event was added to a message history. */
     UNDO_TEXT,         /* A message's failure reason changed. */
     UNDO_ACCESS,       /* An access key was created, replaced or deleted. */
@@ -51,8 +48,6 @@ enum undo_kind {
     UNDO_SCHEDULE,     /* A schedule was created, replaced or deleted. */
     UNDO_TOPIC,        /* A topic received a message or was trimmed. */
     UNDO_SUBSCRIPTION, /* A subscription was created, replaced or deleted. */
-    UNDO_POSITION,     /* A subscription's position changed. */
-    UNDO_DAILY_TASKS,  /* A queue's daily counts of tasks changed. */
     UNDO_BACKLOG,      /* A segment's manifest entry was created, replaced or removed. */
     UNDO_PAGED_GONE,   /* A paged-out message was deleted. */
 };
@@ -70,6 +65,11 @@ struct undo_record {
             uint64_t index;
             uint64_t timestamp_ms;
         } mark;
+        struct {
+            void *field;
+            size_t size_bytes;
+            uint8_t old[UNDO_VALUE_BYTES];
+        } value;
         struct {
             struct message *message;
             struct message_position old;
@@ -117,10 +117,6 @@ struct undo_record {
         } setting;
         struct {
             struct queue *queue;
-            bool was_paused;
-        } pause;
-        struct {
-            struct queue *queue;
             struct queue_fence old;
         } fence;
         struct {
@@ -134,26 +130,9 @@ struct undo_record {
              * owns. */
             struct stats_history **field;
         } history;
-        struct {
-            uint64_t old_leader;
-            uint64_t old_floor_ms;
-        } epoch;
-        struct {
-            uint32_t old;
-        } format_version;
-        struct time_offset old_time_offset;
-        struct backup_status old_backup;
         /* The added or removed event. The undo record borrows it for UNDO_EVENT_NEW and
          * owns it for UNDO_EVENT_GONE. */
         struct stored_event *event;
-        struct {
-            struct queue *queue;
-            struct notified old;
-        } notified;
-        struct {
-            struct queue *queue;
-            struct ledger old;
-        } ledger;
         struct {
             /* The replaced or deleted key, which the undo record owns. May be NULL. */
             struct stored_access *old;
@@ -208,14 +187,6 @@ struct undo_record {
             struct subscription *now;
         } subscription;
         struct {
-            struct subscription_position *position;
-            struct subscription_position old;
-        } position;
-        struct {
-            struct queue *queue;
-            struct daily_tasks old;
-        } daily_tasks;
-        struct {
             struct queue *queue;
             /* The previous and the new manifest entry, and the bytes that were appended to
              * the segment. Each may be NULL, and the undo record owns a reference to each. */
@@ -245,5 +216,14 @@ struct undo_record {
 /* Appends a zeroed undo record and returns it for the caller to fill in. The pointer is
  * valid until the next call. Returns NULL if the state has no undo log. */
 struct undo_record *undo_log_add(struct state *s, enum undo_kind kind);
+
+/* Adds an UNDO_VALUE record for a field that is about to change. */
+#define UNDO_SAVE(s, field)                                                                        \
+    do {                                                                                           \
+        _Static_assert(sizeof(field) <= UNDO_VALUE_BYTES, "the field fits in an undo record");     \
+        undo_log_save(s, &(field), sizeof(field));                                                 \
+    } while (0)
+/* Implements UNDO_SAVE(). */
+void undo_log_save(struct state *s, void *field, size_t size_bytes);
 
 #endif

@@ -55,11 +55,7 @@ void
 ledger_add(struct state *s, struct queue *q, const struct ledger *change)
 {
     snapshot_touch_queue(s->snapshot, q);
-    struct undo_record *undo = undo_log_add(s, UNDO_LEDGER);
-    if (undo != NULL) {
-        undo->ledger.queue = q;
-        undo->ledger.old = q->ledger;
-    }
+    UNDO_SAVE(s, q->ledger);
     q->ledger.entered += change->entered;
     for (unsigned i = 0; i < REMOVAL_REASONS; i++)
         q->ledger.removed[i] += change->removed[i];

@@ -697,11 +697,7 @@ subscription_seek(struct state *s,
     assert(sub != NULL && position_fits(sub->topic->topic, position) &&
            "the record has an unknown subscription or an invalid cursor");
     snapshot_touch_subscription(s->snapshot, sub);
-    struct undo_record *undo = undo_log_add(s, UNDO_POSITION);
-    if (undo != NULL) {
-        undo->position.position = &sub->fields.position;
-        undo->position.old = sub->fields.position;
-    }
+    UNDO_SAVE(s, sub->fields.position);
     if (sub->queue != NULL && position->missed > sub->fields.position.missed)
         events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);
     sub->fields.position = *position;
