@@ -65,7 +65,7 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     q->counts.with_ttl += sign * (m->fields.ttl_ms > 0);
     q->counts.memory_bytes += bytes;
     q->counts.shared_bytes += shared_bytes;
-    *q->all_bytes += bytes - shared_bytes;
+    q->state->messages_bytes += bytes - shared_bytes;
     account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
     account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM, sign * message_headroom_bytes(m));
     if (shared_bytes != 0)
@@ -505,7 +505,6 @@ index_add_queue(struct state *s, struct queue *q)
     schedules_index_queue(q);
     q->accounts = &s->accounts;
     q->work_steps = &s->work_steps;
-    q->all_bytes = &s->messages_bytes;
     subscriptions_connect(s, q, true);
     s->messages_bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
     s->backlog_segments += q->segments.count;

@@ -95,7 +95,7 @@ queue_forwards(const struct queue *q)
 uint64_t
 queue_delivery_limit(const struct queue *q)
 {
-    const struct state *s = CONTAINER_OF(q->accounts, struct state, accounts);
+    const struct state *s = q->state;
     uint64_t limit = q->settings[SETTING_MAX_DELIVERIES];
     if (limit == MAX_DELIVERIES_AUTO || limit == SETTING_NO_LIMIT)
         return 0;

@@ -378,8 +378,6 @@ struct queue {
     struct ledger ledger;          /* See queue/message/ledger.h. */
     struct ledger volatile_ledger; /* For durability 0. Not replicated. */
     struct notified notified;
-    /* Points to the total message memory of all queues, state->messages_bytes. */
-    uint64_t *all_bytes;
     struct accounts *accounts;  /* Points to state->accounts. */
     uint64_t *work_steps;       /* Points to state->work_steps. */
     struct queue_totals totals; /* The counters for metrics. Leader only. */

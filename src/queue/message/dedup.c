@@ -145,7 +145,8 @@ dedup_next(const struct queue *q, const struct uuid *after)
 
 /* --- Index maintenance --- */
 
-struct dedup *
+/* Allocates an entry with a copy of the deduplication id `dedup`. `id` is the id of its message. */
+static struct dedup *
 dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms)
 {
     assert(dedup.size > 0 && dedup.size <= DEDUP_BYTES);

@@ -88,10 +88,6 @@ void dedups_forget(struct state *s, struct queue *q, uint32_t count);
 /* --- Internal to src/queue. These do not update the undo log or a snapshot in progress
  * --- */
 
-/* Allocates a deduplication entry with a copy of the deduplication id `dedup` (1 to
- * DEDUP_BYTES bytes). `id` is the id of its message. */
-struct dedup *dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms);
-
 /* Adds an entry to the queue, which takes ownership of it. */
 void dedup_insert(struct state *s, struct queue *q, struct dedup *d);
 
