@@ -34,6 +34,7 @@
 #include "queue/topic/topic.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct message_position
@@ -120,26 +121,59 @@ unlink_from_state(struct queue *q, struct message *m)
     }
 }
 
-/* Searches the session's unacked list from its end. The search normally stops
- * immediately, but not when a rollback restores an acknowledged message. */
-struct list_node *
-unacked_last_until(const struct session *x, uint64_t unacked_order)
+static uint64_t
+unacked_order_of(const struct list_node *node)
 {
-    const struct list_node *header = &x->unacked.head;
-    struct list_node *node = header->prev;
-    while (node != header &&
-           CONTAINER_OF(node, struct message, in_unacked)->unacked_order > unacked_order)
-        node = node->prev;
-    return node;
+    return CONTAINER_OF(node, struct message, in_unacked)->unacked_order;
 }
 
-/* Inserts a message into its session's list in delivery order. */
 static void
 link_unacked(struct queue *q, struct message *m)
 {
-    list_insert_before(unacked_last_until(m->consumer, m->unacked_order)->next, &m->in_unacked);
-    m->consumer->unacked_count++;
+    struct session *x = m->consumer;
+    if (x->unacked_count > 0 && unacked_order_of(x->unacked.head.prev) >= m->unacked_order)
+        x->may_be_unsorted = true;
+    list_push_back(&x->unacked, &m->in_unacked);
+    x->unacked_count++;
     q->counts.in_flight++;
+}
+
+static int
+compare_unacked(const void *a, const void *b)
+{
+    return compare_u64(unacked_order_of(*(struct list_node *const *)a),
+                       unacked_order_of(*(struct list_node *const *)b));
+}
+
+static bool
+sort_unacked(struct session *x)
+{
+    bool are_unique = true;
+    struct list_node **nodes = mem_alloc(x->unacked_count * sizeof(struct list_node *));
+    for (uint32_t i = 0; i < x->unacked_count; i++)
+        nodes[i] = list_pop_front(&x->unacked);
+    qsort(nodes, x->unacked_count, sizeof(struct list_node *), compare_unacked);
+    for (uint32_t i = 0; i < x->unacked_count; i++) {
+        are_unique = are_unique && (i == 0 || compare_unacked(&nodes[i - 1], &nodes[i]) != 0);
+        list_push_back(&x->unacked, nodes[i]);
+    }
+    mem_free(nodes);
+    x->may_be_unsorted = false;
+    return are_unique;
+}
+
+bool
+index_sort_unacked(struct state *s)
+{
+    bool are_unique = true;
+    SUBSET_FOREACH (q, s, SUBSET_SESSIONS) {
+        for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
+            struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+            if (x->may_be_unsorted && x->unacked_count > 1 && !sort_unacked(x))
+                are_unique = false;
+        }
+    }
+    return are_unique;
 }
 
 static void

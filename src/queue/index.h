@@ -125,16 +125,16 @@ raise_max_id(struct uuid *max, const struct uuid *id)
  * all indexes. The old state is MESSAGE_NONE for a new message, and the new state is
  * MESSAGE_NONE for a removal.
  *
- * A session's list of unacknowledged messages stays sorted by unacked_order. A message
- * is added at the end of that list except during a rollback or a snapshot load. */
+ * An unacknowledged message is added at the end of its session's list. A rollback and the snapshot
+ * loader add messages in any order, so they end with index_sort_unacked(). */
 void index_move_message(struct message *m, const struct message_position *to);
 
 /* Sets m->history_bytes and updates the counters. The message must be in a queue. */
 void index_set_history_bytes(struct message *m, uint32_t bytes);
 
-/* Returns the list node of the session's last unacknowledged message whose
- * unacked_order is at most the given value, or the list head if there is none. */
-struct list_node *unacked_last_until(const struct session *x, uint64_t unacked_order);
+/* Sorts the list of each session by unacked_order. Returns false if two messages of a session have
+ * the same value. The state must have no durability-0 messages. */
+bool index_sort_unacked(struct state *s);
 
 /* Returns a copy of the session's mutable fields. */
 struct session_fields session_fields(const struct session *x);

@@ -188,6 +188,7 @@ struct session {
     uint16_t name_distance;
     uint8_t name_size;
     uint8_t name[CONSUMER_NAME_BYTES];
+    bool may_be_unsorted; /* True if index_sort_unacked() must visit `unacked`. */
 };
 
 /* Returns the name of the client that last opened or resumed the session. It may be empty. */

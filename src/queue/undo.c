@@ -413,6 +413,7 @@ undo_log_rollback(struct state *s)
         j->count--;
         undo_one(s, &undo);
     }
+    (void)index_sort_unacked(s);
     s->applied = j->base_index;
     s->timestamp_ms = j->base_timestamp_ms;
 }

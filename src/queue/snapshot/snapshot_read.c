@@ -43,20 +43,6 @@
 
 #include <string.h>
 
-/* Returns true if the session can accept another unacknowledged message whose
- * unacked_order is position->since. */
-
-static bool
-unacked_is_free(const struct session *x, const struct message_position *position)
-{
-    if (position->since == 0 || position->since >= x->next_unacked ||
-        x->unacked_count >= session_capacity_limit(x->is_link))
-        return false;
-    const struct list_node *node = unacked_last_until(x, position->since);
-    return node == &x->unacked.head ||
-           CONTAINER_OF(node, struct message, in_unacked)->unacked_order < position->since;
-}
-
 /* Validates the mutable fields of a loaded message, and fills in the state and consumer
  * in *position. */
 static bool
@@ -78,8 +64,9 @@ position_is_valid(const struct queue *q,
     if (position->state == MESSAGE_WAITING)
         return position->since == 0 && !waiting_is_taken(q, m);
     if (position->state == MESSAGE_UNACKED) {
-        position->consumer = queue_session_by_number(q, consumer);
-        return position->consumer != NULL && unacked_is_free(position->consumer, position);
+        const struct session *x = position->consumer = queue_session_by_number(q, consumer);
+        return x != NULL && position->since > 0 && position->since < x->next_unacked &&
+               x->unacked_count < session_capacity_limit(x->is_link);
     }
     if (position->state == MESSAGE_LEASED)
         return position->since < RECORD_TIME_LIMIT &&
@@ -554,7 +541,7 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     finish_queue(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
         digest != digest_join(digest_frame(l->state), l->objects_digest) ||
-        !queues_are_complete(l->state))
+        !queues_are_complete(l->state) || !index_sort_unacked(l->state))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;

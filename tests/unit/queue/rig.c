@@ -248,6 +248,29 @@ rig_assign(struct rig *rig, struct message *m, struct session *x)
     message_assign(rig->a, m, x, rig->now_ms);
 }
 
+struct session *
+rig_full_link(struct rig *rig)
+{
+    rig_begin(rig);
+    struct queue *q = rig_queue(rig, "q", 10);
+    struct session *x = rig_session(rig, q, 1);
+    while (!x->is_link)
+        x = rig_session(rig, q, 1);
+    for (int i = 0; i < LIMIT_LINK_CAPACITY; i++) {
+        struct message *m = rig_publish(rig, q, 1, "x");
+        if (i % 2 == 0)
+            rig_assign(rig, m, x);
+    }
+    for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n)) {
+        struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->state == MESSAGE_WAITING)
+            rig_assign(rig, m, x);
+    }
+    rig_end(rig);
+    rig_commit(rig, 1);
+    return x;
+}
+
 static void
 fill_sample(struct record *record)
 {

@@ -89,6 +89,10 @@ struct requeue rig_requeue(const struct rig *rig, const struct queue *q);
 /* Assigns a waiting message to a session. */
 void rig_assign(struct rig *rig, struct message *m, struct session *x);
 
+/* Commits a queue with an AMQP link that is at LIMIT_LINK_CAPACITY, and returns that link. It has
+ * received every second message first, as it would with two priorities. */
+struct session *rig_full_link(struct rig *rig);
+
 /* Performs one random action on the leader. The action does nothing if it finds no
  * target. */
 void rig_act(struct rig *rig);

@@ -170,6 +170,25 @@ START_TEST(a_state_can_be_freed_with_a_full_undo_log)
 }
 END_TEST
 
+/* A search for each message's place in the link's list would take 2^31 steps. */
+START_TEST(the_acks_of_a_full_link_are_rolled_back_in_delivery_order)
+{
+    struct rig rig;
+    rig_init(&rig, 1);
+    struct session *x = rig_full_link(&rig);
+    rig_begin(&rig);
+    while (x->unacked_count > 0) {
+        struct record record = {.type = RECORD_ACK, .queue = x->queue->number};
+        record.message.id = CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked)->id;
+        rig_apply(&rig, &record);
+    }
+    rig_rollback(&rig);
+    ck_assert_uint_eq(x->unacked_count, LIMIT_LINK_CAPACITY);
+    assert_same(&rig);
+    rig_fini(&rig);
+}
+END_TEST
+
 Suite *
 suite_undo_log(void)
 {
@@ -182,6 +201,10 @@ suite_undo_log(void)
     tcase_add_test(tc, a_commit_stops_at_its_mark);
     tcase_add_test(tc, repeated_marks_and_skipped_indexes_are_rolled_back);
     tcase_add_test(tc, a_state_can_be_freed_with_a_full_undo_log);
+    suite_add_tcase(suite, tc);
+    tc = tcase_create("full_link");
+    tcase_set_timeout(tc, 2);
+    tcase_add_test(tc, the_acks_of_a_full_link_are_rolled_back_in_delivery_order);
     suite_add_tcase(suite, tc);
     return suite;
 }
