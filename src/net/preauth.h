@@ -2,7 +2,7 @@
  *
  * The fixed memory of each connection is bounded by the connection limit
  * (net/admission.h). This module counts the memory that the client controls: an
- * incomplete header or message, and the body in a login request.
+ * incomplete ClientHello, header or message, and the body in a login request.
  *
  * All addresses share one total limit, and an address may not use more memory than is
  * still free under that limit. One greedy address therefore leaves half for the others,

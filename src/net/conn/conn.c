@@ -221,7 +221,6 @@ void
 conn_free(struct conn *c)
 {
     assert(c->state == CONN_DEAD);
-    SSL_free(c->ssl);
     queue_cache_put(c->queue);
     budget_put_tenant(&c->worker->budget, c->tenant);
     bytes_fini(&c->rest);

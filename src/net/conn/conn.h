@@ -78,7 +78,7 @@ struct conn {
     /* The protocol's view of the connection. stream.state is NULL before the TLS
      * handshake completes and from CONN_FLUSH onwards. */
     struct stream stream;
-    SSL *ssl; /* NULL in CONN_SNIFF and for plaintext. */
+    SSL *ssl; /* NULL in CONN_SNIFF, in CONN_DEAD and for plaintext. */
     struct tls_pace pace;
     struct timer timer;
     int fd;

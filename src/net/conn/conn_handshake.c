@@ -171,6 +171,10 @@ shake_hands(struct conn *c)
     ERR_clear_error();
     int result = SSL_do_handshake(c->ssl);
     conn_account(c);
+    if (!conn_charge_preauth(c, tls_is_within_hello(c->ssl) ? TLS_HELLO_BUFFER_BYTES : 0)) {
+        conn_drop(c, "no memory for an incomplete ClientHello");
+        return;
+    }
     if (result == 1) {
         tls_erase_handshake_keys(c->ssl);
         conn_want_write(c, false);

@@ -154,6 +154,11 @@ read_record(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
         return read_plain(c, out, capacity, ret_end);
     ERR_clear_error();
     int got = SSL_read(c->ssl, out, (int)capacity);
+    if (tls_is_within_hello(c->ssl)) {
+        /* OpenSSL declines a renegotiation only after it has buffered the whole ClientHello. */
+        conn_drop(c, "TLS renegotiation");
+        return 0;
+    }
     if (got > 0)
         return (size_t)got;
     switch (SSL_get_error(c->ssl, got)) {

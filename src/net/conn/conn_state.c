@@ -535,6 +535,8 @@ conn_drop(struct conn *c, const char *cause)
     conn_set_state(c, CONN_DEAD);
     close_protocol(c);
     conn_account(c);
+    SSL_free(c->ssl); /* One iteration can drop thousands of connections, so do not defer this. */
+    c->ssl = NULL;
     conn_report_closed(c);
     (void)event_del(&c->read_event);
     (void)event_del(&c->write_event);

@@ -23,6 +23,8 @@
 #define CIPHERS_1_2        "ECDHE+AESGCM:ECDHE+CHACHA20"
 #define SECONDS_A_DAY      86400
 #define CLIENT_CHAIN_BYTES 16384
+#define HELLO_MAX_BYTES    16384
+#define CIPHERS_MAX_BYTES  2048 /* A list of all registered cipher suites is shorter. */
 
 /* Declines to supply a passphrase, so that OpenSSL never prompts on a terminal. */
 static int
@@ -33,6 +35,19 @@ no_passphrase(char *out, int size, int is_write, void *ctx)
     (void)is_write;
     (void)ctx;
     return 0;
+}
+
+/* Rejects a ClientHello that is larger than any client needs. OpenSSL would retain its contents
+ * until the connection closes, and the list of cipher suites at several times its size. */
+static int
+check_hello_cb(SSL *ssl, int *ret_alert, void *ctx)
+{
+    (void)ctx;
+    if (BIO_number_read(SSL_get_rbio(ssl)) <= HELLO_MAX_BYTES &&
+        SSL_client_hello_get0_ciphers(ssl, NULL) <= CIPHERS_MAX_BYTES)
+        return SSL_CLIENT_HELLO_SUCCESS;
+    *ret_alert = SSL_AD_HANDSHAKE_FAILURE;
+    return SSL_CLIENT_HELLO_ERROR;
 }
 
 static void
@@ -49,6 +64,7 @@ set_rules(SSL_CTX *context)
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     (void)SSL_CTX_set_num_tickets(context, 1);
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
+    SSL_CTX_set_client_hello_cb(context, check_hello_cb, NULL);
 }
 
 static SSL_CTX *

@@ -61,6 +61,17 @@ enum status tls_check(const char *cert_file,
  * data (base/tls/tls_pace.h). The listener must live as long as the connection. Returns NULL
  * if memory runs out. May be called on any thread. */
 SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, const struct net_listener *listener);
+
+/* OpenSSL allocates up to this much as soon as a client has announced the size of its ClientHello. */
+#define TLS_HELLO_BUFFER_BYTES (176u << 10)
+
+/* Returns true if a ClientHello has begun, but its remaining records have not arrived. */
+static inline bool
+tls_is_within_hello(const SSL *ssl)
+{
+    return SSL_get_state(ssl) == TLS_ST_SR_CLNT_HELLO;
+}
+
 /* Erases and frees the ephemeral keys of a completed handshake, which OpenSSL would retain
  * until the connection closes. They occupy about 3 KiB for a curve such as P-384. */
 void tls_erase_handshake_keys(SSL *ssl);

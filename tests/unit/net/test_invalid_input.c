@@ -26,12 +26,13 @@ set_up(void)
     rig_open(&rig, &options);
 }
 
-/* Sets a login timeout that is longer than the test, so that it cannot close a
- * connection. */
+/* Sets a login timeout that is longer than the test, so that it cannot close a connection. The
+ * memory for unauthenticated connections suffices for one incomplete ClientHello. */
 static void
 set_up_long_timeout(void)
 {
-    struct rig_options options = {.queue = {.login_timeout_secs = 600}};
+    struct rig_options options = {.queue = {.login_timeout_secs = 600},
+                                  .memory = {.preauth_bytes = 500000}};
     rig_open(&rig, &options);
 }
 
@@ -311,6 +312,118 @@ START_TEST(handshake_in_one_byte_records_ends_the_connection)
 }
 END_TEST
 
+/* Sends data as handshake records. */
+static void
+send_handshake(struct client *c, struct slice data)
+{
+    struct bytes records = {0};
+    while (data.size > 0) {
+        size_t size = data.size < 16384 ? data.size : 16384;
+        bytes_put(&records, "\x16\x03\x01", 3);
+        bytes_put_u16be(&records, (uint16_t)size);
+        bytes_put(&records, data.data, size);
+        data = slice_after(data, size);
+    }
+    client_send_raw(c, records.data, records.size);
+    bytes_fini(&records);
+}
+
+/* Returns a ClientHello of TLS 1.2 that repeats a pair of cipher suites. The caller frees it. */
+static struct bytes
+make_hello(unsigned cipher_pairs, uint16_t padding_bytes)
+{
+    static const char extensions[] = "\x00\x0a\x00\x04\x00\x02\x00\x17"         /* P-256 */
+                                     "\x00\x0d\x00\x06\x00\x04\x04\x03\x04\x01" /* Signatures */
+                                     "\x00\x15";                                /* Padding */
+    struct bytes hello = {0};
+    size_t extensions_size = sizeof extensions - 1 + 2 + padding_bytes;
+    bytes_put_u32be(&hello, (uint32_t)(1u << 24 | (41 + 4 * cipher_pairs + extensions_size)));
+    bytes_put_u16be(&hello, TLS1_2_VERSION);
+    memset(bytes_extend(&hello, 33), 0, 33); /* The random bytes and an empty session id. */
+    bytes_put_u16be(&hello, (uint16_t)(4 * cipher_pairs));
+    for (unsigned i = 0; i < cipher_pairs; i++)
+        bytes_put_u32be(&hello, 0xc02bc02f);
+    bytes_put_u16be(&hello, 0x0100); /* No compression. */
+    bytes_put_u16be(&hello, (uint16_t)extensions_size);
+    bytes_put(&hello, extensions, sizeof extensions - 1);
+    bytes_put_u16be(&hello, padding_bytes);
+    memset(bytes_extend(&hello, padding_bytes), 0, padding_bytes);
+    return hello;
+}
+
+static bool
+gets_server_hello(const struct client *c)
+{
+    uint8_t type = 0;
+    return recv(c->fd, &type, 1, 0) == 1 && type == SSL3_RT_HANDSHAKE;
+}
+
+START_TEST(oversized_client_hello_is_rejected)
+{
+    struct bytes hello = make_hello(_i == 1 ? 3000 : 200, _i == 2 ? 20000 : 3000);
+    client_connect(&client, rig.port);
+    send_handshake(&client, slice_of(hello.data, hello.size));
+    ck_assert(gets_server_hello(&client) == (_i == 0));
+    bytes_fini(&hello);
+}
+END_TEST
+
+/* Sends the first bytes of a ClientHello on a new connection, and waits until they are read. */
+static void
+begin_hello(struct client *c, struct slice beginning)
+{
+    uint64_t before = rig_counts(&rig).received_bytes_total;
+    client_connect(c, rig.port);
+    send_handshake(c, beginning);
+    AWAIT(rig_counts(&rig).received_bytes_total > before);
+}
+
+START_TEST(incomplete_client_hello_counts_as_unauthenticated_memory)
+{
+    const struct slice large = slice_of("\x01\x02\x00\x00", 4); /* Announces 128 KiB. */
+    struct bytes hello = make_hello(1, 1);
+    struct client others[3];
+    begin_hello(&client, slice_of(hello.data, 10));
+    begin_hello(&others[0], large);
+    ck_assert_uint_eq(rig_counts(&rig).open_clients, 1);
+    client_login(&others[1], rig.port, "publisher");
+    /* The completed ClientHello no longer counts. */
+    send_handshake(&client, slice_of(hello.data + 10, hello.size - 10));
+    ck_assert(gets_server_hello(&client));
+    client_connect(&others[2], rig.port);
+    send_handshake(&others[2], slice_of(hello.data, 10));
+    send_handshake(&others[2], slice_of(hello.data + 10, hello.size - 10));
+    ck_assert(gets_server_hello(&others[2]));
+    for (int i = 0; i < 3; i++)
+        client_free(&others[i]);
+    bytes_fini(&hello);
+}
+END_TEST
+
+START_TEST(incomplete_renegotiation_ends_the_connection)
+{
+    char name[256] = "";
+    char *records = NULL;
+    client_connect(&client, rig.port);
+    client.context = SSL_CTX_new(TLS_client_method());
+    SSL_CTX_set_max_proto_version(client.context, TLS1_2_VERSION);
+    client.ssl = SSL_new(client.context);
+    SSL_set_fd(client.ssl, client.fd);
+    ck_assert_int_eq(SSL_connect(client.ssl), 1);
+    /* Capture a ClientHello that needs two records, and send only the first. */
+    SSL_set_bio(client.ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    SSL_set_max_send_fragment(client.ssl, 512);
+    SSL_set_tlsext_host_name(client.ssl, memset(name, 'a', sizeof name - 1));
+    ck_assert_int_eq(SSL_renegotiate_abbreviated(client.ssl), 1);
+    ck_assert_int_eq(SSL_do_handshake(client.ssl), -1);
+    size_t size = (size_t)BIO_get_mem_data(SSL_get_wbio(client.ssl), &records);
+    size_t first_size = 5 + ((size_t)(uint8_t)records[3] << 8 | (uint8_t)records[4]);
+    ck_assert_uint_lt(first_size, size);
+    client_send_raw(&client, records, first_size);
+    ck_assert_uint_eq(client_read_plain(&client, name, sizeof name), 0);
+}
+END_TEST
+
 START_TEST(client_may_disconnect_at_every_stage)
 {
     for (int i = 0; i < 40; i++) {
@@ -378,6 +491,9 @@ suite_invalid_input(void)
     tcase_set_timeout(t, 30);
     tcase_add_checked_fixture(t, set_up_long_timeout, tear_down);
     tcase_add_test(t, handshake_in_one_byte_records_ends_the_connection);
+    tcase_add_loop_test(t, oversized_client_hello_is_rejected, 0, 3);
+    tcase_add_test(t, incomplete_client_hello_counts_as_unauthenticated_memory);
+    tcase_add_test(t, incomplete_renegotiation_ends_the_connection);
     suite_add_tcase(s, t);
     return s;
 }
