@@ -2,6 +2,7 @@
 #include "client/handshake.h"
 
 #include "base/mem.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "client/dial.h"
 #include "client/tls.h"
@@ -165,11 +166,9 @@ step_tls(struct handshake *o, struct bytes *reason)
 /* Removes the text up to and including the next separator from rest. Returns that text without
  * the separator and the surrounding white space. */
 static struct slice
-take_item(struct slice *rest, char separator)
+take_item(struct slice *rest, uint8_t separator)
 {
-    const uint8_t *end = rest->size > 0 ? memchr(rest->data, separator, rest->size) : NULL;
-    struct slice item = end != NULL ? slice_of(rest->data, (size_t)(end - rest->data)) : *rest;
-    *rest = end != NULL ? slice_of(end + 1, rest->size - item.size - 1) : slice_of(NULL, 0);
+    struct slice item = split_next(rest, separator);
     while (item.size > 0 && memchr(" \t\r", item.data[item.size - 1], 3) != NULL)
         item.size--;
     while (item.size > 0 && memchr(" \t", item.data[0], 2) != NULL)

@@ -4,16 +4,12 @@
 
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text/text.h"
 #include "client/dial.h"
 
-#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/rand.h>
-#include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

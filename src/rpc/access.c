@@ -4,6 +4,7 @@
 #include "rpc/access.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/reserved_name.h"
 #include "base/text/key_token.h"
 #include "base/text/split.h"
@@ -48,17 +49,28 @@ id_of(const struct access_key *key)
 }
 
 static int
+compare_id(const void *id, const void *key)
+{
+    return slice_compare(*(const struct slice *)id, id_of(key));
+}
+
+static int
 compare_keys(const void *a, const void *b)
 {
     return slice_compare(id_of(a), id_of(b));
 }
 
 static int
+compare_number(const void *number, const void *pointer)
+{
+    const struct access_key *const *key = pointer;
+    return compare_u64(*(const uint32_t *)number, (*key)->number);
+}
+
+static int
 compare_numbers(const void *a, const void *b)
 {
-    uint32_t x = (*(const struct access_key *const *)a)->number;
-    uint32_t y = (*(const struct access_key *const *)b)->number;
-    return (x > y) - (x < y);
+    return compare_number(&(*(const struct access_key *const *)a)->number, b);
 }
 
 void
@@ -89,36 +101,15 @@ access_keys_put(struct access_keys *set)
 const struct access_key *
 access_key_find(const struct access_keys *set, struct slice id)
 {
-    size_t first = 0;
-    size_t end = set->count;
-    while (first < end) {
-        size_t middle = first + (end - first) / 2;
-        int order = slice_compare(id_of(&set->keys[middle]), id);
-        if (order == 0)
-            return &set->keys[middle];
-        if (order < 0)
-            first = middle + 1;
-        else
-            end = middle;
-    }
-    return NULL;
+    return bsearch(&id, set->keys, set->count, sizeof set->keys[0], compare_id);
 }
 
 const struct access_key *
 access_key_by_number(const struct access_keys *set, uint32_t number)
 {
-    size_t first = 0;
-    size_t end = set->count;
-    while (first < end) {
-        size_t middle = first + (end - first) / 2;
-        if (set->by_number[middle]->number == number)
-            return set->by_number[middle];
-        if (set->by_number[middle]->number < number)
-            first = middle + 1;
-        else
-            end = middle;
-    }
-    return NULL;
+    const struct access_key *const *found =
+        bsearch(&number, set->by_number, set->count, sizeof(void *), compare_number);
+    return found != NULL ? *found : NULL;
 }
 
 const struct access_key *
@@ -245,8 +236,7 @@ parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
     for (int scope = ACCESS_ONLY_QUEUES; scope <= ACCESS_ONLY_TOPICS; scope++)
         if (slice_begins_with(text, scope_prefixes[scope]))
             rule->scope = (uint8_t)scope;
-    size_t prefix_size = strlen(scope_prefixes[rule->scope]);
-    text = slice_of(text.data + prefix_size, text.size - prefix_size);
+    text = slice_after(text, strlen(scope_prefixes[rule->scope]));
     if (text.size > 0 && text.data[text.size - 1] == '*') {
         rule->is_prefix = true;
         text.size--;

@@ -47,25 +47,18 @@ identity_add_name(char *list, size_t capacity, struct slice name)
         (void)snprintf(list + used, capacity - used, "%s%s", used > 0 ? " " : "", entry);
 }
 
-/* Returns the bytes of text before its first space. */
-static struct slice
-first_word(struct slice text)
-{
-    const uint8_t *space = text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
-    return space == NULL ? text : slice_of(text.data, (size_t)(space - text.data));
-}
-
 void
 identity_read_user_agent(struct client_identity *identity, struct slice header)
 {
     static const char marker[] = " app/";
     const uint8_t *found =
         header.size == 0 ? NULL : memmem(header.data, header.size, marker, strlen(marker));
-    IDENTITY_SET(identity->library, first_word(header));
+    const uint8_t *end = slice_end(header);
+    IDENTITY_SET(identity->library, split_next(&header, ' '));
     if (found == NULL)
         return;
-    const uint8_t *name = found + strlen(marker);
-    IDENTITY_SET(identity->name, first_word(slice_of(name, (size_t)(slice_end(header) - name))));
+    struct slice rest = slice_after(slice_of(found, (size_t)(end - found)), strlen(marker));
+    IDENTITY_SET(identity->name, split_next(&rest, ' '));
 }
 
 struct slice
