@@ -220,18 +220,17 @@ admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void 
     return !entry->is_gone;
 }
 
-static bool
+static void
 change_key(struct admission *a, struct admission_entry *entry, const uint8_t key[KEY_BYTES])
 {
     (void)pthread_mutex_lock(&a->lock);
     /* An entry without a source is being evicted, and its key no longer changes. */
-    bool is_done =
-        entry->source == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 || put_in(a, entry, key);
+    if (entry->source != NULL && memcmp(key, entry->key, KEY_BYTES) != 0)
+        (void)put_in(a, entry, key);
     (void)pthread_mutex_unlock(&a->lock);
-    return is_done;
 }
 
-bool
+void
 admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase)
 {
     uint8_t key[KEY_BYTES];
@@ -239,7 +238,7 @@ admission_advance(struct admission *a, struct admission_entry *entry, enum admis
      * without the lock. */
     memcpy(key, entry->key, KEY_BYTES);
     key[PHASE_AT] = (uint8_t)phase;
-    return change_key(a, entry, key);
+    change_key(a, entry, key);
 }
 
 void
@@ -249,7 +248,7 @@ admission_set_source(struct admission *a,
 {
     uint8_t key[KEY_BYTES];
     make_key(from, entry->key[PHASE_AT], key);
-    (void)change_key(a, entry, key);
+    change_key(a, entry, key);
 }
 
 void

@@ -95,9 +95,9 @@ struct admission_entry *admission_enter(struct admission *a,
  * it, because evict_cb is not called. Only the connection's network thread may call
  * this function. */
 bool admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx);
-/* Moves a connection to a later handshake phase. Returns false without a change if
- * memory runs out. Only the connection's network thread may call this function. */
-bool
+/* Moves a connection to a later handshake phase. Does nothing if memory runs out.
+ * Only the connection's network thread may call this function. */
+void
 admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase);
 /* Counts a connection for the client that its proxy has reported. Does nothing if memory runs out.
  * Only the connection's network thread may call this function. */

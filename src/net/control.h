@@ -11,11 +11,10 @@
 enum control_kind {
     CONTROL_ARRIVAL, /* A connection was accepted for this thread (struct arrival). */
     CONTROL_EVICT,   /* The thread must call admission_run_evictions(). */
-    /* A leader became reachable or unreachable (struct control_serving). */
-    CONTROL_SERVING,
+    CONTROL_SERVING, /* A leader became reachable or unreachable. */
     CONTROL_LIMITS,  /* A timeout has changed, so deadlines must be recomputed. */
     CONTROL_ACCESS,  /* The access keys have changed, so all logins must be checked. */
-    CONTROL_DRAIN,   /* Close all connections gradually (struct control_drain). */
+    CONTROL_DRAIN,   /* Close all connections gradually. */
     CONTROL_WATCH,   /* The core thread has started its event loop (watchdog.h). */
     CONTROL_BLOCKED, /* The core thread is blocked. */
     CONTROL_STOP,    /* Close all connections and end the thread. */
@@ -24,16 +23,8 @@ enum control_kind {
 struct worker_control {
     struct mail mail; /* Must be the first field. */
     enum control_kind kind;
-};
-
-struct control_serving {
-    struct worker_control control;
-    bool is_serving;
-};
-
-struct control_drain {
-    struct worker_control control;
-    uint64_t drain_ms;
+    bool is_serving;   /* For CONTROL_SERVING. */
+    uint64_t drain_ms; /* For CONTROL_DRAIN. */
 };
 
 #endif

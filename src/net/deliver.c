@@ -239,7 +239,7 @@ push_backlog(struct conn *c, struct rpc_msg *rpc)
         deliver_backlog(c);
     if (is_too_much(c))
         conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
-    else if (c->state != CONN_DEAD)
+    else
         /* Recompute the deadline, because the timeout for a stuck client
          * (CONN_DUE_STUCK) applies once the output reaches half of its limit. */
         conn_set_deadline(c);

@@ -59,12 +59,6 @@ on_tick(struct timer *timer)
 }
 
 void
-drain_init(struct worker *w)
-{
-    w->drain_timer.cb = on_tick;
-}
-
-void
 drain_begin(struct worker *w, uint64_t drain_ms)
 {
     w->is_draining = true;
@@ -74,5 +68,6 @@ drain_begin(struct worker *w, uint64_t drain_ms)
     w->drain_end_ms = worker_now_ms(w) + drain_ms;
     w->drain_ms = drain_ms;
     w->drain_count = count_left(w);
+    w->drain_timer.cb = on_tick;
     on_tick(&w->drain_timer);
 }

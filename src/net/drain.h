@@ -5,8 +5,6 @@
 
 #include "net/worker.h"
 
-/* Initializes the worker's drain timer. */
-void drain_init(struct worker *w);
 /* Stops accepting, and closes all connections evenly over the next drain_ms. If
  * drain_ms is 0, closes them all now. Runs on the thread of w. */
 void drain_begin(struct worker *w, uint64_t drain_ms);

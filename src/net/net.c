@@ -37,9 +37,7 @@ static void
 on_evictions(void *ctx, unsigned worker)
 {
     struct net *n = ctx;
-    struct worker_control *control = mem_calloc(1, sizeof(*control));
-    control->kind = CONTROL_EVICT;
-    worker_post(&n->workers[worker], control);
+    worker_post(&n->workers[worker], (struct worker_control){.kind = CONTROL_EVICT});
 }
 
 /* Divides the descriptors between the admin port's reserve and the clients. */
@@ -64,10 +62,8 @@ static void
 init_shared(struct net *n, const struct net_options *options)
 {
     struct net_shared *s = &n->shared;
-    s->listeners = mem_calloc(options->listener_count, sizeof(*s->listeners));
+    s->listeners = mem_copy(options->listeners, options->listener_count * sizeof(*s->listeners));
     s->listener_count = options->listener_count;
-    for (size_t i = 0; i < s->listener_count; i++)
-        s->listeners[i] = options->listeners[i];
     s->core_box = options->core_box;
     s->wakeup_cb = options->wakeup_cb;
     s->wakeup_ctx = options->wakeup_ctx;
@@ -113,27 +109,10 @@ static void
 stop_threads(struct net *n)
 {
     unsigned first = n->shared.worker_count - n->start_count;
-    for (unsigned i = first; i < n->shared.worker_count; i++) {
-        struct worker_control *stop = mem_calloc(1, sizeof(*stop));
-        stop->kind = CONTROL_STOP;
-        worker_post(&n->workers[i], stop);
-    }
+    for (unsigned i = first; i < n->shared.worker_count; i++)
+        worker_post(&n->workers[i], (struct worker_control){.kind = CONTROL_STOP});
     for (unsigned i = first; i < n->shared.worker_count; i++)
         thread_join(&n->workers[i]);
-}
-
-static void
-free_outgoing(struct net *n)
-{
-    for (unsigned i = 0; i < n->shared.worker_count; i++) {
-        struct mail *mail = n->outgoing[i].first;
-        while (mail != NULL) {
-            struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
-            mail = mail->next;
-            rpc_free(rpc);
-        }
-    }
-    mem_free(n->outgoing);
 }
 
 static void
@@ -189,7 +168,9 @@ net_close(struct net *n)
     acceptor_free(n->acceptor);
     for (unsigned i = 0; i < n->init_count; i++)
         worker_fini(&n->workers[i]);
-    free_outgoing(n);
+    for (unsigned i = 0; i < n->shared.worker_count; i++)
+        rpc_list_free(&n->outgoing[i]);
+    mem_free(n->outgoing);
     free_shared(&n->shared);
     mem_free(n->workers);
     mem_free(n);
@@ -202,21 +183,17 @@ net_port(const struct net *n, size_t index)
 }
 
 static void
-post_to_all(struct net *n, const struct worker_control *control, size_t size)
+post_to_all(struct net *n, struct worker_control control)
 {
-    for (unsigned i = 0; i < n->shared.worker_count; i++) {
-        struct worker_control *copy = mem_alloc(size);
-        memcpy(copy, control, size);
-        worker_post(&n->workers[i], copy);
-    }
+    for (unsigned i = 0; i < n->shared.worker_count; i++)
+        worker_post(&n->workers[i], control);
 }
 
 void
 net_set_queue(struct net *n, const struct net_queue *queue)
 {
-    struct worker_control limits = {.kind = CONTROL_LIMITS};
     if (queue_cache_set(&n->shared.queue_cache, queue))
-        post_to_all(n, &limits, sizeof(limits));
+        post_to_all(n, (struct worker_control){.kind = CONTROL_LIMITS});
 }
 
 void
@@ -231,11 +208,7 @@ net_set_serving(struct net *n, bool is_serving)
     if (n->is_serving == is_serving)
         return;
     n->is_serving = is_serving;
-    struct control_serving serving = {
-        .control = {.kind = CONTROL_SERVING},
-        .is_serving = is_serving,
-    };
-    post_to_all(n, &serving.control, sizeof(serving));
+    post_to_all(n, (struct worker_control){.kind = CONTROL_SERVING, .is_serving = is_serving});
 }
 
 void
@@ -253,11 +226,8 @@ net_report_alive(struct net *n)
     /* Store only a change, because the network threads read the neighboring fields. */
     if (now_ms != last_ms)
         atomic_store(&n->shared.core_alive_ms, now_ms);
-    if (last_ms != 0)
-        return;
-    struct worker_control *watch = mem_calloc(1, sizeof(*watch));
-    watch->kind = CONTROL_WATCH;
-    worker_post(&n->workers[0], watch);
+    if (last_ms == 0)
+        worker_post(&n->workers[0], (struct worker_control){.kind = CONTROL_WATCH});
 }
 
 void
@@ -269,8 +239,7 @@ net_set_watchdog_delay(struct net *n, uint64_t extra_ms)
 void
 net_check_access(struct net *n)
 {
-    const struct worker_control access = {.kind = CONTROL_ACCESS};
-    post_to_all(n, &access, sizeof(access));
+    post_to_all(n, (struct worker_control){.kind = CONTROL_ACCESS});
 }
 
 void
@@ -326,11 +295,7 @@ net_certificate_fingerprint(const struct net *n)
 void
 net_drain(struct net *n, uint64_t drain_ms)
 {
-    struct control_drain drain = {
-        .control = {.kind = CONTROL_DRAIN},
-        .drain_ms = drain_ms,
-    };
-    post_to_all(n, &drain.control, sizeof(drain));
+    post_to_all(n, (struct worker_control){.kind = CONTROL_DRAIN, .drain_ms = drain_ms});
 }
 
 void

@@ -46,7 +46,7 @@ name_matches(const void *key, const struct map_node *node)
 {
     const struct slice *name = key;
     const struct cached_queue *q = CONTAINER_OF(node, const struct cached_queue, in_by_name);
-    return slice_equal(*name, slice_of(q->name, strlen(q->name)));
+    return slice_equal_text(*name, q->name);
 }
 
 static bool
@@ -132,14 +132,6 @@ queue_cache_remove(struct queue_cache *d, uint64_t number)
     queue_cache_put(q);
 }
 
-static struct cached_queue *
-get(struct cached_queue *q)
-{
-    if (q != NULL)
-        atomic_fetch_add_explicit(&q->refs, 1, memory_order_relaxed);
-    return q;
-}
-
 static struct map_node *
 by_name(const struct queue_cache *d, struct slice name)
 {
@@ -155,7 +147,9 @@ queue_cache_find(struct queue_cache *d, struct slice name)
     if (node == NULL)
         node = by_name(d, name_of_topic(name, topic));
     struct cached_queue *q =
-        get(node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_name));
+        node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_name);
+    if (q != NULL)
+        atomic_fetch_add_explicit(&q->refs, 1, memory_order_relaxed);
     (void)pthread_mutex_unlock(&d->lock);
     return q;
 }

@@ -54,7 +54,7 @@ on_control(struct worker *w, struct worker_control *control)
         admission_run_evictions(&w->shared->admin_reserve, w->index);
         break;
     case CONTROL_SERVING:
-        route_set_serving(w, CONTAINER_OF(control, struct control_serving, control)->is_serving);
+        route_set_serving(w, control->is_serving);
         break;
     case CONTROL_LIMITS:
         conn_set_all_deadlines(w);
@@ -63,7 +63,7 @@ on_control(struct worker *w, struct worker_control *control)
         conn_check_all_access(w);
         break;
     case CONTROL_DRAIN:
-        drain_begin(w, CONTAINER_OF(control, struct control_drain, control)->drain_ms);
+        drain_begin(w, control->drain_ms);
         break;
     case CONTROL_WATCH:
         watchdog_start(w);
@@ -199,9 +199,7 @@ run(void *ctx)
 enum status
 thread_start(struct worker *w, struct acceptor *acceptor)
 {
-    conn_wait_list_init(w);
     deliver_init(w);
-    drain_init(w);
     int result =
         event_assign(&w->wakeup_event, w->base, w->wakeup, EV_READ | EV_PERSIST, on_wakeup, w);
     assert(result == 0);

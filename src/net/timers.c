@@ -6,6 +6,7 @@
 #include "net/timers.h"
 
 #include "base/container/list.h"
+#include "base/minmax.h"
 
 #include <assert.h>
 
@@ -52,18 +53,6 @@ timers_clear(struct timers *t, struct timer *timer)
     heap_remove(&t->heap, &timer->node);
 }
 
-static void
-arm(struct timers *t, uint64_t at_ms, uint64_t now_ms)
-{
-    uint64_t left_ms = at_ms > now_ms ? at_ms - now_ms : 0;
-    struct timeval after = {
-        .tv_sec = (time_t)(left_ms / 1000),
-        .tv_usec = (suseconds_t)(left_ms % 1000 * 1000),
-    };
-    if (event_add(&t->event, &after) == 0)
-        t->armed_ms = at_ms;
-}
-
 void
 timers_run(struct timers *t, uint64_t now_ms)
 {
@@ -80,6 +69,13 @@ void
 timers_arm(struct timers *t, uint64_t now_ms)
 {
     const struct heap_node *first = heap_first(&t->heap);
-    if (first != NULL && first->at < t->armed_ms)
-        arm(t, first->at, now_ms);
+    if (first == NULL || first->at >= t->armed_ms)
+        return;
+    uint64_t left_ms = excess_u64(first->at, now_ms);
+    struct timeval after = {
+        .tv_sec = (time_t)(left_ms / 1000),
+        .tv_usec = (suseconds_t)(left_ms % 1000 * 1000),
+    };
+    if (event_add(&t->event, &after) == 0)
+        t->armed_ms = first->at;
 }

@@ -106,24 +106,14 @@ free_controls(struct mail *mail)
     }
 }
 
-static void
-free_rpcs(struct mail *mail)
-{
-    while (mail != NULL) {
-        struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
-        mail = mail->next;
-        rpc_free(rpc);
-    }
-}
-
 void
 worker_fini(struct worker *w)
 {
     assert(list_is_empty(&w->conns) && list_is_empty(&w->waiting));
     free_controls(mailbox_take(&w->controls));
-    free_rpcs(mailbox_take(&w->rpcs));
-    free_rpcs(w->tick.to_core.first);
-    free_rpcs(w->admitted.first);
+    rpc_list_free(&(struct mail_list){.first = mailbox_take(&w->rpcs)});
+    rpc_list_free(&w->tick.to_core);
+    rpc_list_free(&w->admitted);
     for (unsigned i = 0; w->hand_out != NULL && i < w->shared->worker_count; i++)
         free_controls(w->hand_out[i].first);
     if (w->base != NULL) {
@@ -170,10 +160,11 @@ worker_wake(struct worker *w)
 }
 
 void
-worker_post(struct worker *w, struct worker_control *control)
+worker_post(struct worker *w, struct worker_control control)
 {
     struct mail_list chain = {NULL, NULL};
-    mail_list_add(&chain, &control->mail);
+    struct worker_control *copy = mem_copy(&control, sizeof control);
+    mail_list_add(&chain, &copy->mail);
     if (mailbox_put(&w->controls, &chain))
         worker_wake(w);
 }
@@ -191,8 +182,6 @@ worker_publish_counts(struct worker *w)
 void
 arrival_free(struct arrival *a)
 {
-    if (a == NULL)
-        return;
     timers_clear(&a->worker->timers, &a->timer);
     admission_leave(a->pool, a->admission);
     if (a->fd >= 0)

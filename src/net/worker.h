@@ -152,15 +152,15 @@ uint64_t worker_now_ms(struct worker *w);
 /* Queues an RPC message for the core until the end of the iteration. Takes ownership of
  * rpc. */
 void worker_send(struct worker *w, struct rpc_msg *rpc);
-/* Posts a control message to w and wakes it. Takes ownership of control. Any thread. */
-void worker_post(struct worker *w, struct worker_control *control);
+/* Posts a control message to w and wakes it. Any thread. */
+void worker_post(struct worker *w, struct worker_control control);
 void worker_wake(struct worker *w); /* Wakes the event loop of w. Any thread. */
 
 /* Copies the worker's counters to w->published for other threads. */
 void worker_publish_counts(struct worker *w);
 
 /* Discards an accepted connection that has not been served: closes its socket, removes
- * it from admission control and frees it. Accepts NULL. */
+ * it from admission control and frees it. */
 void arrival_free(struct arrival *a);
 
 /* Returns the id for a new connection. The ids wrap around within the thread's range, and skip

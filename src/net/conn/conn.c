@@ -94,11 +94,11 @@ on_timer(struct timer *timer)
         break;
     case CONN_DUE_SILENCE:
         if (conn_check_silence(c))
-            conn_send_ping(c);
+            conn_call(c, c->stream.protocol->ping);
         break;
     case CONN_DUE_HEARTBEAT:
         if (conn_take_heartbeat(c))
-            conn_send_heartbeat(c);
+            conn_call(c, c->stream.protocol->heartbeat);
         break;
     case CONN_DUE_THROTTLE:
         conn_end_throttle(c);
@@ -107,8 +107,7 @@ on_timer(struct timer *timer)
         conn_tick(c);
         break;
     }
-    if (c->state != CONN_DEAD)
-        conn_set_deadline(c);
+    conn_set_deadline(c);
 }
 
 static void
@@ -181,8 +180,7 @@ conn_start(struct arrival *a, bool awaits_leader)
     if (awaits_leader)
         list_push_back(&w->leaderless, &c->in_leaderless);
     conn_want_read(c, true);
-    if (c->state != CONN_DEAD)
-        conn_set_deadline(c);
+    conn_set_deadline(c);
 }
 
 void

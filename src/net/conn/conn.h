@@ -40,23 +40,23 @@ enum conn_state {
     CONN_STATE_COUNT
 };
 
-/* The reason why a connection's timer expired. */
+/* The reason why a connection's timer expired. If several apply, the first one is handled first. */
 enum conn_due {
-    CONN_DUE_NOTHING,
     CONN_DUE_CLOSE, /* The FLUSH or LINGER state has timed out. */
     CONN_DUE_LOGIN, /* The client did not log in within no-reply-timeout-secs. */
     /* The client did not complete a message within message-timeout-secs. */
     CONN_DUE_MESSAGE,
-    /* The pending output has reached half of its limit, and the socket has accepted
-     * nothing for LIMIT_STUCK_WRITE_MS. */
-    CONN_DUE_STUCK,
     /* The client had to respond to a liveness probe (conn_probe()) by now. */
     CONN_DUE_PROBE,
     /* It is time to check whether a consumer has exceeded its timeout. */
     CONN_DUE_SILENCE,
     CONN_DUE_HEARTBEAT,
     CONN_DUE_THROTTLE, /* The pause after an exceeded rate quota has ended. */
+    /* The pending output has reached half of its limit, and the socket has accepted
+     * nothing for LIMIT_STUCK_WRITE_MS. */
+    CONN_DUE_STUCK,
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
+    CONN_DUE_NOTHING,
 };
 
 struct conn {

@@ -62,7 +62,7 @@ may_admit(const struct conn *c)
 static void
 begin_plain(struct conn *c)
 {
-    conn_advance(c, ADMISSION_VALIDATED);
+    admission_advance(c->pool, c->admission, ADMISSION_VALIDATED);
     if (!conn_open_protocol(c))
         return;
     conn_set_state(c, CONN_PREAUTH);
@@ -76,7 +76,7 @@ begin_plain(struct conn *c)
 static void
 begin_tls(struct conn *c)
 {
-    conn_advance(c, ADMISSION_RECEIVED);
+    admission_advance(c->pool, c->admission, ADMISSION_RECEIVED);
     c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->listener);
     if (c->ssl == NULL)
         conn_drop(c, "out of memory");
@@ -209,5 +209,5 @@ conn_handshake(struct conn *c)
     /* Count only a handshake step that produced output, because the other steps are
      * cheap. */
     c->worker->handshakes++;
-    conn_advance(c, ADMISSION_VALIDATED);
+    admission_advance(c->pool, c->admission, ADMISSION_VALIDATED);
 }

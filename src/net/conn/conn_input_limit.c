@@ -70,17 +70,6 @@ conn_may_expand_input(struct conn *c)
     return budget_has_capacity(&c->worker->budget, c->tenant, 0);
 }
 
-void
-conn_join_wait_list(struct conn *c)
-{
-    struct worker *w = c->worker;
-    if (list_is_linked(&c->in_wait_list))
-        return;
-    if (list_is_empty(&w->budget.input_waiters))
-        timers_set(&w->timers, &w->budget.wait_timer, worker_now_ms(w) + POLL_INTERVAL_MS);
-    waiters_add(&w->budget.input_waiters, &c->tenant->input_waiters, &c->in_wait_list);
-}
-
 /* Returns the waiting tenant with the lowest pending_bytes, or NULL if no tenant waits. */
 static struct budget_tenant *
 find_smallest_waiter(const struct thread_budget *s)
@@ -144,8 +133,13 @@ on_wait_timer(struct timer *timer)
 }
 
 void
-conn_wait_list_init(struct worker *w)
+conn_join_wait_list(struct conn *c)
 {
-    list_init(&w->budget.long_messages);
+    struct worker *w = c->worker;
+    if (list_is_linked(&c->in_wait_list))
+        return;
     w->budget.wait_timer.cb = on_wait_timer;
+    if (list_is_empty(&w->budget.input_waiters))
+        timers_set(&w->timers, &w->budget.wait_timer, worker_now_ms(w) + POLL_INTERVAL_MS);
+    waiters_add(&w->budget.input_waiters, &c->tenant->input_waiters, &c->in_wait_list);
 }

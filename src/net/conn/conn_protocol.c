@@ -20,8 +20,7 @@
 static struct stream *
 stream_of(struct conn *c)
 {
-    if (c->worker->tick.now_ms == 0)
-        (void)worker_now_ms(c->worker);
+    (void)worker_now_ms(c->worker);
     return &c->stream;
 }
 
@@ -60,7 +59,7 @@ act_on(struct conn *c, uint64_t start)
         conn_mark_ready(c);
     if (s->due_ms <= s->tick->now_ms)
         conn_mark_dirty(c);
-    else if (s->due_ms < c->timer.node.at && c->state != CONN_DEAD)
+    else if (s->due_ms < c->timer.node.at)
         conn_set_deadline(c);
 }
 
@@ -110,30 +109,18 @@ conn_deliver(struct conn *c, struct rpc_msg *rpc)
 }
 
 void
+conn_call(struct conn *c, void (*function)(struct stream *s))
+{
+    uint64_t start = output_end(&c->stream.out);
+    function(stream_of(c));
+    act_on(c, start);
+}
+
+void
 conn_tick(struct conn *c)
 {
-    struct stream *s = stream_of(c);
-    if (s->state == NULL || s->due_ms > s->tick->now_ms)
-        return;
-    uint64_t start = output_end(&s->out);
-    c->stream.protocol->tick(s);
-    act_on(c, start);
-}
-
-void
-conn_send_heartbeat(struct conn *c)
-{
-    uint64_t start = output_end(&c->stream.out);
-    c->stream.protocol->heartbeat(stream_of(c));
-    act_on(c, start);
-}
-
-void
-conn_send_ping(struct conn *c)
-{
-    uint64_t start = output_end(&c->stream.out);
-    c->stream.protocol->ping(stream_of(c));
-    act_on(c, start);
+    if (c->stream.state != NULL && c->stream.due_ms <= worker_now_ms(c->worker))
+        conn_call(c, c->stream.protocol->tick);
 }
 
 void
@@ -141,11 +128,8 @@ conn_check_all_access(struct worker *w)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (c->stream.state == NULL || c->stream.protocol->check_access == NULL)
-            continue;
-        uint64_t start = output_end(&c->stream.out);
-        c->stream.protocol->check_access(stream_of(c));
-        act_on(c, start);
+        if (c->stream.state != NULL && c->stream.protocol->check_access != NULL)
+            conn_call(c, c->stream.protocol->check_access);
     }
 }
 
@@ -173,8 +157,7 @@ conn_probe(struct conn *c)
     if (output_end(&c->stream.out) == start)
         /* The protocol wrote no probe, so no response from the client is expected. */
         c->probed_ms = 0;
-    if (c->state != CONN_DEAD)
-        conn_set_deadline(c);
+    conn_set_deadline(c);
 }
 
 void
@@ -200,7 +183,7 @@ join(struct conn *c, struct cached_queue *q)
     c->queue = q;
     c->stream.max_message_bytes = &q->max_message_bytes;
     queue_cache_add_traffic(q, c->socket_written, c->socket_read);
-    conn_advance(c, ADMISSION_AWAITING_LOGIN);
+    admission_advance(c->pool, c->admission, ADMISSION_AWAITING_LOGIN);
     conn_set_deadline(c);
 }
 

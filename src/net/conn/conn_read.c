@@ -38,7 +38,7 @@ stall(struct conn *c)
     c->is_stalled = true;
     c->stalled_ms = worker_now_ms(c->worker);
     conn_want_read(c, false);
-    if (c->is_blocked && c->state != CONN_DEAD)
+    if (c->is_blocked)
         conn_set_deadline(c);
 }
 
@@ -50,8 +50,7 @@ end_stall(struct conn *c)
     if (c->stream.partial.since_ms != 0)
         c->stream.partial.since_ms += worker_now_ms(c->worker) - c->stalled_ms;
     conn_want_read(c, true);
-    if (c->state != CONN_DEAD)
-        conn_set_deadline(c);
+    conn_set_deadline(c);
 }
 
 /* --- Parsing --- */

@@ -76,12 +76,6 @@ conn_set_state(struct conn *c, enum conn_state state)
 }
 
 void
-conn_advance(struct conn *c, enum admission_phase phase)
-{
-    (void)admission_advance(c->pool, c->admission, phase);
-}
-
-void
 conn_leave_admission(struct conn *c)
 {
     (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
@@ -200,69 +194,54 @@ stuck_deadline(const struct conn *c)
     return UINT64_MAX;
 }
 
+/* Converts a time that is 0 while it is unset into a deadline. */
 static uint64_t
-probe_deadline(const struct conn *c)
+if_set(uint64_t at_ms)
 {
-    return c->probed_ms != 0 ? c->probed_ms + LIMIT_PROBE_MS : UINT64_MAX;
+    return at_ms != 0 ? at_ms : UINT64_MAX;
 }
 
-static uint64_t
-silence_deadline(const struct conn *c)
+/* Stores the time of each enum conn_due, which is UINT64_MAX if it does not apply. */
+static void
+get_deadlines(const struct conn *c, uint64_t ret_at_ms[CONN_DUE_NOTHING])
 {
-    return c->silence_check_ms != 0 ? c->silence_check_ms : UINT64_MAX;
-}
-
-static uint64_t
-heartbeat_deadline(const struct conn *c)
-{
-    return c->heartbeat_ms != 0 ? c->heartbeat_ms : UINT64_MAX;
-}
-
-static uint64_t
-throttle_deadline(const struct conn *c)
-{
-    return c->throttled_until_ms != 0 ? c->throttled_until_ms : UINT64_MAX;
-}
-
-static uint64_t
-next_deadline(const struct conn *c)
-{
-    if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
-        return c->ends_ms;
-    uint64_t at = min_u64(message_deadline(c), login_deadline(c));
-    at = min_u64(at, min_u64(probe_deadline(c), silence_deadline(c)));
-    at = min_u64(at, min_u64(throttle_deadline(c), heartbeat_deadline(c)));
-    return min_u64(at, min_u64(stuck_deadline(c), c->stream.due_ms));
+    for (enum conn_due due = 0; due < CONN_DUE_NOTHING; due++)
+        ret_at_ms[due] = UINT64_MAX;
+    if (c->state == CONN_FLUSH || c->state == CONN_LINGER) {
+        ret_at_ms[CONN_DUE_CLOSE] = c->ends_ms;
+        return;
+    }
+    ret_at_ms[CONN_DUE_LOGIN] = login_deadline(c);
+    ret_at_ms[CONN_DUE_MESSAGE] = message_deadline(c);
+    ret_at_ms[CONN_DUE_PROBE] = c->probed_ms != 0 ? c->probed_ms + LIMIT_PROBE_MS : UINT64_MAX;
+    ret_at_ms[CONN_DUE_SILENCE] = if_set(c->silence_check_ms);
+    ret_at_ms[CONN_DUE_HEARTBEAT] = if_set(c->heartbeat_ms);
+    ret_at_ms[CONN_DUE_THROTTLE] = if_set(c->throttled_until_ms);
+    ret_at_ms[CONN_DUE_STUCK] = stuck_deadline(c);
+    ret_at_ms[CONN_DUE_PROTOCOL] = c->stream.due_ms;
 }
 
 void
 conn_set_deadline(struct conn *c)
 {
-    uint64_t at = next_deadline(c);
-    if (!timer_is_set(&c->timer) || at < c->timer.node.at)
-        timers_set(&c->worker->timers, &c->timer, at);
+    uint64_t at_ms[CONN_DUE_NOTHING];
+    uint64_t first_ms = UINT64_MAX;
+    get_deadlines(c, at_ms);
+    for (enum conn_due due = 0; due < CONN_DUE_NOTHING; due++)
+        first_ms = min_u64(first_ms, at_ms[due]);
+    if (c->state != CONN_DEAD && (!timer_is_set(&c->timer) || first_ms < c->timer.node.at))
+        timers_set(&c->worker->timers, &c->timer, first_ms);
 }
 
 enum conn_due
 conn_next_due(const struct conn *c, uint64_t now_ms)
 {
-    if (next_deadline(c) > now_ms)
-        return CONN_DUE_NOTHING;
-    if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
-        return CONN_DUE_CLOSE;
-    if (login_deadline(c) <= now_ms)
-        return CONN_DUE_LOGIN;
-    if (message_deadline(c) <= now_ms)
-        return CONN_DUE_MESSAGE;
-    if (probe_deadline(c) <= now_ms)
-        return CONN_DUE_PROBE;
-    if (silence_deadline(c) <= now_ms)
-        return CONN_DUE_SILENCE;
-    if (heartbeat_deadline(c) <= now_ms)
-        return CONN_DUE_HEARTBEAT;
-    if (throttle_deadline(c) <= now_ms)
-        return CONN_DUE_THROTTLE;
-    return stuck_deadline(c) <= now_ms ? CONN_DUE_STUCK : CONN_DUE_PROTOCOL;
+    uint64_t at_ms[CONN_DUE_NOTHING];
+    enum conn_due due = 0;
+    get_deadlines(c, at_ms);
+    while (due < CONN_DUE_NOTHING && at_ms[due] > now_ms)
+        due++;
+    return due;
 }
 
 /* Updates c->retry_bytes, and returns the pending bytes that remain in the request budget. */

@@ -74,10 +74,8 @@ void conn_deliver(struct conn *c, struct rpc_msg *rpc);
 
 /* Calls the protocol's tick function if stream.due_ms has arrived. */
 void conn_tick(struct conn *c);
-/* Makes the protocol write a heartbeat. */
-void conn_send_heartbeat(struct conn *c);
-/* Makes the protocol write a ping. */
-void conn_send_ping(struct conn *c);
+/* Calls a function of the protocol, such as ping(), and acts on its changes to the stream. */
+void conn_call(struct conn *c, void (*function)(struct stream *s));
 /* Lets the protocol write its close message, and enters CONN_FLUSH. The protocol must
  * be open. */
 void conn_send_close(struct conn *c, enum close_reason reason);
@@ -90,8 +88,6 @@ void conn_flush_all(struct worker *w);
 
 /* --- conn_input_limit.c --- */
 
-/* Initializes the worker's wait list for input reservations. */
-void conn_wait_list_init(struct worker *w);
 /* Reserves request budget if c is receiving a long message, and releases the
  * reservation otherwise. Returns false if c must wait for budget. */
 bool conn_reserve_input(struct conn *c);
@@ -221,9 +217,6 @@ void conn_end_throttle(struct conn *c);
 /* Changes the state and asserts that the transition is allowed. Entering CONN_OPEN
  * releases the limits for unauthenticated connections. */
 void conn_set_state(struct conn *c, enum conn_state state);
-/* Moves c to a later admission phase. If memory runs out, c stays in its current
- * phase. */
-void conn_advance(struct conn *c, enum admission_phase phase);
 /* Ends the limits for unauthenticated connections. Further calls do nothing. */
 void conn_leave_admission(struct conn *c);
 /* Stops counting the connection against its tenant's max-connections, if it was
@@ -262,7 +255,7 @@ void conn_mark_dirty(struct conn *c);
 /* Schedules the delivery of the connection's backlog, which holds the RPC messages that
  * have not been encoded yet (net/budget.h). */
 void conn_mark_drained(struct conn *c);
-/* Sets the timer to the earliest deadline, unless the timer already expires sooner. */
+/* Sets the timer to the earliest deadline, unless the timer already expires sooner or c is dead. */
 void conn_set_deadline(struct conn *c);
 
 /* Returns the deadline that has expired at now_ms, or CONN_DUE_NOTHING. */

@@ -101,7 +101,7 @@ START_TEST(silent_connections_do_not_evict_an_active_connection)
 {
     open_admission(3);
     struct admission_entry *e[5] = {admit(v4(1), 0)};
-    ck_assert(admission_advance(&admission, e[0], ADMISSION_RECEIVED));
+    admission_advance(&admission, e[0], ADMISSION_RECEIVED);
     for (int i = 1; i < 5; i++)
         e[i] = admit(v4(1), i);
     admission_run_evictions(&admission, 0);
@@ -116,8 +116,8 @@ START_TEST(tie_evicts_the_connection_with_the_least_progress)
 {
     open_admission(3);
     struct admission_entry *e[5] = {admit(v4(1), 0), admit(v4(1), 1), admit(v4(1), 2)};
-    ck_assert(admission_advance(&admission, e[0], ADMISSION_AWAITING_LOGIN));
-    ck_assert(admission_advance(&admission, e[1], ADMISSION_RECEIVED));
+    admission_advance(&admission, e[0], ADMISSION_AWAITING_LOGIN);
+    admission_advance(&admission, e[1], ADMISSION_RECEIVED);
     e[3] = admit(v4(2), 3);
     e[4] = admit(v4(3), 4);
     admission_run_evictions(&admission, 0);
