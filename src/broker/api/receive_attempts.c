@@ -205,6 +205,6 @@ attempts_drop(struct leader_queue *lq)
 void
 attempts_drop_if_empty(struct leader_queue *lq)
 {
-    if (lq->attempts != NULL && lq->attempts->by_hash.count == 0)
+    if (lq->attempts != NULL && lq->attempts->by_hash.count == 0 && leased_first(lq->queue) == NULL)
         attempts_drop(lq);
 }

@@ -46,7 +46,8 @@ bool attempts_prune(const struct broker *b, struct leader_queue *lq, unsigned ma
 /* Frees the queue's index, if it has one. */
 void attempts_drop(struct leader_queue *lq);
 
-/* Frees the queue's table of attempts if it is empty. */
+/* Frees the queue's index if it is empty and the queue has no leases. While there are leases, the
+ * next request with an id would have to visit all of them to build the index again. */
 void attempts_drop_if_empty(struct leader_queue *lq);
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/admin/message_history.h"
 #include "broker/api/receive_attempts.h"
+#include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/state.h"
@@ -181,6 +182,21 @@ START_TEST(ended_attempts_are_freed)
 }
 END_TEST
 
+/* Building the index visits every lease, so an expiry step must not make a request repeat that. */
+START_TEST(the_index_of_attempts_lasts_as_long_as_the_leases)
+{
+    send_text(&w, "job", 0);
+    receive(&w);
+    ck_assert_uint_eq(attempt(1, 1).count, 0);
+    struct leader_queue *lq = leader_queue_of(world_queue(&w));
+    expiry_step(w.b, lq);
+    ck_assert_ptr_nonnull(lq->attempts);
+    world_tick(&w, LEASE_MS);
+    expiry_step(w.b, lq);
+    ck_assert_ptr_null(lq->attempts);
+}
+END_TEST
+
 START_TEST(the_history_shows_an_attempt_as_one_lease)
 {
     struct uuid id = send_text(&w, "job", 0);
@@ -301,6 +317,7 @@ suite_receive(void)
     tcase_add_test(tc, an_attempt_ends_after_five_minutes);
     tcase_add_test(tc, a_waiting_repetition_gets_the_messages_of_the_first_request);
     tcase_add_test(tc, ended_attempts_are_freed);
+    tcase_add_test(tc, the_index_of_attempts_lasts_as_long_as_the_leases);
     tcase_add_test(tc, the_history_shows_an_attempt_as_one_lease);
     tcase_add_loop_test(tc, an_exhausted_message_is_dead_lettered_by_the_next_receive, 0, 3);
     tcase_add_test(tc, an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full);
