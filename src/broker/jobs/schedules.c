@@ -215,7 +215,13 @@ find_in_queue(struct broker *b, struct schedule *x, const struct queue *q, struc
     const struct message *m = queue_message(q, &id);
     if (m != NULL)
         return m->state != MESSAGE_DEAD ? ST_OK : ST_NOTFOUND;
-    return scan_locate(b, q, &id, x->fields.definition.key, &x->found_segment, &x->found_number);
+    /* The earlier queues have been searched, and their scan windows may have been replaced. */
+    if (x->searching_queue != 0 && x->searching_queue != q->number)
+        return ST_NOTFOUND;
+    enum status status =
+        scan_locate(b, q, &id, x->fields.definition.key, &x->found_segment, &x->found_number);
+    x->searching_queue = status == ST_AGAIN ? q->number : 0;
+    return status;
 }
 
 /* JMS subscribers do not count, because their keys have no permission to stop the schedule. */
@@ -286,7 +292,7 @@ find_on_route(struct broker *b, struct schedule *x)
 }
 
 static enum status
-find_last_message(struct broker *b, struct schedule *x)
+find_in_targets(struct broker *b, struct schedule *x)
 {
     const struct schedule_progress *p = &x->fields.progress;
     const struct topic *t = x->queue->topic;
@@ -308,6 +314,19 @@ find_last_message(struct broker *b, struct schedule *x)
         status = find_in_queue(b, x, sub->queue, subscription_copy_id(sub, &p->last_id));
     }
     return status == ST_NOTFOUND && topic_is_exchange(x->queue) ? find_on_route(b, x) : status;
+}
+
+/* Searches for the last message of x. After ST_AGAIN, the next call continues in the same queue. */
+static enum status
+find_last_message(struct broker *b, struct schedule *x)
+{
+    enum status status = find_in_targets(b, x);
+    if (status == ST_AGAIN)
+        return status;
+    /* If the search has not come to that queue again, it has skipped the later ones too. */
+    bool must_restart = status == ST_NOTFOUND && x->searching_queue != 0;
+    x->searching_queue = 0;
+    return must_restart ? ST_AGAIN : status;
 }
 
 /* --- Occurrences --- */

@@ -31,6 +31,8 @@ struct schedule {
     uint64_t found_segment;
     uint32_t found_number;
     uint32_t snapshot_generation;
+    /* The number of the queue whose backlog is being searched for last_id, or 0. Not replicated. */
+    uint64_t searching_queue;
     struct blob *encoded; /* The fields of the last SCHEDULE_SET, from which `fields` borrows. */
     struct schedule_fields fields;
 };

@@ -7,6 +7,7 @@
 #include "broker/topic/archive.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -348,6 +349,40 @@ START_TEST(a_schedule_waits_only_for_a_lag_that_has_its_message)
 }
 END_TEST
 
+/* More queues need a search than there are scan windows. Only the filter of the last queue
+ * selects the schedule's message, and only if _i is 1. */
+START_TEST(a_schedule_searches_the_backlogs_of_many_subscriptions)
+{
+    static const char *const NAMES[] = {"s1", "s2", "s3", "s4", "s5", "s6"};
+    struct schedule_fields f = {.name = slice_from_text("s"),
+                                .definition = {.every_secs = 10,
+                                               .skips_overlap = true,
+                                               .body = slice_from_text("1"),
+                                               .kind = slice_from_text("tick")}};
+    n.w.is_paging = true;
+    ck_assert_uint_eq(news_set_filter(&n, (struct filter){.kinds = "mail"}), 0);
+    for (int i = 0; i < 6; i++) {
+        struct filter filter = _i == 1 && i == 5 ? ALL : (struct filter){.kinds = "mail"};
+        ck_assert_uint_eq(news_subscribe(&n, NAMES[i], filter, 0), 0);
+    }
+    f.progress.done_ms = f.progress.next_ms = broker_cluster_time_ms(n.w.b);
+    f.progress.next_ms = occurrence_after(n.w.b, &f, f.progress.done_ms);
+    schedules_change(n.w.b, news_queue(&n, "news"), EVENT_SCHEDULE_CREATE, &f);
+    ck_assert_uint_eq(news_publish(&n, "mail", "", 1), 0);
+    news_advance(&n, 110);
+    ck_assert_uint_eq(news_publish(&n, "mail", "", 1), 0);
+    for (int i = 0; i < 6; i++)
+        segments_page_out(&n.w, news_queue(&n, NAMES[i]), 3, NULL);
+    for (int i = 0; i < 750; i++) {
+        world_tick(&n.w, 20);
+        world_commit(&n.w);
+    }
+    const struct schedule *x = schedule_after(news_queue(&n, "news"), 0);
+    ck_assert_uint_eq(x->fields.progress.published, _i == 1 ? 1 : 2);
+    ck_assert_uint_eq(x->fields.progress.skipped, _i == 1 ? 1 : 0);
+}
+END_TEST
+
 START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
 {
     /* This simulates a delete-unused-secs value from holdfast.conf. */
@@ -416,6 +451,7 @@ suite_topics(void)
     tcase_add_loop_test(tc, the_lag_is_kept_during_the_delay_of_its_publisher, 0, 2);
     tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
     tcase_add_loop_test(tc, a_schedule_waits_only_for_a_lag_that_has_its_message, 0, 2);
+    tcase_add_loop_test(tc, a_schedule_searches_the_backlogs_of_many_subscriptions, 0, 2);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
     tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_work);
