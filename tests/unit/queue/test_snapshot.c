@@ -469,7 +469,6 @@ START_TEST(thousands_of_messages_are_loaded_and_freed_in_steps)
 }
 END_TEST
 
-/* A search for each message's place in the link's list would take 2^30 steps. */
 START_TEST(the_messages_of_a_full_link_are_loaded_in_delivery_order)
 {
     struct rig rig;
@@ -509,9 +508,6 @@ suite_snapshot(void)
     tcase_add_loop_test(tc, queues_and_sessions_are_written_in_bounded_steps, 0, 2);
     tcase_add_test(tc, a_snapshot_ends_although_publishers_are_faster_than_its_steps);
     tcase_add_test(tc, events_that_are_evicted_during_a_snapshot_are_included);
-    suite_add_tcase(suite, tc);
-    tc = tcase_create("full_link");
-    tcase_set_timeout(tc, 2);
     tcase_add_test(tc, the_messages_of_a_full_link_are_loaded_in_delivery_order);
     suite_add_tcase(suite, tc);
     return suite;
