@@ -35,6 +35,7 @@
 #include "queue/topic/topic.h"
 
 #include <assert.h>
+#include <string.h>
 
 /* The maximum size of an archive read plus the messages that are appended to it while
  * it is pending. */
@@ -408,9 +409,25 @@ struct step {
     struct bytes messages;
     uint32_t count;
     struct uuid last_id; /* The id of the last message in `messages`. */
+    /* No paged-out message has an id from gap_from to just before gap_until. */
+    struct uuid gap_from;
+    struct uuid gap_until;
     /* True if the step reached a message after the replay's time range. */
     bool is_past;
 };
+
+static bool
+repeats_messages(const struct backfill *f)
+{
+    return f->timer->kind == TIMER_TASK || f->is_rewound;
+}
+
+static bool
+has_resident_copy(const struct backfill *f, const struct uuid *id)
+{
+    const struct message *m = queue_message(f->lq->queue, id);
+    return m != NULL && m->state != MESSAGE_DEAD;
+}
 
 /* Returns true if the backfill must wait because a live message with this id may still be in the
  * queue, where ids are unique. Skipping the message would leave a gap in its message key's
@@ -421,9 +438,28 @@ struct step {
 static bool
 must_wait_for(const struct backfill *f, const struct uuid *id)
 {
-    const struct message *m = queue_message(f->lq->queue, id);
-    return (f->timer->kind == TIMER_TASK || f->is_rewound) &&
-           ((m != NULL && m->state != MESSAGE_DEAD) || backlog_may_contain(f->lq->queue, id));
+    return repeats_messages(f) &&
+           (has_resident_copy(f, id) || backlog_may_contain(f->lq->queue, id));
+}
+
+/* Works like must_wait_for() for the next message of a step, but searches the segments only for
+ * the first one. The step then ends at any id that would need another search. */
+static bool
+must_end_before(const struct backfill *f, struct step *step, const struct uuid *id)
+{
+    if (!repeats_messages(f))
+        return false;
+    if (step->count > 0)
+        return has_resident_copy(f, id) || uuid_compare(id, &step->gap_from) < 0 ||
+               uuid_compare(id, &step->gap_until) >= 0;
+    step->gap_from = *id;
+    memset(&step->gap_until, 0xff, sizeof step->gap_until);
+    SEGMENT_FOREACH (g, f->lq->queue)
+        if (g->stream.kind != BACKLOG_DEAD && uuid_compare(&g->min_id, id) > 0 &&
+            uuid_compare(&g->min_id, &step->gap_until) < 0)
+            step->gap_until = g->min_id;
+    work_charge(step->b, 3 * WORK_VISIT_STEPS * f->lq->queue->segments.count);
+    return must_wait_for(f, id);
 }
 
 /* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
@@ -497,7 +533,7 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
         step->admitted_bytes -= max_bytes;
         step->last_id = publish->id;
         struct uuid id = subscription_copy_id(step->sub, &publish->id);
-        if (must_wait_for(f, &id)) {
+        if (must_end_before(f, step, &id)) {
             f->awaited = id;
             return false;
         }
