@@ -111,12 +111,6 @@ test-programs: $(check_PROGRAMS)
 list-test-programs:
 	@printf '%s\n' $(check_PROGRAMS)
 
-# Checks every file for warnings without building it. Use this with a second compiler: `make warnings CC=clang`.
-.PHONY: warnings
-warnings:
-	@$(MAKE) -s -k -j"$$(nproc)" -f $(srcdir)/tests/warnings.mk srcdir=$(srcdir) \
-	    CHECK='$(CC) $(DEFS) $(DEFAULT_INCLUDES) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS)'
-
 # Installs every manual page in man/.
 install-data-local:
 	@for page in $(srcdir)/man/*.[1-9]; do \
