@@ -86,6 +86,8 @@ def build_image(tag, work, should_compile):
         for name, directory in (("holdfastd", "sbin"), ("holdfastctl", "bin")):
             program = next(path for pattern in (name, f"src/*/{name}") for path in build.glob(pattern))
             run("install", "-Ds", program, work / "programs/stage/usr" / directory / name)
+        licences = run(ROOT / "deploy/packaging/copyright").stdout
+        run("install", "-Dm644", "/dev/stdin", work / "programs/stage/usr/share/doc/holdfast/copyright", stdin=licences)
         options = ["--build-context", f"build={work / 'programs'}"]
     file = ROOT / "deploy/container/Containerfile"
     run(
