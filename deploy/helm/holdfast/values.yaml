@@ -2,8 +2,8 @@
 # NAME stands for the release name, followed by "-holdfast" unless the release name already contains "holdfast".
 
 image:
-  # No public image exists, so build deploy/container/Containerfile and push the image to your registry.
-  repository: holdfast
+  # The image of the releases. For other sources, build deploy/container/Containerfile and name your registry here.
+  repository: registry.holdfast.example/server
   # The default is the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent

@@ -1,0 +1,81 @@
+# Builds, tests and publishes the release of a tag. A manual run stops before publishing. docs/RELEASING.md has the steps.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+# In a container, the checkout belongs to another user.
+env: { GIT_CONFIG_COUNT: 1, GIT_CONFIG_KEY_0: safe.directory, GIT_CONFIG_VALUE_0: "*" }
+
+jobs:
+  test:
+    uses: ./.github/workflows/changes.yml
+
+  # This job runs other people's build tools, so it has no secret and cannot write to the repository.
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: golang:1-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+      - if: github.event_name == 'push'
+        run: deploy/packaging/publish --check "$GITHUB_REF_NAME"
+      - run: deploy/packaging/release --output build/release
+      - run: tests/packages build/release
+      - uses: actions/upload-artifact@v6
+        with:
+          name: release
+          path: build/release
+      - run: tar -x -C build -f build/release/holdfast-site-*.tar.xz --one-top-level=site --strip-components=1
+      - uses: actions/upload-pages-artifact@v4
+        with:
+          path: build/site
+
+  publish:
+    if: github.event_name == 'push'
+    needs: [test, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: golang:1-bookworm
+    environment: release
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          name: release
+          path: build/release
+      - run: deploy/packaging/sign build/release
+        env:
+          HOLDFAST_SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
+      - run: deploy/packaging/publish "$GITHUB_REF_NAME" build/release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_PASSWORD: ${{ github.token }}
+
+  site:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: github-pages
+    permissions:
+      id-token: write
+      pages: write
+    steps:
+      - uses: actions/deploy-pages@v4
