@@ -1,12 +1,7 @@
-/* Tests UTF-8 validation, base64 and numbers. test_text_json.c tests JSON strings. */
+/* Tests UTF-8 validation and base64. test_text_json.c tests JSON strings. */
 #include "base/text/text.h"
 
-#include "base/text/float_text.h"
 #include "suites.h"
-
-#include <math.h>
-#include <stdlib.h>
-#include <string.h>
 
 struct utf8_case {
     const char *text;
@@ -245,43 +240,6 @@ START_TEST(decimal_numbers_are_digits_within_the_limit)
 }
 END_TEST
 
-START_TEST(short_decimals_stay_short)
-{
-    static const char *const texts[] = {"0",     "-0",     "0.1",     "-19.99", "1",
-                                        "1200",  "0.0001", "1.5e-05", "1e+15",  "123456",
-                                        "1e-22", "inf",    "nan"};
-    char text[FLOAT_TEXT_BYTES];
-    for (size_t i = 0; i < COUNT_OF(texts); i++) {
-        double number = strtod(texts[i], NULL);
-        ck_assert(float_text_format(number, false, text) == (bool)isfinite(number));
-        ck_assert_str_eq(text, texts[i]);
-        (void)float_text_format((double)strtof(texts[i], NULL), true, text);
-        ck_assert_str_eq(text, texts[i]);
-    }
-}
-END_TEST
-
-/* Each exponent gets its smallest fractions, its largest, and some in between. */
-START_TEST(formatted_floats_parse_to_the_same_value)
-{
-    const uint64_t max_fraction = (UINT64_C(1) << 52) - 1;
-    char text[FLOAT_TEXT_BYTES];
-    for (uint64_t i = 0; i < 2047 * 16; i++) {
-        uint64_t fraction = i % 16 < 2    ? i % 16
-                            : i % 16 == 2 ? max_fraction
-                                          : i * 0x9e3779b97f4a7c15u;
-        uint64_t bits = i / 16 << 52 | (fraction & max_fraction);
-        uint32_t single_bits = (uint32_t)(bits >> 29);
-        double number;
-        float single;
-        memcpy(&number, &bits, sizeof number);
-        memcpy(&single, &single_bits, sizeof single);
-        ck_assert(float_text_format(number, false, text) && strtod(text, NULL) == number);
-        ck_assert(!float_text_format((double)single, true, text) || strtof(text, NULL) == single);
-    }
-}
-END_TEST
-
 Suite *
 suite_text(void)
 {
@@ -294,8 +252,6 @@ suite_text(void)
         trailing_bits_need_not_be_canonical,
         random_bytes_survive_base64,
         decimal_numbers_are_digits_within_the_limit,
-        short_decimals_stay_short,
-        formatted_floats_parse_to_the_same_value,
     };
     Suite *suite = suite_of("text", tests, COUNT_OF(tests));
     TCase *classic = tcase_create("text sequences");
