@@ -210,7 +210,7 @@ put_message_cb(void *ctx, struct message *m)
     page->scanned++;
     if (state_of(search->queue, m, page->now_ms) == search->state) {
         page->unseen--;
-        page->read_bytes += m->body->size;
+        page->read_bytes += match_cost_bytes(m);
         page->found += put_if_matching(page->w, page->b, search, m);
     }
     return SCAN_CONTINUE;

@@ -3,6 +3,7 @@
 
 #include "base/text/job_id.h"
 #include "broker/work.h"
+#include "protocol/content/cost.h"
 #include "protocol/content/description.h"
 #include "queue/message/message_history.h"
 
@@ -12,16 +13,17 @@
 /* A shorter text, such as "add", occurs in many ids by chance. */
 #define ID_PART_MIN    8
 
-static uint64_t
-cost_bytes(const struct message *m)
+uint64_t
+match_cost_bytes(const struct message *m)
 {
-    return OVERHEAD_BYTES + (m->is_damaged ? 0 : m->body->size);
+    return OVERHEAD_BYTES +
+           (m->is_damaged ? 0 : content_cost_bytes(m->body, &m->fields, ATTRIBUTES_NONE));
 }
 
 void
 match_describe(const struct broker *b, const struct message *m, struct description *ret)
 {
-    work_charge(b, cost_bytes(m) / WORK_STEP_BYTES);
+    work_charge(b, match_cost_bytes(m) / WORK_STEP_BYTES);
     if (m->is_damaged)
         *ret = (struct description){.is_text = true};
     else
@@ -69,7 +71,7 @@ match_budget_admits(struct match_budget *budget, const struct message *m)
 {
     if (budget->read_bytes >= MATCH_STEP_BYTES && uuid_compare(&m->id, &budget->last) != 0)
         return false;
-    budget->read_bytes += cost_bytes(m);
+    budget->read_bytes += match_cost_bytes(m);
     budget->last = m->id;
     return true;
 }

@@ -19,6 +19,9 @@ struct match_budget {
     struct uuid last; /* The id of the last message that was counted. */
 };
 
+/* Returns the size that m counts as when it is described (protocol/content/cost.h). */
+uint64_t match_cost_bytes(const struct message *m);
+
 /* Initializes *ret as the description of m (protocol/content/description.h), and charges the work.
  * A corrupt message gets an empty one. The caller must call description_fini(). */
 void match_describe(const struct broker *b, const struct message *m, struct description *ret);

@@ -2,6 +2,7 @@
 #include "tests/unit/broker/suites.h"
 
 #include "base/text/text.h"
+#include "broker/admin/match.h"
 #include "encoding/amqp091_block.h"
 #include "protocol/content/description.h"
 
@@ -12,6 +13,7 @@
     "\"timelimit\": [null]}, \"properties\": {\"delivery_info\": {}, \"reply_to\": \"r1\"}}"
 
 static struct blob *blob;
+static struct message_fields fields;
 static struct description d;
 
 static void
@@ -25,8 +27,8 @@ static void
 describe(enum body_type type, struct slice body, enum attributes_kind kind, struct slice block)
 {
     const struct uuid id = {{1}};
-    struct message_fields fields = message_fields_default();
     struct bytes all = {0};
+    fields = message_fields_default();
     fields.type = type;
     fields.attributes_kind = kind;
     fields.body_size = (uint32_t)body.size;
@@ -133,6 +135,62 @@ START_TEST(a_name_ends_before_a_separator)
 }
 END_TEST
 
+/* Returns how many messages like the described one a scan reads in one step. */
+static unsigned
+count_per_step(void)
+{
+    struct message m = {.body = blob, .fields = fields};
+    struct match_budget budget = {0};
+    unsigned count = 0;
+    for (; match_budget_admits(&budget, &m); count++)
+        m.id = uuid7_make(1, 0, count + 1);
+    return count;
+}
+
+#define VALUE_COUNT 1000
+
+/* Each header is an array of VALUE_COUNT values, and has at most 9 KB. */
+static const struct {
+    char value[10];
+    size_t size;
+    unsigned min, max;
+} ARRAYS[] = {{"d", 9, 1, 1}, {"f", 5, 1, 1}, {"D", 6, 1, 1}, {"b", 2, 4, 8}, {"V", 1, 4, 8}};
+
+START_TEST(a_step_reads_few_messages_with_many_nested_values)
+{
+    struct bytes headers = {0}, block = {0};
+    bytes_put_text(&headers, "\1aA");
+    size_t size = VALUE_COUNT * ARRAYS[_i].size;
+    bytes_put(&headers, (uint8_t[]){0, 0, (uint8_t)(size >> 8), (uint8_t)size}, 4);
+    for (unsigned i = 0; i < VALUE_COUNT; i++)
+        bytes_put(&headers, ARRAYS[_i].value, ARRAYS[_i].size);
+    amqp091_block_put(&block, &(struct amqp091_block){.is_forwarded = false});
+    amqp091_properties_put(&block, &(struct amqp091_properties){0},
+                           slice_of(headers.data, headers.size));
+    describe(BODY_RAW_TEXT, slice_from_text("x"), ATTRIBUTES_AMQP091,
+             slice_of(block.data, block.size));
+    ck_assert_uint_ge(count_per_step(), ARRAYS[_i].min);
+    ck_assert_uint_le(count_per_step(), ARRAYS[_i].max);
+    bytes_fini(&headers);
+    bytes_fini(&block);
+}
+END_TEST
+
+/* The message has 20 application properties. They are doubles if _i is 1, and longs if it is 0. */
+START_TEST(a_step_reads_few_messages_with_floating_point_properties)
+{
+    struct bytes message = {0};
+    bytes_put(&message, (uint8_t[]){0, 0x53, 0x74, 0xc1, 1 + 20 * 12, 2 * 20}, 6);
+    for (uint8_t i = 0; i < 20; i++)
+        bytes_put(&message, (uint8_t[12]){0xa1, 1, 'a' + i, _i == 1 ? 0x82 : 0x81}, 12);
+    bytes_put(&message, (uint8_t[]){0, 0x53, 0x77, 0x40}, 4);
+    describe(BODY_AMQP, slice_of(message.data, message.size), ATTRIBUTES_NONE, slice_of(NULL, 0));
+    ck_assert(has("t", "0"));
+    ck_assert(_i == 1 ? count_per_step() <= 10 : count_per_step() >= 200);
+    bytes_fini(&message);
+}
+END_TEST
+
 Suite *
 suite_description(void)
 {
@@ -145,6 +203,9 @@ suite_description(void)
     tcase_add_loop_test(tc, other_json_bodies_have_no_attributes, 0, 3);
     tcase_add_test(tc, a_header_whose_name_is_not_utf8_is_omitted);
     tcase_add_loop_test(tc, a_name_ends_before_a_separator, 0, 2);
+    tcase_add_loop_test(tc, a_step_reads_few_messages_with_many_nested_values, 0,
+                        (int)(sizeof ARRAYS / sizeof ARRAYS[0]));
+    tcase_add_loop_test(tc, a_step_reads_few_messages_with_floating_point_properties, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
