@@ -346,7 +346,10 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     struct bytes text = {.is_secret = true};
     char origin[256];
     bool is_valid = false;
-    (void)snprintf(origin, sizeof origin, "%s: %s", file_key->name, path);
+    /* A value that is not an absolute path may be the secret itself, under the wrong key. */
+    bool is_shown = path[0] == '/' || r->source == SOURCE_PROGRAM;
+    (void)snprintf(origin, sizeof origin, "%s%s%s", file_key->name, is_shown ? ": " : "",
+                   is_shown ? path : "");
     *text_field(r->config, file_key) = mem_copy_text(path);
     enum status st = file_read(path, 4096, &text);
     int error = st == ST_RANGE ? EFBIG : errno;
@@ -452,6 +455,10 @@ set_setting(struct reading *r, const char *name, const char *value)
 {
     enum setting_id id = setting_find(slice_from_text(name));
     uint64_t number = 0;
+    /* If a line lacks its '=' or its key, the name can be a secret in base64. */
+    if (!is_configurable(id) && name[strspn(name, "abcdefghijklmnopqrstuvwxyz-_")] != '\0')
+        return fail(r, "unknown key: a key has only lower-case letters and hyphens%.0s%.0s", "",
+                    "");
     if (!is_configurable(id))
         return fail(r, "unknown key '%s'", name);
     if (r->config->has_setting[id] && r->setting_sources[id] != r->source)
@@ -591,13 +598,19 @@ find_truncated_line(FILE *f, unsigned *ret_line)
 }
 
 /* Reads a line for inih and counts it. inih reports only the line number of its first
- * error, so the count is needed to match that error with our message. */
+ * error, so the count is needed to match that error with our message.
+ *
+ * Removes the indentation, because inih would pass an indented line as another value of the
+ * preceding key. An error could then show a line that contains a secret. */
 static char *
 next_line(char *line, int size, void *ctx)
 {
     struct reading *r = ctx;
     r->line++;
-    return fgets(line, size, r->file);
+    if (fgets(line, size, r->file) == NULL)
+        return NULL;
+    const char *start = line + strspn(line, WHITESPACE);
+    return memmove(line, start, strlen(start) + 1);
 }
 
 static enum status

@@ -404,6 +404,10 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
         {"initial-admin-key = ops:hunter2", "fewer than 16 characters"},
         {"initial-admin-key = hunter2hunter2hunter2", "expected ID:SECRET"},
         {"initial-admin-key = ops:hunter2\thunter2\thunter2", "expected ID:SECRET"},
+        {"initial-cluster = 4=d:4\n \tcluster-token = ${hunter2}", ":3: cluster-token: the secret"},
+        {"cluster-token hunter2==", ":2: unknown key"},
+        {"hunter2==", ":2: unknown key"},
+        {"initial-admin-key-file = ops:hunter2", "initial-admin-key-file: No such file"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char error[256] = "";
