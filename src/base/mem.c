@@ -5,7 +5,7 @@
 #include "base/mem.h"
 
 #include "base/log.h"
-#include "base/log_relay.h"
+#include "base/process/crash_log.h"
 
 #include <malloc.h>
 #include <stdbool.h>
@@ -43,7 +43,7 @@ static _Thread_local uint64_t fail_at;
 
 static void __attribute__((noreturn, cold)) die(size_t size_bytes)
 {
-    log_use_relay(NULL);
+    crash_log_prepare_abort();
     /* It is safe to log here, because logging allocates no memory. */
     log_event(LOG_ERROR, "memory.exhausted", "bytes=%zu consequence=aborting", size_bytes);
     abort();

@@ -20,6 +20,7 @@
 #include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/process/crash_log.h"
 #include "base/process/thread.h"
 
 #include <assert.h>
@@ -185,7 +186,7 @@ run(void *ctx)
         bool has_work = !list_is_empty(&w->ready) || !list_is_empty(&w->drained);
         int flags = EVLOOP_ONCE | (has_work ? EVLOOP_NONBLOCK : 0);
         if (event_base_loop(w->base, flags) < 0) {
-            log_use_relay(NULL);
+            crash_log_prepare_abort();
             log_event(LOG_ERROR, "net.failed", "thread=%u errno=%d reason=%s", w->index, errno,
                       "\"the event loop failed, aborting\"");
             abort();

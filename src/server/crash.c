@@ -8,7 +8,7 @@
 
 #include "base/assert_hook.h"
 #include "base/log.h"
-#include "base/log_relay.h"
+#include "base/process/crash_log.h"
 
 #include <assert.h>
 #include <event2/event.h>
@@ -17,7 +17,7 @@
 void
 __assert_fail(const char *assertion, const char *file, unsigned int line, const char *function)
 {
-    log_use_relay(NULL);
+    crash_log_prepare_abort();
     assert_hook_call(assertion);
     log_event(LOG_ERROR, "node.assertion",
               "file=%s line=%u function=%s assertion=%s consequence=aborting", log_quote(file),
@@ -38,7 +38,7 @@ library_cb(int severity, const char *text)
 static void
 fatal_cb(int error)
 {
-    log_use_relay(NULL);
+    crash_log_prepare_abort();
     log_event(LOG_ERROR, "library.fatal", "library=libevent error=%d consequence=aborting", error);
     abort();
 }

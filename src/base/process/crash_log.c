@@ -38,7 +38,7 @@ static const int SIGNALS[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, 
 static struct {
     char build_id[2 * BUILD_ID_MAX_BYTES + 1];
     _Atomic pid_t thread; /* The first thread that has crashed, or 0. It sets the other fields. */
-    _Atomic int signal;
+    _Atomic int signal;   /* Also set by crash_log_prepare_abort(). */
     void *frames[FRAMES_MAX];
     uintptr_t fault; /* The address of the instruction that was interrupted, or 0 if unknown. */
 } crash;
@@ -198,6 +198,15 @@ crash_log_prepare_thread(void)
         return;
     stack = (stack_t){.ss_sp = signal_stack, .ss_size = sizeof signal_stack};
     (void)sigaltstack(&stack, NULL);
+}
+
+void
+crash_log_prepare_abort(void)
+{
+    int none = 0;
+    if (atomic_compare_exchange_strong(&crash.signal, &none, SIGABRT))
+        start_deadline();
+    log_use_relay(NULL);
 }
 
 void

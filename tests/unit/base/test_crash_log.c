@@ -2,6 +2,7 @@
 #include "base/process/crash_log.h"
 
 #include "base/log.h"
+#include "base/mem.h"
 #include "base/process/thread.h"
 
 #include "suites.h"
@@ -61,6 +62,13 @@ smash_stack(void *ctx)
     volatile uintptr_t *frame = __builtin_frame_address(0);
     frame[1] = UINT64_C(0x0000746572636573);
     return call_abort(ctx) == NULL ? ctx : NULL;
+}
+
+static void *
+exhaust_memory(void *ctx)
+{
+    (void)ctx;
+    return mem_alloc(SIZE_MAX / 2);
 }
 
 static const struct {
@@ -157,6 +165,7 @@ START_TEST(a_full_log_pipe_does_not_keep_a_crashed_process_alive)
         continue;
     ck_assert_int_eq(fcntl(ends[1], F_SETFL, 0), 0);
     ck_assert_int_eq(run_child(ends[1], write_to_null, true), SIGSEGV);
+    ck_assert_int_eq(run_child(ends[1], exhaust_memory, true), SIGABRT);
     close(ends[0]);
     close(ends[1]);
 }
