@@ -315,6 +315,9 @@ check_queue(const struct options *o)
 enum ctl_exit
 ctl_bench(const struct options *o, char **argv)
 {
+    if (o->is_copy && (o->given[OPTION_DURABILITY] || o->given[OPTION_CAPACITY]))
+        return ctl_fail(o, CTL_USAGE, "--%s cannot be combined with --copy",
+                        o->given[OPTION_DURABILITY] ? "durability" : "capacity");
     struct bench *b = mem_calloc(1, sizeof *b);
     bool is_broken = false;
     uint16_t close_code = CLOSE_NONE;

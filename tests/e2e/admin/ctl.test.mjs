@@ -276,6 +276,14 @@ test("pub --copy refuses the options of stored messages instead of ignoring them
   }
 });
 
+test("bench --copy refuses the options of stored messages instead of ignoring them", () => {
+  for (const option of ["--durability", "--capacity"]) {
+    const r = ctl(["bench", "demo", "--copy", "--count=1", option, "2", ...wss()]);
+    assert.equal(r.status, EXIT.usage, option);
+    assert.ok(r.stderr.includes(`${option} cannot be combined with --copy`), r.stderr);
+  }
+});
+
 test("cluster replace recognizes two spellings of one id", () => {
   assert.equal(ctl(["cluster", "replace", "1", "01", "127.0.0.1:9", "--yes", ...node()]).status, EXIT.usage);
 });
