@@ -514,7 +514,8 @@ fail_all(struct list *commands)
 {
     struct list_node *node;
     while ((node = list_first(commands)) != NULL)
-        command_fail(CONTAINER_OF(node, struct command, link), EXIT_FAILED, "the node is stopping");
+        command_fail(CONTAINER_OF(node, struct command, link), EXIT_NO_LEADER,
+                     "the node is stopping");
 }
 
 void

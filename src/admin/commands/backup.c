@@ -495,7 +495,7 @@ backup_stop(struct node *n)
     b->command = NULL;
     if (b->stage != BACKUP_LISTING)
         (void)end(b);
-    command_fail(command, EXIT_FAILED, "the node is stopping");
+    command_fail(command, EXIT_NO_LEADER, "the node is stopping");
 }
 
 static enum status

@@ -19,8 +19,6 @@
 
 /* A reply without pages can have a row for every queue or segment. */
 #define REPLY_MAX_BYTES (1u << 30)
-/* The error of a command that was pending when its node stopped. It counts as a lost connection. */
-#define STOPPING        "the node is stopping"
 #define READ_BYTES      (256u << 10)
 
 static int
@@ -286,9 +284,6 @@ request_from_node(const struct options *o, const char *const *argv, struct contr
         code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", node);
     else if (control_read_reply(slice_of(reply.data, reply.size), &answer) != ST_OK)
         code = ctl_fail(o, CTL_FAILED, "cannot parse the node's reply");
-    else if (answer.exit == CTL_FAILED &&
-             slice_equal_text(slice_of(answer.text.data, answer.text.size), STOPPING))
-        code = ctl_fail(o, CTL_UNREACHABLE, STOPPING);
     bytes_fini(&reply);
     control_end(&call);
     if (code == CTL_DONE)

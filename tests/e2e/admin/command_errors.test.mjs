@@ -111,3 +111,18 @@ test("a node exits cleanly while a command from a WebSocket client is hashing pa
   node.kill("SIGTERM");
   assert.deepEqual(await exited, [0, null]);
 });
+
+test("a command that is pending when its node stops fails with the status of a failover", async (t) => {
+  const three = await Cluster.up({ set: { "drain-secs": 0 } });
+  t.after(() => three.down());
+  await three.leadBy(1);
+  for (const id of ["3", "1"]) await three.command("pause", id);
+  const socket = net.connect(three.info.nodes[1].socket);
+  const reply = socket.toArray();
+  await new Promise((done) => socket.write(`${JSON.stringify({ argv: ["queue", "create", "pending"] })}\n`, done));
+  three.ctl(2, "cluster", "status"); // After this reply, the node has also read the earlier request.
+  await three.command("stop", "2");
+  for (const id of ["3", "1"]) await three.command("resume", id);
+  const { exit, text } = JSON.parse(Buffer.concat(await reply));
+  assert.equal(exit, 3, text);
+});

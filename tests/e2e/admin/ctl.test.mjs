@@ -291,7 +291,7 @@ test("cluster replace recognizes two spellings of one id", () => {
 test("task watch continues after a node has stopped during a request", async (t) => {
   const replies = [
     { exit: 0, json: { task: "t", state: "running" }, text: "" },
-    { exit: EXIT.failed, text: "the node is stopping" },
+    { exit: EXIT.noLeader, text: "the node is stopping" },
     { exit: 0, json: { task: "t", state: "finished" }, text: "finished" },
   ];
   const server = net.createServer((c) => c.once("data", () => c.end(`${JSON.stringify(replies.shift())}\n`)));

@@ -296,7 +296,7 @@ archive_scans_stop(struct node *n)
 {
     for (struct archive_scan *t = n->archive_tasks, *next; t != NULL; t = next) {
         next = t->next;
-        command_fail(t->command, EXIT_FAILED, "the node is stopping");
+        command_fail(t->command, EXIT_NO_LEADER, "the node is stopping");
         t->command = NULL;
         if (t->stage != TASK_READING)
             (void)end(t);

@@ -283,5 +283,5 @@ void
 backlog_drop_stop(struct node *n)
 {
     if (n->backlog_drop != NULL)
-        cancel(n, EXIT_FAILED, "the node is stopping");
+        cancel(n, EXIT_NO_LEADER, "the node is stopping");
 }
