@@ -245,7 +245,7 @@ reply_readiness(struct http_conn *c, struct http_exchange *x, struct http_io *io
 static size_t
 large_request_bytes(const struct api_request *api_request, const struct bytes *saved_state)
 {
-    size_t size = saved_state->size;
+    size_t size = saved_state->size + api_request->changes.size + api_request->subscription.size;
     for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
         size += api_request->send[i].publish.body->size;
     return size > LIMIT_HTTP_SMALL_BYTES && api_request->operation != API_RECEIVE ? size : 0;

@@ -19,6 +19,12 @@ build_request(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     ck_assert_ptr_nonnull(x->state);
+    bool is_subscribe = has_prefix(r->path, "/call/subscribe");
+    if (is_subscribe || has_prefix(r->path, "/call/change")) {
+        struct api_request *request = api_request_new(API_DELETE, x->conn, slice_of("q", 1), 1);
+        bytes_put_slice(is_subscribe ? &request->subscription : &request->changes, r->body);
+        return request;
+    }
     if (has_prefix(r->path, "/call")) {
         bytes_put_slice(&x->saved_state, r->body);
         bool is_peek = has_prefix(r->path, "/call/peek");

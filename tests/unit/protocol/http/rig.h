@@ -19,7 +19,8 @@ struct rig {
 /* The fake HTTP handler. A path that starts with /call creates an API request, and the
  * response contains the request body and the core's code. The handler does not accept
  * paths that start with /none. Any other request gets the immediate response "METHOD
- * target body". An error response has the body "no STATUS". */
+ * target body". An error response has the body "no STATUS". With /call/change and
+ * /call/subscribe, the body goes into the API request instead of the response. */
 extern const struct http_handler rig_handler;
 
 /* Opens the connection. */

@@ -199,6 +199,27 @@ START_TEST(large_request_is_accounted_from_header_to_response)
 }
 END_TEST
 
+START_TEST(large_metadata_and_subscriptions_are_accounted)
+{
+    static const char *const headers[] = {
+        "POST /call/change HTTP/1.1\r\nHost: h\r\nContent-Length: 20000\r\n\r\n",
+        "POST /call/subscribe HTTP/1.1\r\nHost: h\r\nContent-Length: 20000\r\n\r\n",
+    };
+    static char body[20001];
+    memset(body, 'x', sizeof body - 1);
+    for (size_t i = 0; i < COUNT_OF(headers); i++) {
+        struct world w;
+        world_init(&w);
+        feed(&w, headers[i]);
+        feed(&w, body);
+        ck_assert_uint_eq(w.stream.pending_bytes, 20000);
+        w.protocol->deliver(&w.stream, pop_rpc(&w));
+        ck_assert_uint_eq(w.stream.pending_bytes, 0);
+        world_fini(&w);
+    }
+}
+END_TEST
+
 START_TEST(large_request_is_rejected_if_its_tenant_has_too_much_pending)
 {
     static char body[20001];
@@ -253,6 +274,7 @@ suite_protocol(void)
         api_request_with_a_large_reply_waits_for_a_reservation,
         incomplete_request_times_out,
         large_request_is_accounted_from_header_to_response,
+        large_metadata_and_subscriptions_are_accounted,
         large_request_is_rejected_if_its_tenant_has_too_much_pending,
         unauthenticated_connection_has_a_request_limit,
         plaintext_client_gets_an_https_hint,
