@@ -396,7 +396,7 @@ copy_fits(const struct broker *b,
         return true;
     if (*share_bytes == 0)
         *share_bytes = subscription_share_bytes(b, sub, publisher);
-    return subscription_backlog_bytes(sub->queue) + size_bytes <= *share_bytes;
+    return sub->queue->counts.memory_bytes + size_bytes <= *share_bytes;
 }
 
 /* Marks a subscription as behind if it would receive the message, but its queue is
