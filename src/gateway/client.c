@@ -4,6 +4,7 @@
 #include "gateway/internal.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"
 #include "rpc/declaration.h"
@@ -11,6 +12,11 @@
 
 #include <stdlib.h>
 #include <string.h>
+
+/* A settlement searches this many unacked deliveries at each end of gateway_client.sent. */
+#define SEARCH_DEPTH     64
+/* The other settlements are collected until they make up this fraction of the deliveries. */
+#define REMOVALS_DIVISOR 8
 
 static bool
 has_conn(const void *key, const struct map_node *node)
@@ -74,6 +80,7 @@ gateway_client_free(struct gateway *g, struct gateway_client *client)
     blob_put(client->selector);
     mem_free(client->exclusions);
     mem_free(client->sent);
+    bytes_fini(&client->removals);
     mem_free(client);
 }
 
@@ -230,25 +237,6 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
 }
 
 void
-gateway_client_put_reattach(struct gateway *g, const struct gateway_client *client)
-{
-    uint32_t count = client->sent_end - client->sent_from;
-    struct reattach *a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
-    a->rpc = (struct rpc_msg){.conn = client->conn, .kind = RPC_REATTACH};
-    a->state = client->reattach_state;
-    if (client->identity != NULL)
-        a->identity = *client->identity;
-    if (client->selector != NULL)
-        a->selector = blob_get(client->selector);
-    if (client->exclusions != NULL)
-        a->exclusions = *client->exclusions;
-    a->sent_count = count;
-    if (count > 0)
-        memcpy(a->sent, client->sent + client->sent_from, count * sizeof *a->sent);
-    channel_put(&g->channel, &a->rpc);
-}
-
-void
 gateway_client_put_closed(struct gateway *g, const struct gateway_client *client)
 {
     struct signal *signal = mem_alloc(sizeof *signal);
@@ -297,6 +285,52 @@ gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part)
 
 /* --- Unacked deliveries --- */
 
+static int
+compare_sent(const void *a, const void *b)
+{
+    const struct sent_message *x = a;
+    const struct sent_message *y = b;
+    int order = uuid_compare(&x->id, &y->id);
+    return order != 0 ? order : compare_u64(x->number, y->number);
+}
+
+/* Returns true if one of the sorted removals applies to m, and marks that one as used. The calls
+ * must be in the order of the deliveries. */
+static bool
+take_removal(struct sent_message *removals, size_t count, const struct sent_message *m)
+{
+    size_t low = 0;
+    for (size_t high = count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (compare_sent(&removals[middle], m) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    if (low == count || uuid_compare(&removals[low].id, &m->id) != 0)
+        return false;
+    removals[low].number = 0;
+    return true;
+}
+
+/* Applies and clears client->removals in one pass over the deliveries. */
+static void
+apply_removals(struct gateway_client *client)
+{
+    struct sent_message *removals = (void *)client->removals.data;
+    size_t count = client->removals.size / sizeof *removals;
+    uint32_t kept = 0;
+    if (count == 0)
+        return;
+    qsort(removals, count, sizeof *removals, compare_sent);
+    for (uint32_t i = client->sent_from; i < client->sent_end; i++)
+        if (!take_removal(removals, count, &client->sent[i]))
+            client->sent[kept++] = client->sent[i];
+    client->sent_from = 0;
+    client->sent_end = kept;
+    bytes_fini(&client->removals);
+}
+
 static void
 add_sent(struct gateway_client *client, const struct uuid *id)
 {
@@ -318,25 +352,41 @@ add_sent(struct gateway_client *client, const struct uuid *id)
 }
 
 /* Searches from both ends, because a consumer may keep thousands of old deliveries while it settles
- * new ones. */
-static void
-remove_sent(struct gateway_client *client, const struct uuid *id)
+ * new ones. Returns false if the id may be further inside. */
+static bool
+remove_near_end(struct gateway_client *client, const struct uuid *id)
 {
     struct sent_message *first = client->sent + client->sent_from;
     uint32_t count = client->sent_end - client->sent_from;
     for (uint32_t i = 0; 2 * i < count; i++) {
         struct sent_message *late = &first[count - 1 - i];
+        if (i == SEARCH_DEPTH)
+            return false;
         if (memcmp(&first[i].id, id, sizeof *id) == 0) {
             memmove(first + 1, first, i * sizeof *first);
             client->sent_from++;
-            return;
+            break;
         }
         if (memcmp(&late->id, id, sizeof *id) == 0) {
             memmove(late, late + 1, i * sizeof *first);
             client->sent_end--;
-            return;
+            break;
         }
     }
+    return true;
+}
+
+/* The client chooses the order of its settlements, so none may cost a pass over all deliveries. */
+static void
+remove_sent(struct gateway_client *client, const struct uuid *id)
+{
+    if (client->removals.size == 0 && remove_near_end(client, id))
+        return;
+    const struct sent_message removal = {*id, client->reattach_state.delivered};
+    bytes_put(&client->removals, &removal, sizeof removal);
+    if (client->removals.size / sizeof removal >=
+        (client->sent_end - client->sent_from) / REMOVALS_DIVISOR)
+        apply_removals(client);
 }
 
 /* Removes the successfully acknowledged messages of an ack batch from client->sent, the
@@ -347,39 +397,6 @@ remove_acked(struct gateway_client *client, const struct client_batch *batch)
     for (uint32_t i = 0; i < batch->count; i++)
         if (batch->entries[i].code == 0)
             remove_sent(client, &batch->entries[i].id);
-}
-
-/* Orders settlements by consumer, and then by message id. */
-static int
-compare_settlements(const void *a, const void *b)
-{
-    const struct transaction_settlement *x = a;
-    const struct transaction_settlement *y = b;
-    if (x->client != y->client)
-        return x->client < y->client ? -1 : 1;
-    return uuid_compare(&x->settle.id, &y->settle.id);
-}
-
-/* Works like remove_sent() for `count` sorted settlements of this client. It makes only one pass
- * over the unacked deliveries, because a transaction can settle thousands of them in any order. */
-static void
-remove_sent_sorted(struct gateway_client *client,
-                   const struct transaction_settlement *sorted,
-                   uint32_t count)
-{
-    struct transaction_settlement key = {.client = sorted->client};
-    uint32_t kept = 0;
-    uint32_t end = client->sent_from;
-    struct sent_message *first = client->sent + client->sent_from;
-    for (uint32_t removed = 0; removed < count && end < client->sent_end; end++) {
-        key.settle.id = client->sent[end].id;
-        if (bsearch(&key, sorted, count, sizeof *sorted, compare_settlements) != NULL)
-            removed++;
-        else
-            first[kept++] = client->sent[end];
-    }
-    client->sent_from = end - kept;
-    memmove(client->sent + client->sent_from, first, kept * sizeof *first);
 }
 
 /* Remembers a message that an AMQP consumer has returned with undeliverable-here, so that the
@@ -402,29 +419,35 @@ record_exclusion(struct gateway_client *client, const struct settle_fields *sett
 static void
 remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
 {
-    uint32_t count = t->settlement_count;
-    for (uint32_t i = 0; t->is_plain_publish && i < count; i++) {
+    for (uint32_t i = 0; i < t->settlement_count; i++) {
         const struct transaction_settlement *s = &t->settlements[i];
         struct gateway_client *consumer =
             gateway_client_find(g, rpc_client_id(rpc_connection(conn), s->client));
-        if (s->code == 0 && consumer != NULL && consumer->sent != NULL)
-            remove_sent(consumer, &s->settle.id);
+        if (s->code != 0 || consumer == NULL || consumer->sent == NULL)
+            continue;
+        remove_sent(consumer, &s->settle.id);
+        record_exclusion(consumer, &s->settle);
     }
-    if (count == 0 || t->is_plain_publish)
-        return;
-    struct transaction_settlement *sorted = mem_copy(t->settlements, count * sizeof *sorted);
-    qsort(sorted, count, sizeof *sorted, compare_settlements);
-    for (uint32_t from = 0, to = 0; from < count; from = to) {
-        while (to < count && sorted[to].client == sorted[from].client)
-            to++;
-        struct gateway_client *consumer =
-            gateway_client_find(g, rpc_client_id(rpc_connection(conn), sorted[from].client));
-        if (consumer != NULL && consumer->sent != NULL)
-            remove_sent_sorted(consumer, sorted + from, to - from);
-        for (uint32_t i = from; consumer != NULL && i < to; i++)
-            record_exclusion(consumer, &sorted[i].settle);
-    }
-    mem_free(sorted);
+}
+
+void
+gateway_client_put_reattach(struct gateway *g, struct gateway_client *client)
+{
+    apply_removals(client);
+    uint32_t count = client->sent_end - client->sent_from;
+    struct reattach *a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
+    a->rpc = (struct rpc_msg){.conn = client->conn, .kind = RPC_REATTACH};
+    a->state = client->reattach_state;
+    if (client->identity != NULL)
+        a->identity = *client->identity;
+    if (client->selector != NULL)
+        a->selector = blob_get(client->selector);
+    if (client->exclusions != NULL)
+        a->exclusions = *client->exclusions;
+    a->sent_count = count;
+    if (count > 0)
+        memcpy(a->sent, client->sent + client->sent_from, count * sizeof *a->sent);
+    channel_put(&g->channel, &a->rpc);
 }
 
 /* --- Replies and pushes --- */

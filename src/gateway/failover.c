@@ -235,7 +235,7 @@ static void
 attach_all(struct gateway *g)
 {
     LIST_FOREACH (node, &g->clients) {
-        const struct gateway_client *client = gateway_client_of(node);
+        struct gateway_client *client = gateway_client_of(node);
         /* The leader waits for reattaches, but not for the retry of an owner's login. */
         if (client->phase == GATEWAY_CLIENT_OPEN ||
             (client->phase == GATEWAY_CLIENT_LOGGING_IN && owns_queues(client)))

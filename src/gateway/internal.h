@@ -49,6 +49,9 @@ struct gateway_client {
      * first. Most acks remove the first of them. */
     struct sent_message *sent;
     uint32_t sent_from, sent_end, sent_capacity;
+    /* The settlements that are not applied to `sent` yet, as struct sent_message. Each removes the
+     * oldest delivery with its id and with at most its number. */
+    struct bytes removals;
     /* Nonzero only during gateway_score_requests(): how many of the newest pending requests the
      * leader cannot have received, and how many before those it has not acknowledged. */
     uint32_t unsent, unacknowledged;
@@ -142,7 +145,7 @@ gateway_client_forward(struct gateway *g, struct gateway_client *client, struct 
 
 /* Queues an RPC_REATTACH message for a new leader. It contains the client's login state
  * and unacked deliveries, from which the leader restores the client. */
-void gateway_client_put_reattach(struct gateway *g, const struct gateway_client *client);
+void gateway_client_put_reattach(struct gateway *g, struct gateway_client *client);
 
 /* Queues an RPC_CLOSED for the leader, which reports that the client's connection has
  * ended. */

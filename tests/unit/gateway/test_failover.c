@@ -1,8 +1,10 @@
 /* Tests transparent failover. Each test runs twice. In one run, the clients' own node
  * becomes the leader, and in the other run, the other follower does. Client 9 publishes
  * on the other follower. */
+#include "base/mem.h"
 #include "broker/admin/events.h"
 #include "broker/admin/operate.h"
+#include "gateway/internal.h"
 #include "rpc/transaction.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"
@@ -606,6 +608,53 @@ START_TEST(a_request_survives_many_planned_transfers)
 }
 END_TEST
 
+#define MANY_MESSAGES 2000
+
+/* Delivers or revokes a message of client 1, and returns the number of the delivery or 0. */
+static uint64_t
+push_to_client(struct gateway *g, uint32_t message, bool is_delivery)
+{
+    struct uuid id = {{0}};
+    put_u32(id.b, message);
+    const struct delivery d = {.rpc = {.conn = 1, .kind = RPC_DELIVERY}, .id = id, .has_id = true};
+    const struct revocation v = {.rpc = {.conn = 1, .kind = RPC_REVOCATION}, .id = id};
+    gateway_deliver(g, is_delivery ? mem_copy(&d, sizeof d) : mem_copy(&v, sizeof v));
+    return is_delivery ? gateway_client_find(g, 1)->reattach_state.delivered : 0;
+}
+
+/* Messages end in a scattered order, some of them twice, and are delivered again. */
+START_TEST(a_reattach_has_exactly_the_unacked_deliveries)
+{
+    static struct state state;
+    uint64_t numbers[MANY_MESSAGES];
+    struct gateway *g = gateway_new(&(struct gateway_options){.election_ms = 1000}, &state);
+    g->is_unavailable = false;
+    gateway_handle(g, &rig_link(1, false)->rpc);
+    rpc_free(gateway_next(g, false));
+    for (uint32_t i = 0; i < MANY_MESSAGES; i++)
+        numbers[i] = push_to_client(g, i, true);
+    for (uint32_t step = 1, random = 1; step <= 10 * MANY_MESSAGES; step++) {
+        random = random * 1103515245 + 12345;
+        uint32_t message = (random >> 16) % MANY_MESSAGES;
+        numbers[message] = push_to_client(g, message, numbers[message] == 0 && step % 4 != 0);
+        if (step % 1000 != 0)
+            continue;
+        gateway_client_put_reattach(g, gateway_client_find(g, 1));
+        struct reattach *a = CONTAINER_OF(gateway_next(g, false), struct reattach, rpc);
+        uint32_t count = 0;
+        for (uint32_t i = 0; i < MANY_MESSAGES; i++)
+            count += numbers[i] != 0;
+        ck_assert_uint_eq(a->sent_count, count);
+        for (uint32_t i = 0; i < count; i++) {
+            ck_assert_uint_eq(a->sent[i].number, numbers[get_u32(a->sent[i].id.b)]);
+            ck_assert(i == 0 || a->sent[i].number > a->sent[i - 1].number);
+        }
+        rpc_free(&a->rpc);
+    }
+    gateway_free(g);
+}
+END_TEST
+
 Suite *
 failover_suite(void)
 {
@@ -647,6 +696,7 @@ failover_suite(void)
     tcase_add_test(t, a_leader_that_never_got_a_request_does_not_count_against_it);
     tcase_add_test(t, a_long_poll_survives_many_failed_leaders);
     tcase_add_test(t, a_request_survives_many_planned_transfers);
+    tcase_add_test(t, a_reattach_has_exactly_the_unacked_deliveries);
     suite_add_tcase(s, t);
     return s;
 }
