@@ -68,10 +68,10 @@ has_voter(const struct rlog_members *members, uint64_t id)
 
 /* --- Callbacks of peers and inbound links --- */
 
-/* Returns true if this node was restored, and the peer's data does not descend from that backup.
+/* Returns true if this node was restored, and the peer's data may not descend from that backup.
  *
  * A peer that was added or replaced after the restore has no backup id. However, a node that has
- * only the backup cannot tell a replaced member from one that has formed a cluster without it. It
+ * only the backup cannot tell such a peer from one that has formed a cluster without it. It
  * therefore rejects both, so that they cannot overwrite its data. */
 static bool
 is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
@@ -81,8 +81,7 @@ is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
     if (own == 0 || other == own)
         return false;
     bool has_run = (hello->features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) == 0;
-    return other != 0 ||
-           ((c->own.features & CLUSTER_FEATURE_NEW) != 0 && has_run && hello->members_index <= 1);
+    return other != 0 || ((c->own.features & CLUSTER_FEATURE_NEW) != 0 && has_run);
 }
 
 static void add_peer(struct cluster *c, const struct rlog_member *member);

@@ -164,8 +164,8 @@ frame_refusal_name(enum frame_refusal refusal)
         return "the voter has lost its data: remove it from the cluster, then add it "
                "again";
     case FRAME_REFUSE_BACKUP_ID:
-        return "restored from another backup or from none: all nodes must be restored from "
-               "the same file";
+        return "restored from another backup or from none: keep the nodes whose data you need, "
+               "replace the others (docs/operations/backup.md)";
     }
     return "unknown";
 }

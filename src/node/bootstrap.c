@@ -5,6 +5,7 @@
 #include "diagnostics/problem_text.h"
 #include "node/members.h"
 #include "raft/bootstrap.h"
+#include "raft/wire.h"
 #include "replica/storage.h"
 
 #include <stdio.h>
@@ -31,8 +32,11 @@ lacks_backup_of(const struct node *n, uint64_t id)
            cluster_feature_backup_id(info.features) != 0;
 }
 
-uint64_t
-node_awaited_member(const struct node *n)
+/* Returns a member because of which this node grants no vote, or 0. After a restore, it waits for
+ * every member's hello. Otherwise it does so for two election timeouts, and never votes if a member
+ * was restored. */
+static uint64_t
+awaited_member(const struct node *n)
 {
     struct rlog_members members;
     struct cluster_peer_info info;
@@ -48,6 +52,21 @@ node_awaited_member(const struct node *n)
     return 0;
 }
 
+bool
+node_ignores_frame(const struct node *n, uint64_t peer, uint8_t kind)
+{
+    struct cluster_peer_info info;
+    if (!rlog_is_new(replica_rlog(n->replica), n->restored_index))
+        return false;
+    /* A peer without the backup was accepted because it had no data. It may since have joined a
+     * cluster that was not restored, so it can only ask about this node's history. */
+    if (n->backup_id != 0 && has_answered(n, peer, &info) &&
+        cluster_feature_backup_id(info.features) != n->backup_id)
+        return kind != RLOG_FRAME_HISTORY;
+    /* A node that may not vote must not win an election either, because its own vote would count. */
+    return (kind == RLOG_FRAME_VOTE || kind == RLOG_FRAME_VOTE_RESULT) && awaited_member(n) != 0;
+}
+
 void
 node_begin_bootstrap(struct node *n)
 {
@@ -60,7 +79,7 @@ node_begin_bootstrap(struct node *n)
         .log_at_ms = node_now_ms() + FIRST_LOG_MS,
         .await_until_ms = is_restored ? UINT64_MAX : node_now_ms() + 2 * n->config->election_ms,
     };
-    b->is_awaiting = node_awaited_member(n) != 0;
+    b->is_awaiting = awaited_member(n) != 0;
     b->is_incomplete =
         is_blank || (n->config->is_auto_init && is_rejoining) || (is_restored && b->is_awaiting);
     if (is_blank)
@@ -83,7 +102,7 @@ node_bootstrap_wait(const struct node *n, uint64_t *ret_peer)
         [RLOG_BOOTSTRAP_FOUND] = NODE_WAIT_FOUNDING,
     };
     const struct rlog_bootstrap_status *s = rlog_bootstrap_status(replica_rlog(n->replica));
-    *ret_peer = s == NULL ? node_awaited_member(n) : s->peer;
+    *ret_peer = s == NULL ? awaited_member(n) : s->peer;
     if (!n->bootstrap.is_incomplete)
         return NODE_WAIT_NONE;
     if (s != NULL)
@@ -162,7 +181,7 @@ node_watch_bootstrap(struct node *n, uint64_t now_ms)
     struct bootstrap *b = &n->bootstrap;
     const struct rlog *r = replica_rlog(n->replica);
     const struct rlog_bootstrap_status *s = rlog_bootstrap_status(r);
-    uint64_t awaited = node_awaited_member(n);
+    uint64_t awaited = awaited_member(n);
     if (b->is_awaiting && awaited == 0)
         end_awaiting(n, now_ms);
     if (awaited != 0 && lacks_backup_of(n, awaited))

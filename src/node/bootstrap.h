@@ -8,10 +8,9 @@
 
 #include "node/node.h"
 
-/* Returns a member because of which this node grants no vote, or 0. Only a node that has nothing but
- * its initial data waits (decision "empty nodes"). After a restore, it waits for every member's
- * hello. Otherwise it does so for two election timeouts, and never votes if a member was restored. */
-uint64_t node_awaited_member(const struct node *n);
+/* Returns true if the node must drop a peer's frame. Only a node that has nothing but its initial
+ * data does so, to withhold its vote or to keep its backup (decision "empty nodes"). */
+bool node_ignores_frame(const struct node *n, uint64_t peer, uint8_t kind);
 
 /* Sets n->bootstrap. Call it once the log is open. */
 void node_begin_bootstrap(struct node *n);

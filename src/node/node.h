@@ -56,7 +56,7 @@ struct bootstrap {
     /* True if the node had neither a log nor a term in the previous event loop
      * iteration. */
     bool was_blank;
-    bool is_awaiting;        /* True while node_awaited_member() returns a member. */
+    bool is_awaiting;        /* True while a member keeps this node from voting. */
     uint64_t await_until_ms; /* The time at which the node stops waiting for all members. */
     enum node_restart restart;
     /* The applied index when the node first caught up with the leader's log, or 0 before

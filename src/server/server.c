@@ -18,7 +18,6 @@
 #include "raft/members.h"
 #include "raft/offline/init.h"
 #include "raft/rlog.h"
-#include "raft/wire.h"
 #include "replica/consistency.h"
 #include "server/listeners.h"
 #include "store/disk/thread.h"
@@ -142,8 +141,7 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
         return ST_OK;
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
-    /* A node that may not vote must not win an election either, because its own vote would count. */
-    if ((kind == RLOG_FRAME_VOTE || kind == RLOG_FRAME_VOTE_RESULT) && node_awaited_member(n) != 0)
+    if (node_ignores_frame(n, peer, kind))
         return ST_OK;
     return replica_receive(n->replica, peer, kind, body, node_now_ms());
 }

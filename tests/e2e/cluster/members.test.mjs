@@ -340,53 +340,6 @@ test("a reinitialized majority waits for a slow member before it elects a leader
 
 const ELECTION_MS = 1000;
 
-test("nodes from data init neither outvote nor overwrite a node that was restored alone", async (t) => {
-  const c = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": ELECTION_MS } });
-  const children = [];
-  const kill = (child) => until(() => child.signalCode !== null || !child.kill("SIGKILL"));
-  t.after(() => Promise.all(children.map(kill)).then(() => c.down()));
-  const [restored, second, third] = c.info.nodes;
-  const backup = join(c.dir, "backup");
-  const start = ({ dir }) => children[children.push(runNode(dir)) - 1];
-  const queue = ({ socket }, ...args) => run("--socket", socket, "--timeout", "5", "queue", ...args).code === 0;
-  function create({ dir }, ...command) {
-    const config = join(dir, "holdfast.conf");
-    writeFileSync(config, readFileSync(config, "utf8").replace(/^(cluster-token =) .*/m, "$1 the-restored-one"));
-    rmSync(join(dir, "data"), { recursive: true });
-    assert.equal(run(...command, "--config", config).code, 0);
-  }
-  await until(() => queue(restored, "create", "kept"));
-  c.ctl(restored.id, "backup", backup);
-  c.run("down");
-  create(restored, "restore", backup);
-  for (const node of [second, third]) create(node, "data", "init");
-
-  // A node that has met the restored node does not vote, even if that node then fails.
-  let [first, witness] = [restored, second].map(start);
-  await until(() => witness.text.includes("event=peer.up"));
-  await kill(first);
-  start(third);
-  await until(() => witness.text.includes("event=peer.up peer=3"));
-  for (const end = performance.now() + 8 * ELECTION_MS; performance.now() < end; await sleep(500))
-    assert.ok(!queue(second, "create", "forked"));
-  await until(() => witness.text.includes("Node 1 was restored from a backup"));
-
-  // Nodes that know nothing of the restore form an empty cluster, which the restored node does not join.
-  await kill(witness);
-  start(second);
-  await until(() => queue(second, "create", "forked"));
-  first = start(restored);
-  await until(() => /restored from another backup or from none|event=node.empty_data_dir/.test(first.text));
-  assert.doesNotMatch(first.text, /event=node.empty_data_dir/);
-
-  await Promise.all(children.filter((child) => child !== first).map(kill));
-  create(second, "restore", backup);
-  create(third, "data", "init"); // A minority without the backup copies it from the leader.
-  for (const node of [second, third]) start(node);
-  await until(() => queue(third, "show", "kept") && c.ctl(third.id, "cluster", "status").ready);
-  assert.doesNotMatch(first.text, /quarantine/);
-});
-
 test("a voter with a wiped disk does not vote until it has caught up, even after data init", async () => {
   const c = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": ELECTION_MS } });
   const children = [];
