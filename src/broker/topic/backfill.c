@@ -24,7 +24,6 @@
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/time_offset.h"
-#include "broker/topic/fanout.h"
 #include "broker/topic/rewind.h"
 #include "broker/topic/spool.h"
 #include "queue/backlog/backlog.h"
@@ -241,7 +240,7 @@ admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_c
     /* Even a starved queue leaves half of its owner's quota, because the owner may also be the
      * publisher, and half of the disk, because each subscription may have another owner. On a full
      * disk, waits_for_disk() applies instead. */
-    if (is_catch_up && !b->is_full && fanout_may_omit_copy(sub) &&
+    if (is_catch_up && !b->is_full && subscription_prefers_archive(sub) &&
         !(storage_quota_is_within(b, t, q, 50) &&
           b->state->backlog_bytes < disk_space_free_bytes(b, q) && is_starved(b, sub)))
         bytes = min_u64(

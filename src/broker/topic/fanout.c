@@ -273,21 +273,14 @@ receiver_at(const struct broker *b, const struct leader_queue *lq, uint32_t i)
                : NULL;
 }
 
-bool
-fanout_may_omit_copy(const struct subscription *sub)
-{
-    return subscription_prefers_archive(sub) ||
-           (sub->is_subscriber && sub->queue != NULL &&
-            sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0);
-}
-
 /* Returns true if the publish needs space on disk for the copy at one of these places.
  * leave_full_ones_behind() omits the other copies if they do not fit. */
 static inline bool
 needs_copy(const struct broker *b, const struct leader_queue *lq, uint32_t i)
 {
     return receiver_at(b, lq, i) != NULL &&
-           (topic_is_exchange(lq->queue) || !fanout_may_omit_copy(lq->queue->topic->readers[i]));
+           (topic_is_exchange(lq->queue) ||
+            !subscription_prefers_archive(lq->queue->topic->readers[i]));
 }
 
 /* The copies share their memory, but each needs its full size on disk if its queue pages it out.
@@ -392,11 +385,11 @@ copy_fits(const struct broker *b,
           uint64_t size_bytes,
           uint64_t *share_bytes)
 {
-    if (!fanout_may_omit_copy(sub))
+    if (!subscription_prefers_archive(sub))
         return true;
     if (*share_bytes == 0)
         *share_bytes = subscription_share_bytes(b, sub, publisher);
-    return sub->queue->counts.memory_bytes + size_bytes <= *share_bytes;
+    return subscription_backlog_bytes(sub->queue) + size_bytes <= *share_bytes;
 }
 
 /* Marks a subscription as behind if it would receive the message, but its queue is

@@ -8,7 +8,6 @@
 struct broker;
 struct leader_queue;
 struct queue;
-struct subscription;
 struct tenant;
 
 enum fanout_match {
@@ -30,10 +29,6 @@ struct admission_result fanout_check(const struct broker *b,
                                      const struct leader_queue *lq,
                                      const struct publish_fields *publish,
                                      const struct admission *how);
-/* Returns true if the subscription falls behind when its copy does not fit into
- * subscription_share_bytes(). That applies to dedicated queues and JMS subscribers, if the topic has
- * an archive. */
-bool fanout_may_omit_copy(const struct subscription *sub);
 /* Returns what the required copies of a topic message add to the publisher's usage. `charge` is the result
  * of publish_charge(). fanout_check() must just have evaluated the filters for the message. */
 struct memory_charge fanout_charge(const struct broker *b,

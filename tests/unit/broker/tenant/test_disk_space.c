@@ -1,6 +1,5 @@
 /* Tests how the broker divides the disk among topics and queues. The topic "news" is quiet, and
  * its subscription "demo" is paused. */
-#include "broker/admin/admin.h"
 #include "broker/client/link.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
@@ -292,45 +291,6 @@ START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
 }
 END_TEST
 
-static void
-dead_letter_copies(const struct topic *t)
-{
-    for (uint32_t i = 0; i < t->reader_count; i++) {
-        const struct queue *q = t->readers[i]->queue;
-        for (struct message *m; (m = waiting_first(q)) != NULL;)
-            (void)admin_revoke(n.w.b, leader_queue_of(q), m, REMOVED_MOVED);
-    }
-}
-
-/* The archive fits into the publisher's quota, but a copy for each subscriber does not. In the
- * second run, the copies become dead letters. */
-START_TEST(idle_jms_subscribers_do_not_use_up_the_quota_of_a_publisher)
-{
-    char name[96];
-    create_topic("busy", false);
-    const struct queue *topic = news_queue(&n, "busy");
-    for (int i = 0; i < 10; i++) {
-        (void)snprintf(name, sizeof name, DURABLE_PREFIX "app%d", i);
-        ck_assert_uint_eq(link_create(n.w.b, slice_from_text(name), 0, topic, slice_of(NULL, 0)),
-                          0);
-        ck_assert_uint_eq(topics_bind_as_owner(n.w.b, topic, slice_from_text(name),
-                                               &(struct subscription_options){.form = FORM_NATIVE},
-                                               0),
-                          0);
-    }
-    tenant_set_key(&n.w, "WRITER", 50 * BODY_BYTES);
-    for (int i = 0; i < 20; i++) {
-        ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "busy", BODY_BYTES, NULL), 0);
-        if (_i == 1)
-            dead_letter_copies(topic->topic);
-        world_tick(&n.w, 1);
-        world_commit(&n.w);
-    }
-    const struct queue *q = news_queue(&n, name);
-    ck_assert_uint_eq(q->counts.messages + queue_lag(n.w.b->state, q), 20);
-}
-END_TEST
-
 enum { TOPICS = 500 };
 static char names[TOPICS][16]; /* The largest topic comes first. */
 
@@ -496,7 +456,6 @@ suite_disk_space(void)
     tcase_add_test(tc, delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription);
     tcase_add_test(tc, a_small_revoked_lag_survives_a_backlog_of_its_publisher);
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
-    tcase_add_loop_test(tc, idle_jms_subscribers_do_not_use_up_the_quota_of_a_publisher, 0, 2);
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
     tcase_add_test(tc, a_spool_that_is_deleted_during_the_search_is_skipped);
