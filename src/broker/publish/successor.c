@@ -8,7 +8,6 @@
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
 #include "broker/topic/spool.h"
-#include "protocol/content/cost.h"
 #include "protocol/content/forwarding.h"
 #include "queue/forward_fields.h"
 #include "queue/message/origin.h"
@@ -236,10 +235,8 @@ successor_admit(struct broker *b,
         (is_repeated &&
          (is_early_retry(b, m) || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;
-    work_charge(b,
-                2 * WORK_DECISION_STEPS +
-                    content_cost_bytes(m->body, &m->fields, ATTRIBUTES_AMQP091) / WORK_STEP_BYTES +
-                    4 * (uint64_t)m->fields.attributes_size);
+    work_charge(b, 2 * WORK_DECISION_STEPS + forwarding_cost_bytes(&forwarding) / WORK_STEP_BYTES +
+                       4 * (uint64_t)m->fields.attributes_size);
     struct survey survey = {b, &ret->publish, m->fields.account, .forwarding = &forwarding};
     enum status status = forwarding_build(&forwarding, target.exchange, target.key, &ret->publish);
     enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)

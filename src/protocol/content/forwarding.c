@@ -1,6 +1,7 @@
 /* Converts a dead letter, and records its death. */
 #include "protocol/content/forwarding.h"
 
+#include "protocol/content/cost.h"
 #include "protocol/content/to_amqp091.h"
 
 #include <assert.h>
@@ -101,6 +102,12 @@ convert(const struct forwarding *f,
     bytes_fini(&old);
     bytes_fini(&block);
     return !is_whole ? ST_RANGE : has_memory ? ST_OK : ST_NOMEM;
+}
+
+uint64_t
+forwarding_cost_bytes(const struct forwarding *f)
+{
+    return content_cost_bytes(f->message, f->fields, ATTRIBUTES_AMQP091);
 }
 
 enum status

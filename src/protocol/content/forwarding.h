@@ -33,6 +33,8 @@ struct slice forwarding_routing_key(const struct forwarding *f);
 bool forwarding_has_copies(const struct forwarding *f);
 /* Returns true if the dead letter is itself the result of forwarding. */
 bool forwarding_is_repeated(const struct forwarding *f);
+/* Returns the content_cost_bytes() of forwarding_build(). */
+uint64_t forwarding_cost_bytes(const struct forwarding *f);
 /* Fills the zeroed *ret with the new message. `exchange` and `key` have at most 255 bytes. The
  * caller owns ret->body, also on failure. Returns ST_NOMEM, or ST_RANGE if the message has
  * completed a cycle, is too large or would lose attributes. */
