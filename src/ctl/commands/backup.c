@@ -71,7 +71,7 @@ fail_closed(struct download *d)
     d->reply = (struct control_reply){.exit = CTL_DONE};
     if (line != NULL &&
         control_read_reply(slice_of(line, (size_t)(tail + size - line)), &d->reply) == ST_OK &&
-        d->reply.exit == CTL_FAILED)
+        d->reply.exit != CTL_DONE)
         return control_print(d->o, &d->reply);
     return ctl_fail(d->o, CTL_UNREACHABLE,
                     "the node closed the connection: the backup is incomplete. A node does that "
