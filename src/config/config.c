@@ -147,7 +147,10 @@ struct reading {
     enum source setting_sources[SETTING_COUNT];
 };
 
-static PRINTF_LIKE(2, 3) bool fail(struct reading *r, const char *format, ...)
+static bool fail(struct reading *r, const char *format, ...) PRINTF_LIKE(2, 3);
+
+static bool
+fail(struct reading *r, const char *format, ...)
 {
     if (r->what[0] == '\0') {
         va_list args;
@@ -457,8 +460,7 @@ set_setting(struct reading *r, const char *name, const char *value)
     uint64_t number = 0;
     /* If a line lacks its '=' or its key, the name can be a secret in base64. */
     if (!is_configurable(id) && name[strspn(name, "abcdefghijklmnopqrstuvwxyz-_")] != '\0')
-        return fail(r, "unknown key: a key has only lower-case letters and hyphens%.0s%.0s", "",
-                    "");
+        return fail(r, "unknown key: a key has only lower-case letters and hyphens");
     if (!is_configurable(id))
         return fail(r, "unknown key '%s'", name);
     if (r->config->has_setting[id] && r->setting_sources[id] != r->source)
