@@ -25,5 +25,5 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3
+      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
       - run: .ci/run

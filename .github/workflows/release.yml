@@ -27,9 +27,13 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3
+      # Go's checksum database verifies these versions. The tag of another party's action could be moved.
+      - run: go install helm.sh/helm/v4/cmd/helm@v4.2.0
+      - run: go install github.com/anchore/syft/cmd/syft@v1.44.0
       - if: github.event_name == 'push'
         run: deploy/packaging/publish --check "$GITHUB_REF_NAME"
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
       - run: deploy/packaging/release --output build/release
       - run: tests/packages build/release
       - uses: actions/upload-artifact@v6
@@ -41,12 +45,12 @@ jobs:
         with:
           path: build/site
 
+  # This job has the signing key, so it uses no container image, and only GitHub's own actions.
   publish:
     if: github.event_name == 'push'
     needs: [test, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: golang:1-bookworm
     environment: release
     permissions:
       contents: write
@@ -59,6 +63,7 @@ jobs:
         with:
           name: release
           path: build/release
+      - run: sudo deploy/install-deps publish
       - run: deploy/packaging/sign build/release
         env:
           HOLDFAST_SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
@@ -66,6 +71,7 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
+          REGISTRY: ${{ vars.REGISTRY }}
           REGISTRY_USER: ${{ github.actor }}
           REGISTRY_PASSWORD: ${{ github.token }}
 
