@@ -355,7 +355,7 @@ enum failure_kind {
       "The policy has no statement with this label.")                                  \
     X(FAILURE_REDRIVE_DENIED, 669, 1, CONFLICT,                                        \
       "The RedriveAllowPolicy of the dead-letter queue does not allow this queue to "  \
-      "use it in a RedrivePolicy.")                                                    \
+      "use it, or that dead-letter queue belongs to a subscription.")                  \
     /* Quotas, in the order of enum quota_id (queue/tenant/quota_fields.h) */                 \
     X(FAILURE_QUOTA_CONNECTIONS, 670, 1, FULL,                                         \
       QUOTA_TEXT("max-connections", "Close unused connections"))                       \

@@ -18,6 +18,7 @@
 #include "node/parts.h"
 #include "queue/message/requeue.h"
 #include "queue/name_defaults.h"
+#include "queue/topic/subscription.h"
 #include "rpc/error.h"
 
 #include <stdio.h>
@@ -97,9 +98,12 @@ command_read_target(struct command *command, const char *name, uint64_t *ret_num
     }
     if (q != NULL && !broker_allows_dead_letters(q, slice_from_text(command->args[0]))) {
         command_refuse(command, FAILURE_REDRIVE_DENIED,
-                       "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
-                       "the source queue '%s'; change that attribute with the SQS action "
-                       "SetQueueAttributes",
+                       queue_of_dlq(command_state(command), q) != NULL
+                           ? "dead-letter-queue: '%s' belongs to a subscription; choose another "
+                             "queue for '%s'"
+                           : "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
+                             "the source queue '%s'; change that attribute with the SQS action "
+                             "SetQueueAttributes",
                        name, command->args[0]);
         return false;
     }

@@ -8,6 +8,7 @@
 #include "broker/tenant/change_rate.h"
 #include "queue/metadata.h"
 #include "queue/topic/bookmark.h"
+#include "queue/topic/subscription.h"
 #include "rpc/declaration.h"
 
 static struct slice
@@ -208,6 +209,9 @@ broker_metadata_differs(const struct queue *q,
 bool
 broker_allows_dead_letters(const struct queue *target, struct slice source)
 {
+    const struct queue *owner = queue_of_dlq(target->state, target);
+    if (owner != NULL && !slice_equal_text(source, owner->name))
+        return false;
     return policy_allows_source(
         metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW), source);
 }

@@ -59,8 +59,8 @@ bool broker_metadata_differs(const struct queue *q,
                              struct slice changes,
                              struct metadata_entry *ret_entry);
 
-/* Returns true unless the RedriveAllowPolicy of `target` forbids the queue named `source` to make
- * `target` its dead-letter queue. */
+/* Returns true if the queue named `source` may make `target` its dead-letter queue. The
+ * RedriveAllowPolicy of `target` can forbid that, and NAME.dlq serves only its dedicated queue. */
 bool broker_allows_dead_letters(const struct queue *target, struct slice source);
 
 #endif

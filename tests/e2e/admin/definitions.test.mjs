@@ -451,9 +451,9 @@ test("--prune keeps a neighbour's fallback queue and dead-letter queue", async (
   const team = using(ctl("key create pruner --allow p-*:admin"));
   const to = (fallback) => ({ "outlives-queue": true, fallback });
   const dedicated = { dedicated: true };
-  const queues = { "p-a": {}, "p-b": dedicated, "p-c": dedicated };
+  const queues = { "p-a": {}, "p-b": {}, "p-c": dedicated };
   await apply({
-    queues: { ...queues, "p-d": dedicated, n1: { settings: { "dead-letter-queue": "p-b.dlq" } } },
+    queues: { ...queues, "p-d": dedicated, n1: { settings: { "dead-letter-queue": "p-b" } } },
     subscriptions: { news: { n2: to("p-a"), n3: to("p-c.dlq"), "p-own": to("p-d") } },
   });
   await refused({}, [/p-a: .*still uses/, /p-b: .*still uses/, /p-c: .*still uses/], "--prune", ...team);

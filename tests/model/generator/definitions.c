@@ -107,6 +107,8 @@ add_delivery_settings(unsigned percent)
 static const char *
 some_dead_letter_queue(const char *source)
 {
+    if (chance(DEDICATED, 5))
+        return "s1.dlq";
     const char *name = some_destination(source);
     bool is_last = pick("dead-letter queue", 3) != 0 || !object_named(name)->exists;
     return is_last ? draw.queues[draw.queue_count - 1] : name;

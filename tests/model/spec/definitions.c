@@ -154,8 +154,12 @@ set_dead_letter_queue(struct object *q, const char *value)
     q->dead_letter_queue = dead_letter_queue_in(value);
     q->has_lost_destination = false;
     q->target_creator = q->exchange == NULL ? key_named(model.line->key) : q->target_creator;
-    if (q->dead_letter_queue != NULL)
-        require_permission(q->dead_letter_queue, MAY_PUBLISH);
+    const struct object *to = q->dead_letter_queue;
+    if (to == NULL)
+        return;
+    require_permission(to, MAY_PUBLISH);
+    REQUIRE(to->owner == NULL || to->owner == q || to == q, "Permitted",
+            "%s is the dead-letter queue of a dedicated queue", to->name);
 }
 
 static void
