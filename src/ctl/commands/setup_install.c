@@ -701,7 +701,6 @@ is_ready(const struct install *in)
     local.socket = path;
     ctl_silence(&local, true);
     bool is_serving = control_request(&local, WORDS("cluster", "status"), &status) == CTL_DONE &&
-
                       reply_bool(&status.fields, "ready");
     ctl_silence(&local, false);
     control_reply_fini(&status);
