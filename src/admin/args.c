@@ -263,10 +263,11 @@ command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
 struct value_text
 command_time(uint64_t ms)
 {
-    struct calendar_time t = calendar_time_of(ms / 1000);
+    struct bytes text = {0};
     struct value_text time;
-    (void)snprintf(time.text, sizeof time.text, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", t.year,
-                   t.month, t.day, t.hour, t.minute, t.second, (unsigned)(ms % 1000));
+    calendar_put(&text, ms);
+    (void)snprintf(time.text, sizeof time.text, "%.*s", (int)text.size, (const char *)text.data);
+    bytes_fini(&text);
     return time;
 }
 
