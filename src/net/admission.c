@@ -62,7 +62,7 @@ admission_init(struct admission *a, const struct admission_options *options)
     atomic_init(&a->count, 0);
     atomic_init(&a->sockets, 0);
     atomic_init(&a->evicted_total, 0);
-    a->max_count = options->max_count;
+    a->max_count = LIMIT_PENDING_LOGINS;
     a->max_sockets = options->max_sockets;
     a->max_per_address = LIMIT_PENDING_PER_ADDRESS;
 }

@@ -68,7 +68,6 @@ struct admission {
 struct admission_options {
     unsigned threads;
     uint64_t max_sockets;
-    uint64_t max_count;             /* The limit on connections that have not logged in yet. */
     admission_notify_cb *notify_cb; /* Called on any thread, with the lock held. */
     void *ctx;
 };

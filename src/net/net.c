@@ -44,10 +44,8 @@ on_evictions(void *ctx, unsigned worker)
 static void
 init_admission(struct net *n, const struct net_options *options)
 {
-    struct admission_options admission = {.threads = options->threads,
-                                          .max_count = options->memory.pending_logins,
-                                          .notify_cb = on_evictions,
-                                          .ctx = n};
+    struct admission_options admission = {
+        .threads = options->threads, .notify_cb = on_evictions, .ctx = n};
     for (size_t i = 0; i < options->listener_count; i++)
         if (options->listeners[i].is_admin)
             admission.max_sockets =

@@ -38,7 +38,6 @@ struct net_memory {
     uint64_t unsent_body_bytes;     /* The message bodies that such output refers to. */
     uint64_t pending_request_bytes; /* Pending requests. */
     uint64_t preauth_bytes;         /* Input of unauthenticated connections. */
-    uint64_t pending_logins;        /* The number of unauthenticated connections. */
 };
 
 /* A protocol and the addresses on which it is served. */

@@ -72,7 +72,6 @@ START_TEST(machine_memory_applies_without_a_cgroup)
     ck_assert_uint_eq(memory_cgroup_limit(root), UINT64_MAX);
     memory_budget_compute(root, 64, &m);
     ck_assert_uint_gt(m.limit_bytes, 0);
-    ck_assert_uint_le(m.net.pending_logins * (64 << 10), m.limit_bytes / 4);
     ck_assert_uint_lt(m.messages_bytes + m.net.pending_output_bytes + m.net.pending_request_bytes +
                           m.net.preauth_bytes + m.net.unsent_body_bytes,
                       m.limit_bytes);

@@ -55,7 +55,7 @@ static void
 open_admission(uint64_t max_sockets)
 {
     struct admission_options options = {
-        .threads = 1, .max_sockets = max_sockets, .max_count = 100, .notify_cb = on_wakeup};
+        .threads = 1, .max_sockets = max_sockets, .notify_cb = on_wakeup};
     admission_init(&admission, &options);
     wakeups = evicted_count = 0;
 }

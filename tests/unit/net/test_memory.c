@@ -487,22 +487,6 @@ START_TEST(memory_of_an_unauthenticated_connection_is_limited)
 }
 END_TEST
 
-START_TEST(number_of_unauthenticated_connections_is_limited)
-{
-    struct client clients[4];
-    open_with((struct net_memory){.pending_logins = 2});
-    for (int i = 0; i < 3; i++)
-        client_connect(&clients[i], rig.port);
-    client_login(&clients[3], rig.port, "publisher");
-    AWAIT(rig_counts(&rig).pending_logins <= 1);
-    /* The newest connection remains, so the login timeout has not closed the others. */
-    client_upgrade(&clients[2], "localhost", "");
-    for (int i = 0; i < 4; i++)
-        client_free(&clients[i]);
-    close_all();
-}
-END_TEST
-
 START_TEST(oversized_login_gets_an_out_of_memory_reply)
 {
     struct client client;
@@ -737,7 +721,6 @@ suite_memory(void)
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, memory_of_an_unauthenticated_connection_is_limited);
-    tcase_add_test(t, number_of_unauthenticated_connections_is_limited);
     tcase_add_test(t, oversized_login_gets_an_out_of_memory_reply);
     tcase_add_test(t, address_may_use_no_more_preauth_memory_than_remains_free);
     tcase_add_test(t, conversion_overhead_does_not_count_against_the_write_queue);
