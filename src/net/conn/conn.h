@@ -98,6 +98,7 @@ struct conn {
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     bool needs_proxy_header : 1; /* True in CONN_SNIFF until the PROXY header is complete. */
+    bool has_small_hello : 1;    /* See tls_announces_small_hello(). */
     /* The source address key, set at the first login request. */
     uint8_t source[LOGIN_SOURCE_BYTES];
     uint32_t used_key; /* See slots_use_key(). */

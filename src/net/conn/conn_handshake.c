@@ -168,10 +168,15 @@ report_rejected_certificate(struct conn *c)
 static void
 shake_hands(struct conn *c)
 {
+    if (c->socket_read == 0)
+        c->has_small_hello = tls_announces_small_hello(c->fd);
     ERR_clear_error();
     int result = SSL_do_handshake(c->ssl);
     conn_account(c);
-    if (!conn_charge_preauth(c, tls_is_within_hello(c->ssl) ? TLS_HELLO_BUFFER_BYTES : 0)) {
+    /* The size of a second ClientHello, after a HelloRetryRequest, is not known. */
+    bool may_be_large = !c->has_small_hello || c->socket_written > 0;
+    if (!conn_charge_preauth(c, may_be_large && tls_is_within_hello(c->ssl) ? TLS_HELLO_BUFFER_BYTES
+                                                                            : 0)) {
         conn_drop(c, "no memory for an incomplete ClientHello");
         return;
     }

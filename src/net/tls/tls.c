@@ -18,6 +18,7 @@
 #include <openssl/err.h>
 #include <openssl/x509.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
 
 #define CIPHERS_1_2        "ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -48,6 +49,19 @@ check_hello_cb(SSL *ssl, int *ret_alert, void *ctx)
         return SSL_CLIENT_HELLO_SUCCESS;
     *ret_alert = SSL_AD_HANDSHAKE_FAILURE;
     return SSL_CLIENT_HELLO_ERROR;
+}
+
+bool
+tls_announces_small_hello(int fd)
+{
+    uint8_t head[SSL3_RT_HEADER_LENGTH + SSL3_HM_HEADER_LENGTH];
+    if (recv(fd, head, sizeof head, MSG_PEEK) != (ssize_t)sizeof head)
+        return false;
+    unsigned record_bytes = (unsigned)head[3] << 8 | head[4];
+    unsigned hello_bytes = (unsigned)head[6] << 16 | (unsigned)head[7] << 8 | head[8];
+    return head[0] == SSL3_RT_HANDSHAKE && record_bytes >= SSL3_HM_HEADER_LENGTH &&
+           head[5] == SSL3_MT_CLIENT_HELLO &&
+           SSL3_HM_HEADER_LENGTH + hello_bytes <= SSL3_RT_MAX_PLAIN_LENGTH;
 }
 
 static void

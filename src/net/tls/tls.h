@@ -65,6 +65,10 @@ SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, const struct net_l
 /* OpenSSL allocates up to this much as soon as a client has announced the size of its ClientHello. */
 #define TLS_HELLO_BUFFER_BYTES (176u << 10)
 
+/* Returns true if the unread input of a new connection announces a ClientHello that fits in the
+ * buffer that OpenSSL allocates for every handshake. Returns false if the size has not arrived. */
+bool tls_announces_small_hello(int fd);
+
 /* Returns true if a ClientHello has begun, but its remaining records have not arrived. */
 static inline bool
 tls_is_within_hello(const SSL *ssl)

@@ -383,15 +383,23 @@ START_TEST(incomplete_client_hello_counts_as_unauthenticated_memory)
     const struct slice large = slice_of("\x01\x02\x00\x00", 4); /* Announces 128 KiB. */
     struct bytes hello = make_hello(1, 1);
     struct client others[3];
-    begin_hello(&client, slice_of(hello.data, 10));
+    /* The first record is too short to announce a size, so the largest one counts. */
+    begin_hello(&client, slice_of(hello.data, 2));
+    send_handshake(&client, slice_of(hello.data + 2, 8));
+    AWAIT(rig_counts(&rig).received_bytes_total == 20);
     begin_hello(&others[0], large);
     ck_assert_uint_eq(rig_counts(&rig).open_clients, 1);
-    client_login(&others[1], rig.port, "publisher");
+    /* A small ClientHello needs no additional memory. */
+    begin_hello(&others[1], slice_of(hello.data, 10));
+    ck_assert_uint_eq(rig_counts(&rig).open_clients, 2);
+    send_handshake(&others[1], slice_of(hello.data + 10, hello.size - 10));
+    ck_assert(gets_server_hello(&others[1]));
     /* The completed ClientHello no longer counts. */
     send_handshake(&client, slice_of(hello.data + 10, hello.size - 10));
     ck_assert(gets_server_hello(&client));
     client_connect(&others[2], rig.port);
-    send_handshake(&others[2], slice_of(hello.data, 10));
+    send_handshake(&others[2], slice_of(hello.data, 2));
+    send_handshake(&others[2], slice_of(hello.data + 2, 8));
     send_handshake(&others[2], slice_of(hello.data + 10, hello.size - 10));
     ck_assert(gets_server_hello(&others[2]));
     for (int i = 0; i < 3; i++)
