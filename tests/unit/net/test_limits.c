@@ -325,8 +325,9 @@ START_TEST(invalid_compressed_data_closes_with_1011)
 }
 END_TEST
 
-/* The three other consumers log in first, so their timeouts would expire first. The node
- * does not read from `paused`, because too many of its requests await their replies. */
+/* `base` and `paused` log in first, so their timeouts would expire first. The node does not read
+ * from `paused`, because too many of its requests await their replies. `pinging` logs in last,
+ * because it is silent during any later login, which can take longer than its timeout. */
 START_TEST(only_a_silent_consumer_in_extended_mode_times_out)
 {
     struct client base, paused, pinging;
@@ -340,12 +341,15 @@ START_TEST(only_a_silent_consumer_in_extended_mode_times_out)
     ck_assert(client_send(&paused, requests.data, requests.size));
     bytes_fini(&requests);
     rig_await_held(&rig, LIMIT_PENDING_REQUESTS);
-    client_login_extended(&pinging, rig.port, "subscriber");
     uint64_t start = test_now_ms();
     client_login_extended(&client, rig.port, "subscriber");
+    uint64_t silent = rig_last_conn(&rig);
+    client_login_extended(&pinging, rig.port, "subscriber");
+    uint64_t pings_until_ms = test_now_ms() + 2500;
     AWAIT(client_send_frame(&pinging, FRAME_PING, "", 0) && rig_read(&rig, &rig.closed_count) > 0);
     ck_assert_uint_ge(test_now_ms() - start, 950);
-    ck_assert(rig_closed_of(&rig, rig_last_conn(&rig)).is_timed_out);
+    ck_assert(rig_closed_of(&rig, silent).is_timed_out);
+    AWAIT(client_send_frame(&pinging, FRAME_PING, "", 0) && test_now_ms() > pings_until_ms);
     ck_assert_uint_eq(rig_read(&rig, &rig.closed_count), 1);
     rig_release(&rig);
     client_free(&base);
