@@ -461,6 +461,11 @@ test("--prune keeps a neighbour's fallback queue and dead-letter queue", async (
   await apply(original, "--prune");
 });
 
+test("a file is refused whole if it names the dead-letter queue of a new dedicated queue", async () => {
+  const queues = { planned: { dedicated: true }, other: { settings: { "dead-letter-queue": "planned.dlq" } } };
+  await refused({ queues }, /belongs to a subscription/);
+});
+
 test("a schedule may keep a body that exceeds a later max-message-bytes", async () => {
   const schedules = (letter) => ({ shrunk: { s: { every: "1d", body: letter.repeat(3000) } } });
   await apply({ queues: { shrunk: {} }, schedules: schedules("x") });
