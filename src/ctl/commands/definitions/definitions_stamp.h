@@ -12,10 +12,11 @@
 /* Returns true if a node runs this command at its start. */
 bool definitions_stamp_is_used(void);
 
-/* Deselects the keys that have not changed in the file since the stamp was written. */
+/* Deselects the keys that have not changed in the file since the stamp was written. If the stamp
+ * is missing or empty, marks all keys as unrecorded instead. */
 bool definitions_stamp_read(struct definitions *file) MUST_USE;
 
-/* Replaces the stamp with the keys of the file. */
+/* Replaces the stamp with the keys of the file, including those that were withheld. */
 bool definitions_stamp_write(const struct definitions *file) MUST_USE;
 
 #endif
