@@ -299,7 +299,8 @@ next_ordinal(const struct stored_event *newest)
 static void
 drop(struct state *s, struct stored_event *e)
 {
-    snapshot_touch_event(s->snapshot, e);
+    if (s->snapshot != NULL)
+        snapshot_touch_event(s->snapshot, e);
     struct undo_record *undo = undo_log_add(s, UNDO_EVENT_GONE);
     remove_event(s->events, e);
     if (undo != NULL)
@@ -330,7 +331,8 @@ evict_for(struct state *s, const struct stored_event *e)
 static struct notified *
 touch_notified(struct state *s, struct queue *q)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     UNDO_SAVE(s, q->notified);
     return &q->notified;
 }

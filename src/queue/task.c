@@ -151,7 +151,8 @@ task_destination(const struct state *s, const struct queue_task *task, const str
 void
 task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     queue_request_scan(q);
     const struct queue_task *old = task_by_id(q, &task->id);
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
@@ -231,7 +232,8 @@ task_step(struct state *s, struct queue *q, const struct record_task_step *step,
 void
 task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *counts)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     queue_request_scan(q);
     UNDO_SAVE(s, q->daily_tasks);
     q->daily_tasks = *counts;

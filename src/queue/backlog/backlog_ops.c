@@ -126,7 +126,7 @@ commit(struct state *s, struct segment_update *update)
 static void
 install(struct state *s, struct queue *q, struct segment_update *update)
 {
-    if (update->old != NULL)
+    if (s->snapshot != NULL && update->old != NULL)
         snapshot_touch_segment(s->snapshot, q, update->old);
     queue_request_scan(q);
     backlog_swap(s, q, update->old, update->now);
@@ -655,7 +655,8 @@ backlog_delete_message(struct state *s,
                 &(struct segment_update){.old = g, .now = copy_segment(g, (g->count + 7) / 8)});
         g = backlog_find(q, segment);
     }
-    snapshot_touch_segment(s->snapshot, q, g);
+    if (s->snapshot != NULL)
+        snapshot_touch_segment(s->snapshot, q, g);
     struct undo_record *undo = undo_log_add(s, UNDO_PAGED_GONE);
     if (undo != NULL) {
         undo->paged_gone.queue = q;

@@ -198,7 +198,7 @@ set_entry(struct state *s, struct queue *q, const uint8_t *hash, struct job_entr
         memcpy(now->hash, hash, JOB_HASH_BYTES);
         now->snapshot_generation = s->snapshot_generation;
     }
-    if (old != NULL)
+    if (s->snapshot != NULL && old != NULL)
         snapshot_touch_job(s->snapshot, q, old);
     swap(s, q, old, now);
     struct undo_record *undo = undo_log_add(s, UNDO_JOB);

@@ -284,7 +284,7 @@ schedule_apply(struct state *s, struct queue *q, const struct record *record)
             now->found_number = old->found_number;
         }
     }
-    if (old != NULL)
+    if (old != NULL && s->snapshot != NULL)
         snapshot_touch_schedule(s->snapshot, old);
     replace(q, old, now);
     struct undo_record *undo = undo_log_add(s, UNDO_SCHEDULE);

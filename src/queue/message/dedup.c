@@ -194,7 +194,8 @@ undo_change(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 static void
 forget(struct state *s, struct queue *q, struct dedup *d)
 {
-    snapshot_touch_dedup(s->snapshot, q, d);
+    if (s->snapshot != NULL)
+        snapshot_touch_dedup(s->snapshot, q, d);
     dedup_remove(s, q, d);
     undo_change(s, q, d, false);
 }

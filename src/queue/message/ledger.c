@@ -54,7 +54,8 @@ ledger_take_volatile(struct queue *q)
 void
 ledger_add(struct state *s, struct queue *q, const struct ledger *change)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     UNDO_SAVE(s, q->ledger);
     q->ledger.entered += change->entered;
     for (unsigned i = 0; i < REMOVAL_REASONS; i++)

@@ -114,7 +114,8 @@ message_assign(struct state *s, struct message *m, struct session *to, uint64_t 
     position.consumer = to;
     position.since = to->next_unacked;
     if (m->fields.durability > 0) {
-        snapshot_touch_session(s->snapshot, to);
+        if (s->snapshot != NULL)
+            snapshot_touch_session(s->snapshot, to);
         session_received(s, to);
         to->next_unacked++;
     }

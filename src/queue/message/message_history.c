@@ -317,7 +317,8 @@ static struct blob *
 swap_text(struct state *s, struct message *m, struct blob *text)
 {
     assert(m->history != NULL && "a failure reason requires a message history");
-    snapshot_touch(s->snapshot, m);
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
     struct blob *old = m->history->text;
     m->history->text = text;
     msg_history_recount(m);

@@ -56,7 +56,8 @@ add_outcome(struct state *s,
             const struct message_position *to,
             struct undo_record *undo)
 {
-    snapshot_touch_queue(s->snapshot, m->queue);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, m->queue);
     if (undo != NULL)
         undo->message.has_outcome = true;
     outcomes_add(s, m, to->removal, to->outcome_dead_reason);
@@ -83,7 +84,8 @@ message_move(struct state *s,
         with_job.delivery.has_lost_job_id = job_index_move(s, m, to);
         to = &with_job;
     }
-    snapshot_touch(s->snapshot, m);
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
     if (event != NULL)
         msg_history_add(s, m, event);
     struct undo_record *undo = m->fields.durability > 0 ? undo_log_add(s, UNDO_MESSAGE) : NULL;

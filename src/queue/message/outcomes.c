@@ -262,7 +262,7 @@ static void
 evict(struct state *s, struct queue *q)
 {
     const struct queue_outcomes *all = q->outcomes;
-    if (!q->is_deleted)
+    if (s->snapshot != NULL && !q->is_deleted)
         snapshot_touch_queue(s->snapshot, q);
     if (s->snapshot != NULL && q->snapshot_generation == s->snapshot_generation &&
         all->unwritten == all->oldest)
@@ -477,7 +477,8 @@ outcomes_hide_job(struct queue *q, const uint8_t *hash)
     char buffer[TOMBSTONE_BYTES];
     if (q->outcomes == NULL)
         return;
-    snapshot_touch_queue(q->state->snapshot, q);
+    if (q->state->snapshot != NULL)
+        snapshot_touch_queue(q->state->snapshot, q);
     outcomes_add_paged(q, &(struct uuid){{0}}, REMOVED_DELETED, 0, tombstone_text(hash, buffer));
 }
 

@@ -254,7 +254,8 @@ producer_set(struct state *s, struct queue *q, const struct record_producer *fie
         p->snapshot_generation = s->snapshot_generation;
         insert(s, q, p);
     }
-    snapshot_touch_producer(s->snapshot, q, p);
+    if (s->snapshot != NULL)
+        snapshot_touch_producer(s->snapshot, q, p);
     struct producer_fields old = p->fields;
     p->fields.generation = fields->generation;
     p->fields.used_ms = fields->used_ms;
@@ -270,7 +271,8 @@ producer_delete(struct state *s, struct queue *q, const struct uuid *id)
     struct producer *p = producer_find(q, uuid7_sequence(id));
     if (p == NULL)
         return;
-    snapshot_touch_producer(s->snapshot, q, p);
+    if (s->snapshot != NULL)
+        snapshot_touch_producer(s->snapshot, q, p);
     unlink_producer(s, q, p);
     record_change(s, q, p, PRODUCER_DELETED, &p->fields);
 }
@@ -282,7 +284,8 @@ producer_add_publish(struct state *s, struct queue *q, const struct record_publi
     struct producer *p = producer_find(q, sequence->producer);
     if (p == NULL || sequence->seq <= producer_last_seq(p))
         return;
-    snapshot_touch_producer(s->snapshot, q, p);
+    if (s->snapshot != NULL)
+        snapshot_touch_producer(s->snapshot, q, p);
     struct producer_fields old = p->fields;
     p->fields.used_ms = publish->fields.received_ms;
     forget_through(p, sequence->forgotten);

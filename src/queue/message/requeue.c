@@ -158,7 +158,8 @@ explain_last_failure(struct state *s, struct message *m, const struct requeue *h
     bool is_timeout = how->kind == MSG_HISTORY_TIMED_OUT;
     if (m->fields.durability == 0 || (!is_timeout && how->blame != BLAME_SOLO_LOSS))
         return;
-    snapshot_touch(s->snapshot, m);
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
     struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
     msg_history_add(s, m, &event);
     msg_history_set_text(
@@ -364,7 +365,8 @@ return_unacked(struct state *s, struct session *x, bool is_durable, struct reque
 static void
 end_as(struct state *s, struct session *x, enum msg_history_kind kind, struct requeue *how)
 {
-    snapshot_touch_session(s->snapshot, x);
+    if (s->snapshot != NULL)
+        snapshot_touch_session(s->snapshot, x);
     how->kind = (uint8_t)kind;
     how->blame = BLAME_NONE;
     return_unacked(s, x, true, how);

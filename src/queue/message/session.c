@@ -22,7 +22,8 @@
 struct session *
 session_open(struct state *s, struct queue *q, const struct record_session *fields, bool is_link)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     assert(fields->session >= q->next_session && "session numbers must increase");
     assert(queue_session(q, &fields->id) == NULL && "the session id is in use");
     assert(fields->capacity <= session_capacity_limit(is_link));
@@ -50,7 +51,8 @@ session_open(struct state *s, struct queue *q, const struct record_session *fiel
 static void
 change(struct state *s, struct session *x, const struct session_fields *fields)
 {
-    snapshot_touch_session(s->snapshot, x);
+    if (s->snapshot != NULL)
+        snapshot_touch_session(s->snapshot, x);
     struct undo_record *undo = undo_log_add(s, UNDO_SESSION);
     if (undo != NULL) {
         undo->session.session = x;

@@ -391,7 +391,8 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     }
     struct queue *q = state_queue(s, record->queue);
     assert(q != NULL && "the record refers to an unknown queue");
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     if (record->type != RECORD_STATS_ROW && record->type != RECORD_USAGE_ROW)
         queue_request_scan(q);
     s->outcomes.entry_ms = timestamp_ms;

@@ -380,12 +380,11 @@ snapshot_begin(struct state *s)
 
 /* --- Objects --- */
 
-/* Marks an object. Returns true if the caller must write it. snapshot is NULL if none is in
- * progress. */
+/* Marks an object. Returns true if the caller must write it. */
 static bool
 mark(const struct snapshot *snapshot, uint32_t *generation)
 {
-    if (snapshot == NULL || *generation == snapshot->state->snapshot_generation)
+    if (*generation == snapshot->state->snapshot_generation)
         return false;
     *generation = snapshot->state->snapshot_generation;
     return true;

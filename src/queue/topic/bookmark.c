@@ -176,7 +176,8 @@ bookmark_leave(struct state *s, const struct subscription *sub)
     };
     struct bytes map = {0};
     bookmark_edit(sub->queue, &bookmark, &map);
-    snapshot_touch_queue(s->snapshot, sub->queue);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, sub->queue);
     metadata_set(s, sub->queue, slice_of(map.data, map.size), sub->queue->changed_ms);
     bytes_fini(&map);
 }

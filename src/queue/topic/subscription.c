@@ -576,10 +576,10 @@ fits(const struct queue *topic, const struct subscription_fields *fields)
 static void
 replace(struct state *s, struct subscription *old, struct subscription *now)
 {
-    if (old != NULL) {
+    if (s->snapshot != NULL && old != NULL)
         snapshot_touch_subscription(s->snapshot, old);
+    if (old != NULL)
         unlink_subscription(s, old);
-    }
     if (now != NULL)
         link_subscription(s, now);
     struct undo_record *undo = undo_log_add(s, UNDO_SUBSCRIPTION);
@@ -637,7 +637,8 @@ subscription_edit(struct state *s, struct subscription *sub, const struct subscr
 {
     assert(subscription_edit_fits(sub, edit) && "the record edits an unknown filter");
     subscriptions_free_step(s, excess_u64(edit->cost_bytes, sub->fields.cost_bytes));
-    snapshot_touch_subscription(s->snapshot, sub);
+    if (s->snapshot != NULL)
+        snapshot_touch_subscription(s->snapshot, sub);
     struct undo_record *undo = undo_log_add(s, UNDO_SUBSCRIPTION);
     if (undo != NULL) {
         struct subscription_fields reverse = {
@@ -696,7 +697,8 @@ subscription_seek(struct state *s,
 {
     assert(sub != NULL && position_fits(sub->topic->topic, position) &&
            "the record has an unknown subscription or an invalid cursor");
-    snapshot_touch_subscription(s->snapshot, sub);
+    if (s->snapshot != NULL)
+        snapshot_touch_subscription(s->snapshot, sub);
     UNDO_SAVE(s, sub->fields.position);
     if (sub->queue != NULL && position->missed > sub->fields.position.missed)
         events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);

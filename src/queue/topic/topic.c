@@ -283,7 +283,8 @@ topic_publish(struct state *s,
               void (*waits_cb)(void *ctx, struct message *m),
               void *ctx)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     struct topic *t = q->topic;
     struct envelope envelope = envelope_read(publish->envelope);
     assert(envelope.sequence == t->end.sequence && publish->fields.received_ms >= t->last_ms &&
@@ -362,7 +363,8 @@ remove_dropped(struct topic *t, uint32_t count)
 void
 topic_trim(struct state *s, struct queue *q, uint32_t count)
 {
-    snapshot_touch_queue(s->snapshot, q);
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     struct topic *t = q->topic;
     assert(t != NULL && count > 0 && count <= t->count - t->first &&
            "the record trims segments that do not exist");
