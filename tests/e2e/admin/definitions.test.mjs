@@ -186,7 +186,7 @@ test("an export gives the same export in an empty cluster", async () => {
       a: to("b"),
       b: to("c"),
       c: to("a"),
-      d: to("e.dlq"),
+      d: to("e"),
       e: { dedicated: true },
       f: to("gone"),
       gone: {},

@@ -259,26 +259,17 @@ item_routing_type(const struct item *item, const char *stored)
 
 /* --- Checks --- */
 
-/* If `dlq` is NAME.dlq and the file defines NAME as a dedicated queue, stores NAME and returns its
- * definition. Otherwise returns NULL. */
-static const struct json_node *
-find_planned_owner(const struct item *item, const char *dlq, char ret_name[STORED_NAME_BYTES + 1])
-{
-    const char *suffix = strrchr(dlq, '.');
-    if (suffix == NULL || strcmp(suffix, SUBSCRIPTION_DLQ_SUFFIX) != 0)
-        return NULL;
-    (void)snprintf(ret_name, STORED_NAME_BYTES + 1, "%.*s", (int)(suffix - dlq), dlq);
-    const struct json_node *owner = json_tree_get(item->planned, ret_name);
-    return kind_of(ret_name, owner) == KIND_SUBSCRIPTION ? owner : NULL;
-}
-
 /* Makes the plan one for NAME.dlq if the file defines NAME as a dedicated queue. */
 static bool
 read_owner(struct item *item, struct queue_plan *plan)
 {
+    const char *suffix = strrchr(item->name, '.');
     char name[STORED_NAME_BYTES + 1];
-    const struct json_node *owner = find_planned_owner(item, item->name, name);
-    if (plan->kind == KIND_TOPIC || owner == NULL)
+    if (plan->kind == KIND_TOPIC || suffix == NULL || strcmp(suffix, SUBSCRIPTION_DLQ_SUFFIX) != 0)
+        return true;
+    (void)snprintf(name, sizeof name, "%.*s", (int)(suffix - item->name), item->name);
+    const struct json_node *owner = json_tree_get(item->planned, name);
+    if (kind_of(name, owner) != KIND_SUBSCRIPTION)
         return true;
     if (json_tree_has(item->definition, "dedicated") || json_tree_has(item->definition, "tier") ||
         json_tree_has(item->definition, "declaration"))
@@ -305,8 +296,11 @@ read_target(struct item *item, const struct queue *old, const char *name, uint64
         return item_fail(item, EXIT_USAGE,
                          "'%.256s' is a topic or the queue itself, but another queue is required",
                          name);
-    char owner[STORED_NAME_BYTES + 1];
-    if (find_planned_owner(item, name, owner) != NULL && strcmp(owner, item->name) != 0)
+    size_t size = strlen(item->name);
+    bool is_own =
+        strncmp(name, item->name, size) == 0 && strcmp(name + size, SUBSCRIPTION_DLQ_SUFFIX) == 0;
+    /* holdfastctl passes null for the dead-letter queue of a dedicated queue. */
+    if (json_tree_get(item->planned, name)->type == JSON_NULL && !is_own)
         return item_fail(item, EXIT_USAGE,
                          "'%.256s' belongs to a subscription, but another queue is required", name);
     return caller_require(item->command, ACCESS_PUBLISH, name);
