@@ -547,69 +547,6 @@ test("a restart does not undo a revocation, but applies a key that has changed i
   assert.ok(!(await logsIn("deleted", "first-PRIVATE")));
 });
 
-test("a node with a new disk undoes no revocation, also at its second start, and later rotates a key", async () => {
-  const secretFile = write("old-PRIVATE");
-  const key = { allow: "*:publish", "secret-file": secretFile };
-  const keys = { lost: key, changed: key, narrowed: key, intact: key };
-  const node = cluster.info.nodes[1];
-  const restart = async (whileStopped) => {
-    await cluster.command("stop", "2");
-    await whileStopped?.();
-    await cluster.command("start", "2");
-    await until(() => isReady(2));
-  };
-  await apply({ keys });
-  await until(() => ctl("key delete lost --yes"));
-  const { secret } = ctl("key rotate changed --yes");
-  ctl("key set narrowed --allow orders:publish");
-  const revoked = (await exported()).keys;
-  const replaceDisk = () => {
-    rmSync(startupFile);
-    writeFileSync(startupFile, JSON.stringify({ keys, queues: { added: {} } }));
-    rmSync(join(node.dir, "data"), { recursive: true });
-    return ok(run(tool, ["data", "init", "--config", join(node.dir, "holdfast.conf")]));
-  };
-  for (const whileStopped of [replaceDisk, undefined]) {
-    await restart(whileStopped);
-    const now = await exported();
-    assert.deepEqual(now.keys, revoked);
-    assert.ok(now.queues.added);
-    assert.ok(await logsIn("changed", secret));
-  }
-  const skips = cluster.run("logs", "2").matchAll(/definitions\.skipped .*"key (\w+): .*definitions apply/g);
-  assert.deepEqual([...skips].map(([, id]) => id).sort(), ["changed", "lost", "narrowed"]);
-
-  keys.intact = { ...key, "secret-file": write("new-PRIVATE") };
-  await restart(() => writeFileSync(startupFile, JSON.stringify({ keys })));
-  assert.ok(await logsIn("intact", "new-PRIVATE"));
-  assert.deepEqual((await exported()).keys, revoked);
-});
-
-test("if no key was ever deleted, a node without a record applies the keys that show no revocation", async () => {
-  const data = join(dir, "unrecorded");
-  const admin = { allow: "*:publish,consume,inspect,manage,admin", "secret-env": "SHOP_SECRET" };
-  const limited = { ...admin, allow: "*:publish" };
-  const keys = { rotated: admin, narrowed: admin, expired: { ...admin, expires: "never" }, widened: limited };
-  const start = (script) => {
-    const options = ["--dir", data, "--key", "dev:dev", "--key", "initial:first", "--definitions", write({ keys })];
-    return dev([...options, "--", "sh", "-ec", script, tool]);
-  };
-  await ok(
-    start(`"$0" key rotate rotated --yes; "$0" key set narrowed --allow '*:admin'; "$0" key set expired --expires now
-      "$0" key set widened --allow '*:publish,consume,admin'; "$0" queue declare q
-      echo '{"topics":{"t":{}},"subscriptions":{"t":{"q":{}}}}' |
-        HOLDFAST_ACCESS_KEY=widened:$SHOP_SECRET "$0" definitions apply -`),
-  );
-  rmSync(join(data, "data/applied-keys"));
-  Object.assign(keys, { added: limited, initial: { allow: "a:publish" } });
-  const { code, out, err } = await start(`"$0" definitions export`);
-  assert.equal(code, 0, err);
-  const skipped = [...err.matchAll(/definitions\.skipped .*"key (\w+):/g)].map(([, id]) => id);
-  assert.deepEqual(skipped.sort(), ["expired", "narrowed", "rotated", "widened"]);
-  const now = JSON.parse(out).keys;
-  assert.deepEqual([now.added.allow, now.initial.allow, now.narrowed.allow], ["*:publish", "a:publish", "*:admin"]);
-});
-
 test("a node of an empty cluster exits if its file is wrong", async (t) => {
   const empty = await Cluster.up({ nodes: 1 });
   t.after(() => empty.down());

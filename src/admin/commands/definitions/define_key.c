@@ -8,7 +8,6 @@
 #include "broker/tenant/access.h"
 #include "broker/tenant/quota.h"
 #include "broker/work.h"
-#include "config/config.h"
 #include "queue/tenant/access.h"
 
 #include <string.h>
@@ -176,17 +175,6 @@ refuse_own(struct item *item)
                      "permission on *: use another key or the control socket");
 }
 
-/* Returns false if the state proves that no change of this key, which is NULL if it is missing,
- * undoes a revocation. Key numbers are never reused, so they reveal any deletion. A restriction leaves
- * no trace, so an existing key must have the rules of the initial admin key, which permit everything. */
-static bool
-may_be_revoked(const struct state *s, const struct stored_access *key)
-{
-    return s->next_key - KEY_FIRST != s->access.count ||
-           (key != NULL && (key->fields.generation > 1 || key->fields.expires_ms != 0 ||
-                            !slice_equal_text(key->fields.rules, CONFIG_ADMIN_RULES)));
-}
-
 static bool
 define_cb(struct item *item)
 {
@@ -205,13 +193,6 @@ define_cb(struct item *item)
     if (is_in_use(item->command, id) &&
         !(item->is_operator && access_keeps_secret(item->state, &key)))
         return refuse_own(item);
-    item->is_withheld = item->is_unrecorded && may_be_revoked(item->state, stored);
-    if (item->is_withheld) {
-        compare(item, &old, &key);
-        if (item->is_changed)
-            item->warning = "the change may undo a revocation that this node has no record of";
-        return true;
-    }
     if (item->is_new &&
         item->state->access.count + item_tally(item, TALLY_KEYS, 1) > LIMIT_ACCESS_KEYS)
         return item_fail(item, EXIT_REFUSED,

@@ -366,8 +366,8 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
     return d->is_excluded;
 }
 
-/* Skips a change that may delete messages or undo a revocation. Nobody confirms it at a node's
- * start, and that node's file may be older than the last apply. */
+/* Skips a change that may delete messages. Nobody confirms it at a node's start, and that node's
+ * file may be older than the last apply. */
 static void
 withhold(struct run *r, struct definition *d, const char *warning)
 {
@@ -402,8 +402,7 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     if (pass->is_dry_run && json_tree_has(result, "note"))
         ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
                  json_tree_get(result, "note")->text);
-    /* The leader also withholds a key that was revoked after the dry run. */
-    if ((pass->is_dry_run || d->is_unrecorded) && json_tree_has(result, "warning")) {
+    if (pass->is_dry_run && json_tree_has(result, "warning")) {
         if (definitions_stamp_is_used()) {
             withhold(r, d, json_tree_get(result, "warning")->text);
             return true;
@@ -438,13 +437,13 @@ run_pass(struct run *r, struct definitions *file, bool is_dry_run)
         r->code = code;
 }
 
-/* Returns true if a node's start leaves this key of the file as it is. */
+/* Returns true if the stamp has excluded this key of the file. */
 static bool
 is_skipped(const struct run *r, const struct json_node *key)
 {
     for (size_t i = 0; i < r->file.count; i++)
         if (r->file.items[i].node == key)
-            return !r->file.items[i].is_selected || r->file.items[i].is_withheld;
+            return !r->file.items[i].is_selected;
     return false;
 }
 

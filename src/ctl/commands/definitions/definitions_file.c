@@ -343,8 +343,6 @@ definition_put_item(const struct definitions *file,
     json_put_string(w, "name", d->section->is_list ? "" : d->node->key);
     if (d->is_first)
         json_put_bool(w, "first", true);
-    if (d->is_unrecorded)
-        json_put_bool(w, "unrecorded", true);
     if (d->secret != NULL)
         json_put_string(w, "secret", d->secret);
     if (file != NULL) {

@@ -61,9 +61,8 @@ struct definition {
     bool is_selected;
     bool is_changed;
     bool is_reported;
-    bool is_unrecorded; /* True for a key if the starting node has no record of any key. */
-    bool is_withheld;   /* True if a node's start leaves the object as it is. */
-    bool is_excluded;   /* True if it cannot be applied, or if --prune must keep this list entry. */
+    bool is_withheld; /* True if a node's start leaves the object as it is. */
+    bool is_excluded; /* True if it cannot be applied, or if --prune must keep this list entry. */
 };
 
 struct definitions {

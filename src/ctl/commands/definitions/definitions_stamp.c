@@ -32,14 +32,12 @@ definitions_stamp_read(struct definitions *file)
     struct bytes stamp = {0};
     enum status st = path != NULL ? file_read(path, DEFINITIONS_MAX_BYTES, &stamp) : ST_OK;
     bool is_read = st == ST_OK || (st == ST_IO && errno == ENOENT);
-    for (size_t i = 0; is_read && path != NULL && i < file->count; i++) {
+    for (size_t i = 0; is_read && stamp.size > 0 && i < file->count; i++) {
         uint8_t digest[SHA256_DIGEST_LENGTH];
         if (!file->items[i].section->has_secrets)
             continue;
         digest_of(&file->items[i], digest);
-        file->items[i].is_unrecorded = stamp.size == 0;
-        file->items[i].is_selected =
-            stamp.size == 0 || memmem(stamp.data, stamp.size, digest, sizeof digest) == NULL;
+        file->items[i].is_selected = memmem(stamp.data, stamp.size, digest, sizeof digest) == NULL;
     }
     bytes_fini(&stamp);
     return is_read;

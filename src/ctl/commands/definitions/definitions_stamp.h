@@ -12,11 +12,10 @@
 /* Returns true if a node runs this command at its start. */
 bool definitions_stamp_is_used(void);
 
-/* Deselects the keys that have not changed in the file since the stamp was written. If the stamp
- * is missing or empty, marks all keys as unrecorded instead. */
+/* Deselects the keys that have not changed in the file since the stamp was written. */
 bool definitions_stamp_read(struct definitions *file) MUST_USE;
 
-/* Replaces the stamp with the keys of the file, including those that were withheld. */
+/* Replaces the stamp with the keys of the file. */
 bool definitions_stamp_write(const struct definitions *file) MUST_USE;
 
 #endif
