@@ -58,7 +58,7 @@ bool snapshot_is_done(const struct snapshot *snapshot);
 void snapshot_end(struct snapshot *snapshot);
 
 /* Writes m if the snapshot still needs it. State operations call this before they
- * change or remove a message. snapshot may be NULL. */
+ * change or remove a message. */
 void snapshot_touch(struct snapshot *snapshot, struct message *m);
 /* Works like snapshot_touch() for a deduplication id of q. */
 void snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d);
