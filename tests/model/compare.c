@@ -274,6 +274,21 @@ watch_expiry(const struct copy *c, const struct observation *o)
                        "retention competes with forwarding");
 }
 
+/* "Some operations become slower", so a consumer's failure can come before or after an expired
+ * message has reached the head. The destination of both shows that order only in a later slot. */
+static void
+watch_death(const struct object *q, const struct observation *o)
+{
+    static uint64_t race_until_ms[32][2]; /* By queue, after a failure and after an expiry. */
+    uint64_t *until_ms = race_until_ms[__builtin_ctz(q->bit)];
+    bool is_expiry = o->death == DIED_EXPIRED;
+    if (q->exchange == NULL ||
+        (!is_expiry && o->death != DIED_REJECTED && o->death != DIED_EXHAUSTED))
+        return;
+    compare_end_if(o->at_ms < until_ms[!is_expiry], "a failure competes with an expiry");
+    until_ms[is_expiry] = o->at_ms + RACE_MS;
+}
+
 /* Watches a change of the message c, which the model has not applied yet. */
 static void
 watch_change(const struct copy *c, const struct observation *o)
@@ -295,6 +310,8 @@ watch_change(const struct copy *c, const struct observation *o)
     /* See "Priorities" in the table. */
     compare_end_if(c->state == WAITING && q->is_quorum && is_unsorted(q),
                    "the turns of a quorum queue depend on paging and on the leader");
+    if (o->type == SAW_DEATH)
+        watch_death(q, o);
     if (o->type == SAW_DEATH && count_in(q, DEAD) == 0)
         disordered &= ~q->bit;
     if (o->type == SAW_DEATH && dies_out_of_order(c))
