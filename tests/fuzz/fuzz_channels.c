@@ -107,6 +107,12 @@ take_step(struct rig *r, const uint8_t *step, struct reader *in)
         (void)sockets_feed(&r->sockets, slice_of(NULL, 0));
 }
 
+static bool
+is_waiting(const struct stream *s)
+{
+    return s->ending == ENDING_NONE && (s->is_busy || s->pending_bytes > 0);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -120,12 +126,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     rig.is_stalled = false;
     broker_set_memory(rig.world.b, true);
     rig_run(&rig);
-    for (int i = 0; i < 200 && s->ending == ENDING_NONE && s->is_busy; i++) {
+    for (int i = 0; i < 200 && is_waiting(s); i++) {
         rig_wait(&rig, 1000);
         rig_run(&rig);
     }
     (void)rig091_output(&rig);
-    require(s->ending != ENDING_NONE || (!s->is_busy && s->pending_bytes == 0));
+    require(!is_waiting(s));
     rig_fini(&rig);
     return 0;
 }
