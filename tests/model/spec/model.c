@@ -209,7 +209,7 @@ model_observe(const struct observation *o)
         consumer->settled_ms = o->at_ms;
     }
     if (o->type == SAW_DELETION)
-        definitions_see_deletion(q);
+        publish_see_deletion(q);
     else if (o->type == SAW_PURGE_END)
         commands_see_purge_end(q, o);
     else if (o->type == SAW_TASK_END)

@@ -500,6 +500,37 @@ publish_begin(const struct line *l)
         c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
 }
 
+/* Returns the queues that the current line reaches, if it publishes to an exchange. */
+static uint32_t
+line_destinations(void)
+{
+    if (!line_is(model.line, "publish") || model.line->words[1][0] != 'x')
+        return 0;
+    const struct object *target = object_named(model.line->words[1]);
+    const struct script_message *m = script_message((unsigned)line_number(model.line, "first", 0));
+    const struct content c = content_of(m, target);
+    uint32_t visited = 0;
+    return destinations(target, &c, m->route, &visited);
+}
+
+/* A message that has not reached the deleted queue may go to an alternate exchange instead. */
+void
+publish_see_deletion(struct object *q)
+{
+    uint32_t before = line_destinations();
+    definitions_see_deletion(q);
+    for (uint32_t set = line_destinations() & ~before; set != 0; set &= set - 1) {
+        for (const struct copy *c = model.owed; c != NULL; c = c->next) {
+            if (c->queue != q || c->cause != COPIED || c->content.forwarding)
+                continue;
+            struct copy *other = owe(&model.objects[__builtin_ctz(set)], &c->content, COPIED);
+            other->delay_ms = c->delay_ms;
+            other->other_delay_ms = c->other_delay_ms;
+            other->is_optional = true;
+        }
+    }
+}
+
 static bool
 may_be_rejected(const struct script_message *m, const struct object *target)
 {

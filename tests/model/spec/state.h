@@ -388,6 +388,8 @@ void excuse_missed_messages(void);
 /* Returns the number of messages that topics owe q. `topic` may be NULL. */
 unsigned lag_of(const struct object *q, const struct object *topic);
 void publish_begin(const struct line *l);
+/* Works like definitions_see_deletion(), and routes the pending messages of a publish again. */
+void publish_see_deletion(struct object *q);
 /* If the current line is a publish, records that it may have accepted the message only now. */
 void publish_note_duration(const struct script_message *m);
 void publish_end(const struct line *l);
