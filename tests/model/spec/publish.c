@@ -513,16 +513,20 @@ line_destinations(void)
     return destinations(target, &c, m->route, &visited);
 }
 
-/* A message that has not reached the deleted queue may go to an alternate exchange instead. */
+/* A message that has not reached a deleted queue may go to an alternate exchange instead. */
 void
 publish_see_deletion(struct object *q)
 {
     uint32_t before = line_destinations();
     definitions_see_deletion(q);
-    for (uint32_t set = line_destinations() & ~before; set != 0; set &= set - 1) {
-        for (const struct copy *c = model.owed; c != NULL; c = c->next) {
-            if (c->queue != q || c->cause != COPIED || c->content.forwarding)
-                continue;
+    uint32_t added = line_destinations() & ~before;
+    for (unsigned i = 0; added != 0 && i < line_number(model.line, "count", 1); i++) {
+        uint64_t serial = line_number(model.line, "first", 0) + i;
+        const struct copy *c = model.owed;
+        while (c != NULL &&
+               (c->content.m->serial != serial || c->queue->exists || c->content.forwarding))
+            c = c->next;
+        for (uint32_t set = added; c != NULL && set != 0; set &= set - 1) {
             struct copy *other = owe(&model.objects[__builtin_ctz(set)], &c->content, COPIED);
             other->delay_ms = c->delay_ms;
             other->other_delay_ms = c->other_delay_ms;
