@@ -634,9 +634,11 @@ on_commit_result(struct publish *commit, const struct request *r)
     if (retry(ch->connection, commit, code))
         return;
     ch->connection->publisher.backoff_ms = 0;
+    bool is_complete = code == 0;
     LIST_FOREACH (node, &ch->uncommitted) {
         const struct publish *p = publish_of(node);
         const struct transaction_send *send = &r->transaction->sends[i++];
+        is_complete = is_complete && send->result != SEND_OVERFLOWED;
         if (code != 0 && r->reply.number == i)
             refuse(ch, code, p->destination);
         else if (code == 0 && send->result == SEND_UNROUTABLE && p->is_mandatory)
@@ -648,6 +650,9 @@ on_commit_result(struct publish *commit, const struct request *r)
     if (code != 0)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "%s", failure_text(code));
     end_transaction(ch, code == 0);
+    /* An ack timeout may have begun to close the channel. Its client must not repeat this commit. */
+    if (is_complete && ch->phase == AMQP091_CHANNEL_CLOSING)
+        amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_TX_COMMIT_OK});
     conclude(commit);
 }
 

@@ -85,11 +85,9 @@ on_channel_close(struct amqp091_client *a, uint16_t channel, const struct amqp09
     (void)client_report(&a->client, RESULT_FAILED, m->reply_text);
     a->connection.awaited = 0;
     a->is_partial = memmem(m->reply_text.data, m->reply_text.size, "partial tx", 10) != NULL;
-    /* After any other error, some of the messages may have been stored. An ack timeout also has the
-     * code 406, but names no failed method. */
+    /* After any other error, some of the messages may have been stored. */
     if (m->reply_code == ACCESS_REFUSED || m->reply_code == NOT_FOUND ||
-        (m->reply_code == PRECONDITION_FAILED && m->failed_class != 0 &&
-         a->is_transacted[channel] && !a->is_partial))
+        (m->reply_code == PRECONDITION_FAILED && a->is_transacted[channel] && !a->is_partial))
         serials_set_result(a->published, PUBLISH_REJECTED);
 }
 
