@@ -638,7 +638,11 @@ on_commit_result(struct publish *commit, const struct request *r)
     LIST_FOREACH (node, &ch->uncommitted) {
         const struct publish *p = publish_of(node);
         const struct transaction_send *send = &r->transaction->sends[i++];
-        is_complete = is_complete && send->result != SEND_OVERFLOWED;
+        if (is_complete && send->result == SEND_OVERFLOWED) {
+            /* An earlier error, such as an ack timeout, would hide that the rest has taken effect. */
+            is_complete = ch->has_failed = false;
+            bytes_fini(&ch->close_frame);
+        }
         if (code != 0 && r->reply.number == i)
             refuse(ch, code, p->destination);
         else if (code == 0 && send->result == SEND_UNROUTABLE && p->is_mandatory)
