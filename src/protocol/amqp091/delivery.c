@@ -306,7 +306,6 @@ on_event(struct amqp091_link *link, const struct rpc_msg *rpc)
                ((const struct revocation *)complete)->cause == REVOKED_TIMED_OUT) {
         time_out(link);
     } else if (rpc->kind == RPC_REVOCATION) {
-        link->has_lost_delivery |= ((const struct revocation *)complete)->cause != REVOKED_DELETED;
         amqp091_link_set_revoked(link, link->revoked + 1);
         set_released_bytes(link, link->waiting_bytes);
     }
@@ -317,6 +316,10 @@ void
 amqp091_consumers_deliver(struct amqp091_client *c, struct rpc_msg *rpc)
 {
     struct amqp091_link *link = CONTAINER_OF(c, struct amqp091_link, client);
+    /* A closing channel may still retry a commit, which must not skip the ack of such a delivery. */
+    if (rpc->kind == RPC_REVOCATION)
+        link->has_lost_delivery |=
+            CONTAINER_OF(rpc, struct revocation, rpc)->cause != REVOKED_DELETED;
     if (rpc->kind == RPC_CLOSE) {
         on_close(link, rpc->end_reason);
         rpc_free(rpc);

@@ -640,7 +640,9 @@ on_commit_result(struct publish *commit, const struct request *r)
         const struct transaction_send *send = &r->transaction->sends[i++];
         if (is_complete && send->result == SEND_OVERFLOWED) {
             /* An earlier error, such as an ack timeout, would hide that the rest has taken effect. */
-            is_complete = ch->has_failed = false;
+            is_complete = false;
+            ch->has_failed = false;
+            ch->method_id = AMQP091_TX_COMMIT;
             bytes_fini(&ch->close_frame);
         }
         if (code != 0 && r->reply.number == i)
