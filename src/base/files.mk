@@ -39,6 +39,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/json/json_walk.c src/base/json/json_walk.h \
 	src/base/text/calendar.c src/base/text/calendar.h \
 	src/base/text/cron.c src/base/text/cron.h \
+	src/base/text/float_text.c src/base/text/float_text.h \
 	src/base/text/ip.c src/base/text/ip.h \
 	src/base/text/job_id.c src/base/text/job_id.h \
 	src/base/text/key_token.h \

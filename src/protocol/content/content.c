@@ -6,6 +6,7 @@
 
 #include "base/json/json_walk.h"
 #include "base/mem.h"
+#include "base/text/float_text.h"
 #include "base/text/text.h"
 #include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
@@ -14,15 +15,14 @@
 #include "protocol/content/notification.h"
 
 #include <inttypes.h>
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define MEDIA_TYPE_BYTES 255
-#define NUMBER_BYTES     40   /* The maximum size of a number or UUID as text. */
-#define SMALL_LONG       0x55 /* The AMQP constructor of a long in one byte. */
-#define UNESCAPE_BYTES   64   /* The extra space that unescaping may reserve. */
+#define NUMBER_BYTES     FLOAT_TEXT_BYTES /* The maximum size of a number or UUID as text. */
+#define SMALL_LONG       0x55             /* The AMQP constructor of a long in one byte. */
+#define UNESCAPE_BYTES   64               /* The extra space that unescaping may reserve. */
 
 /* Returns true if the next attribute fits. Otherwise records its omission. */
 static bool
@@ -195,8 +195,7 @@ read_amqp_body(struct content *c,
         set_encoded(c, body->encoded);
 }
 
-/* Formats a float or double as text. Uses fewer digits if they still parse to the same
- * value, so that 0.1 is written as "0.1". Returns false if the number is not finite. */
+/* Formats a float or double as text. Returns false if the number is not finite. */
 static bool
 format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
 {
@@ -206,12 +205,7 @@ format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
     bool is_single = v->data.size == sizeof single;
     memcpy(&single, &bits, sizeof single);
     memcpy(&number, &v->number, sizeof number);
-    if (is_single)
-        number = (double)single;
-    (void)snprintf(out, NUMBER_BYTES, "%.*g", is_single ? 6 : 15, number);
-    if (is_single ? strtof(out, NULL) != single : strtod(out, NULL) != number)
-        (void)snprintf(out, NUMBER_BYTES, "%.*g", is_single ? 9 : 17, number);
-    return isfinite(number);
+    return float_text_format(is_single ? (double)single : number, is_single, out);
 }
 
 static void

@@ -1,7 +1,13 @@
-/* Tests UTF-8 validation and base64. test_text_json.c tests JSON strings. */
+/* Tests UTF-8 validation, base64 and numbers. test_text_json.c tests JSON strings. */
 #include "base/text/text.h"
 
+#include "base/text/float_text.h"
 #include "suites.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 struct utf8_case {
     const char *text;
@@ -240,6 +246,50 @@ START_TEST(decimal_numbers_are_digits_within_the_limit)
 }
 END_TEST
 
+/* Checks the number as a double, and rounded to a float. */
+static void
+check_against_printf(double number)
+{
+    char text[FLOAT_TEXT_BYTES], expected[FLOAT_TEXT_BYTES];
+    for (int is_single = 0; is_single < 2; is_single++, number = (double)(float)number) {
+        (void)snprintf(expected, sizeof expected, "%.*g", is_single ? 6 : 15, number);
+        if ((is_single ? (double)strtof(expected, NULL) : strtod(expected, NULL)) != number)
+            (void)snprintf(expected, sizeof expected, "%.*g", is_single ? 9 : 17, number);
+        ck_assert(float_text_format(number, is_single, text) == (bool)isfinite(number));
+        ck_assert_str_eq(text, expected);
+    }
+}
+
+START_TEST(decimals_are_formatted_as_by_printf)
+{
+    static const char *const starts[] = {"0", "-0", "1", "-1.5", "1200", "9.9999999999999999"};
+    char text[FLOAT_TEXT_BYTES];
+    for (int exponent = -325; exponent <= 309; exponent++)
+        for (size_t i = 0; i < COUNT_OF(starts); i++) {
+            (void)snprintf(text, sizeof text, "%se%d", starts[i], exponent);
+            check_against_printf(strtod(text, NULL));
+        }
+    check_against_printf((double)NAN);
+    /* These numbers are halfway between two texts of 17 digits. */
+    check_against_printf(0.5 + 0x1p-18);
+    check_against_printf(0.5 + 0x3p-18);
+}
+END_TEST
+
+/* Each exponent gets its smallest fractions, its largest, and some in between. */
+START_TEST(floats_of_every_magnitude_are_formatted_as_by_printf)
+{
+    const uint64_t max_fraction = (UINT64_C(1) << 52) - 1;
+    for (uint64_t i = 0; i < 2047 * 8; i++) {
+        uint64_t fraction = i % 8 < 2 ? i % 8 : i % 8 == 2 ? max_fraction : i * 0x9e3779b97f4a7c15u;
+        uint64_t bits = i / 8 << 52 | (fraction & max_fraction);
+        double number;
+        memcpy(&number, &bits, sizeof number);
+        check_against_printf(number);
+    }
+}
+END_TEST
+
 Suite *
 suite_text(void)
 {
@@ -252,6 +302,8 @@ suite_text(void)
         trailing_bits_need_not_be_canonical,
         random_bytes_survive_base64,
         decimal_numbers_are_digits_within_the_limit,
+        decimals_are_formatted_as_by_printf,
+        floats_of_every_magnitude_are_formatted_as_by_printf,
     };
     Suite *suite = suite_of("text", tests, COUNT_OF(tests));
     TCase *classic = tcase_create("text sequences");
