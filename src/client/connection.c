@@ -6,6 +6,7 @@
 #include "client/connection.h"
 
 #include "base/now.h"
+#include "base/process/fault_signals.h"
 #include "client/connect.h"
 #include "client/control.h"
 #include "client/publisher.h"
@@ -656,6 +657,7 @@ run_cb(void *context)
 int
 connection_start(struct connection *l, const char *queue, struct holdfast_error *error)
 {
+    static const int faults[] = {FAULT_SIGNALS};
     sigset_t all;
     sigset_t before;
     int code = client_check_queue(queue, error);
@@ -669,10 +671,8 @@ connection_start(struct connection *l, const char *queue, struct holdfast_error 
     /* The thread inherits the signal mask. It does nothing until it has the lock. */
     (void)sigfillset(&all);
     /* A blocked fault would end the process without the program's crash handler. */
-    (void)sigdelset(&all, SIGSEGV);
-    (void)sigdelset(&all, SIGBUS);
-    (void)sigdelset(&all, SIGFPE);
-    (void)sigdelset(&all, SIGILL);
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
+        (void)sigdelset(&all, faults[i]);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     int rc = pthread_create(&l->thread, NULL, run_cb, l);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/now.h"
+#include "base/process/fault_signals.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_skip.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -244,7 +245,7 @@ child_signal_cb(int number)
 
 static void __attribute__((noreturn)) run_child(struct applier *a)
 {
-    static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    static const int faults[] = {FAULT_SIGNALS};
     child_applier = a;
     assert_hook_set(child_failed_cb, a);
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)

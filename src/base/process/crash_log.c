@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/log_relay.h"
+#include "base/process/fault_signals.h"
 #include "base/version.h"
 
 #include <dlfcn.h>
@@ -32,7 +33,7 @@
 #define PROGRAM_COUNTER(context) ((context)->uc_mcontext.pc)
 #endif
 
-static const int SIGNALS[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+static const int SIGNALS[] = {SIGABRT, FAULT_SIGNALS};
 #define SIGNAL_COUNT (sizeof SIGNALS / sizeof SIGNALS[0])
 
 static struct {

@@ -74,6 +74,8 @@ confirm_cb(const struct holdfast_publish_result *result,
     assert(error == NULL && strlen(result->id) == HOLDFAST_ID_SIZE - 1);
     assert(pthread_sigmask(SIG_BLOCK, NULL, &blocked) == 0);
     assert(sigismember(&blocked, SIGPIPE) && sigismember(&blocked, SIGTERM));
+    assert(!sigismember(&blocked, SIGSEGV) && !sigismember(&blocked, SIGSYS) &&
+           !sigismember(&blocked, SIGTRAP));
     assert(publish(m) == HOLDFAST_INVALID);
     assert(holdfast_flush(client, NULL) == HOLDFAST_INVALID);
     if (next != NULL)
