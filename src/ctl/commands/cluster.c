@@ -162,6 +162,51 @@ ctl_cluster_remove(const struct options *o, char **argv)
     return drive(&c, true);
 }
 
+/* Returns true if the reply to cluster members lists the node. */
+static bool
+is_member(const struct control_reply *members, const char *id)
+{
+    struct slice rest = reply_array(&members->fields, "members");
+    struct slice element;
+    struct json_object member;
+    bool is_found = false;
+    json_object_init(&member);
+    while (!is_found && reply_next(&rest, &element))
+        is_found =
+            reply_parse(element, &member) && reply_u64(&member, "id") == strtoull(id, NULL, 10);
+    json_object_fini(&member);
+    return is_found;
+}
+
+/* Fails if neither node is a member. An interrupted replacement always leaves one of them in the
+ * cluster, because it adds the new node before it removes the old one. */
+static enum ctl_exit
+check_old_node(const struct options *o, const char *old_id, const char *new_id)
+{
+    struct change c = {.o = o, .words = {"cluster", "members"}};
+    enum ctl_exit code;
+    uint64_t deadline_ms = now_monotonic_ms() + o->timeout_secs * 1000;
+    while (request_step(&c, &code) && c.reply.exit == CTL_NO_LEADER &&
+           now_monotonic_ms() < deadline_ms)
+        pause_a_while();
+    if (code == CTL_DONE && c.reply.exit != CTL_DONE) {
+        code = control_print(o, &c.reply);
+    } else if (code == CTL_DONE && !is_member(&c.reply, old_id)) {
+        if (is_member(&c.reply, new_id))
+            ctl_note(o,
+                     "node %s is not a member, so no node is removed. Resuming the addition of "
+                     "node %s",
+                     old_id, new_id);
+        else
+            code = ctl_fail(o, CTL_NOT_FOUND,
+                            "cannot replace node %s: it is not a member. Check its id with "
+                            "'cluster members', or use 'cluster add' if it was already removed",
+                            old_id);
+    }
+    control_reply_fini(&c.reply);
+    return code;
+}
+
 /* Adds the new node as a standby and lets it catch up before removing the old node, so
  * that the cluster has fewer voters for only one step. */
 enum ctl_exit
@@ -176,7 +221,9 @@ ctl_cluster_replace(const struct options *o, char **argv)
     if (strtoull(argv[0], NULL, 10) == strtoull(argv[1], NULL, 10))
         return ctl_fail(o, CTL_USAGE, "the new node needs a different id from the old node (%s)",
                         argv[0]);
-    enum ctl_exit code = drive(&in, false);
+    enum ctl_exit code = check_old_node(o, argv[0], argv[1]);
+    if (code == CTL_DONE)
+        code = drive(&in, false);
     if (code == CTL_DONE)
         code = drive(&out, false);
     return code == CTL_DONE ? drive(&vote, true) : code;

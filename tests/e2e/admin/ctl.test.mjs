@@ -288,6 +288,13 @@ test("cluster replace recognizes two spellings of one id", () => {
   assert.equal(ctl(["cluster", "replace", "1", "01", "127.0.0.1:9", "--yes", ...node()]).status, EXIT.usage);
 });
 
+test("cluster replace changes nothing if the old node is not a member", () => {
+  const r = ctl(["cluster", "replace", "11", "9", "127.0.0.1:9", "--yes", ...node()]);
+  assert.equal(r.status, EXIT.notFound, r.stderr);
+  assert.match(r.stderr, /cannot replace node 11: it is not a member/);
+  assert.doesNotMatch(ctl(["cluster", "members", ...node()]).stdout, /127\.0\.0\.1:9\n/);
+});
+
 test("task watch continues after a node has stopped during a request", async (t) => {
   const replies = [
     { exit: 0, json: { task: "t", state: "running" }, text: "" },

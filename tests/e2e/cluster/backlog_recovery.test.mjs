@@ -96,6 +96,10 @@ test(
       assert.deepEqual(files(4), files(survivor));
       for (const name of files(4))
         assert.ok(readFileSync(join(backlogDir(4), name)).equals(readFileSync(join(backlogDir(survivor), name))), name);
+      // The command can be resumed after it has removed the old node.
+      const again = await t.ctl(`cluster replace ${leader} 4 ${address} --yes --timeout 60`);
+      assert.equal(again.code, 0, again.err);
+      assert.match(again.err, /is not a member, so no node is removed/);
       await t.json("cluster remove 4 --yes --timeout 60");
     } finally {
       if (fourth.kill("SIGKILL")) await once(fourth, "exit");
