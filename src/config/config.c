@@ -484,6 +484,33 @@ set_setting(struct reading *r, const char *name, const char *value)
     return true;
 }
 
+/* Returns true if text starts with the name of the key or of its variable, and a separator. */
+static bool
+starts_with_key(const char *text, const char *key)
+{
+    for (; *key != '\0'; text++, key++)
+        if ((*text == '_' ? '-' : tolower((unsigned char)*text)) != *key)
+            return false;
+    return strspn(text, "=:" WHITESPACE) > 0;
+}
+
+/* Rejects a value in which a secret follows because a line break is missing. Errors, log lines and
+ * the listing would show that secret as a part of the value. */
+static bool
+check_single_key(struct reading *r, const char *name, const char *value)
+{
+    for (const struct key *key = KEYS; key < KEYS + KEY_COUNT; key++) {
+        if ((key->type != KEY_SECRET && key->type != KEY_ACCESS_KEY) ||
+            strcmp(key->name, name) == 0)
+            continue;
+        for (const char *at = value; *at != '\0'; at++)
+            if (starts_with_key(at, key->name))
+                return fail(r, "the value contains the key %s: put each key on its own line",
+                            key->name);
+    }
+    return true;
+}
+
 /* Sets a key or a queue setting, unless a source of higher precedence has set it. */
 static bool
 set_value(struct reading *r, const char *name, const char *value)
@@ -518,7 +545,8 @@ line_cb(void *ctx, const char *section, const char *name, const char *value)
     struct reading *r = ctx;
     if (section[0] != '\0')
         return fail(r, "section '[%s]': sections are not supported", section);
-    return set_value(r, name, value == NULL ? "" : value);
+    value = value == NULL ? "" : value;
+    return check_single_key(r, name, value) && set_value(r, name, value);
 }
 
 static void
@@ -539,7 +567,8 @@ read_variable(struct reading *r, const char *key, char *error, size_t error_size
         return ST_OK;
     char *copy = mem_copy_text(text);
     const char *value = trim(copy);
-    bool is_valid = value[0] == '\0' || set_value(r, key, value);
+    bool is_valid =
+        value[0] == '\0' || (check_single_key(r, key, value) && set_value(r, key, value));
     mem_free_secret(copy);
     if (!is_valid)
         (void)snprintf(error, error_size, "%s: %s", name, r->what);

@@ -408,6 +408,14 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
         {"cluster-token hunter2==", ":2: unknown key"},
         {"hunter2==", ":2: unknown key"},
         {"initial-admin-key-file = ops:hunter2", "initial-admin-key-file: No such file"},
+        {"drain-secs = 1 cluster-token = hunter2", ":2: the value contains the key cluster-token:"},
+        {"drain-secs = 1cluster-token=hunter2", "contains the key cluster-token:"},
+        {"max-ws-msg-len = 1\rinitial-admin-key: ops:hunter2",
+         "contains the key initial-admin-key:"},
+        {"log-file = /log HOLDFAST_CLUSTER_TOKEN=hunter2", "contains the key cluster-token:"},
+        {"cluster-token-file = /cluster-token cluster-token hunter2", "contains the key"},
+        {"cluster-token = a initial-admin-key = ops:hunter2", "contains the key"},
+        {"hunter2 = cluster-token = hunter2", "contains the key"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char error[256] = "";
@@ -416,6 +424,30 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
         ck_assert_msg(strstr(error, cases[i][1]) != NULL, "%s", error);
         ck_assert_ptr_null(strstr(error, "hunter2"));
     }
+}
+END_TEST
+
+START_TEST(a_secret_in_another_variable_is_not_shown)
+{
+    char error[256] = "";
+    struct config *c = NULL;
+    setenv("HOLDFAST_NODE_ID", "1 HOLDFAST_CLUSTER_TOKEN=hunter2", 1);
+    ck_assert_int_eq(read_with_token("cluster-token = a", error, sizeof error, &c), ST_INVALID);
+    unsetenv("HOLDFAST_NODE_ID");
+    ck_assert_ptr_nonnull(strstr(error, "HOLDFAST_NODE_ID: the value contains the key"));
+    ck_assert_ptr_null(strstr(error, "hunter2"));
+}
+END_TEST
+
+START_TEST(a_path_or_a_key_id_may_be_named_after_a_secret)
+{
+    char error[256] = "";
+    struct config *c = NULL;
+    const char *lines =
+        "cluster-token = a\ninitial-admin-key = initial-admin-key:0123456789abcdef\n"
+        "one-time-admin-key-file = /cluster-token/initial-admin-key";
+    ck_assert_msg(read_with_token(lines, error, sizeof error, &c) == ST_OK, "%s", error);
+    config_free(c);
 }
 END_TEST
 
@@ -484,6 +516,8 @@ config_suite(void)
     tcase_add_test(t, durations_and_sizes_take_units);
     tcase_add_test(t, secret_is_read_from_its_file);
     tcase_add_test(t, unusable_secret_is_rejected_without_showing_it);
+    tcase_add_test(t, a_secret_in_another_variable_is_not_shown);
+    tcase_add_test(t, a_path_or_a_key_id_may_be_named_after_a_secret);
     tcase_add_test(t, secret_is_one_line_of_at_most_160_bytes);
     tcase_add_test(t, secret_file_with_a_nul_byte_is_rejected);
     suite_add_tcase(s, t);
