@@ -70,5 +70,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_topics.c \
 	tests/unit/broker/test_validation.c \
 	tests/unit/broker/test_work.c \
+	tests/unit/broker/support/visits.c tests/unit/broker/support/visits.h \
 	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
+tests_unit_test_broker_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=tree_next
 tests_unit_test_broker_LDADD = $(BROKER_LIBS) $(UNIT_LIBS)

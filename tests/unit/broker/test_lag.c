@@ -8,6 +8,7 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
+#include "tests/unit/broker/support/visits.h"
 
 #include <stdio.h>
 
@@ -233,6 +234,29 @@ START_TEST(a_replay_waits_for_the_paged_out_messages_that_it_repeats)
 }
 END_TEST
 
+/* The segments contain only delayed messages, which are newer than the replayed ones. */
+START_TEST(a_replay_does_not_visit_every_segment_for_each_message)
+{
+    const uint32_t count = 400;
+    begin_demo(false, KEY_MODE_NONE);
+    struct task_spec replay = {.kind = TASK_REPLAY, .from_ms = w.wall_ms};
+    publish_many((struct publication){0, "news", .size_bytes = 8}, count);
+    consume_in_order(0, count);
+    run_for(2000, 100);
+    replay.before_ms = w.wall_ms - 1000;
+    publish_many((struct publication){0, "demo", NULL, 600, .size_bytes = LARGE_BYTES}, COUNT);
+    run_for(1000, 10);
+    uint64_t segments = demo()->segments.count;
+    ck_assert_uint_ge(segments, 40);
+    start(replay);
+    (void)visits_take();
+    for (unsigned i = 0; i < 100 && task_by_age(demo(), 0)->moved < count; i++)
+        tick(1);
+    ck_assert_uint_eq(task_by_age(demo(), 0)->moved, count);
+    ck_assert_uint_lt(visits_take(), count * segments / 4);
+}
+END_TEST
+
 /* The publisher also owns the queues. It has either a quota or a small disk. */
 START_TEST(copies_that_do_not_fit_make_subscriptions_fall_behind)
 {
@@ -417,6 +441,7 @@ suite_lag(void)
     tcase_add_test(tc, a_paused_queue_is_not_starved);
     tcase_add_test(tc, messages_in_flight_do_not_make_a_subscription_fall_behind);
     tcase_add_test(tc, a_replay_waits_for_the_paged_out_messages_that_it_repeats);
+    tcase_add_test(tc, a_replay_does_not_visit_every_segment_for_each_message);
     tcase_add_loop_test(tc, copies_that_do_not_fit_make_subscriptions_fall_behind, 0, 4);
     tcase_add_test(tc, a_starved_queue_leaves_half_of_the_quota_to_the_publisher);
     tcase_add_test(tc, starved_queues_leave_disk_space_to_the_publisher);

@@ -655,6 +655,33 @@ START_TEST(a_reattach_has_exactly_the_unacked_deliveries)
 }
 END_TEST
 
+/* A settlement that is applied at once moves as many deliveries as its search has passed, so the
+ * changed entries of the list are a measure of the work. */
+START_TEST(settlements_from_the_middle_move_few_deliveries)
+{
+    static struct state state;
+    static struct sent_message before[MANY_MESSAGES];
+    uint32_t moves = 0;
+    struct gateway *g = gateway_new(&(struct gateway_options){.election_ms = 1000}, &state);
+    g->is_unavailable = false;
+    gateway_handle(g, &rig_link(1, false)->rpc);
+    rpc_free(gateway_next(g, false));
+    for (uint32_t i = 0; i < MANY_MESSAGES; i++)
+        (void)push_to_client(g, i, true);
+    const struct gateway_client *client = gateway_client_find(g, 1);
+    for (uint32_t i = 0; i < MANY_MESSAGES; i++) {
+        memcpy(before, client->sent, client->sent_end * sizeof *before);
+        (void)push_to_client(g, i % 2 == 0 ? (MANY_MESSAGES + i) / 2 : (MANY_MESSAGES - i) / 2,
+                             false);
+        for (uint32_t at = client->sent_from; at < client->sent_end; at++)
+            moves += client->sent[at].number != before[at].number;
+    }
+    ck_assert_uint_eq(client->sent_end, client->sent_from);
+    ck_assert_uint_le(moves, 20 * MANY_MESSAGES);
+    gateway_free(g);
+}
+END_TEST
+
 Suite *
 failover_suite(void)
 {
@@ -697,6 +724,7 @@ failover_suite(void)
     tcase_add_test(t, a_long_poll_survives_many_failed_leaders);
     tcase_add_test(t, a_request_survives_many_planned_transfers);
     tcase_add_test(t, a_reattach_has_exactly_the_unacked_deliveries);
+    tcase_add_test(t, settlements_from_the_middle_move_few_deliveries);
     suite_add_tcase(s, t);
     return s;
 }

@@ -2,6 +2,7 @@
  * completely. */
 #include "queue/undo.h"
 
+#include "queue/index.h"
 #include "rig.h"
 #include "suites.h"
 
@@ -188,6 +189,22 @@ START_TEST(the_acks_of_a_full_link_are_rolled_back_in_delivery_order)
 }
 END_TEST
 
+/* The rollback and the snapshot loader restore each message with index_move_message(). */
+START_TEST(a_restored_message_passes_no_other_message_of_its_session)
+{
+    struct rig rig;
+    rig_init(&rig, 1);
+    struct session *x = rig_full_link(&rig);
+    struct message *oldest = CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+    const struct message_position position = message_position(oldest);
+    index_move_message(oldest, &position);
+    ck_assert_ptr_eq(x->unacked.head.prev, &oldest->in_unacked);
+    ck_assert(index_sort_unacked(rig.a));
+    ck_assert_ptr_eq(list_first(&x->unacked), &oldest->in_unacked);
+    rig_fini(&rig);
+}
+END_TEST
+
 Suite *
 suite_undo_log(void)
 {
@@ -201,6 +218,7 @@ suite_undo_log(void)
     tcase_add_test(tc, repeated_marks_and_skipped_indexes_are_rolled_back);
     tcase_add_test(tc, a_state_can_be_freed_with_a_full_undo_log);
     tcase_add_test(tc, the_acks_of_a_full_link_are_rolled_back_in_delivery_order);
+    tcase_add_test(tc, a_restored_message_passes_no_other_message_of_its_session);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -3,6 +3,7 @@
  * selects the job's behavior, and its last letter is its message key. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/visits.h"
 
 #include "broker/internal.h"
 #include "queue/message/message_history.h"
@@ -485,6 +486,24 @@ START_TEST(the_last_consumer_to_stall_is_not_suspended)
 }
 END_TEST
 
+START_TEST(consumers_that_stall_together_are_visited_a_few_times_each)
+{
+    const unsigned count = 200;
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
+    for (unsigned i = 0; i < count; i++)
+        log_in(&(struct worker){.capacity = 1}, false);
+    publish(HANG, count);
+    ck_assert_uint_eq(counts()->in_flight, count);
+    (void)visits_take();
+    world_tick(&w, 5000);
+    ck_assert_uint_le(visits_take(), 10 * count);
+    const struct tree *sessions = &world_queue(&w)->session_order;
+    for (struct tree_node *n = tree_first(sessions); n != NULL; n = tree_next(n))
+        ck_assert_uint_eq(consumer_of(CONTAINER_OF(n, struct session, in_session_order))->stalls,
+                          1);
+}
+END_TEST
+
 START_TEST(only_the_job_that_hangs_its_worker_is_dead_lettered)
 {
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
@@ -601,6 +620,7 @@ suite_dispatch(void)
     tcase_add_test(tc, a_logout_or_a_resume_blames_nothing);
     tcase_add_loop_test(tc, a_stalled_consumer_is_passed_over_until_it_responds, 0, 2);
     tcase_add_test(tc, the_last_consumer_to_stall_is_not_suspended);
+    tcase_add_test(tc, consumers_that_stall_together_are_visited_a_few_times_each);
     tcase_add_loop_test(tc, only_the_job_that_hangs_its_worker_is_dead_lettered, 0, 3);
     tcase_add_loop_test(tc, a_timeout_on_a_working_consumer_is_a_failure_of_the_message, 0, 2);
     tcase_add_loop_test(tc, the_timeout_of_a_saved_session_continues_after_a_failover, 0, 2);
