@@ -7,5 +7,6 @@
 Suite *http_endpoints_suite(void);
 Suite *notify_suite(void);
 Suite *queue_cache_suite(void);
+Suite *stop_suite(void);
 
 #endif
