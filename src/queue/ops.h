@@ -125,7 +125,7 @@ void message_return(struct state *s,
                     struct requeue *how);
 /* Returns the delay before a message's nth delayed retry, counted from 1. It starts at
  * retry-delay-secs, or at default_secs if that is 0, and doubles with each retry up to
- * retry-delay-max-secs. The result includes the jitter. */
+ * retry-delay-max-secs, or retry-delay-secs if that is larger. The result includes the jitter. */
 uint64_t message_backoff_ms(const struct message *m, uint64_t default_secs, uint32_t nth);
 /* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
  * queue, moves to the dead-letter queue, or is removed. With the reason DEAD_DAMAGED, it is

@@ -72,7 +72,7 @@ const char *delivery_failure_name(enum delivery_failure cause);
 void failures_add(const struct message *m, uint8_t kind, uint64_t now_ms);
 
 /* Keeps the queue's series of failures from ending while the requeued message m waits
- * for its retry. At most retry-delay-max-secs of that wait are taken into account. */
+ * for its retry, but at most for the larger of retry-delay-max-secs and retry-delay-secs. */
 void failures_message_waits(const struct message *m, uint64_t now_ms);
 
 /* Stores a new reference to the consumer's reason for the latest failure. */
