@@ -258,8 +258,7 @@ browse_put_page(struct json_writer *w,
     struct scan_progress progress;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[search->state]);
-    bool is_shared = search->state == BROWSE_DEAD && search->may_read_shared;
-    if (is_shared) {
+    if (search->state == BROWSE_DEAD && search->may_read_shared) {
         range = scan_range_of_all_dead(s, q);
         page.unseen = queue_dead_letters(s, q); /* This includes those of other sources. */
     }
@@ -271,7 +270,7 @@ browse_put_page(struct json_writer *w,
     json_array_begin(w, "messages");
     enum status status = scan_range(b, &range, put_message_cb, &page, &progress);
     json_array_end(w);
-    if (is_shared)
+    if (range.source != NULL)
         total = search->after == NULL && progress.is_end ? page.scanned : total - progress.skipped;
     json_put_u64(w, "total", total);
     json_put_u64(w, "scanned", page.scanned);

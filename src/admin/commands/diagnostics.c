@@ -19,6 +19,7 @@
 #include "broker/admin/audit.h"
 #include "broker/admin/message_history.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/dead_letters.h"
 #include "broker/tenant/name_walk.h"
 #include "broker/work.h"
 #include "diagnostics/browse.h"
@@ -506,8 +507,15 @@ handle_msg_search(struct command *command)
     command_reply_query(command);
 }
 
-/* The search for the readable queues that have a message in memory, in name order. A message in
- * NAME.dlq is reported under its subscription. */
+/* Returns the queue under which m is reported. For a dead letter in NAME.dlq, that is NAME. */
+static const struct queue *
+reported_queue(const struct state *s, const struct message *m)
+{
+    const struct queue *owner = queue_of_dlq(s, m->queue);
+    return owner != NULL && dead_letters_include(owner, m) ? owner : m->queue;
+}
+
+/* The search for the readable queues that have a message in memory, in name order. */
 struct copy_search {
     char after[STORED_NAME_BYTES + 1];
     uint64_t queues[ALSO_IN_LISTED];
@@ -534,7 +542,7 @@ search_copies(const struct command *command, const struct uuid *id)
         const struct queue *q = walk.at.queue;
         const struct message *m = message_history_find(s, q, id);
         work_charge(walk.broker, WORK_DECISION_STEPS);
-        if (m != NULL && command_kind_of(command, q) != KIND_DLQ) {
+        if (m != NULL && reported_queue(s, m) == q) {
             search->queues[search->count++] = q->number;
             /* Only a message from a topic can be in several queues. */
             search->is_done = m->fields.envelope_size == 0 || search->count == ALSO_IN_LISTED;
@@ -589,9 +597,7 @@ static enum scan_action
 keep_readable_cb(void *ctx, struct message *m)
 {
     struct inspection *found = ctx;
-    const struct state *s = command_state(found->command);
-    const struct queue *subscription = queue_of_dlq(s, m->queue);
-    const struct queue *q = subscription != NULL ? subscription : m->queue;
+    const struct queue *q = reported_queue(command_state(found->command), m);
     if (!reads_cb(found->command, q))
         return SCAN_CONTINUE;
     found->queue = q;

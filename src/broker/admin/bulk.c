@@ -42,7 +42,7 @@ enum { IN_QUEUE, IN_DLQ, PLACES };
 /* The messages to redrive or purge that find_matches() has found in one queue. */
 struct found {
     struct leader_queue *lq; /* The queue that contains the messages, or NULL if unused. */
-    /* If lq is a shared dead-letter queue, the queue whose dead letters are selected. */
+    /* If lq is a dead-letter queue, the queue whose dead letters are selected. */
     const struct queue *source;
     uint64_t count; /* The matches, including those of durability 0. */
     /* The fields of the log record, which select the messages by id range and
@@ -391,28 +391,26 @@ run_step(struct broker *b,
          .text = bulk->text,
          .match = &bulk->match,
          .is_unforwarded = bulk->is_unforwarded}};
-    uint64_t dropped[PLACES] = {0};
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_of(range->queue);
-        found[IN_DLQ].source = queue_owns_dlq(q) ? NULL : q;
+        found[IN_DLQ].source = q;
         found[IN_DLQ].fields.states =
             BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
     }
-    if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
-        range->queue->counts.paged > 0 && found[IN_DLQ].source == NULL) {
-        for (unsigned i = 0; i < places; i++)
-            result->count += count_in_states(&found[i].lq->queue->counts, found[i].fields.states);
+    if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last && q->counts.paged > 0 &&
+        range->source == NULL) {
+        result->count = count_in_states(&q->counts, bulk->states);
         result->seen = result->last;
         return ST_OK;
     }
-    for (unsigned i = 0; i < places; i++)
-        if (!is_dry && purges_all(bulk) && found[i].source == NULL)
-            dropped[i] = drop_segments(b, &found[i], bulk, &result->last);
+    /* The segments of a dead-letter queue can also have messages from elsewhere. */
+    uint64_t dropped =
+        !is_dry && purges_all(bulk) ? drop_segments(b, &found[IN_QUEUE], bulk, &result->last) : 0;
     /* If segments were dropped, return their message count even if the scan is not done
      * or has failed. The next call repeats the scan. */
     enum status status = find_matches(b, *range, bulk, is_dry, found, result);
-    if (is_dry || (status != ST_OK && dropped[IN_QUEUE] + dropped[IN_DLQ] == 0))
+    if (is_dry || (status != ST_OK && dropped == 0))
         return status;
     for (unsigned i = 0; i < places; i++) {
         enum status checked = check_bulk_record(found[i].lq->queue, &found[i].fields);
@@ -420,7 +418,7 @@ run_step(struct broker *b,
             return checked;
     }
     for (unsigned i = 0; i < places; i++)
-        apply_found(b, bulk, &found[i], dropped[i], result);
+        apply_found(b, bulk, &found[i], i == IN_QUEUE ? dropped : 0, result);
     return ST_OK;
 }
 

@@ -264,12 +264,12 @@ nearest_source(struct tree_node *const next[SOURCES],
     return nearest;
 }
 
-/* Returns true if the message at this node is in a shared dead-letter queue, and does not belong
+/* Returns true if the message at this node is in a dead-letter queue, and does not belong
  * to the queue whose dead letters are scanned. */
 static bool
 is_foreign(const struct visit *visit, enum source source, const struct tree_node *node)
 {
-    if (visit->source == NULL || queue_owns_dlq(visit->source))
+    if (visit->source == NULL)
         return false;
     if (source != SOURCE_WINDOW)
         return !dead_letters_include(visit->source, CONTAINER_OF(node, struct message, in_ids));
@@ -473,12 +473,11 @@ scan_locate(struct broker *b,
 }
 
 static struct message *
-find_resident(const struct state *s, const struct queue *q, const struct uuid *id, unsigned flags)
+find_resident(const struct queue *q, const struct uuid *id, unsigned flags)
 {
     struct message *m = queue_message(q, id);
-    if (m != NULL && m->state != MESSAGE_DEAD && (flags & FIND_LIVE) != 0)
-        return m;
-    return (flags & FIND_DEAD) != 0 ? dead_letters_find(s, q, id) : NULL;
+    return m != NULL && (flags & (m->state == MESSAGE_DEAD ? FIND_DEAD : FIND_LIVE)) != 0 ? m
+                                                                                          : NULL;
 }
 
 static enum scan_action
@@ -526,7 +525,7 @@ scan_page_in_at(struct broker *b,
     return find_paged(b, &s, NULL, FIND_PAGE_IN, NULL);
 }
 
-/* Works like scan_find(), but ignores FIND_SHARED. */
+/* Works like scan_find(), but searches no dead-letter queue. */
 static enum status
 find_owned(struct broker *b,
            const struct queue *q,
@@ -534,26 +533,24 @@ find_owned(struct broker *b,
            unsigned flags,
            struct message **ret_message)
 {
-    struct message *m = find_resident(b->state, q, id, flags);
+    struct message *m = find_resident(q, id, flags);
     if (m == NULL) {
-        struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
-        struct scan_selection s = {.queue = range.queue->number,
-                                   .source = range.source != NULL ? range.source->number : 0,
-                                   .has_live = (flags & FIND_LIVE) != 0 || !range.is_dead,
-                                   .has_dead = range.is_dead,
+        struct scan_selection s = {.queue = q->number,
+                                   .has_live = (flags & FIND_LIVE) != 0,
+                                   .has_dead = (flags & FIND_DEAD) != 0,
                                    .id_count = 1,
                                    .ids = {*id}};
         enum status status = find_paged(b, &s, NULL, flags, &m);
         if (status != ST_OK)
             return status;
         if ((flags & FIND_PAGE_IN) != 0)
-            m = find_resident(b->state, q, id, flags);
+            m = find_resident(q, id, flags);
     }
     *ret_message = m;
     return m != NULL ? ST_OK : ST_NOTFOUND;
 }
 
-/* Returns the resident dead letter of q in its shared dead-letter queue that has this id, or had it
+/* Returns the resident dead letter of q in its dead-letter queue that has this id, or had it
  * before a page-in. Returns NULL if there is none. */
 static struct message *
 find_resident_copy(const struct queue *q, const struct queue *dlq, const struct uuid *id)
@@ -583,14 +580,10 @@ scan_find(struct broker *b,
           unsigned flags,
           struct message **ret_message)
 {
-    const struct queue *dlq = dead_letters_shared_queue(b->state, q);
-    enum status status = ST_NOTFOUND;
-    /* The dead letters of a dedicated queue can be in the segments of another queue. */
-    if ((flags & FIND_LIVE) != 0 && (flags & FIND_DEAD) != 0 && queue_owns_dlq(q))
-        status = find_owned(b, q, id, flags & ~FIND_DEAD, ret_message);
-    if (status == ST_NOTFOUND)
-        status = find_owned(b, q, id, flags, ret_message);
-    if (status != ST_NOTFOUND || (flags & FIND_SHARED) == 0 || dlq == NULL)
+    const struct queue *dlq = queue_dead_target(b->state, q);
+    const unsigned dlq_flag = queue_owns_dlq(q) ? FIND_DEAD : FIND_SHARED;
+    enum status status = find_owned(b, q, id, flags, ret_message);
+    if (status != ST_NOTFOUND || (flags & dlq_flag) == 0 || dlq == NULL)
         return status;
     *ret_message = find_resident_copy(q, dlq, id);
     if (*ret_message != NULL)

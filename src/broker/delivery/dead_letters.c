@@ -27,7 +27,7 @@ dead_letters_include(const struct queue *q, const struct message *m)
 {
     if (m->queue == q)
         return m->state == MESSAGE_DEAD;
-    return m->state != MESSAGE_DEAD && (queue_owns_dlq(q) || m->delivery.source_queue == q->number);
+    return m->state != MESSAGE_DEAD && m->delivery.source_queue == q->number;
 }
 
 bool
@@ -50,7 +50,8 @@ dead_letters_find(const struct state *s, const struct queue *q, const struct uui
     struct message *m = queue_message(q, id);
     if (m != NULL && m->state == MESSAGE_DEAD)
         return m;
-    return dlq != NULL ? queue_message(dlq, id) : NULL;
+    m = dlq != NULL ? queue_message(dlq, id) : NULL;
+    return m != NULL && dead_letters_include(q, m) ? m : NULL;
 }
 
 /* --- Dead letters that were left behind --- */

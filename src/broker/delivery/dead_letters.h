@@ -2,11 +2,11 @@
  *
  * - An ordinary queue stores its own dead letters.
  * - A dedicated queue (queue/topic/subscription.h) moves them to NAME.dlq, which it owns.
- * - The setting dead-letter-queue moves them to a shared dead-letter queue. That queue has its
- *   own permissions and can contain other messages, so only a scan can count them.
+ * - The setting dead-letter-queue moves them to a shared dead-letter queue with its own permissions.
  *
- * In the last two forms, messages that cannot move, such as those with corrupt bodies,
- * remain dead letters in their own queue.
+ * Both kinds of dead-letter queue can contain other messages, which dead_letters_include() keeps
+ * from the commands. Messages that cannot move, such as those with corrupt bodies, remain dead
+ * letters in their own queue.
  *
  * A queue leaves dead letters behind if its dead-letter-queue changes, or a restore gives it a new
  * number. Its metadata then lists the queue that has them, so that the commands can say so. */
@@ -45,7 +45,7 @@ bool dead_letters_report_left(const struct state *s,
                               const char *prefix,
                               struct bytes *text);
 
-/* Returns the number of dead letters of q, including those in its NAME.dlq. */
+/* Returns the number of dead letters of q. All messages in its NAME.dlq count as such. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);
 /* Returns the dead letter with this id if it is in memory, and otherwise NULL. If q is
  * a dedicated queue, also searches its dead-letter queue, NAME.dlq. Use scan_find() to

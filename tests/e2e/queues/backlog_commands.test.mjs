@@ -135,6 +135,23 @@ test("the dlq commands find and redrive a subscription's paged-out dead letters"
   assert.deepEqual(await listed("msg list --queue cms --count 100"), ids);
 });
 
+test("the dlq commands of a subscription skip other messages in its dead-letter queue", async () => {
+  const topic = await t.pair("mixed");
+  await t.ctl(`pub mixed.dlq other --count ${COUNT}`);
+  const foreign = await listed("msg list --queue mixed.dlq --count 100");
+  const own = await t.publish(topic, numbered(COUNT));
+  await t.consume("mixed", COUNT, { ack: 0 });
+  await pagedOut("mixed.dlq");
+  assert.deepEqual(await listed("dlq list --queue mixed --count 100"), own);
+  for (const id of [foreign[0], foreign[40]]) {
+    await t.refused(4, /./, `dlq delete ${id} --queue mixed --yes`);
+    assert.equal((await t.ask(`msg inspect ${id}`)).queue, "mixed.dlq");
+  }
+  assert.equal((await t.json("dlq purge --queue mixed --dry-run")).purged, COUNT);
+  assert.equal((await t.json("dlq purge --queue mixed --yes")).purged, COUNT);
+  assert.deepEqual(await listed("msg list --queue mixed.dlq --count 100"), foreign);
+});
+
 const FAILED = { ack: 0, reason: "page 7 is missing" };
 
 /** Creates a topic and ordinary queues with these settings that are bound to it. */
