@@ -10,8 +10,8 @@
  * for pending output and pending requests grow in proportion to the thread count. Several tenants
  * together can use twice the budget for pending requests (net/budget.h).
  * The connections themselves may use a quarter of the limit, which is far more than
- * they normally need. The remainder is for the log, the peer links and allocator
- * overhead. */
+ * they normally need, and so may their TLS handshakes. The remainder is for the log, the peer
+ * links and allocator overhead. */
 #include "config/memory_budget.h"
 
 #include "base/mem.h"
@@ -41,6 +41,7 @@
 #define PENDING_MAX      (8 * MIB)
 #define PARTS_MIN        4
 #define CONNECTION_BYTES (20 << 10) /* The memory of an idle TLS connection. */
+#define HANDSHAKE_BYTES  (64 << 10) /* The memory of a connection during its TLS handshake. */
 #define PREAUTH_MAX      (32 * MIB)
 /* While the node loads its state, it may allocate this much between two memory checks,
  * plus a sixteenth of the memory limit for the growth of hash tables. */
@@ -232,6 +233,7 @@ memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_mem
         .unsent_body_bytes = m.limit_bytes / 16,
         .pending_request_bytes = min_u64(m.limit_bytes / 32, parts * PENDING_MAX),
         .preauth_bytes = min_u64(m.limit_bytes / 32, PREAUTH_MAX),
+        .handshakes = m.limit_bytes / 4 / HANDSHAKE_BYTES,
     };
     *ret_memory = m;
 }

@@ -36,6 +36,8 @@ struct admission_source {
 struct admission_entry {
     struct list_node node;           /* In the source's entries or in an eviction list. */
     struct admission_source *source; /* NULL after eviction. */
+    struct list_node in_handshake_waiters;
+    bool has_handshake_slot;
     unsigned thread;
     uint64_t since_ms;
     uint8_t key[KEY_BYTES];
@@ -57,6 +59,8 @@ admission_init(struct admission *a, const struct admission_options *options)
     a->evictions = mem_calloc(options->threads, sizeof(*a->evictions));
     for (unsigned i = 0; i < options->threads; i++)
         list_init(&a->evictions[i]);
+    list_init(&a->handshake_waiters);
+    a->free_handshakes = options->max_handshakes;
     a->notify_cb = options->notify_cb;
     a->ctx = options->ctx;
     atomic_init(&a->count, 0);
@@ -185,6 +189,27 @@ put_in(struct admission *a, struct admission_entry *e, const uint8_t key[KEY_BYT
     return true;
 }
 
+static void
+grant_handshakes(struct admission *a)
+{
+    struct list_node *node;
+    while (a->free_handshakes > 0 && (node = list_pop_front(&a->handshake_waiters)) != NULL) {
+        CONTAINER_OF(node, struct admission_entry, in_handshake_waiters)->has_handshake_slot = true;
+        a->free_handshakes--;
+    }
+}
+
+static void
+end_handshake(struct admission *a, struct admission_entry *e)
+{
+    if (list_is_linked(&e->in_handshake_waiters))
+        list_remove(&e->in_handshake_waiters);
+    if (e->has_handshake_slot)
+        a->free_handshakes++;
+    e->has_handshake_slot = false;
+    grant_handshakes(a);
+}
+
 /* --- Public functions --- */
 
 struct admission_entry *
@@ -241,6 +266,35 @@ admission_advance(struct admission *a, struct admission_entry *entry, enum admis
     change_key(a, entry, key);
 }
 
+bool
+admission_begin_handshake(struct admission *a, struct admission_entry *entry)
+{
+    (void)pthread_mutex_lock(&a->lock);
+    if (!entry->has_handshake_slot && !list_is_linked(&entry->in_handshake_waiters))
+        list_push_back(&a->handshake_waiters, &entry->in_handshake_waiters);
+    grant_handshakes(a);
+    bool has_slot = entry->has_handshake_slot;
+    (void)pthread_mutex_unlock(&a->lock);
+    return has_slot;
+}
+
+void
+admission_end_handshake(struct admission *a, struct admission_entry *entry)
+{
+    (void)pthread_mutex_lock(&a->lock);
+    end_handshake(a, entry);
+    (void)pthread_mutex_unlock(&a->lock);
+}
+
+bool
+admission_has_handshake_waiters(struct admission *a)
+{
+    (void)pthread_mutex_lock(&a->lock);
+    bool has_waiters = !list_is_empty(&a->handshake_waiters);
+    (void)pthread_mutex_unlock(&a->lock);
+    return has_waiters;
+}
+
 void
 admission_set_source(struct admission *a,
                      struct admission_entry *entry,
@@ -265,6 +319,7 @@ admission_leave(struct admission *a, struct admission_entry *entry)
     (void)pthread_mutex_lock(&a->lock);
     if (list_is_linked(&entry->node))
         unlink_entry(a, entry);
+    end_handshake(a, entry);
     (void)pthread_mutex_unlock(&a->lock);
     atomic_fetch_sub(&a->count, 1);
     mem_free(entry);

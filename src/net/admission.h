@@ -12,6 +12,10 @@
  * connections wait in the listen backlog until then. Otherwise, clients that reconnect
  * immediately could prevent every login.
  *
+ * A TLS handshake needs three times the memory of an idle connection, so at most max_handshakes
+ * are in progress. Further connections get their handshake slots in order of request
+ * (conn/conn_handshake.c).
+ *
  * A struct admission is a pool of max_sockets descriptors. A node has one pool for all clients
  * and a small one that is reserved for the admin port. A new connection evicts only connections
  * of its own pool. The descriptors for the log, peers and the control socket are in neither pool.
@@ -30,7 +34,11 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#define ADMISSION_GRACE_MS 100
+#define ADMISSION_GRACE_MS           100
+/* How long a TLS handshake may wait for its client before it must yield its slot. The client needs
+ * one or two round trips. There can be about twice as many waiting connections as slots, so a
+ * connection waits for about three of these periods at most. */
+#define ADMISSION_HANDSHAKE_GRACE_MS 1500
 
 /* Signals that the given thread must call admission_run_evictions(). */
 typedef void admission_notify_cb(void *ctx, unsigned thread);
@@ -39,7 +47,7 @@ typedef void admission_evict_cb(void *ctx);
 
 enum admission_phase {
     ADMISSION_SILENT,
-    ADMISSION_RECEIVED, /* The client has begun a TLS handshake. */
+    ADMISSION_RECEIVED, /* The client has begun a TLS handshake, or waits for a slot. */
     /* The server has answered the TLS handshake, or has accepted plaintext. */
     ADMISSION_VALIDATED,
     ADMISSION_AWAITING_LOGIN, /* The next step is the login. */
@@ -47,13 +55,15 @@ enum admission_phase {
 };
 
 struct admission {
-    pthread_mutex_t lock; /* Protects by_key, by_count, evictions and their contents. */
+    pthread_mutex_t lock; /* Protects the containers, their contents and free_handshakes. */
     struct map by_key;
     /* The source addresses, ordered so that the one with the most unauthenticated
      * connections is first. */
     struct heap by_count;
     /* For each network thread, the evicted connections that it must close. */
     struct list *evictions;
+    struct list handshake_waiters; /* The entries that wait for a slot, oldest first. */
+    uint64_t free_handshakes;      /* The number of free handshake slots. */
     admission_notify_cb *notify_cb;
     void *ctx;
     _Atomic uint64_t count; /* The number of connections that have not logged in yet. */
@@ -68,6 +78,7 @@ struct admission {
 struct admission_options {
     unsigned threads;
     uint64_t max_sockets;
+    uint64_t max_handshakes;
     admission_notify_cb *notify_cb; /* Called on any thread, with the lock held. */
     void *ctx;
 };
@@ -98,6 +109,15 @@ bool admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, 
  * Only the connection's network thread may call this function. */
 void
 admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase);
+/* Requests a handshake slot, and returns true if the connection has one. Otherwise the caller
+ * must ask again later, and the connection keeps its position among the waiting ones.
+ * Only the connection's network thread may call this function. */
+bool admission_begin_handshake(struct admission *a, struct admission_entry *entry) MUST_USE;
+/* Releases the connection's handshake slot or withdraws its request. admission_leave() also does
+ * this. Only the connection's network thread may call this function. */
+void admission_end_handshake(struct admission *a, struct admission_entry *entry);
+/* Returns true if any connection waits for a handshake slot. */
+bool admission_has_handshake_waiters(struct admission *a);
 /* Counts a connection for the client that its proxy has reported. Does nothing if memory runs out.
  * Only the connection's network thread may call this function. */
 void admission_set_source(struct admission *a,

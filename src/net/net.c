@@ -44,8 +44,10 @@ on_evictions(void *ctx, unsigned worker)
 static void
 init_admission(struct net *n, const struct net_options *options)
 {
-    struct admission_options admission = {
-        .threads = options->threads, .notify_cb = on_evictions, .ctx = n};
+    struct admission_options admission = {.threads = options->threads,
+                                          .max_handshakes = options->memory.handshakes,
+                                          .notify_cb = on_evictions,
+                                          .ctx = n};
     for (size_t i = 0; i < options->listener_count; i++)
         if (options->listeners[i].is_admin)
             admission.max_sockets =
@@ -74,6 +76,8 @@ init_shared(struct net *n, const struct net_options *options)
     s->unsent_body_max = options->memory.unsent_body_bytes / options->threads;
     s->pending_output_max = options->memory.pending_output_bytes / options->threads;
     s->pending_request_max = options->memory.pending_request_bytes / options->threads;
+    s->handshake_grace_ms = options->handshake_grace_ms != 0 ? options->handshake_grace_ms
+                                                             : ADMISSION_HANDSHAKE_GRACE_MS;
     atomic_init(&s->has_memory_pressure, false);
 }
 

@@ -38,6 +38,7 @@ struct net_memory {
     uint64_t unsent_body_bytes;     /* The message bodies that such output refers to. */
     uint64_t pending_request_bytes; /* Pending requests. */
     uint64_t preauth_bytes;         /* Input of unauthenticated connections. */
+    uint64_t handshakes;            /* The number of TLS handshakes in progress. */
 };
 
 /* A protocol and the addresses on which it is served. */
@@ -71,6 +72,7 @@ struct net_options {
     /* The descriptor limit for clients, including the admin port's reserve. */
     uint64_t max_sockets;
     struct net_memory memory;
+    uint64_t handshake_grace_ms;     /* 0 selects ADMISSION_HANDSHAKE_GRACE_MS. */
     struct ip_networks tcp_proxies;  /* The peers that must send a PROXY header. */
     struct ip_networks http_proxies; /* The peers whose X-Forwarded-For is trusted. */
     struct mailbox *core_box;        /* Receives the RPC messages for the core. */

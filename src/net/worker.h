@@ -53,6 +53,7 @@ struct net_shared {
     uint64_t pending_output_max; /* Each thread's share of the memory limits. */
     uint64_t unsent_body_max;
     uint64_t pending_request_max;
+    uint64_t handshake_grace_ms;
     _Atomic bool has_memory_pressure;
     _Atomic bool is_ready;          /* See net_set_ready(). */
     _Atomic uint64_t core_alive_ms; /* The time of the last net_report_alive(), or 0. */

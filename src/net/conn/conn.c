@@ -81,6 +81,9 @@ on_timer(struct timer *timer)
     case CONN_DUE_LOGIN:
         conn_drop(c, "login timed out");
         break;
+    case CONN_DUE_HANDSHAKE:
+        conn_check_handshake(c);
+        break;
     case CONN_DUE_MESSAGE:
         conn_send_close(c, CLOSE_REASON_TOO_SLOW);
         break;

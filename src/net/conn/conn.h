@@ -42,8 +42,9 @@ enum conn_state {
 
 /* The reason why a connection's timer expired. If several apply, the first one is handled first. */
 enum conn_due {
-    CONN_DUE_CLOSE, /* The FLUSH or LINGER state has timed out. */
-    CONN_DUE_LOGIN, /* The client did not log in within no-reply-timeout-secs. */
+    CONN_DUE_CLOSE,     /* The FLUSH or LINGER state has timed out. */
+    CONN_DUE_LOGIN,     /* The client did not log in within no-reply-timeout-secs. */
+    CONN_DUE_HANDSHAKE, /* It is time for conn_check_handshake(). */
     /* The client did not complete a message within message-timeout-secs. */
     CONN_DUE_MESSAGE,
     /* The client had to respond to a liveness probe (conn_probe()) by now. */
@@ -103,6 +104,9 @@ struct conn {
     uint8_t source[LOGIN_SOURCE_BYTES];
     uint32_t used_key; /* See slots_use_key(). */
     uint64_t accepted_ms;
+    /* The time of the next conn_check_handshake(), or 0 if there is none. */
+    uint64_t handshake_check_ms;
+    uint64_t handshake_idle_ms; /* How long the TLS handshake has waited for the client. */
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
     uint64_t stalled_ms; /* The time at which is_stalled was set. */

@@ -8,8 +8,15 @@
  * A handshake needs a signature, which takes up to a millisecond. Each iteration
  * therefore performs only a few handshakes, and the next poll reports the remaining
  * sockets again. When many clients reconnect at once, they do not delay the established
- * connections. */
+ * connections.
+ *
+ * A handshake also needs a slot (net/admission.h). Without one, the connection waits unread and
+ * asks again every CHECK_MS. While any connection waits, a handshake is dropped if it has waited
+ * for its client for the whole grace period. Delays that the node causes do not count, so a busy
+ * node does not drop the handshakes of a reconnect storm. */
 #include "net/conn/conn_steps.h"
+
+#include "base/log.h"
 
 #include <errno.h>
 #include <openssl/err.h>
@@ -18,6 +25,7 @@
 #define TLS_HANDSHAKE_BYTE 0x16
 #define HANDSHAKES_A_TICK  8
 #define PRESSURE_ADMIT_MS  100
+#define CHECK_MS           100
 
 /* Reads until c->rest contains size bytes. Returns false if more data is needed or the
  * connection was dropped. */
@@ -74,9 +82,25 @@ begin_plain(struct conn *c)
 }
 
 static void
-begin_tls(struct conn *c)
+schedule_check(struct conn *c)
+{
+    c->handshake_check_ms = worker_now_ms(c->worker) + CHECK_MS;
+    conn_set_deadline(c);
+}
+
+/* Returns true if the connection has a handshake slot. Otherwise pauses reading. */
+static bool
+request_slot(struct conn *c)
 {
     admission_advance(c->pool, c->admission, ADMISSION_RECEIVED);
+    schedule_check(c);
+    conn_want_read(c, admission_begin_handshake(c->pool, c->admission));
+    return c->wants_read;
+}
+
+static void
+begin_tls(struct conn *c)
+{
     c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->listener);
     if (c->ssl == NULL)
         conn_drop(c, "out of memory");
@@ -139,8 +163,10 @@ conn_sniff(struct conn *c)
     if (may_upgrade && !read_up_to(c, header.size))
         return;
     bool is_upgrade = may_upgrade && memcmp(c->rest.data, header.data, header.size) == 0;
-    bool is_wanted = c->listener->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
-    if (!is_wanted)
+    bool is_tls = is_upgrade || (!c->listener->is_plain && first == TLS_HANDSHAKE_BYTE);
+    if (is_tls && !request_slot(c))
+        return;
+    if (!is_tls && !c->listener->is_plain)
         refuse_plain(c, (uint8_t)first);
     else if (!may_admit(c))
         conn_drop(c, "memory pressure");
@@ -182,6 +208,8 @@ shake_hands(struct conn *c)
     }
     if (result == 1) {
         tls_erase_handshake_keys(c->ssl);
+        admission_end_handshake(c->pool, c->admission);
+        c->handshake_check_ms = 0;
         conn_want_write(c, false);
         if (c->state != CONN_DEAD && conn_open_protocol(c))
             conn_set_state(c, CONN_PREAUTH);
@@ -205,8 +233,10 @@ shake_hands(struct conn *c)
 void
 conn_handshake(struct conn *c)
 {
-    if (c->worker->handshakes >= HANDSHAKES_A_TICK)
+    if (c->worker->handshakes >= HANDSHAKES_A_TICK) {
+        schedule_check(c); /* Postpones the check, because the client has to wait for the node. */
         return;
+    }
     uint64_t written = c->socket_written;
     shake_hands(c);
     if (c->state == CONN_DEAD || c->socket_written == written)
@@ -215,4 +245,22 @@ conn_handshake(struct conn *c)
      * cheap. */
     c->worker->handshakes++;
     admission_advance(c->pool, c->admission, ADMISSION_VALIDATED);
+}
+
+void
+conn_check_handshake(struct conn *c)
+{
+    schedule_check(c);
+    if (c->state == CONN_SNIFF) {
+        if (admission_begin_handshake(c->pool, c->admission))
+            conn_sniff(c);
+        return;
+    }
+    c->handshake_idle_ms += CHECK_MS;
+    if (c->handshake_idle_ms < c->worker->shared->handshake_grace_ms ||
+        !admission_has_handshake_waiters(c->pool))
+        return;
+    log_limited(LOG_WARN, "client.refused", "reason=%s",
+                log_quote("too many TLS handshakes: closing those that have stalled"));
+    conn_drop(c, "evicted from a stalled TLS handshake");
 }

@@ -212,6 +212,7 @@ get_deadlines(const struct conn *c, uint64_t ret_at_ms[CONN_DUE_NOTHING])
         return;
     }
     ret_at_ms[CONN_DUE_LOGIN] = login_deadline(c);
+    ret_at_ms[CONN_DUE_HANDSHAKE] = if_set(c->handshake_check_ms);
     ret_at_ms[CONN_DUE_MESSAGE] = message_deadline(c);
     ret_at_ms[CONN_DUE_PROBE] = c->probed_ms != 0 ? c->probed_ms + LIMIT_PROBE_MS : UINT64_MAX;
     ret_at_ms[CONN_DUE_SILENCE] = if_set(c->silence_check_ms);

@@ -32,6 +32,10 @@ void conn_sniff(struct conn *c);
  * this iteration has reached its handshake limit. */
 void conn_handshake(struct conn *c);
 
+/* Asks again for a handshake slot if the connection waits for one. Drops the connection if its
+ * handshake has stalled and another connection needs the slot. */
+void conn_check_handshake(struct conn *c);
+
 /* --- conn_read.c --- */
 
 /* Reads and parses input until the socket is empty, the connection stalls or the limit

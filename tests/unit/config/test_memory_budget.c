@@ -72,6 +72,7 @@ START_TEST(machine_memory_applies_without_a_cgroup)
     ck_assert_uint_eq(memory_cgroup_limit(root), UINT64_MAX);
     memory_budget_compute(root, 64, &m);
     ck_assert_uint_gt(m.limit_bytes, 0);
+    ck_assert_uint_eq(m.net.handshakes, m.limit_bytes / 4 / (64 << 10));
     ck_assert_uint_lt(m.messages_bytes + m.net.pending_output_bytes + m.net.pending_request_bytes +
                           m.net.preauth_bytes + m.net.unsent_body_bytes,
                       m.limit_bytes);

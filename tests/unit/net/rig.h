@@ -28,6 +28,7 @@ struct rig_options {
     struct net_queue queue; /* Fields that are 0 get default values. */
     const char *allowed_origins;
     struct net_memory memory;
+    uint64_t handshake_grace_ms; /* 0 means no limit. */
     struct ip_networks tcp_proxies;
     struct ip_networks http_proxies;
     uint64_t max_sockets;                /* 0 means no limit. */

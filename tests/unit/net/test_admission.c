@@ -55,7 +55,7 @@ static void
 open_admission(uint64_t max_sockets)
 {
     struct admission_options options = {
-        .threads = 1, .max_sockets = max_sockets, .notify_cb = on_wakeup};
+        .threads = 1, .max_sockets = max_sockets, .max_handshakes = 1, .notify_cb = on_wakeup};
     admission_init(&admission, &options);
     wakeups = evicted_count = 0;
 }
@@ -167,6 +167,28 @@ START_TEST(eviction_before_ownership_is_reported_by_admission_own)
 }
 END_TEST
 
+START_TEST(handshake_slots_are_granted_in_order_of_request)
+{
+    open_admission(100);
+    struct admission_entry *e[4];
+    for (int i = 0; i < 4; i++) {
+        e[i] = admit(v4(1), i);
+        ck_assert(admission_begin_handshake(&admission, e[i]) == (i == 0));
+    }
+    admission_leave(&admission, e[1]);
+    admission_end_handshake(&admission, e[0]);
+    /* A completed handshake does not release its slot again at the login. */
+    admission_leave(&admission, e[0]);
+    ck_assert(!admission_begin_handshake(&admission, e[3]));
+    ck_assert(admission_begin_handshake(&admission, e[2]));
+    ck_assert(admission_has_handshake_waiters(&admission));
+    admission_leave(&admission, e[2]);
+    ck_assert(!admission_has_handshake_waiters(&admission));
+    ck_assert(admission_begin_handshake(&admission, e[3]));
+    close_admission(&e[3], 1);
+}
+END_TEST
+
 START_TEST(queue_cache_tracks_limits_and_the_longest_login_timeout)
 {
     struct queue_cache d;
@@ -247,6 +269,7 @@ suite_admission(void)
     tcase_add_test(t, authenticated_connections_are_not_evicted);
     tcase_add_test(t, address_over_its_limit_evicts_its_own_connection);
     tcase_add_test(t, eviction_before_ownership_is_reported_by_admission_own);
+    tcase_add_test(t, handshake_slots_are_granted_in_order_of_request);
     tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
     tcase_add_test(t, a_key_is_reported_as_used_until_its_connection_has_closed);

@@ -487,6 +487,90 @@ START_TEST(memory_of_an_unauthenticated_connection_is_limited)
 }
 END_TEST
 
+/* Connects and sends a ClientHello. The client does not see the reply until finish_handshake(). */
+static void
+send_hello(struct client *c)
+{
+    client_connect(c, rig.port);
+    c->context = SSL_CTX_new(TLS_client_method());
+    c->ssl = SSL_new(c->context);
+    SSL_set0_rbio(c->ssl, BIO_new(BIO_s_mem()));
+    SSL_set_wfd(c->ssl, c->fd);
+    ck_assert_int_eq(SSL_connect(c->ssl), -1);
+}
+
+static void
+finish_handshake(struct client *c)
+{
+    SSL_set_rfd(c->ssl, c->fd);
+    ck_assert_int_eq(SSL_connect(c->ssl), 1);
+}
+
+/* The login timeout exceeds the timeout of a test, so it closes no connection. */
+static void
+open_with_two_handshakes(uint64_t grace_ms)
+{
+    rig_open(&rig, &(struct rig_options){.threads = 2,
+                                         .queue = {.login_timeout_secs = 3600},
+                                         .memory = {.handshakes = 2},
+                                         .handshake_grace_ms = grace_ms});
+}
+
+START_TEST(reconnect_storm_waits_for_handshake_slots_and_loses_no_client)
+{
+    enum { COUNT = 8 };
+    struct client clients[COUNT];
+    struct pollfd unfinished[COUNT];
+    struct client silent;
+    open_with_two_handshakes(0);
+    client_connect(&silent, rig.port);
+    for (int i = 0; i < COUNT; i++) {
+        send_hello(&clients[i]);
+        unfinished[i] = (struct pollfd){.fd = clients[i].fd, .events = POLLIN};
+    }
+    AWAIT(rig_counts(&rig).open_clients == COUNT + 1);
+    /* Nobody logs in yet, so only the handshakes may count against the limit. */
+    for (int left = COUNT; left > 0; left--) {
+        AWAIT(poll(unfinished, COUNT, 0) == (left == 1 ? 1 : 2));
+        int i = 0;
+        while (unfinished[i].revents == 0)
+            i++;
+        finish_handshake(&clients[i]);
+        unfinished[i].fd = -1;
+    }
+    ck_assert_uint_eq(rig_counts(&rig).open_clients, COUNT + 1);
+    for (int i = 0; i < COUNT; i++)
+        client_free(&clients[i]);
+    client_free(&silent);
+    close_all();
+}
+END_TEST
+
+/* The flood stalls after one byte or after its ClientHello. */
+START_TEST(stalled_handshakes_yield_their_slots_to_waiting_connections)
+{
+    enum { COUNT = 6 };
+    struct client flood[COUNT];
+    struct client good;
+    open_with_two_handshakes(1);
+    for (int i = 0; i < COUNT; i++) {
+        if (_i == 0) {
+            client_connect(&flood[i], rig.port);
+            client_send_raw(&flood[i], "\x16", 1);
+        } else {
+            send_hello(&flood[i]);
+        }
+    }
+    /* Evictions end when no connection waits for a slot. */
+    AWAIT(rig_counts(&rig).accepted_total == COUNT && rig_counts(&rig).pending_logins <= 2);
+    client_login(&good, rig.port, "publisher");
+    for (int i = 0; i < COUNT; i++)
+        client_free(&flood[i]);
+    client_free(&good);
+    close_all();
+}
+END_TEST
+
 START_TEST(oversized_login_gets_an_out_of_memory_reply)
 {
     struct client client;
@@ -721,6 +805,8 @@ suite_memory(void)
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, memory_of_an_unauthenticated_connection_is_limited);
+    tcase_add_test(t, reconnect_storm_waits_for_handshake_slots_and_loses_no_client);
+    tcase_add_loop_test(t, stalled_handshakes_yield_their_slots_to_waiting_connections, 0, 2);
     tcase_add_test(t, oversized_login_gets_an_out_of_memory_reply);
     tcase_add_test(t, address_may_use_no_more_preauth_memory_than_remains_free);
     tcase_add_test(t, conversion_overhead_does_not_count_against_the_write_queue);
