@@ -7,30 +7,18 @@
 
 #include <string.h>
 
-/* The length and the alphabet of a generated secret (auth_make_password()). */
-#define SECRET_BYTES    32
-#define SECRET_ALPHABET "abcdefghijkmnpqrstuvwxyz23456789"
-#define SHOWN_BYTES     4
-
-/* Truncates an id that looks like a generated secret. A client may have swapped its id
- * and its secret, and the log must not reveal the secret. */
-static void
-hide_secret(char *id)
-{
-    if (strlen(id) == SECRET_BYTES && strspn(id, SECRET_ALPHABET) == SECRET_BYTES)
-        memcpy(id + SHOWN_BYTES, "...", sizeof "...");
-}
+#define UNKNOWN_ID "(unknown)"
 
 void
-auth_log_failure(const struct auth_failure *failure, const char *peer_address)
+auth_log_failure(const struct auth_failure *failure, bool is_known_id, const char *peer_address)
 {
     char id[LIMIT_USERNAME_BYTES + 1];
     const char *port = strrchr(peer_address, ':');
     size_t size = port != NULL ? (size_t)(port - peer_address) : strlen(peer_address);
     char address[IDENTITY_ADDRESS_BYTES + 1];
     IDENTITY_SET(address, slice_of(peer_address, size));
-    IDENTITY_SET(id, failure->id);
-    hide_secret(id);
+    IDENTITY_SET(id,
+                 is_known_id || failure->id.size == 0 ? failure->id : slice_from_text(UNKNOWN_ID));
     log_limited(LOG_WARN, "auth.failed", "protocol=%s address=%s key=%s reason=%s",
                 auth_protocol_name(failure->protocol), log_quote(address), log_quote(id),
                 log_quote(failure->reason));

@@ -51,6 +51,12 @@ handle_mail(struct node *n)
     }
 }
 
+static bool
+has_username(const struct login_secret *login, struct slice username)
+{
+    return login != NULL && slice_equal(username, slice_of(login->username, login->username_size));
+}
+
 static void
 handle_passwords(struct node *n, uint64_t now_ms)
 {
@@ -66,6 +72,7 @@ handle_passwords(struct node *n, uint64_t now_ms)
         else if (st == ST_DENIED)
             auth_log_failure(
                 &(struct auth_failure){AUTH_WEBSOCKET, v.username, AUTH_WRONG_CREDENTIALS},
+                has_username(&v.secret, v.username) || has_username(v.previous, v.username),
                 v.address);
         else
             broker_not_verified(b, v.conn);

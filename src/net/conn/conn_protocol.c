@@ -275,7 +275,7 @@ auth_failed(struct stream *s, const struct auth_failure *failure)
 {
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
     c->worker->counts.auth_failures_total[failure->protocol]++;
-    auth_log_failure(failure, s->peer_address);
+    auth_log_failure(failure, conn_is_key_id(c, failure->id), s->peer_address);
 }
 
 static void

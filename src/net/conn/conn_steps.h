@@ -160,6 +160,8 @@ void conn_check_login(struct conn *c, struct request *r);
 
 /* --- conn_tenant.c --- */
 
+/* Returns true if id names an access key, which may have expired. */
+bool conn_is_key_id(const struct conn *c, struct slice id);
 /* Implements stream_ops.admit(). */
 bool conn_admit(struct conn *c, uint64_t tenant);
 /* Checks max-connections before the login r is sent to the leader. If the connection is

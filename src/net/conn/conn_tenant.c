@@ -23,6 +23,17 @@ get_keys(const struct conn *c)
     return s->keys_cb == NULL ? NULL : s->keys_cb(s->keys_ctx);
 }
 
+bool
+conn_is_key_id(const struct conn *c, struct slice id)
+{
+    struct access_keys *keys = id.size > 0 ? get_keys(c) : NULL;
+    bool is_key =
+        keys != NULL && (access_key_find(keys, id) != NULL ||
+                         (keys->expired != NULL && access_key_find(keys->expired, id) != NULL));
+    access_keys_put(keys);
+    return is_key;
+}
+
 /* Returns the tenant's quotas. If the tenant is not a known access key, every quota is
  * QUOTA_AUTO. */
 static struct quotas

@@ -173,18 +173,19 @@ test("every protocol counts and logs a failed authentication", async () => {
     const id = protocol === "websocket" ? leader : api.nodeId;
     const metrics = async () => (await fetch(`${cluster.info.nodes[id - 1].metrics}/metrics`)).text();
     assert.ok((await metrics()).includes(`holdfast_auth_failures_total{protocol="${protocol}"} 0\n`));
-    await attempt({ id: `${protocol}-guesser`, secret: "guessed-secret" });
+    const known = protocol === "websocket" ? cluster.info.logins.publisher.username : api.key.id;
+    const hasLogged = (key) =>
+      new RegExp(`auth.failed protocol=${protocol} address=\\S*(127.0.0.1|::1)\\S* key="?${key}"? `).test(
+        cluster.run("logs", String(id)),
+      );
+    await attempt({ id: known, secret: "chosen-secret" });
     await until(async () => (await metrics()).includes(`holdfast_auth_failures_total{protocol="${protocol}"} 1\n`));
-    assert.match(
-      cluster.run("logs", String(id)),
-      new RegExp(`auth.failed protocol=${protocol} address=\\S*(127.0.0.1|::1)\\S* key=${protocol}-guesser `),
-    );
+    await until(() => hasLogged(known));
+    // This client has swapped its id and its secret.
+    await attempt({ id: "chosen-secret", secret: known });
+    await until(() => hasLogged("\\(unknown\\)"));
+    assert.ok(!cluster.run("logs", String(id)).includes("chosen-secret"));
   }
-  await attempts.amqp({ id: 'a"\n\u202e', secret: "guessed-secret" });
-  await attempts.amqp({ id: api.key.secret, secret: api.key.id });
-  const log = cluster.run("logs", String(api.nodeId));
-  assert.ok(log.includes('key="a\\"??"'));
-  for (const secret of ["guessed-secret", api.key.secret]) assert.ok(!log.includes(secret));
 });
 
 test("holdfastctl escapes a client's text, but pipes a body unchanged", async () => {
