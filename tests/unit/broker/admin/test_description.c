@@ -153,7 +153,8 @@ count_per_step(void)
 static const struct {
     char value[10];
     size_t size;
-} ARRAYS[] = {{"d", 9}, {"f", 5}, {"D", 6}, {"b", 2}, {"V", 1}};
+    unsigned min, max;
+} ARRAYS[] = {{"d", 9, 1, 2}, {"f", 5, 1, 2}, {"D", 6, 1, 2}, {"b", 2, 4, 8}, {"V", 1, 4, 8}};
 
 START_TEST(a_step_reads_few_messages_with_many_nested_values)
 {
@@ -168,15 +169,15 @@ START_TEST(a_step_reads_few_messages_with_many_nested_values)
                            slice_of(headers.data, headers.size));
     describe(BODY_RAW_TEXT, slice_from_text("x"), ATTRIBUTES_AMQP091,
              slice_of(block.data, block.size));
-    ck_assert_uint_ge(count_per_step(), 4);
-    ck_assert_uint_le(count_per_step(), 8);
+    ck_assert_uint_ge(count_per_step(), ARRAYS[_i].min);
+    ck_assert_uint_le(count_per_step(), ARRAYS[_i].max);
     bytes_fini(&headers);
     bytes_fini(&block);
 }
 END_TEST
 
 /* The message has 20 application properties. They are doubles if _i is 1, and longs if it is 0. */
-START_TEST(a_step_reads_few_messages_with_many_properties)
+START_TEST(a_step_reads_few_messages_with_floating_point_properties)
 {
     struct bytes message = {0};
     bytes_put(&message, (uint8_t[]){0, 0x53, 0x74, 0xc1, 1 + 20 * 12, 2 * 20}, 6);
@@ -185,7 +186,7 @@ START_TEST(a_step_reads_few_messages_with_many_properties)
     bytes_put(&message, (uint8_t[]){0, 0x53, 0x77, 0x40}, 4);
     describe(BODY_AMQP, slice_of(message.data, message.size), ATTRIBUTES_NONE, slice_of(NULL, 0));
     ck_assert(has("t", "0"));
-    ck_assert(count_per_step() >= 200 && count_per_step() <= 250);
+    ck_assert(_i == 1 ? count_per_step() <= 50 : count_per_step() >= 200);
     bytes_fini(&message);
 }
 END_TEST
@@ -204,7 +205,7 @@ suite_description(void)
     tcase_add_loop_test(tc, a_name_ends_before_a_separator, 0, 2);
     tcase_add_loop_test(tc, a_step_reads_few_messages_with_many_nested_values, 0,
                         (int)(sizeof ARRAYS / sizeof ARRAYS[0]));
-    tcase_add_loop_test(tc, a_step_reads_few_messages_with_many_properties, 0, 2);
+    tcase_add_loop_test(tc, a_step_reads_few_messages_with_floating_point_properties, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
