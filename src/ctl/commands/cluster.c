@@ -193,9 +193,7 @@ check_old_node(const struct options *o, const char *old_id, const char *new_id)
         code = control_print(o, &c.reply);
     } else if (code == CTL_DONE && !is_member(&c.reply, old_id)) {
         if (is_member(&c.reply, new_id))
-            ctl_note(o,
-                     "node %s is not a member, so no node is removed. Resuming the addition of "
-                     "node %s",
+            ctl_note(o, "node %s is not listed as a member. Resuming the addition of node %s",
                      old_id, new_id);
         else
             code = ctl_fail(o, CTL_NOT_FOUND,

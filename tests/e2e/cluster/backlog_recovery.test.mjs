@@ -99,7 +99,7 @@ test(
       // The command can be resumed after it has removed the old node.
       const again = await t.ctl(`cluster replace ${leader} 4 ${address} --yes --timeout 60`);
       assert.equal(again.code, 0, again.err);
-      assert.match(again.err, /is not a member, so no node is removed/);
+      assert.match(again.err, /is not listed as a member\. Resuming/);
       await t.json("cluster remove 4 --yes --timeout 60");
     } finally {
       if (fourth.kill("SIGKILL")) await once(fourth, "exit");
