@@ -167,8 +167,6 @@ expire_dead(struct broker *b, struct leader_queue *lq)
         .has_after = true,
         .before_ms = before_ms(b, lq->queue, SETTING_DLQ_RETENTION_SECS),
     };
-    if (bulk.before_ms == 0)
-        return true;
     const struct message *m = next_dead(b, lq, bulk.before_ms, &is_done);
     bulk.after = lq->dead_seen;
     if (m != NULL)

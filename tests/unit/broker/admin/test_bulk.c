@@ -223,6 +223,59 @@ START_TEST(dead_letters_expire_behind_many_newer_dead_letters)
 }
 END_TEST
 
+static void
+set_dlq_retention(uint64_t secs)
+{
+    struct record_settings_set set = {.count = 1, .items = {{SETTING_DLQ_RETENTION_SECS, secs}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch), ST_OK);
+    world_commit(&w);
+}
+
+static void
+publish_with_ttl(uint32_t i, uint32_t ttl_ms)
+{
+    struct queue *q = world_queue(&w);
+    struct bytes entry = {0};
+    struct record publish = {.type = RECORD_PUBLISH, .queue = q->number};
+    publish.publish = (struct record_publish){
+        .id = id_of(i), .order = q->next_order, .fields = message_fields_default()};
+    publish.publish.fields.received_ms = w.state->timestamp_ms;
+    publish.publish.fields.ttl_ms = ttl_ms;
+    record_publish_set_body(&publish.publish, slice_of(NULL, 0), slice_from_text("x"));
+    entry_begin(&entry, FORMAT_VERSION_CURRENT, w.state->timestamp_ms);
+    entry_add(&entry, &publish);
+    apply(&entry);
+}
+
+/* The message with the TTL is behind another one, so only the periodic scan finds it. */
+START_TEST(a_ttl_ends_after_the_retention_of_dead_letters_was_removed_during_their_scan)
+{
+    world_tick(&w, 100000);
+    world_commit(&w);
+    uint64_t now_ms = broker_cluster_time_ms(w.b);
+    world_stop(&w);
+    for (uint32_t i = 0; i < LIMIT_BULK_MESSAGES + 100; i++)
+        dead_letter_again(i, now_ms);
+    publish_with_ttl(MESSAGES, 0);
+    publish_with_ttl(MESSAGES + 1, 60000);
+    w.timestamp_at_ms = w.now_ms;
+    world_lead(&w);
+    set_dlq_retention(50);
+    const struct queue *q = world_queue(&w);
+    for (int secs = 0; uuid_is_zero(&leader_queue_of(q)->dead_seen); secs++) {
+        ck_assert_int_lt(secs, 25);
+        world_tick(&w, 1000);
+    }
+    set_dlq_retention(0);
+    ck_assert_uint_eq(q->waiting.count, 2);
+    for (int secs = 0; secs < 100; secs++)
+        world_tick(&w, 1000);
+    ck_assert_uint_eq(q->waiting.count, 1);
+    world_commit(&w);
+}
+END_TEST
+
 START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
 {
     struct mail_list outgoing = {NULL, NULL};
@@ -349,6 +402,8 @@ suite_bulk(void)
     tcase_add_test(tc, messages_after_the_range_are_untouched);
     tcase_add_test(tc, a_full_disk_allows_redrives_and_purges);
     tcase_add_test(tc, dead_letters_expire_behind_many_newer_dead_letters);
+    tcase_add_test(tc,
+                   a_ttl_ends_after_the_retention_of_dead_letters_was_removed_during_their_scan);
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
     tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower, 0, 2);
     tcase_add_loop_test(tc, a_filter_on_contents_reads_a_limited_size_in_each_step, 0, 2);
