@@ -4,6 +4,7 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
+#include "broker/admin/fence.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
@@ -199,6 +200,18 @@ START_TEST(an_idle_durable_subscriber_and_then_its_topic_are_deleted)
 }
 END_TEST
 
+/* subscriber_prepare() relies on this when it replaces a queue without checking its fence. */
+START_TEST(a_subscriber_cannot_be_moved_to_another_cluster)
+{
+    static struct fence_group group;
+    world_send(&w, login_of(1, 1, NODE_SUBSCRIBE, DURABLE));
+    close_client(1);
+    ck_assert_str_eq(drain_output(), "1:0");
+    ck_assert_int_eq(fence_plan(w.state, find("topics/news"), &group).kind, OBSTACLE_RESERVED);
+    ck_assert_int_eq(fence_plan(w.state, find(DURABLE), &group).kind, OBSTACLE_RESERVED);
+}
+END_TEST
+
 static void
 set_rules(const char *rules)
 {
@@ -267,6 +280,7 @@ suite_nodes(void)
     tcase_add_test(tc, a_late_reattach_cannot_take_back_a_client_id);
     tcase_add_test(tc, the_queues_of_a_lost_node_are_deleted_over_several_iterations);
     tcase_add_test(tc, an_idle_durable_subscriber_and_then_its_topic_are_deleted);
+    tcase_add_test(tc, a_subscriber_cannot_be_moved_to_another_cluster);
     tcase_add_test(tc, a_subscriber_ends_when_its_key_loses_the_topic);
     tcase_add_test(tc, one_tenant_cannot_take_all_subscriptions_of_a_topic);
     tcase_add_test(tc, queues_can_be_created_after_four_billion_others);
