@@ -148,11 +148,12 @@ write_extract(struct extractor *c, const struct loaded_backup *l)
 }
 
 /* Removes the secret of every access key. The ids and permissions remain, so rotating a
- * key makes it usable again. */
+ * key makes it usable again. The digests would let a reader test guesses of a secret. */
 static void
 drop_secrets(struct state *s)
 {
     struct tree_node *next = tree_first(&s->access);
+    access_drop_digests(s);
     while (next != NULL) {
         const struct stored_access *key = CONTAINER_OF(next, const struct stored_access, in_access);
         struct record record = {.type = RECORD_ACCESS_SET};

@@ -99,9 +99,10 @@ struct state {
     struct list subsets[SUBSETS]; /* See queue/subset.h. */
     struct tree access;           /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;
-    struct map shared_settings; /* See queue/shared_settings.h. */
-    uint32_t next_key;          /* The number for the next new access key. */
-    struct list tenants;        /* All tenants (queue/tenant/tenant.h), in no particular order. */
+    struct bytes access_digests; /* See queue/tenant/access.h. */
+    struct map shared_settings;  /* See queue/shared_settings.h. */
+    uint32_t next_key;           /* The number for the next new access key. */
+    struct list tenants;         /* All tenants (queue/tenant/tenant.h), in no particular order. */
     struct map tenants_by_id;
     struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;

@@ -49,9 +49,16 @@ finish(struct node *n, const char *error)
 static void
 start(struct node *n)
 {
-    const char *const argv[] = {
-        "holdfastctl",        "--socket", n->config->control_socket, "definitions", "apply",
-        "--skip-unsupported", "--",       n->config->definitions,    NULL};
+    const char *const argv[] = {"holdfastctl",
+                                "--socket",
+                                n->config->control_socket,
+                                "definitions",
+                                "apply",
+                                "--startup",
+                                "--skip-unsupported",
+                                "--",
+                                n->config->definitions,
+                                NULL};
     int output = memfd_create("definitions", MFD_CLOEXEC);
     if (output < 0 || (n->definitions.output = fdopen(output, "r")) == NULL) {
         finish(n, strerror(errno));
@@ -59,20 +66,12 @@ start(struct node *n)
             (void)close(output);
         return;
     }
-    char path[PATH_MAX], stamp[PATH_MAX + 64];
-    struct bytes variables = {0};
-    const char *const last[] = {stamp, NULL};
-    (void)snprintf(stamp, sizeof stamp, "HOLDFAST_APPLIED_KEYS=%s/applied-keys",
-                   n->config->data_dir);
-    for (char **v = environ; *v != NULL; v++)
-        bytes_put(&variables, v, sizeof *v);
-    bytes_put(&variables, last, sizeof last);
+    char path[PATH_MAX];
     posix_spawn_file_actions_t actions;
     (void)posix_spawn_file_actions_init(&actions);
     (void)posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
     int error = posix_spawnp(&n->definitions.child, file_find_program(argv[0], path), &actions,
-                             NULL, (char *const *)(uintptr_t)argv, (void *)variables.data);
-    bytes_fini(&variables);
+                             NULL, (char *const *)(uintptr_t)argv, environ);
     (void)posix_spawn_file_actions_destroy(&actions);
     if (error != 0)
         finish(n, error == ENOENT ? "holdfastctl is not installed" : strerror(error));

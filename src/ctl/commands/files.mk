@@ -22,8 +22,6 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/definitions/definitions_rabbitmq.h \
 	src/ctl/commands/definitions/definitions_remote.c \
 	src/ctl/commands/definitions/definitions_remote.h \
-	src/ctl/commands/definitions/definitions_stamp.c \
-	src/ctl/commands/definitions/definitions_stamp.h \
 	src/ctl/commands/drill/drill.c \
 	src/ctl/commands/drill/drill_cluster.c src/ctl/commands/drill/drill_cluster.h \
 	src/ctl/commands/drill/drill_probes.c src/ctl/commands/drill/drill_probes.h \

@@ -140,6 +140,8 @@ digest_frame(const struct state *s)
     if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->backup.last_ms), s->backup.max_age_ms),
                        s->backup.expected_ms);
+    if (s->access_digests.size > 0)
+        h = digest_mix_bytes(h, slice_of(s->access_digests.data, s->access_digests.size));
     if (s->next_key != KEY_FIRST)
         h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))

@@ -246,6 +246,17 @@ load_next_key(struct state *s, struct reader *r)
 }
 
 static enum status
+load_access_digests(struct state *s, struct reader *r)
+{
+    size_t size = reader_left(r);
+    if (s->access_digests.size > 0 || size == 0 || size % ACCESS_DIGEST_BYTES != 0 ||
+        size > ACCESS_DIGESTS_MAX * ACCESS_DIGEST_BYTES)
+        return ST_CORRUPT;
+    bytes_put_slice(&s->access_digests, read_slice(r, size));
+    return ST_OK;
+}
+
+static enum status
 load_access(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
@@ -606,6 +617,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_next_key(s, &r);
     case SNAPSHOT_ACCESS:
         return load_access(l, &r);
+    case SNAPSHOT_ACCESS_DIGESTS:
+        return load_access_digests(s, &r);
     case SNAPSHOT_DEDUP:
         return snapshot_dedup_get(s, &r, &l->objects_digest);
     case SNAPSHOT_JOB:

@@ -31,6 +31,7 @@ access_init(struct state *s)
     tree_init(&s->access, compare_nodes);
     map_init(&s->access_by_number);
     s->next_key = KEY_FIRST;
+    s->access_digests.is_secret = true;
 }
 
 void
@@ -50,6 +51,7 @@ access_fini(struct state *s)
         access_free(s, CONTAINER_OF(node, struct stored_access, in_access));
     }
     map_fini(&s->access_by_number);
+    access_drop_digests(s);
 }
 
 struct stored_access *
@@ -178,6 +180,30 @@ access_delete(struct state *s, struct slice id)
     struct stored_access *old = access_find(s, id);
     assert(old != NULL && "the record deletes an unknown access key");
     change(s, old, NULL);
+}
+
+bool
+access_has_digest(const struct state *s, uint64_t digest)
+{
+    for (size_t at = 0; at < s->access_digests.size; at += ACCESS_DIGEST_BYTES)
+        if (get_u64(s->access_digests.data + at) == digest)
+            return true;
+    return false;
+}
+
+void
+access_add_digest(struct state *s, uint64_t digest)
+{
+    if (access_digests_are_full(s))
+        return;
+    UNDO_SAVE(s, s->access_digests.size);
+    bytes_put_u64(&s->access_digests, digest);
+}
+
+void
+access_drop_digests(struct state *s)
+{
+    bytes_fini(&s->access_digests);
 }
 
 static void

@@ -2,6 +2,7 @@
 // in the test of interruptions.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -92,6 +93,7 @@ async function applyWithHook(content, hook, ...args) {
 }
 
 const startupProblem = () => ctl("problems").problems.find(({ kind }) => kind === "definitions-failed");
+const skippedKeys = (log) => [...log.matchAll(/definitions\.skipped .*"key (\w+):/g)].map(([, id]) => id).sort();
 const isReady = async (id) => (await fetch(new URL("/readyz", cluster.info.nodes[id - 1].metrics))).ok;
 
 before(async () => {
@@ -396,7 +398,8 @@ test("--prune deletes no message, even one that arrives after the check", async 
     topics: { full: {} },
   });
   await refused({ ...original, schedules: { dead: { s: { body: "", every: "1d" } } } }, /needs 'dead'/, "--prune");
-  const late = await applyWithHook(original, () => ctl("pub x --queue own.dlq"), "--prune");
+  const steps = [() => ctl("pub x --queue own.dlq")];
+  const late = await applyWithHook(original, () => steps.shift()?.(), "--prune");
   assert.match(late.err, /queues.own: .* has 1 message.*partly applied/s);
   ctl("subscription bind lagging --topic full");
   ctl("subscription pause lagging");
@@ -545,6 +548,86 @@ test("a restart does not undo a revocation, but applies a key that has changed i
   assert.ok(await logsIn("renewed", "new-PRIVATE"));
   assert.ok(await logsIn("rotated", secret));
   assert.ok(!(await logsIn("deleted", "first-PRIVATE")));
+});
+
+test("a node with a new disk undoes no revocation, also of a key that was applied by hand", async () => {
+  const key = { allow: "*:publish", "secret-file": write("old-PRIVATE") };
+  const keys = { lost: key, changed: key, narrowed: key, intact: key };
+  const node = cluster.info.nodes[1];
+  await apply({ keys });
+  await until(() => ctl("key create adopted --allow *:publish"));
+  keys.adopted = { allow: "*:publish" };
+  assert.equal(await apply({ keys }), "no changes\n");
+  ctl("key delete adopted --yes");
+  ctl("key delete lost --yes");
+  const { secret } = ctl("key rotate changed --yes");
+  ctl("key set narrowed --allow orders:publish");
+  const revoked = (await exported()).keys;
+
+  await cluster.command("stop", "2");
+  writeFileSync(startupFile, JSON.stringify({ keys: { ...keys, later: key }, queues: { added: {} } }));
+  rmSync(join(node.dir, "data"), { recursive: true });
+  await ok(run(tool, ["data", "init", "--config", join(node.dir, "holdfast.conf")]));
+  const logged = cluster.run("logs", "2").length;
+  await cluster.command("start", "2");
+  await until(() => isReady(2));
+  const now = await exported();
+  assert.deepEqual(now.keys, { ...revoked, later: { allow: key.allow } });
+  assert.ok(now.queues.added);
+  assert.ok(await logsIn("changed", secret));
+  assert.deepEqual(skippedKeys(cluster.run("logs", "2").slice(logged)), ["adopted", "changed", "lost", "narrowed"]);
+
+  await apply({ keys });
+  assert.ok(await logsIn("lost", "old-PRIVATE"));
+});
+
+test("a start applies no earlier version of a key, and no earlier secret in a new version", async () => {
+  const start = (allow, secret) => {
+    const file = write({ keys: { rolled: { "secret-file": write(secret), allow } } });
+    return ok(definitions("apply", file, "--startup"));
+  };
+  assert.match(await start("a:publish", "a-PRIVATE"), /create key rolled/);
+  assert.match(await start("b:publish", "a-PRIVATE"), /change key rolled/);
+  assert.match(await start("a:publish", "a-PRIVATE"), /^skip key rolled: .*after this definition was applied/);
+  assert.match(await start("b:publish", "b-PRIVATE"), /change key rolled/);
+  assert.match(await start("c:publish", "a-PRIVATE"), /^skip key rolled: .*secret has been revoked/);
+  assert.equal(await start("b:publish", "b-PRIVATE"), "no changes\n");
+  assert.ok(await logsIn("rolled", "b-PRIVATE"));
+});
+
+test("a start does not undo a deletion that follows its dry run", async () => {
+  const keys = { raced: { allow: "*:publish" } };
+  await apply({ keys });
+  const out = await ok(applyWithHook({ keys }, () => ctl("key delete raced --yes"), "--startup"));
+  assert.match(out, /^skip key raced/);
+  assert.equal((await exported()).keys.raced, undefined);
+});
+
+test("a restored node keeps the backup's revocations, and applies a secret that is newer", async (t) => {
+  const key = (secret) => ({ allow: "*:publish", "secret-file": write(secret) });
+  const file = write({ keys: { leaked: key("leaked-PRIVATE"), renewed: key("old-PRIVATE") } });
+  const single = await Cluster.up({ nodes: 1, set: { definitions: file } });
+  t.after(() => single.down());
+  const { dir: home, socket } = single.info.nodes[0];
+  const [config, whole, bare] = [join(home, "holdfast.conf"), join(dir, "whole"), join(dir, "bare")];
+  single.ctl(1, "key", "delete", "leaked", "--yes");
+  await ok(run(tool, ["--socket", socket, "backup", whole]));
+  await ok(run(tool, ["--socket", socket, "backup", bare, "--no-secrets"]));
+  const digest = createHash("sha256").update("leaked\0leaked-PRIVATE\0").digest().subarray(0, 8);
+  assert.deepEqual([readFileSync(whole).includes(digest), readFileSync(bare).includes(digest)], [true, false]);
+
+  await single.command("stop", "1");
+  writeFileSync(file, JSON.stringify({ keys: { leaked: key("leaked-PRIVATE"), renewed: key("new-PRIVATE") } }));
+  writeFileSync(
+    config,
+    readFileSync(config, "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"),
+  );
+  rmSync(join(home, "data"), { recursive: true });
+  await ok(run(tool, ["restore", whole, "--config", config]));
+  await single.command("start", "1");
+  await until(() => skippedKeys(single.run("logs", "1")).includes("leaked"));
+  const status = (id, secret) => new Api(single, 1, { id, secret }).status("key/self");
+  assert.deepEqual([await status("leaked", "leaked-PRIVATE"), await status("renewed", "new-PRIVATE")], [401, 200]);
 });
 
 test("a node of an empty cluster exits if its file is wrong", async (t) => {

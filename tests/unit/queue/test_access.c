@@ -97,6 +97,36 @@ START_TEST(a_recreated_key_has_a_new_number_and_the_old_queues)
 }
 END_TEST
 
+START_TEST(digests_are_replicated_rolled_back_and_never_evicted)
+{
+    struct rig rig;
+    struct record record = {.type = RECORD_ACCESS_DIGEST, .access_digest = 1};
+    rig_init(&rig, 1);
+    propose(&rig, &record);
+    rig_commit(&rig, 1);
+    uint64_t before = state_digest(rig.a);
+    record.access_digest = 2;
+    propose(&rig, &record);
+    ck_assert(access_has_digest(rig.a, 2));
+    rig_rollback(&rig);
+    ck_assert(access_has_digest(rig.a, 1) && !access_has_digest(rig.a, 2));
+    ck_assert_uint_eq(state_digest(rig.a), before);
+
+    struct state *copy = copy_through_snapshot(rig.b);
+    before = state_digest(copy);
+    for (; record.access_digest <= ACCESS_DIGESTS_MAX + 1; record.access_digest++)
+        state_apply_record(copy, &record, copy->timestamp_ms);
+    ck_assert_uint_ne(state_digest(copy), before);
+    struct state *full = copy_through_snapshot(copy);
+    ck_assert(access_digests_are_full(full) && !access_digests_are_full(rig.b));
+    ck_assert(access_has_digest(full, 1) && access_has_digest(full, ACCESS_DIGESTS_MAX));
+    ck_assert(!access_has_digest(full, ACCESS_DIGESTS_MAX + 1));
+    state_free(full);
+    state_free(copy);
+    rig_fini(&rig);
+}
+END_TEST
+
 START_TEST(an_automatic_quota_allows_nine_tenths_of_what_others_have_left)
 {
     uint64_t available = 10000;
@@ -120,6 +150,7 @@ suite_access(void)
     TCase *tc = tcase_create("access");
     tcase_add_test(tc, replacing_and_deleting_a_key_are_rolled_back_completely);
     tcase_add_test(tc, a_recreated_key_has_a_new_number_and_the_old_queues);
+    tcase_add_test(tc, digests_are_replicated_rolled_back_and_never_evicted);
     tcase_add_test(tc, an_automatic_quota_allows_nine_tenths_of_what_others_have_left);
     suite_add_tcase(suite, tc);
     return suite;

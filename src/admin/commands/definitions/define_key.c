@@ -1,5 +1,8 @@
 /* The section "keys". No reply contains a secret. If the file supplies no secret, an existing key
- * keeps its own, and a new key has none until `key rotate` generates one. */
+ * keeps its own, and a new key has none until `key rotate` generates one.
+ *
+ * Every real run adds the digests of a key's definition and secret to the replicated state. A starting
+ * node applies neither a second time, so it undoes no revocation and no newer version of the file. */
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/key_change.h"
 #include "admin/commands/key_quotas.h"
@@ -10,6 +13,7 @@
 #include "broker/work.h"
 #include "queue/tenant/access.h"
 
+#include <openssl/sha.h>
 #include <string.h>
 
 #define TOKEN_RULE "use 1 to %d characters from A-Z, a-z, 0-9, '-' and '_'"
@@ -145,9 +149,57 @@ compare(struct item *item, const struct record_access *old, const struct record_
                                          : "(none until 'key rotate' generates one)"));
 }
 
-/* Stores the key, or deletes it if `key` is NULL. */
+static uint64_t
+digest_of(const struct bytes *text)
+{
+    uint8_t hash[SHA256_DIGEST_LENGTH];
+    (void)SHA256(text->data, text->size, hash);
+    return get_u64(hash);
+}
+
+/* Hashes only what the file states, and in parsed form, so that the result depends neither on the
+ * stored key nor on the file's layout. The digests are stored, so their input must never change. */
+static struct access_digests
+digests_of(const struct item *item, const struct record_access *key)
+{
+    struct access_digests digests = {.secret = 0};
+    struct bytes text = {.is_secret = true};
+    bytes_printf(&text, "%s%c%s%c", item->name, 0, item->secret, 0);
+    if (item->secret[0] != '\0')
+        digests.secret = digest_of(&text);
+    bytes_put_slice(&text, key->rules);
+    bytes_put_u8(&text, 0);
+    for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
+        if (quota_get(&key->quotas, id) != QUOTA_AUTO) {
+            bytes_put_u8(&text, (uint8_t)id);
+            bytes_put_u64(&text, quota_get(&key->quotas, id));
+        }
+    }
+    if (json_tree_has(item->definition, "expires"))
+        bytes_put_u64(&text, key->expires_ms);
+    digests.definition = digest_of(&text);
+    bytes_fini(&text);
+    return digests;
+}
+
+/* Returns the reason why a starting node must not make this change, or NULL if it may. */
+static const char *
+find_repetition(const struct state *s,
+                const struct record_access *key,
+                const struct access_digests *digests)
+{
+    if (access_has_digest(s, digests->definition))
+        return "the key was changed or deleted after this definition was applied";
+    if (!access_keeps_secret(s, key) && access_has_digest(s, digests->secret))
+        return "the file's secret has been revoked";
+    if (access_digests_are_full(s))
+        return "the cluster's record of applied key definitions is full";
+    return NULL;
+}
+
+/* Stores the key with its digests, or deletes it if both are NULL. */
 static bool
-store(struct item *item, const struct record_access *key)
+store(struct item *item, const struct record_access *key, const struct access_digests *digests)
 {
     uint64_t batch;
     if (item->is_dry_run && key_change_has_results(item->key_change)) {
@@ -155,13 +207,14 @@ store(struct item *item, const struct record_access *key)
             bytes_put_text(&item->note, "the change affects what the key has created:");
         key_change_print(item->key_change, &item->note);
     }
-    if (item->is_dry_run || !item->is_changed)
+    if (item->is_dry_run || (key == NULL && !item->is_changed))
         return true;
     /* Each change rebuilds the set of all keys. */
-    work_charge(item->broker, WORK_DECISION_STEPS * item->state->access.count);
-    enum status st = key != NULL
-                         ? broker_set_access(item->broker, key, &batch)
-                         : broker_delete_access(item->broker, slice_from_text(item->name), &batch);
+    if (item->is_changed)
+        work_charge(item->broker, WORK_DECISION_STEPS * item->state->access.count);
+    enum status st =
+        key != NULL ? broker_define_access(item->broker, item->is_changed ? key : NULL, digests)
+                    : broker_delete_access(item->broker, slice_from_text(item->name), &batch);
     if (st != ST_OK)
         command_fail_status(item->command, st, "there is no such key");
     return st == ST_OK;
@@ -193,6 +246,14 @@ define_cb(struct item *item)
     if (is_in_use(item->command, id) &&
         !(item->is_operator && access_keeps_secret(item->state, &key)))
         return refuse_own(item);
+    compare(item, &old, &key);
+    const struct access_digests digests = digests_of(item, &key);
+    work_charge(item->broker, item->state->access_digests.size / ACCESS_DIGEST_BYTES);
+    if (item->is_startup && item->is_changed)
+        item->warning = find_repetition(item->state, &key, &digests);
+    item->is_withheld = item->warning != NULL;
+    if (item->is_withheld)
+        return true;
     if (item->is_new &&
         item->state->access.count + item_tally(item, TALLY_KEYS, 1) > LIMIT_ACCESS_KEYS)
         return item_fail(item, EXIT_REFUSED,
@@ -200,8 +261,7 @@ define_cb(struct item *item)
                          LIMIT_ACCESS_KEYS);
     if (!key_change_check(item->key_change, item->command))
         return false;
-    compare(item, &old, &key);
-    return store(item, &key);
+    return store(item, &key, &digests);
 }
 
 static bool
@@ -224,7 +284,7 @@ remove_cb(struct item *item)
         return item_fail(item, EXIT_REFUSED,
                          "--prune deletes no key that sign-in-key or sign-in-groups names: keep "
                          "it in the file, or use 'key delete'");
-    return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL);
+    return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL, NULL);
 }
 
 const struct section SECTION_KEYS = {

@@ -34,6 +34,7 @@ struct item {
     const struct json_node *planned;
     bool has_dlq_item; /* True if the file also defines the NAME.dlq of this dedicated queue. */
     bool is_dry_run;
+    bool is_startup; /* True if a node applies the file at its start. */
     bool is_foreign; /* True if RabbitMQ has exported the file. It changes only overrides. */
     const struct json_node *exported;    /* The definition of a binding that is to be deleted. */
     const struct key_change *key_change; /* For a key, the result of key_change_prepare(). */
@@ -43,12 +44,13 @@ struct item {
     const char *path[2];
     struct json_writer *w; /* Writes to the open array of the item's changes. */
     struct bytes note;     /* A text for the operator, or empty. */
-    const char *warning;   /* A static text if the change may delete messages, or NULL. */
+    const char *warning;   /* A static text if a starting node must skip the change, or NULL. */
     struct bytes id;       /* The name of a binding's row. */
     struct bytes ignored;  /* Says which arguments of a foreign item have no effect. */
     bool affects_messages; /* True if one of them would change what happens to messages. */
     bool is_new;
     bool is_changed;
+    bool is_withheld;  /* True if the key is only compared, even in a real run. */
     bool is_operator;  /* See "operator" in sections.c. */
     uint32_t bindings; /* See "bindings" in sections.c. */
 };

@@ -10,7 +10,8 @@
  * the first of its parent, and the inputs of struct item. Without "definition", it is a deletion.
  * The reply has the new tally, and "results" for as many items as fit in one turn. A real run
  * ends at the first error. In a dry run, the result of a new subscription has "bindings", the number
- * of subscriptions that its queue has after adding only this one. */
+ * of subscriptions that its queue has after adding only this one. A key with "startup" is not stored
+ * if that may undo a revocation, and its result then has "warning". */
 #include "admin/command.h"
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/key_change.h"
@@ -96,7 +97,9 @@ item_done_cb(void *ctx, struct command *command)
     json_object_end(w);
 }
 
-static bool
+enum item_result { ITEM_FAILED, ITEM_WITHHELD, ITEM_DONE };
+
+static enum item_result
 run_item(const struct command *batch,
          const struct json_node *request,
          uint32_t *tally,
@@ -112,6 +115,7 @@ run_item(const struct command *batch,
         .planned = json_tree_get(request, "planned"),
         .has_dlq_item = json_tree_has(request, "dlq"),
         .is_dry_run = batch->options.is_dry_run,
+        .is_startup = json_tree_has(request, "startup"),
         .is_foreign = json_tree_has(request, "foreign"),
         .exported = json_tree_get(request, "exported"),
         .key_change = batch->context,
@@ -130,9 +134,9 @@ run_item(const struct command *batch,
         find_section(item.command, json_tree_get(request, "section")->text);
     if (section == NULL || !(item.definition->type == JSON_OBJECT ? section->define_cb(&item)
                                                                   : section->remove_cb(&item)))
-        return false;
+        return ITEM_FAILED;
     command_done(item.command);
-    return true;
+    return item.is_withheld ? ITEM_WITHHELD : ITEM_DONE;
 }
 
 static bool
@@ -189,10 +193,10 @@ run_batch(struct command *command, const struct json_node *request)
             command_yield(command);
             return;
         }
-        bool is_done = run_item(command, item, tally, &w);
-        awaits_key = has_key && is_done &&
+        enum item_result result = run_item(command, item, tally, &w);
+        awaits_key = has_key && result == ITEM_DONE &&
                      (!key_change_search_again(command) || key_change_has_unseen(command->context));
-        if (awaits_key || (!is_done && !command->options.is_dry_run) ||
+        if (awaits_key || (result == ITEM_FAILED && !command->options.is_dry_run) ||
             !work_may_continue(command_broker(command)))
             break;
     }

@@ -12,7 +12,6 @@
 #include "ctl/cli/handlers.h"
 #include "ctl/commands/definitions/definitions_rabbitmq.h"
 #include "ctl/commands/definitions/definitions_remote.h"
-#include "ctl/commands/definitions/definitions_stamp.h"
 #include "ctl/transport/access_key.h"
 
 #include <errno.h>
@@ -293,13 +292,6 @@ read_secret(struct run *r, struct definition *d)
 }
 
 static void
-fail_stamp(struct run *r)
-{
-    const char *reason = strerror(errno);
-    r->code = ctl_fail(r->o, CTL_FAILED, "cannot access the node's file applied-keys: %s", reason);
-}
-
-static void
 read_file(struct run *r)
 {
     struct bytes text = {0};
@@ -322,8 +314,7 @@ read_file(struct run *r)
         if (r->file.items[i].section->has_secrets)
             read_secret(r, &r->file.items[i]);
     }
-    if (r->code == CTL_DONE && !definitions_stamp_read(&r->file))
-        fail_stamp(r);
+    r->file.is_startup = r->o->is_startup;
 }
 
 /* --- Passes --- */
@@ -366,20 +357,24 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
     return d->is_excluded;
 }
 
-/* Skips a change that may delete messages. Nobody confirms it at a node's start, and that node's
- * file may be older than the last apply. */
+/* Skips a change that may delete messages or undo a revocation. Nobody confirms it at a node's
+ * start, and that node's file may be older than the last apply. */
 static void
 withhold(struct run *r, struct definition *d, const char *warning)
 {
-    struct bytes name = {0}, reason = {0};
+    struct bytes name = {0}, reason = {0}, line = {0};
     bytes_printf(&name, "%s%s%s", d->node->key, d->section->has_parents ? " of " : "", d->parent);
     bytes_printf(&reason, "%s: only 'definitions apply' makes such a change", warning);
     const struct skip skip = {.parts = {slice_from_text(d->section->noun),
                                         slice_of(name.data, name.size),
                                         slice_of(reason.data, reason.size)}};
-    describe_skip(&r->report, &skip);
-    bytes_put_u8(&r->report, '\n');
+    describe_skip(&line, &skip);
+    if (r->o->is_json)
+        ctl_note(r->o, "%.*s", (int)line.size, (const char *)line.data);
+    else
+        bytes_printf(&r->report, "%.*s\n", (int)line.size, (const char *)line.data);
     d->is_withheld = true;
+    bytes_fini(&line);
     bytes_fini(&name);
     bytes_fini(&reason);
 }
@@ -402,8 +397,9 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     if (pass->is_dry_run && json_tree_has(result, "note"))
         ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
                  json_tree_get(result, "note")->text);
-    if (pass->is_dry_run && json_tree_has(result, "warning")) {
-        if (definitions_stamp_is_used()) {
+    /* The leader also withholds a key that was revoked after the dry run. */
+    if ((pass->is_dry_run || d->section->has_secrets) && json_tree_has(result, "warning")) {
+        if (r->o->is_startup) {
             withhold(r, d, json_tree_get(result, "warning")->text);
             return true;
         }
@@ -437,13 +433,13 @@ run_pass(struct run *r, struct definitions *file, bool is_dry_run)
         r->code = code;
 }
 
-/* Returns true if the stamp has excluded this key of the file. */
+/* Returns true if a node's start leaves this key of the file as it is. */
 static bool
 is_skipped(const struct run *r, const struct json_node *key)
 {
     for (size_t i = 0; i < r->file.count; i++)
         if (r->file.items[i].node == key)
-            return !r->file.items[i].is_selected;
+            return r->file.items[i].is_withheld;
     return false;
 }
 
@@ -571,13 +567,15 @@ is_own_key(const struct run *r, const struct definition *d)
     return live != NULL && !is_true(live, "removable");
 }
 
-/* Stores the changed objects of one stage. */
+/* Stores the changed objects of one stage. An unchanged key is sent too, so that the leader records
+ * its definition as applied. */
 static void
 store(struct run *r, enum stage stage)
 {
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
-        d->is_selected = d->is_changed && d->stage == stage && !is_own_key(r, d);
+        d->is_selected = (d->is_changed || d->section->has_secrets) && !d->is_withheld &&
+                         d->stage == stage && !is_own_key(r, d);
     }
     run_pass(r, &r->file, false);
     if (stage == STAGE_CYCLES) /* All targets exist only now. */
@@ -601,8 +599,6 @@ apply(struct run *r)
     run_pass(r, &r->file, false);
     if (r->code != CTL_DONE)
         ctl_note(r->o, "the file may be partly applied: remove the cause and repeat the command");
-    else if (!definitions_stamp_write(&r->file))
-        fail_stamp(r);
 }
 
 static enum ctl_exit

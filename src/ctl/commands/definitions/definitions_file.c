@@ -352,6 +352,8 @@ definition_put_item(const struct definitions *file,
             json_put_bool(w, "dlq", true);
         if (file->is_foreign)
             json_put_bool(w, "foreign", true);
+        if (file->is_startup)
+            json_put_bool(w, "startup", true);
     } else if (d->section->is_list) {
         json_put_tree(w, "exported", json_tree_get(d->node, "definition"));
     }

@@ -70,6 +70,7 @@ struct definitions {
     struct definition *items; /* In the order of FILE_SECTIONS, and then of their names. */
     size_t count;
     bool is_foreign; /* True if RabbitMQ has exported the file. */
+    bool is_startup; /* True if a node applies the file at its start. */
     /* For each part of such a file that is not applied, a byte with its enum skip_effect, and three C
      * strings: kind, name and reason. */
     struct bytes skipped;
