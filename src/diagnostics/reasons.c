@@ -102,8 +102,11 @@ reasons_new(const struct state *s, const struct queue *q, uint32_t max)
     struct walk walk = walk_dead_backward(s, q);
     const struct message *m;
     reasons->total = dead_letters_count(s, q);
-    while (reasons->scanned < max && (m = walk_next(&walk)) != NULL)
-        reasons_add(reasons, m);
+    for (uint32_t i = 0; i < max && (m = walk_next(&walk)) != NULL; i++)
+        if (dead_letters_include(q, m))
+            reasons_add(reasons, m);
+        else
+            reasons->total--;
     reasons_sort(reasons);
     return reasons;
 }

@@ -196,9 +196,9 @@ end(struct broker *b, struct task_runner *task_runner, enum task_state state, un
     task.moved += task_runner->unlogged;
     task.total = max_u64(task.total, task.moved);
     /* The initial total of these tasks includes messages that they do not select. */
-    bool is_estimate =
-        task.kind == TASK_PROMOTE || task_is_replay(task.kind) || task_returns_forwarded(&task) ||
-        (task.kind == TASK_REDRIVE && dead_letters_shared_queue(b->state, q) != NULL);
+    bool is_estimate = task.kind == TASK_PROMOTE || task_is_replay(task.kind) ||
+                       task_returns_forwarded(&task) ||
+                       (task.kind == TASK_REDRIVE && queue_dead_target(b->state, q) != NULL);
     if (state == TASK_FINISHED && is_estimate)
         task.total = task.moved + task_runner->remaining[REMAINING_ARCHIVED];
     memcpy(task.remaining, task_runner->remaining, sizeof task.remaining);

@@ -56,7 +56,7 @@ dead_letters_find(const struct state *s, const struct queue *q, const struct uui
 
 /* --- Dead letters that were left behind --- */
 
-#define CHECKED_MAX 1000 /* may_remain() examines at most this many messages. */
+#define CHECKED_MAX 1000 /* A search of a dead-letter queue examines at most this many messages. */
 
 /* One line of METADATA_LEFT_IN, which consists of an id and a queue name. The newest is first. */
 struct leftover {
@@ -154,6 +154,19 @@ put_forwarded_note(struct bytes *note, const struct state *s, const struct queue
             q->name, q->name, q->name, queue_dead_letters(s, q) > 0 ? " --filter origin=*" : "");
 }
 
+/* Returns true if one of the oldest resident messages in NAME.dlq is not a dead letter of q. */
+static bool
+holds_other_messages(const struct queue *q, const struct queue *dlq)
+{
+    struct tree_node *n = tree_first(&dlq->messages);
+    for (uint32_t i = 0; n != NULL && i < CHECKED_MAX; i++, n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->state != MESSAGE_DEAD && !dead_letters_include(q, m))
+            return true;
+    }
+    return false;
+}
+
 bool
 dead_letters_report_left(const struct state *s,
                          const struct queue *q,
@@ -165,7 +178,14 @@ dead_letters_report_left(const struct state *s,
     struct leftover left;
     struct bytes note = {0};
     const char *name = next_leftover(s, q, &list, &left) ? left.dlq->name : NULL;
-    if (name == NULL)
+    const struct queue *own = dead_letters_queue(s, q);
+    if (name == NULL && own != NULL && holds_other_messages(q, own))
+        bytes_printf(&note,
+                     "the queue '%s' holds messages that did not come from '%s'. They count as "
+                     "dead letters, but the dlq commands skip them. Use 'msg search', 'msg move' "
+                     "or 'msg purge' with --queue %s",
+                     own->name, q->name, own->name);
+    else if (name == NULL)
         put_forwarded_note(&note, s, q);
     else
         bytes_printf(

@@ -212,6 +212,20 @@ test("a topic returns with its archive and bindings, and a subscription catches 
   assert.deepEqual(await bindings("copy"), []);
 });
 
+test("a restored subscription and its copy keep their dead letters", async () => {
+  const topic = await t.pair("failing");
+  const ids = await t.publish(topic, numbered(3));
+  await t.consume("failing", 3, { ack: 0 });
+  const file = await backup();
+  await t.json("subscription delete failing --yes");
+  await t.json(`queue restore failing ${file}`);
+  await t.json(`queue restore failing ${file} --as failing-old`);
+  for (const name of ["failing", "failing-old"]) {
+    const { messages, note } = await t.json(`dlq list --queue ${name}`);
+    assert.deepEqual([messages.map((m) => m.id), note], [ids, undefined]);
+  }
+});
+
 test("a copy has the unread messages of the original, but not its subscription or retention", async () => {
   await t.json("topic create feed");
   await t.json("subscription create reader --topic feed retention-secs=3600");

@@ -152,6 +152,17 @@ test("the dlq commands of a subscription skip other messages in its dead-letter 
   assert.deepEqual(await listed("msg list --queue mixed.dlq --count 100"), foreign);
 });
 
+test("the dlq commands of a subscription report the messages that they skip", async () => {
+  const topic = await t.pair("noted");
+  await t.publish(topic, numbered(2));
+  await t.consume("noted", 2, { ack: 0 });
+  assert.equal((await t.json("dlq list --queue noted")).note, undefined);
+  await t.ctl("pub noted.dlq other --count 3");
+  assert.match((await t.ctl("dlq redrive --all --queue noted")).out, /2 of 2 /);
+  for (const line of ["dlq list", "dlq groups", "dlq purge --yes"])
+    assert.match((await t.json(`${line} --queue noted`)).note, /'noted\.dlq' holds messages that did not come from/);
+});
+
 const FAILED = { ack: 0, reason: "page 7 is missing" };
 
 /** Creates a topic and ordinary queues with these settings that are bound to it. */
