@@ -675,8 +675,9 @@ pass_on(struct copy *c, const struct observation *o)
         struct task *task = &q->tasks[is_move ? DO_MOVE : DO_RETURN];
         REQUIRE(is_redrive || task->count_max == 0 || ++task->count <= task->count_max, "Permitted",
                 "a move or return from %s has exceeded its count", q->name);
-        owe(target, &c->content, MOVED)->due_ms =
-            target == c->source || target == origin_of_copy(c) ? 0 : c->ready_ms;
+        struct copy *moved = owe(target, &c->content, MOVED);
+        moved->moved_from = c;
+        moved->due_ms = target == c->source || target == origin_of_copy(c) ? 0 : c->ready_ms;
     } else {
         REQUIRE(q->dead_letter_queue != NULL &&
                     ((c->marks & TO_KILL) || fate_of(c) == SENT_TO_QUEUE),
@@ -685,6 +686,7 @@ pass_on(struct copy *c, const struct observation *o)
         struct copy *dead = owe(q->dead_letter_queue, &c->content, DEAD_LETTERED);
         bool keeps_retention = q->settings[EXHAUST_ON] == ON_DELIVERY &&
                                q->settings[KEY_MODE] != ORDERED && q->name[0] != 's';
+        dead->moved_from = c;
         dead->source = q;
         dead->marks = commands_mark_dead_letter(q);
         dead->retention_from_ms =
@@ -804,6 +806,28 @@ client_rank_of(const struct copy *c, const struct observation *o)
            c->was_taken_from[o->client];
 }
 
+static bool
+has_moved_from(const struct copy *c, const struct copy *old)
+{
+    while (c != NULL && c != old)
+        c = c->moved_from;
+    return c != NULL;
+}
+
+/* Returns true if o concerns a receipt handle for another copy than c, which had the same id and has
+ * left c's queue. */
+static bool
+is_for_other_copy(const struct copy *c, const struct observation *o)
+{
+    if ((o->type != SAW_SETTLEMENT && o->type != SAW_CONFIRMED_ACK) || c->delivered_ms != 0)
+        return false;
+    for (const struct copy *old = model.gone; old != NULL; old = old->next)
+        if (old->id == o->id && old->queue == c->queue && old->is_polled &&
+            old->was_taken_from[o->client] && !has_moved_from(c, old))
+            return true;
+    return false;
+}
+
 static struct copy *
 find_copy(const struct object *q, const struct observation *o)
 {
@@ -821,7 +845,7 @@ find_copy(const struct object *q, const struct observation *o)
          c != NULL && o->type == SAW_DELIVERY && (found == NULL || found->unseen == 0); c = c->next)
         if (c->id == o->id && c->queue == q && is_on_its_way(c, o->client))
             found = c;
-    return found;
+    return found != NULL && is_for_other_copy(found, o) ? NULL : found;
 }
 
 void

@@ -114,7 +114,8 @@ struct copy {
     struct copy *next;
     struct object *queue;
     struct object *source; /* The queue that has this queue as its dead-letter queue, or NULL. */
-    const struct archived *entry; /* The message of a topic of which it is a copy, or NULL. */
+    const struct archived *entry;  /* The message of a topic of which it is a copy, or NULL. */
+    const struct copy *moved_from; /* The same message in its previous queue, or NULL. */
     struct content content;
     enum copy_state state;
     enum cause cause;
