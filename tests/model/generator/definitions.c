@@ -192,7 +192,8 @@ add_queue_arguments(void)
         bool is_default = some_topic() == NULL || below(3) == 0;
         add("x-dead-letter-exchange=%s", is_default ? "" : some_topic());
         if (below(is_default ? 8 : 2) != 0)
-            add("x-dead-letter-routing-key=%s", is_default ? some_destination("") : some_route());
+            add("x-dead-letter-routing-key=%s",
+                is_default ? or_dedicated_dlq(some_destination("")) : some_route());
     }
     if (chance(TIMES_TO_LIVE, 50))
         add("x-message-ttl=%u", ttl_ms());

@@ -118,6 +118,12 @@ some_destination(const char *source)
 }
 
 const char *
+or_dedicated_dlq(const char *name)
+{
+    return chance(DEDICATED, 10) ? "s1.dlq" : name;
+}
+
+const char *
 some_route(void)
 {
     return draw.has[FILTERS] ? some_destination("") : "a";

@@ -111,6 +111,8 @@ const char *some_queue(void);
 const char *some_plain_queue(void);
 const char *some_route(void);
 const char *some_destination(const char *source);
+/* Returns `name`, or sometimes the dead-letter queue of a dedicated queue in its place. */
+const char *or_dedicated_dlq(const char *name);
 /* Returns a topic or an exchange, or NULL if the seed has neither. */
 const char *some_topic(void);
 /* Returns a topic or an exchange in one of `odds` calls if the seed has any, and otherwise a queue. */

@@ -169,6 +169,7 @@ publish_messages(void)
     unsigned input = 0;
     const char *holder = chance(TRANSACTIONS, 40) ? some_holder(&input) : NULL;
     const char *target = some_topic() != NULL && chance(ALWAYS, 50) ? some_topic() : some_queue();
+    target = below(4) == 0 ? or_dedicated_dlq(target) : target;
     /* Only AMQP 0-9-1 has all options for an exchange, and only the library has jobs. */
     enum actor_type by = target[0] == 'x' && below(2) == 0              ? BY_AMQP091
                          : !script_is_topic(target) && chance(JOBS, 30) ? BY_LIBRARY
@@ -190,7 +191,8 @@ publish_messages(void)
         add("route=%s", some_route());
     if (by == BY_AMQP091 && target[0] != 't' && chance(FORWARDING, 30))
         add("%s=%s", one_of("cc bcc"),
-            below(3) < (target[0] == 'x' ? 2u : 1u) ? some_route() : some_plain_queue());
+            below(3) < (target[0] == 'x' ? 2u : 1u) ? some_route()
+                                                    : or_dedicated_dlq(some_plain_queue()));
     if (by == BY_AMQP091 && chance(FORWARDING, 10))
         add("x-death=%s", some_plain_queue());
     if (chance(COLORS, 80))
@@ -545,7 +547,7 @@ run_task(void)
         q = q->dead_letter_queue != NULL ? q->dead_letter_queue : q;
         add("sqs%s %s %s", some_key(), q->tasks[DO_MOVE].is_running ? "cancel" : "move", q->name);
         if (below(2) == 0)
-            add("to=%s", some_plain_queue());
+            add("to=%s", or_dedicated_dlq(some_plain_queue()));
         if (!compare_is_on())
             add("rate=%u", 1u << below(3) * 3);
         emit();
@@ -558,7 +560,8 @@ run_task(void)
         if (below(5) == 0)
             add("--count %u", 1 + below(draw.burst));
         if (below(4) != 0)
-            add("--to %s", chance(DEDICATED, 20) ? "s1" : some_destination(q->name));
+            add("--to %s",
+                chance(DEDICATED, 20) ? "s1" : or_dedicated_dlq(some_destination(q->name)));
     } else if (kind < 10 && draw.has[TOPICS]) {
         play_new_line("ctl replay start --subscription %s --topic %s --from start", q->name,
                       one_of("t1 t1 t2"));

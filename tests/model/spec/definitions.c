@@ -72,6 +72,7 @@ bool
 key_has_permission(const struct key *k, const struct object *o, unsigned permissions)
 {
     unsigned inherited = k != NULL && o->owner != NULL ? k->on[o->owner - model.objects] : 0;
+    inherited &= ~(unsigned)MAY_PUBLISH;
     return k == NULL ||
            (k->exists && ((k->on_all | k->on[o - model.objects] | inherited) & permissions));
 }

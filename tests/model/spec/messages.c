@@ -61,8 +61,7 @@ retention_end_of(const struct copy *c)
     const struct object *q = c->queue;
     if (c->state == DEAD)
         return c->since_ms + q->settings[DLQ_RETENTION];
-    return c->retention_from_ms +
-           (q->owner != NULL ? q->owner->settings[DLQ_RETENTION] : q->settings[RETENTION]);
+    return c->retention_from_ms + retention_of(q);
 }
 
 /* Returns the end of the message's wait or of its time to live, whichever is first. */

@@ -426,7 +426,7 @@ check_schedule(const struct schedule *s)
         if (s->skips && c->content.m == s->m && c->state != DEAD)
             return;
     REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q, false) || has_quotas() ||
-                q->settings[DELAY] >= q->settings[RETENTION] ||
+                q->settings[DELAY] >= retention_of(q) ||
                 model.now_ms < since_ms + s->every_ms + GRACE_MS,
             "Live", "the schedule %s does not run", s->name);
 }

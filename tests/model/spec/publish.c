@@ -194,8 +194,7 @@ must_forward(const struct copy *c)
         if ((queues & q->bit) &&
             ((q->settings[ON_OVERFLOW] != DROP_HEAD && size > q->settings[MAX_LENGTH_BYTES]) ||
              (c->queue->exchange->name[0] == '\0' &&
-              (q->settings[DELAY] >= q->settings[RETENTION] ||
-               size > q->settings[MAX_MESSAGE_BYTES]))))
+              (q->settings[DELAY] >= retention_of(q) || size > q->settings[MAX_MESSAGE_BYTES]))))
             return false;
     return queues != 0;
 }
@@ -547,13 +546,12 @@ may_be_rejected(const struct script_message *m, const struct object *target)
         model.has_shortage || model.has_memory_limit || (key != NULL && key->has_quota) ||
         m->size + ARCHIVED_EXTRA_BYTES > target->settings[MAX_MESSAGE_BYTES] ||
         delay_ms >= c.ttl_ms ||
-        (!script_is_topic(target->name) && delay_ms >= target->settings[RETENTION]))
+        (!script_is_topic(target->name) && delay_ms >= retention_of(target)))
         return true;
     EACH_COPY_KEY(name, &c)
     {
         const struct object *q = script_is_topic(target->name) ? NULL : object_named(name);
-        if (q != NULL &&
-            (!has_permission(q, MAY_PUBLISH) || q->settings[DELAY] >= q->settings[RETENTION]))
+        if (q != NULL && (!has_permission(q, MAY_PUBLISH) || q->settings[DELAY] >= retention_of(q)))
             return true;
     }
     if (target->name[0] == 't' && target->settings[ARCHIVE_MAX_BYTES] > 0)

@@ -321,6 +321,13 @@ extern struct model {
 /* Fails the run with the property and the message unless the condition holds. */
 #define REQUIRE(condition, ...) ((condition) ? (void)0 : fail_run(__VA_ARGS__))
 
+/* Returns the retention of q. That of NAME.dlq follows the dedicated queue NAME. */
+static inline uint64_t
+retention_of(const struct object *q)
+{
+    return q->owner != NULL ? q->owner->settings[DLQ_RETENTION] : q->settings[RETENTION];
+}
+
 /* Returns the queue to which a redrive returns the forwarded dead letter c, or NULL. */
 static inline struct object *
 origin_of_copy(const struct copy *c)
