@@ -46,6 +46,8 @@ struct entry {
 struct events {
     uint32_t delivered, chose_key, expired;
     uint32_t removed; /* A message has died, or has left without an ack. */
+    uint32_t paged_in;
+    uint32_t raced; /* See watch_death(). */
 };
 
 static struct transcript {
@@ -274,8 +276,8 @@ watch_expiry(const struct copy *c, const struct observation *o)
                        "retention competes with forwarding");
 }
 
-/* "Some operations become slower", so a consumer's failure can come before or after an expired
- * message has reached the head. The destination of both shows that order only in a later slot. */
+/* "Some operations become slower", so a page-in decides whether a consumer's failure comes before or
+ * after an expired message has reached the head. Their destination shows that only in a later slot. */
 static void
 watch_death(const struct object *q, const struct observation *o)
 {
@@ -285,7 +287,8 @@ watch_death(const struct object *q, const struct observation *o)
     if (q->exchange == NULL ||
         (!is_expiry && o->death != DIED_REJECTED && o->death != DIED_EXHAUSTED))
         return;
-    compare_end_if(o->at_ms < until_ms[!is_expiry], "a failure competes with an expiry");
+    if (o->at_ms < until_ms[!is_expiry])
+        events.raced |= q->bit;
     until_ms[is_expiry] = o->at_ms + RACE_MS;
 }
 
@@ -368,6 +371,10 @@ watch_queue(const struct object *q, const struct line *l)
     bool has_delivered = (events.delivered & q->bit) != 0;
     bool has_removed = (events.removed & q->bit) != 0, has_expired = (events.expired & q->bit) != 0;
     permit_if(has_delivered && (has_expired || (events.chose_key & q->bit) != 0));
+    if (observer_has_paged_in(q->name, slot_ms))
+        events.paged_in |= q->bit;
+    compare_end_if((events.raced & events.paged_in & q->bit) != 0,
+                   "a failure competes with an expiry");
     /* A publish can find the id of a job that is about to be removed. */
     permit_if(has_removed && line_has(l, "job"));
     /* A request removes messages in steps. A receive can end, and a delivery can occur, between them. */

@@ -4,6 +4,7 @@
  * not use those operations, so it only discards the recorded changes. The change of a durability-0
  * message has no log entry. It keeps its place among the others, because the cluster then commits
  * them before it sends any output. view.c checks that no change is missed. */
+#include "tests/model/world/observer.h"
 #include "broker/batch.h"
 #include "broker/clock.h"
 #include "broker/publish/successor.h"
@@ -345,6 +346,40 @@ check_paged_in(const struct listed *was, const struct message *m)
                  was->serial, m->queue->name);
 }
 
+/* The last page-in of each queue name. A queue's own counters do not survive a leader change. */
+struct page_in_time {
+    char queue[STORED_NAME_BYTES + 1];
+    uint64_t at_ms;
+};
+static struct bytes page_in_times;
+
+static struct page_in_time *
+find_page_in_time(const char *queue)
+{
+    EACH (struct page_in_time, t, &page_in_times)
+        if (strcmp(t->queue, queue) == 0)
+            return t;
+    return NULL;
+}
+
+static void
+note_page_in(const struct queue *q)
+{
+    struct page_in_time now = {.at_ms = world_now_ms()}, *last = find_page_in_time(q->name);
+    (void)snprintf(now.queue, sizeof now.queue, "%s", q->name);
+    if (last != NULL)
+        *last = now;
+    else
+        APPEND(&page_in_times, &now);
+}
+
+bool
+observer_has_paged_in(const char *queue, uint64_t since_ms)
+{
+    const struct page_in_time *last = find_page_in_time(queue);
+    return last != NULL && last->at_ms >= since_ms;
+}
+
 /* If a copy with the same id is resident, a page-in discards the message or gives it another id. */
 void
 __wrap_backlog_page_in(struct state *s,
@@ -358,6 +393,8 @@ __wrap_backlog_page_in(struct state *s,
     size_t next = 0;
     bytes_clear(&paged_in);
     __real_backlog_page_in(s, q, page, resident_cb, ctx);
+    if (is_leader(s))
+        note_page_in(q);
     while (is_leader(s) && stored_message_next(&rest, page->segment, &stored) == ST_OK) {
         const struct listed was = paged_out(q, page->segment, stored.number);
         const struct message *m = next < LENGTH(struct message *, &paged_in)

@@ -20,4 +20,7 @@ void observer_list(observer_list_cb *cb, void *ctx);
 /* Returns true if the queue exists, and its key-mode is not `none`. */
 bool observer_uses_keys(const char *queue);
 
+/* Returns true if a leader has paged in messages of the queue at since_ms or later. */
+bool observer_has_paged_in(const char *queue, uint64_t since_ms);
+
 #endif
