@@ -7,6 +7,9 @@
 /* An upper bound for what an archive stores with a message besides its body. */
 #define ARCHIVED_EXTRA_BYTES 1024
 
+/* By serial number, true if the message may have been published and has not reached any queue. */
+static bool is_awaited[SERIAL_MAX];
+
 /* --- Routing --- */
 
 /* Scripts use only the wildcard patterns "#" and "*". */
@@ -405,6 +408,7 @@ struct copy *
 take_obligation(struct object *q, const struct observation *o)
 {
     struct copy *c = take_owed(q, o);
+    is_awaited[o->serial] &= o->forwarding != 0;
     if (c == NULL)
         c = o->is_replayed ? take_replayed(q, o) : take_from_topic(q, o);
     EACH_IN (s, model.schedules) {
@@ -458,6 +462,13 @@ is_duplicate(const struct script_message *m, const struct object *target, const 
 }
 
 static void
+distribute_published(const struct script_message *m, struct object *target, bool is_certain)
+{
+    const struct content c = content_of(m, target);
+    distribute(target, &c, m->route, delay_of(m, target), is_certain);
+}
+
+static void
 publish_one(const struct script_message *m, struct object *target)
 {
     struct content c = content_of(m, target);
@@ -467,6 +478,7 @@ publish_one(const struct script_message *m, struct object *target)
     uint64_t until_ms = model.now_ms + target->settings[DEDUP_WINDOW];
     bool is_certain = m->result == PUBLISH_CONFIRMED && model.now_ms > id->at_most_ms &&
                       (m->original == NULL || m->original->result == PUBLISH_REJECTED);
+    is_awaited[m->serial] = false;
     if (m->result == PUBLISH_CONFIRMED)
         require_permission(target, MAY_PUBLISH);
     EACH_COPY_KEY(key, &c)
@@ -485,7 +497,16 @@ publish_one(const struct script_message *m, struct object *target)
     model.was_stored[m->serial] = is_certain && !c.is_volatile;
     *id = (struct dedup_id){is_certain && !may_be_purging(target) ? until_ms : 0,
                             until_ms + GRACE_MS, m->key};
-    distribute(target, &c, m->route, delay_of(m, target), is_certain);
+    is_awaited[m->serial] = true;
+    distribute_published(m, target, is_certain);
+}
+
+/* x-overflow=reject-publish does not tell a publisher without confirms. */
+static void
+excuse_silent_rejections(const struct line *l)
+{
+    for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
+        c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
 }
 
 void
@@ -494,44 +515,43 @@ publish_begin(const struct line *l)
     unsigned first = (unsigned)line_number(l, "first", 0);
     for (unsigned i = 0; i < line_number(l, "count", 1); i++)
         publish_one(script_message(first + i), object_named(l->words[1]));
-    /* x-overflow=reject-publish does not tell a publisher without confirms. */
-    for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
-        c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
+    excuse_silent_rejections(l);
 }
 
-/* Returns the queues that the current line reaches, if it publishes to an exchange. */
-static uint32_t
-line_destinations(void)
+/* Takes back the obligations of a message. Returns true if one of them was not optional. */
+static bool
+withdraw(const struct script_message *m)
 {
-    if (!line_is(model.line, "publish") || model.line->words[1][0] != 'x')
-        return 0;
-    const struct object *target = object_named(model.line->words[1]);
-    const struct script_message *m = script_message((unsigned)line_number(model.line, "first", 0));
-    const struct content c = content_of(m, target);
-    uint32_t visited = 0;
-    return destinations(target, &c, m->route, &visited);
+    bool was_certain = false;
+    for (struct copy **at = &model.owed; *at != NULL;) {
+        if ((*at)->content.m == m && !(*at)->content.forwarding) {
+            was_certain |= !(*at)->is_optional;
+            *at = (*at)->next;
+        } else {
+            at = &(*at)->next;
+        }
+    }
+    return was_certain;
 }
 
-/* A message that has not reached a deleted queue may go to an alternate exchange instead. */
+/* A deletion changes the route of the messages that an exchange has not accepted yet. They may now go
+ * to an alternate exchange. A message that had no certain destination may have been accepted before. */
 void
 publish_see_deletion(struct object *q)
 {
-    uint32_t before = line_destinations();
+    static bool is_certain[SERIAL_MAX];
+    const struct line *l = model.line;
+    bool is_routed = line_is(l, "publish") && l->words[1][0] == 'x';
+    unsigned first = is_routed ? (unsigned)line_number(l, "first", 0) : 0;
+    unsigned end = is_routed ? first + (unsigned)line_number(l, "count", 1) : 0;
+    for (unsigned i = first; i < end; i++)
+        is_certain[i] = is_awaited[i] && withdraw(script_message(i));
     definitions_see_deletion(q);
-    uint32_t added = line_destinations() & ~before;
-    for (unsigned i = 0; added != 0 && i < line_number(model.line, "count", 1); i++) {
-        uint64_t serial = line_number(model.line, "first", 0) + i;
-        const struct copy *c = model.owed;
-        while (c != NULL &&
-               (c->content.m->serial != serial || c->queue->exists || c->content.forwarding))
-            c = c->next;
-        for (uint32_t set = added; c != NULL && set != 0; set &= set - 1) {
-            struct copy *other = owe(&model.objects[__builtin_ctz(set)], &c->content, COPIED);
-            other->delay_ms = c->delay_ms;
-            other->other_delay_ms = c->other_delay_ms;
-            other->is_optional = true;
-        }
-    }
+    for (unsigned i = first; i < end; i++)
+        if (is_awaited[i])
+            distribute_published(script_message(i), object_named(l->words[1]), is_certain[i]);
+    if (is_routed)
+        excuse_silent_rejections(l);
 }
 
 static bool
