@@ -250,6 +250,78 @@ START_TEST(a_commit_has_no_effect_after_an_ack_timeout)
 }
 END_TEST
 
+/* Gets a message in a transaction that also publishes to the new queue "other". */
+static void
+begin_transaction(void)
+{
+    set_setting(SETTING_ACK_TIMEOUT_SECS, 1);
+    SEND(r, 1, QUEUE_DECLARE, .queue = LITERAL("other"), .no_wait = true);
+    SEND(r, 1, TX_SELECT);
+    SEND(r, 1, BASIC_GET, DEMO);
+    EXPECT("1:tx.select-ok 1:basic.get-ok(1) 'a'");
+    rig091_publish(r, 1, "", "other", "c");
+}
+
+/* Lets the commit wait for memory until the delivery has timed out. Only rig_wait() makes the
+ * connection retry it. */
+static void
+commit_until_timeout(void)
+{
+    broker_set_memory(r->world.b, false);
+    SEND(r, 1, TX_COMMIT);
+    EXPECT("0:connection.blocked");
+    world_tick(&r->world, 2000);
+    EXPECT("");
+    ck_assert_uint_eq(world_queue(&r->world)->counts.in_flight, 0);
+}
+
+static struct queue *
+queue_named(const char *name)
+{
+    return state_queue_by_name(r->world.b->state, slice_from_text(name));
+}
+
+/* The timeout in "demo" closes the channel, and the commit acknowledges a message of "input". */
+START_TEST(a_closing_channel_skips_a_deleted_message_but_not_a_dead_letter)
+{
+    uint64_t batch;
+    SEND(r, 2, QUEUE_DECLARE, .queue = LITERAL("input"), .no_wait = true);
+    rig091_publish(r, 2, "", "input", "d");
+    EXPECT("");
+    begin_transaction();
+    SEND(r, 1, BASIC_GET, .queue = LITERAL("input"));
+    EXPECT("1:basic.get-ok(2) 'd'");
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 2);
+    commit_until_timeout();
+    const struct queue *input = queue_named("input");
+    struct message *m = CONTAINER_OF(tree_first(&input->messages), struct message, in_ids);
+    (void)admin_revoke(r->world.b, leader_queue_of(input), m, _i ? REMOVED_MOVED : REMOVED_DELETED);
+    ck_assert_int_eq(broker_delete_queue(r->world.b, LITERAL("input"), &batch), ST_OK);
+    EXPECT("");
+    broker_set_memory(r->world.b, true);
+    rig_wait(r, 1000);
+    ck_assert_int_eq(strstr(rig091_output(r), "1:tx.commit-ok") != NULL, !_i);
+    ck_assert_uint_eq(queue_named("other")->counts.messages, !_i);
+}
+END_TEST
+
+START_TEST(a_partial_commit_after_an_ack_timeout_names_its_method)
+{
+    const struct slice end_of_close = LITERAL("\0\132\0\24\316"); /* tx.commit */
+    begin_transaction();
+    set_setting(SETTING_MAX_MESSAGES, 2);
+    rig091_publish(r, 1, "", "demo", "d");
+    commit_until_timeout();
+    broker_set_memory(r->world.b, true);
+    rig_wait(r, 1000);
+    rig_run(r);
+    ck_assert_ptr_nonnull(
+        memmem(r->received.data, r->received.size, end_of_close.data, end_of_close.size));
+    EXPECT("0:connection.unblocked 1:channel.close(406)");
+    ck_assert_uint_eq(queue_named("other")->counts.messages, 1);
+}
+END_TEST
+
 START_TEST(an_ack_takes_effect_only_if_the_publishes_before_it_succeed)
 {
     static const char *const outputs[] = {"", "1:channel.close(404)", "0:connection.close(506)"};
@@ -476,6 +548,8 @@ suite_consumers(void)
     tcase_add_test(tc, delete_ok_precedes_the_cancel_of_the_channels_own_consumer);
     tcase_add_test(tc, a_commit_succeeds_after_the_queue_is_deleted);
     tcase_add_test(tc, a_commit_has_no_effect_after_an_ack_timeout);
+    tcase_add_loop_test(tc, a_closing_channel_skips_a_deleted_message_but_not_a_dead_letter, 0, 2);
+    tcase_add_test(tc, a_partial_commit_after_an_ack_timeout_names_its_method);
     tcase_add_loop_test(tc, an_ack_timeout_closes_the_channel_and_requeues_its_messages, 0, 2);
     tcase_add_loop_test(tc, an_ack_takes_effect_only_if_the_publishes_before_it_succeed, 0, 3);
     tcase_add_test(tc, an_ack_makes_space_for_the_publish_after_it);
