@@ -536,6 +536,14 @@ rejection_text(unsigned code)
                : failure_text(code);
 }
 
+/* Discards the error with which the channel is about to close. The caller must report another. */
+static void
+discard_error(struct amqp091_channel *ch)
+{
+    ch->has_failed = false;
+    bytes_clear(&ch->close_frame);
+}
+
 /* Reports a final rejection. It is silent only if the queue's x-overflow has asked for it. */
 static void
 reject(const struct publish *p, unsigned code)
@@ -547,10 +555,8 @@ reject(const struct publish *p, unsigned code)
         code == FAILURE_TOPIC_INTERNAL || code == FAILURE_BODY_SIZE || code == FAILURE_MOVING) {
         ch->method_id = AMQP091_BASIC_PUBLISH;
         /* The error replaces that of a later method, which has failed without a request. */
-        if (!ch->drops_publishes) {
-            ch->has_failed = false;
-            bytes_clear(&ch->close_frame);
-        }
+        if (!ch->drops_publishes)
+            discard_error(ch);
         ch->drops_publishes = true;
         refuse(ch, code, d);
     } else if (p->tag != 0) {
@@ -640,10 +646,9 @@ on_commit_result(struct publish *commit, const struct request *r)
         const struct transaction_send *send = &r->transaction->sends[i++];
         if (is_complete && send->result == SEND_OVERFLOWED) {
             /* An earlier error, such as an ack timeout, would hide that the rest has taken effect. */
-            is_complete = false;
-            ch->has_failed = false;
+            discard_error(ch);
             ch->method_id = AMQP091_TX_COMMIT;
-            bytes_fini(&ch->close_frame);
+            is_complete = false;
         }
         if (code != 0 && r->reply.number == i)
             refuse(ch, code, p->destination);
