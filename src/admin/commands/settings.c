@@ -75,6 +75,18 @@ command_default_settings(const struct command *command,
 /* --- reading --- */
 
 bool
+command_admit_dedicated_dlq(struct command *command, const char *name)
+{
+    if (broker_dedicated_dlq_allows(name, slice_from_text(command->args[0])))
+        return true;
+    command_refuse(
+        command, FAILURE_REDRIVE_DENIED,
+        "dead-letter-queue: '%.256s' belongs to a subscription; choose another queue for '%s'",
+        name, command->args[0]);
+    return false;
+}
+
+bool
 command_read_target(struct command *command, const char *name, uint64_t *ret_number)
 {
     const struct queue *q = command_lookup(command, name);
@@ -96,14 +108,14 @@ command_read_target(struct command *command, const char *name, uint64_t *ret_num
                        "dead-letter-queue: '%s' is a topic, but a queue is required", name);
         return false;
     }
+    if (q != NULL && command_kind_of(command, q) == KIND_DLQ &&
+        !command_admit_dedicated_dlq(command, q->name))
+        return false;
     if (q != NULL && !broker_allows_dead_letters(q, slice_from_text(command->args[0]))) {
         command_refuse(command, FAILURE_REDRIVE_DENIED,
-                       queue_of_dlq(command_state(command), q) != NULL
-                           ? "dead-letter-queue: '%s' belongs to a subscription; choose another "
-                             "queue for '%s'"
-                           : "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
-                             "the source queue '%s'; change that attribute with the SQS action "
-                             "SetQueueAttributes",
+                       "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
+                       "the source queue '%s'; change that attribute with the SQS action "
+                       "SetQueueAttributes",
                        name, command->args[0]);
         return false;
     }

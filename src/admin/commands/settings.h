@@ -43,6 +43,9 @@ bool command_read_settings(struct command *command,
                            enum queue_kind kind,
                            enum settings_use use,
                            struct record_settings_set *ret_set) MUST_USE;
+/* Checks that the queue args[0] may have the dead-letter-queue `name`, which is the NAME.dlq of an
+ * existing or planned dedicated queue. On failure, works like command_read_target(). */
+bool command_admit_dedicated_dlq(struct command *command, const char *name) MUST_USE;
 /* Resolves the value of dead-letter-queue to a queue number, or to 0 if name is empty.
  * args[0] names the queue being configured. On failure, sends an error reply, frees the
  * command and returns false. */

@@ -207,10 +207,18 @@ broker_metadata_differs(const struct queue *q,
 }
 
 bool
+broker_dedicated_dlq_allows(const char *dlq, struct slice source)
+{
+    const struct slice name = slice_from_text(dlq);
+    return name.size > source.size && slice_equal(slice_of(dlq, source.size), source) &&
+           slice_equal_text(slice_after(name, source.size), SUBSCRIPTION_DLQ_SUFFIX);
+}
+
+bool
 broker_allows_dead_letters(const struct queue *target, struct slice source)
 {
-    const struct queue *owner = queue_of_dlq(target->state, target);
-    if (owner != NULL && !slice_equal_text(source, owner->name))
+    if (queue_of_dlq(target->state, target) != NULL &&
+        !broker_dedicated_dlq_allows(target->name, source))
         return false;
     return policy_allows_source(
         metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW), source);

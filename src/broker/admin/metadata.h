@@ -59,8 +59,12 @@ bool broker_metadata_differs(const struct queue *q,
                              struct slice changes,
                              struct metadata_entry *ret_entry);
 
+/* Returns true if the queue named `source` may use `dlq` as its dead-letter queue. That is the
+ * NAME.dlq of a dedicated queue, which need not exist yet, and it serves only NAME. */
+bool broker_dedicated_dlq_allows(const char *dlq, struct slice source);
+
 /* Returns true if the queue named `source` may make `target` its dead-letter queue. The
- * RedriveAllowPolicy of `target` can forbid that, and NAME.dlq serves only its dedicated queue. */
+ * RedriveAllowPolicy of `target` can forbid that, and so can broker_dedicated_dlq_allows(). */
 bool broker_allows_dead_letters(const struct queue *target, struct slice source);
 
 #endif

@@ -296,13 +296,10 @@ read_target(struct item *item, const struct queue *old, const char *name, uint64
         return item_fail(item, EXIT_USAGE,
                          "'%.256s' is a topic or the queue itself, but another queue is required",
                          name);
-    size_t size = strlen(item->name);
-    bool is_own =
-        strncmp(name, item->name, size) == 0 && strcmp(name + size, SUBSCRIPTION_DLQ_SUFFIX) == 0;
     /* holdfastctl passes null for the dead-letter queue of a dedicated queue. */
-    if (json_tree_get(item->planned, name)->type == JSON_NULL && !is_own)
-        return item_fail(item, EXIT_USAGE,
-                         "'%.256s' belongs to a subscription, but another queue is required", name);
+    if (json_tree_get(item->planned, name)->type == JSON_NULL &&
+        !command_admit_dedicated_dlq(item->command, name))
+        return false;
     return caller_require(item->command, ACCESS_PUBLISH, name);
 }
 
