@@ -420,14 +420,13 @@ admit_message(struct leader_queue *lq, const struct publish_fields *publish, uin
 /* Counts a send that has just passed admission_check() as stored. For a topic, that check
  * has left the results of the filters in lq->matches or in the latest route. */
 static void
-admit_send(const struct commit *x, struct leader_queue *lq, const struct publish_fields *publish)
+admit_send(struct broker *b, struct leader_queue *lq, const struct publish_fields *publish)
 {
-    struct broker *b = x->b;
     const struct topic *t = lq->queue->topic;
     uint64_t cost_bytes = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     struct memory_charge charge = publish_charge(publish);
     if (t != NULL)
-        charge = fanout_charge(b, lq, x->tenant, publish, charge);
+        charge = fanout_charge(b, lq, publish, charge);
     b->memory.pending.resident_bytes += charge.resident_bytes;
     b->memory.pending.stored_bytes += charge.stored_bytes;
     b->memory.pending.dedup_bytes += charge.dedup_bytes;
@@ -451,12 +450,11 @@ admit_send(const struct commit *x, struct leader_queue *lq, const struct publish
 }
 
 static void
-admit_names(const struct commit *x, const struct publish_fields *publish)
+admit_names(struct broker *b, const struct publish_fields *publish)
 {
-    const struct broker *b = x->b;
     for (uint32_t i = 0; i < route_latest(b)->count; i++)
         if (route_queue(b, i) != NULL)
-            admit_send(x, leader_queue_of(route_queue(b, i)), publish);
+            admit_send(b, leader_queue_of(route_queue(b, i)), publish);
 }
 
 /* Reverses all calls of admit_send(). */
@@ -590,9 +588,9 @@ check_capacity(struct commit *x)
         if (code != 0)
             (void)fail_send(x, i, code);
         else if (is_by_names)
-            admit_names(x, publish);
+            admit_names(x->b, publish);
         else if (is_exchange || x->t->sends[i].result == SEND_STORED)
-            admit_send(x, lq, publish);
+            admit_send(x->b, lq, publish);
     }
     clear_admitted(x);
     return code;

@@ -27,8 +27,7 @@ storage_quota_left_to_deliver(const struct broker *b, const struct tenant *t)
     /* Another tenant may have published a message that is larger than this tenant's quota. */
     uint64_t max_bytes = limit + max_u64(limit / 4, LIMIT_ENTRY_BYTES);
     const struct account *a = account_of(b, t);
-    return excess_u64(max_bytes, account_stored_bytes(a) - account_unsharing_bytes(a) -
-                                     a->bytes[ACCOUNT_ARCHIVE]);
+    return excess_u64(max_bytes, account_memory_bytes(a) + a->bytes[ACCOUNT_BACKLOG]);
 }
 
 bool
@@ -42,23 +41,14 @@ storage_quota_is_within(const struct broker *b,
     return (limit > QUOTA_MAX || bytes <= limit) && disk_space_is_within_share(b, q, bytes);
 }
 
-bool
-storage_quota_allows_disk(const struct broker *b,
-                          const struct tenant *t,
-                          const struct queue *q,
-                          uint64_t cost_bytes)
-{
-    return quota_limit(&t->quotas, QUOTA_STORED_BYTES) == QUOTA_UNLIMITED ||
-           disk_space_allows_account(b, q, account_of(b, t), cost_bytes);
-}
-
 unsigned
 storage_quota_check_disk(const struct broker *b,
                          struct tenant *t,
                          const struct queue *q,
                          uint64_t cost_bytes)
 {
-    if (storage_quota_allows_disk(b, t, q, cost_bytes))
+    if (quota_limit(&t->quotas, QUOTA_STORED_BYTES) == QUOTA_UNLIMITED ||
+        disk_space_allows_account(b, q, account_of(b, t), cost_bytes))
         return 0;
     if (t->key != NULL && !b->is_full)
         (void)quota_reject(t, QUOTA_STORED_BYTES, 1);

@@ -31,14 +31,8 @@ bool storage_quota_is_within(const struct broker *b,
                              const struct queue *q,
                              unsigned percent);
 
-/* Returns true if the tenant's share of the disk has space for durable messages of cost_bytes in q. */
-bool storage_quota_allows_disk(const struct broker *b,
-                               const struct tenant *t,
-                               const struct queue *q,
-                               uint64_t cost_bytes);
-
-/* Returns 0 if storage_quota_allows_disk(). Otherwise counts the rejection for the tenant and
- * returns FAILURE_NO_DISK_SPACE. */
+/* Returns 0 if the tenant's share of the disk has space for durable messages of cost_bytes in q.
+ * Otherwise counts the rejection for the tenant and returns FAILURE_NO_DISK_SPACE. */
 unsigned storage_quota_check_disk(const struct broker *b,
                                   struct tenant *t,
                                   const struct queue *q,

@@ -245,9 +245,6 @@ admitted_bytes(const struct broker *b, const struct subscription *sub, bool is_c
           b->state->backlog_bytes < disk_space_free_bytes(b, q) && is_starved(b, sub)))
         bytes = min_u64(
             bytes, excess_u64(subscription_share_bytes(b, sub, t), subscription_backlog_bytes(q)));
-    /* A subscriber that has fallen behind at its owner's share of the disk must stay there. */
-    if (subscription_payer(sub) != NULL && !storage_quota_allows_disk(b, t, q, 0))
-        bytes = 0;
     /* A delay queue has no consumers, but passes its messages on to those of other queues. */
     if (!leader_queue_has_consumers(b, leader_queue_read(q)) && !queue_forwards(q))
         return bytes;

@@ -273,28 +273,14 @@ receiver_at(const struct broker *b, const struct leader_queue *lq, uint32_t i)
                : NULL;
 }
 
-/* Returns the tenant that is charged for the subscription's copy, or NULL if that is the publisher. */
-static inline struct tenant *
-other_payer(const struct subscription *sub, const struct tenant *publisher)
-{
-    struct tenant *payer = subscription_payer(sub);
-    return payer != NULL && payer->account != publisher->account ? payer : NULL;
-}
-
-/* Returns true if the publisher needs space on disk for the copy at one of these places.
+/* Returns true if the publish needs space on disk for the copy at one of these places.
  * leave_full_ones_behind() omits the other copies if they do not fit. */
 static inline bool
-needs_copy(const struct broker *b,
-           const struct leader_queue *lq,
-           const struct tenant *publisher,
-           uint32_t i)
+needs_copy(const struct broker *b, const struct leader_queue *lq, uint32_t i)
 {
-    if (receiver_at(b, lq, i) == NULL)
-        return false;
-    if (topic_is_exchange(lq->queue))
-        return true;
-    const struct subscription *sub = lq->queue->topic->readers[i];
-    return !subscription_prefers_archive(sub) && other_payer(sub, publisher) == NULL;
+    return receiver_at(b, lq, i) != NULL &&
+           (topic_is_exchange(lq->queue) ||
+            !subscription_prefers_archive(lq->queue->topic->readers[i]));
 }
 
 /* The copies share their memory, but each needs its full size on disk if its queue pages it out.
@@ -302,7 +288,6 @@ needs_copy(const struct broker *b,
 struct memory_charge
 fanout_charge(const struct broker *b,
               const struct leader_queue *lq,
-              const struct tenant *publisher,
               const struct publish_fields *publish,
               struct memory_charge charge)
 {
@@ -310,7 +295,7 @@ fanout_charge(const struct broker *b,
     uint64_t needed = 0;
     for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++) {
         copies += receiver_at(b, lq, i) != NULL;
-        needed += needs_copy(b, lq, publisher, i);
+        needed += needs_copy(b, lq, i);
     }
     charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
                              STORED_NAME_BYTES + ARCHIVE_SEGMENT_COST_BYTES;
@@ -327,13 +312,13 @@ check_copies(const struct broker *b,
              const struct admission *how)
 {
     const struct memory_charge one = publish_charge(publish);
-    struct memory_charge all = fanout_charge(b, lq, how->tenant, publish, one);
+    struct memory_charge all = fanout_charge(b, lq, publish, one);
     unsigned code = admission_check_memory(b, how, all);
     if (code != 0 || how->mode == ADMIT_PROGRESS || all.stored_bytes == one.stored_bytes)
         return code;
     /* All backlogs are on the same disk, so any queue stands for them. */
     for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++)
-        if (needs_copy(b, lq, how->tenant, i))
+        if (needs_copy(b, lq, i))
             return storage_quota_check_disk(b, how->tenant, receiver_at(b, lq, i),
                                             b->memory.pending.stored_bytes + all.stored_bytes);
     return 0;
@@ -391,29 +376,7 @@ leave_behind(struct broker *b, const struct subscription *sub)
     subscription_move(b, sub, &position, false);
 }
 
-/* Returns true if the owner of q has space for another copy of size_bytes, and reserves it. */
-static bool
-reserve_copy(const struct broker *b, const struct queue *q, uint64_t size_bytes)
-{
-    struct tenant *owner = q->tenant;
-    uint64_t bytes = owner->fanout_bytes + size_bytes;
-    if (bytes > storage_quota_left(b, owner) || !storage_quota_allows_disk(b, owner, q, bytes) ||
-        memory_available(b, MEMORY_STORE, owner->account, NULL) == 0)
-        return false;
-    owner->fanout_bytes = bytes;
-    return true;
-}
-
-/* Reverses all calls of reserve_copy() for the topic's subscriptions. */
-static void
-clear_reserved(const struct topic *t)
-{
-    for (uint32_t i = 0; i < t->reader_count; i++)
-        if (subscription_payer(t->readers[i]) != NULL)
-            subscription_payer(t->readers[i])->fanout_bytes = 0;
-}
-
-/* Returns true if the tenant that pays for the subscription's copy of size_bytes has space for it.
+/* Returns true if the subscription may have another copy of size_bytes at the publisher's expense.
  * *share_bytes is 0 at first, and caches the share for the topic's other subscriptions. */
 static bool
 copy_fits(const struct broker *b,
@@ -422,8 +385,6 @@ copy_fits(const struct broker *b,
           uint64_t size_bytes,
           uint64_t *share_bytes)
 {
-    if (other_payer(sub, publisher) != NULL)
-        return reserve_copy(b, sub->queue, size_bytes);
     if (!subscription_prefers_archive(sub))
         return true;
     if (*share_bytes == 0)
@@ -456,18 +417,15 @@ leave_full_ones_behind(struct broker *b,
         /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
         if (sub->queue == NULL || !can_catch_up(sub) ||
             (subscription_admit(b, sub, ADMIT_PUBLISH, fields->body_size) == 0 &&
-             !is_out_of_pace(b, sub) &&
+             !is_out_of_pace(b, sub) && copy_fits(b, sub, publisher, copy_bytes, &share_bytes) &&
              !position_ends_before(&sub->fields.position, fields->received_ms) &&
-             (has_spare || subscription_is_short(b, sub)) &&
-             copy_fits(b, sub, publisher, copy_bytes, &share_bytes))) {
+             (has_spare || subscription_is_short(b, sub)))) {
             const struct queue *q = subscription_destination(b->state, sub);
             order = q != NULL && q->next_order > order ? q->next_order : order;
             continue;
         }
         leave_behind(b, sub);
     }
-    if (b->state->subscriber_count > 0)
-        clear_reserved(t);
     return order;
 }
 

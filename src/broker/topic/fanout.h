@@ -33,7 +33,6 @@ struct admission_result fanout_check(const struct broker *b,
  * of publish_charge(). fanout_check() must just have evaluated the filters for the message. */
 struct memory_charge fanout_charge(const struct broker *b,
                                    const struct leader_queue *lq,
-                                   const struct tenant *publisher,
                                    const struct publish_fields *publish,
                                    struct memory_charge charge);
 /* Returns whether a subscription of the ordinary topic that is behind will select the message. */

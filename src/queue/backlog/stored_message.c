@@ -173,8 +173,7 @@ stored_message_is_intact(const struct stored_message *stored)
 struct message *
 stored_message_load(struct state *s, struct queue *q, const struct stored_message *stored)
 {
-    const struct record_publish parts = {.fields.account = stored->message.fields.account,
-                                         .body = stored->body,
+    const struct record_publish parts = {.body = stored->body,
                                          .key = stored->key,
                                          .attributes = stored->attributes,
                                          .job = stored->job,

@@ -78,8 +78,7 @@ position_is_valid(const struct queue *q,
 static enum status
 load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
 {
-    const struct record_publish parts = {.fields.account = m->fields.account,
-                                         .body = in->body_and_key,
+    const struct record_publish parts = {.body = in->body_and_key,
                                          .attributes = in->attributes,
                                          .job = in->job,
                                          .envelope = in->envelope};

@@ -2,8 +2,8 @@
  * counters of one tenant.
  *
  * Every message, deduplication id and producer carries the id of its publisher's account, and keeps
- * it wherever it is copied or moved. A copy that a subscription reads from an archive, or that has a
- * subscription_payer(), belongs to the tenant of its queue instead. Every segment of a backlog or
+ * it wherever it is copied or moved. The exception is a message that a subscription reads from an
+ * archive, which belongs to the tenant of the subscription's queue. Every segment of a backlog or
  * archive has a table with the bytes that each account has appended to it. The accounts are the
  * sums of those objects, so they need no log records of their own and are exact after a restart or
  * failover.
@@ -33,9 +33,9 @@ enum account_counter {
     /* Resident messages with their attributes and history, except for the shared data of topic
      * messages. */
     ACCOUNT_MESSAGES,
-    ACCOUNT_SHARED, /* The data that the copies of a topic message share (queue/topic/shared.h). */
-    /* The same data, but counted once for each copy that is in memory, in the account of that copy.
-     * Copies do not share their data on disk. */
+    ACCOUNT_SHARED, /* The data that the copies of a topic message share, counted once. */
+    /* The data in ACCOUNT_SHARED, but counted once for each copy that is in memory. Copies do not
+     * share their data on disk. */
     ACCOUNT_COPIES,
     ACCOUNT_DEDUPS,    /* The deduplication ids, and the job ids of paged-out messages. */
     ACCOUNT_PRODUCERS, /* The producers, without their in-flight windows. */
@@ -168,12 +168,12 @@ account_unsharing_bytes(const struct account *a)
 }
 
 /* Returns everything that the account has in memory, in backlogs and in archives. Each copy of a
- * topic message counts in full, and the data that only other accounts' copies use does not count. */
+ * topic message that can be paged out counts in full. */
 static inline uint64_t
 account_stored_bytes(const struct account *a)
 {
-    return account_memory_bytes(a) - a->bytes[ACCOUNT_SHARED] + a->bytes[ACCOUNT_COPIES] +
-           a->bytes[ACCOUNT_BACKLOG] + a->bytes[ACCOUNT_ARCHIVE];
+    return account_memory_bytes(a) + account_unsharing_bytes(a) + a->bytes[ACCOUNT_BACKLOG] +
+           a->bytes[ACCOUNT_ARCHIVE];
 }
 
 /* Returns the account that has the most bytes in the table, or 0 if the table is empty. */

@@ -76,9 +76,6 @@ struct tenant {
      * messages. */
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
-    /* Leader only. The copies of the current publish that broker/topic/fanout.c has admitted for
-     * the tenant's JMS subscribers, and that its account does not count yet. Otherwise 0. */
-    uint64_t fanout_bytes;
     struct run_queue timers;
     struct run_queue searches;            /* The timers of selectors and browsers. */
     struct tenant_rejections *rejections; /* NULL until the first rejection. */

@@ -2,9 +2,7 @@
  * src/queue.
  *
  * Each queue counts the blob's full size against its own memory limit. The node's total
- * counts the blob once, and a snapshot stores it once. The copies may belong to different accounts.
- * The blob's memory counts for the account that has allocated it, which is the publisher's, or that
- * of the first copy in a loaded snapshot. account_stored_bytes() does not count it.
+ * counts the blob once, and a snapshot stores it once.
  *
  * The bookkeeping (struct shared_body) is stored in the blob's allocation after its
  * blob->size bytes of data, and only the core thread accesses it. Every topic message
@@ -28,7 +26,6 @@ struct shared_body {
      * repeating the data. */
     uint64_t snapshot_queue;
     struct uuid snapshot_id;
-    uint64_t account; /* The account that has the blob in ACCOUNT_SHARED. */
 };
 
 static inline size_t
@@ -46,8 +43,8 @@ share_of(const struct message *m)
                                         : (void *)(m->body->data + share_offset(m->body->size));
 }
 
-/* Allocates a message blob with the body, key, attributes, job id, envelope and account of p. If
- * memory is exhausted, returns NULL when may_fail is true and aborts otherwise. */
+/* Allocates a message blob with the body, key, attributes, job id and envelope of p. If memory
+ * is exhausted, returns NULL when may_fail is true and aborts otherwise. */
 static inline struct blob *
 message_blob_new(const struct record_publish *p, bool may_fail)
 {
@@ -64,11 +61,8 @@ message_blob_new(const struct record_publish *p, bool may_fail)
     for (int i = 0; i < 4; end += parts[i++].size)
         if (parts[i].size > 0)
             memcpy(end, parts[i].data, parts[i].size);
-    if (capacity > size) {
-        struct shared_body *share = (void *)(blob->data + share_offset(size));
+    if (capacity > size)
         memset(end, 0, capacity - size);
-        share->account = p->fields.account;
-    }
     blob->size = (uint32_t)size;
     return blob;
 }
@@ -81,7 +75,7 @@ message_hold_blob(struct state *s, struct message *m, struct blob *blob)
     m->body = blob;
     if (m->fields.envelope_size > 0 && share_of(m)->message_count++ == 0) {
         s->shared_bytes += blob->size;
-        account_add(&s->accounts, share_of(m)->account, ACCOUNT_SHARED, blob->size);
+        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED, blob->size);
     }
 }
 
@@ -90,7 +84,7 @@ message_drop_blob(struct state *s, struct message *m)
 {
     if (m->fields.envelope_size > 0 && m->body != NULL && --share_of(m)->message_count == 0) {
         s->shared_bytes -= m->body->size;
-        account_add(&s->accounts, share_of(m)->account, ACCOUNT_SHARED, -(uint64_t)m->body->size);
+        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED, -(uint64_t)m->body->size);
     }
     blob_put(m->body);
     m->body = NULL;

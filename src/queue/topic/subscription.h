@@ -179,17 +179,6 @@ subscription_is_no_local(const struct subscription *sub)
     return sub->fields.options.notes.size == NO_LOCAL_BYTES && sub->is_subscriber;
 }
 
-/* Returns the tenant that is charged for the subscription's copy of a publish, or NULL if the
- * publisher is. A JMS subscriber needs only the consume permission, so its owner pays. A temporary
- * topic has no spool for an owner without space, so it charges the publisher like a temporary queue. */
-static inline struct tenant *
-subscription_payer(const struct subscription *sub)
-{
-    return sub->is_subscriber && sub->queue != NULL && sub->topic->purpose == PURPOSE_ORDINARY
-               ? sub->queue->tenant
-               : NULL;
-}
-
 /* Writes the notes of a no-local subscription of this container, and returns them. */
 struct slice subscription_no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BYTES]);
 /* Returns true if the no-local filter excludes the messages of `container`, which may be NULL. */

@@ -192,8 +192,6 @@ subscriptions_deliver(struct state *s,
             add_origin(&copy, topic, envelope);
         blob = blob == NULL ? message_blob_new(&copy, false) : blob_get(blob);
         prepare_copy(&copy, publish, sub, q);
-        const struct tenant *payer = subscription_payer(sub);
-        copy.fields.account = payer != NULL ? payer->account : publish->fields.account;
         /* Subscriptions whose own queues are missing may all send their copies to
          * the same fallback queue. Each copy then needs a distinct position in that
          * queue's delivery order. */

@@ -116,23 +116,6 @@ quotas_check(void)
     }
 }
 
-/* A key that may only consume can create a JMS subscriber, so no other key may pay for its queue. */
-static void
-check_subscriber_charges(void)
-{
-    struct bytes all = {0};
-    EACH_QUEUE (q, world->leader) {
-        bytes_clear(&all);
-        if (name_is_subscriber(slice_from_text(q->name)))
-            list_queue(q, &all);
-        EACH (struct listed, m, &all)
-            if (m->account != q->tenant->account)
-                fail_run("Bounded", "a subscriber stores message %u at another tenant's expense",
-                         m->serial);
-    }
-    bytes_fini(&all);
-}
-
 /* --- Invariants --- */
 
 void
@@ -157,7 +140,6 @@ world_check(void)
         fail_run("Invariant", "the follower differs from the leader");
     view_check();
     quotas_check();
-    check_subscriber_charges();
 }
 
 /* --- The end --- */

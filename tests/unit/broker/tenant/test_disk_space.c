@@ -1,6 +1,5 @@
 /* Tests how the broker divides the disk among topics and queues. The topic "news" is quiet, and
  * its subscription "demo" is paused. */
-#include "broker/admin/admin.h"
 #include "broker/client/link.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
@@ -292,127 +291,6 @@ START_TEST(the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation)
 }
 END_TEST
 
-enum { SUBSCRIBERS = 10 };
-
-/* Creates the topic "busy" with SUBSCRIBERS idle JMS subscribers of the key `owner`. */
-static const struct topic *
-create_subscribers(const char *owner, bool has_archive)
-{
-    char name[96];
-    bytes_clear(&n.w.archive); /* The fixture can serve the archive of only one topic. */
-    create_topic("busy", false);
-    if (!has_archive)
-        news_set(&n, "busy", SETTING_ARCHIVE_MAX_BYTES, 0);
-    const struct queue *topic = news_queue(&n, "busy");
-    const struct subscription_options options = {.form = FORM_NATIVE};
-    tenant_act_as(&n.w, owner);
-    for (int i = 0; i < SUBSCRIBERS; i++) {
-        (void)snprintf(name, sizeof name, DURABLE_PREFIX "app%d", i);
-        ck_assert_uint_eq(link_create(n.w.b, slice_from_text(name), 0, topic, slice_of(NULL, 0)),
-                          0);
-        ck_assert_uint_eq(topics_bind_as_owner(n.w.b, topic, slice_from_text(name), &options, 0),
-                          0);
-    }
-    tenant_act_as(&n.w, NULL);
-    return topic->topic;
-}
-
-static void
-send_as_writer(int count)
-{
-    for (int i = 0; i < count; i++) {
-        ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "busy", BODY_BYTES, NULL), 0);
-        news_advance(&n, 1);
-    }
-}
-
-static uint64_t
-stored_by(const char *id)
-{
-    return tenant_usage(tenant_named(&n.w, id), QUOTA_STORED_BYTES);
-}
-
-/* Checks that each subscriber has `count` messages in its queue and its lag, and returns all lags. */
-static uint64_t
-check_subscribers(const struct topic *t, uint64_t count)
-{
-    uint64_t lag = 0;
-    for (uint32_t i = 0; i < t->reader_count; i++) {
-        const struct subscription *sub = t->readers[i];
-        ck_assert_uint_eq(sub->queue->counts.messages + subscription_lag(sub), count);
-        lag += subscription_lag(sub);
-    }
-    ck_assert_pstr_eq(world_check(&n.w), NULL);
-    return lag;
-}
-
-/* Bit 0 of the run adds an archive. With bit 1, the copies become dead letters. */
-START_TEST(idle_jms_subscribers_do_not_use_up_the_quota_of_a_publisher)
-{
-    set_space(100 * SPACE_BYTES);
-    tenant_set_key(&n.w, "READER", QUOTA_AUTO);
-    tenant_set_key(&n.w, "WRITER", 30 * BODY_BYTES);
-    const struct topic *t = create_subscribers("READER", _i & 1);
-    for (int round = 0; round < 4; round++) {
-        send_as_writer(5);
-        for (uint32_t i = 0; (_i & 2) && i < t->reader_count; i++) {
-            const struct queue *q = t->readers[i]->queue;
-            for (struct message *m; (m = waiting_first(q)) != NULL;)
-                (void)admin_revoke(n.w.b, leader_queue_of(q), m, REMOVED_MOVED);
-        }
-        world_commit(&n.w);
-    }
-    ck_assert_uint_eq(check_subscribers(t, 20), 0);
-    ck_assert_uint_eq(stored_by("WRITER"), topic_archive_bytes(t));
-    ck_assert_uint_gt(stored_by("READER"), SUBSCRIBERS * 20 * BODY_BYTES);
-    ck_assert_uint_lt(news_check_snapshot(&n), 30 * BODY_BYTES); /* The bodies are still shared. */
-}
-END_TEST
-
-/* The quota ends between two copies of one message. */
-START_TEST(jms_subscribers_fall_behind_at_the_quota_of_their_owner)
-{
-    set_space(100 * SPACE_BYTES);
-    tenant_set_key(&n.w, "READER", 35 * BODY_BYTES);
-    tenant_set_key(&n.w, "WRITER", 30 * BODY_BYTES);
-    const struct topic *t = create_subscribers("READER", _i);
-    send_as_writer(20);
-    ck_assert_uint_gt(check_subscribers(t, 20), 0);
-    ck_assert_uint_le(stored_by("READER"), 35 * BODY_BYTES);
-    ck_assert_uint_gt(stored_by("READER"), 33 * BODY_BYTES);
-
-    tenant_set_key(&n.w, "READER", QUOTA_AUTO);
-    news_advance(&n, 100);
-    ck_assert_uint_eq(check_subscribers(t, 20), 0);
-}
-END_TEST
-
-START_TEST(jms_subscribers_fall_behind_at_the_disk_share_of_their_owner)
-{
-    tenant_set_key(&n.w, "READER", QUOTA_AUTO);
-    tenant_set_key(&n.w, "WRITER", QUOTA_AUTO);
-    const struct topic *t = create_subscribers("READER", true);
-    create_queue(&n.w, "jobs");
-    set_space(SPACE_BYTES / 2);
-    send_as_writer(50);
-    ck_assert_uint_gt(check_subscribers(t, 50), 0);
-    ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "jobs", 100, NULL), 0);
-}
-END_TEST
-
-/* A rejection is safer than a lag, and affects no other key. */
-START_TEST(a_publisher_is_rejected_if_the_copies_for_its_own_subscribers_do_not_fit)
-{
-    tenant_set_key(&n.w, "WRITER", 35 * BODY_BYTES);
-    const struct topic *t = create_subscribers("WRITER", true);
-    send_as_writer(2);
-    tenant_set_key(&n.w, "WRITER", stored_by("WRITER") + 5 * BODY_BYTES);
-    ck_assert_uint_eq(tenant_send(&n.w, "WRITER", "busy", BODY_BYTES, NULL),
-                      FAILURE_QUOTA_STORED_BYTES);
-    ck_assert_uint_eq(check_subscribers(t, 2), 0);
-}
-END_TEST
-
 enum { TOPICS = 500 };
 static char names[TOPICS][16]; /* The largest topic comes first. */
 
@@ -578,10 +456,6 @@ suite_disk_space(void)
     tcase_add_test(tc, delivered_messages_are_trimmed_before_the_lag_of_a_revoked_subscription);
     tcase_add_test(tc, a_small_revoked_lag_survives_a_backlog_of_its_publisher);
     tcase_add_test(tc, the_lag_of_a_jms_subscriber_is_trimmed_only_after_its_revocation);
-    tcase_add_loop_test(tc, idle_jms_subscribers_do_not_use_up_the_quota_of_a_publisher, 0, 4);
-    tcase_add_loop_test(tc, jms_subscribers_fall_behind_at_the_quota_of_their_owner, 0, 2);
-    tcase_add_test(tc, jms_subscribers_fall_behind_at_the_disk_share_of_their_owner);
-    tcase_add_test(tc, a_publisher_is_rejected_if_the_copies_for_its_own_subscribers_do_not_fit);
     tcase_add_loop_test(tc, one_search_of_many_topics_trims_many_of_the_largest, 0, 2);
     tcase_add_loop_test(tc, a_search_of_many_topics_takes_several_turns, 0, 2);
     tcase_add_test(tc, a_spool_that_is_deleted_during_the_search_is_skipped);
