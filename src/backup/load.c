@@ -242,7 +242,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         record.access = CONTAINER_OF(key, const struct stored_access, in_access)->fields;
         state_apply_record(s, &record, s->timestamp_ms);
     }
-    access_drop_digests(s);
+    access_drop_revoked(s);
     s->backup = (struct backup_status){0};
     memset(l->info.queue, 0, sizeof l->info.queue);
     (void)snprintf(l->info.queue, sizeof l->info.queue, "%s", kept->name);

@@ -148,12 +148,12 @@ write_extract(struct extractor *c, const struct loaded_backup *l)
 }
 
 /* Removes the secret of every access key. The ids and permissions remain, so rotating a
- * key makes it usable again. The digests would let a reader test guesses of a secret. */
+ * key makes it usable again. The digests of revoked secrets would let a reader test guesses. They
+ * go last, because removing a secret adds one. */
 static void
 drop_secrets(struct state *s)
 {
     struct tree_node *next = tree_first(&s->access);
-    access_drop_digests(s);
     while (next != NULL) {
         const struct stored_access *key = CONTAINER_OF(next, const struct stored_access, in_access);
         struct record record = {.type = RECORD_ACCESS_SET};
@@ -163,9 +163,11 @@ drop_secrets(struct state *s)
         record.access.created_ms = key->fields.created_ms;
         record.access.used_ms = key->fields.used_ms;
         record.access.expires_ms = key->fields.expires_ms;
+        record.access.definition = key->fields.definition;
         next = tree_next(next);
         state_apply_record(s, &record, s->timestamp_ms);
     }
+    access_drop_revoked(s);
 }
 
 int

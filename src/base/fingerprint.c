@@ -1,6 +1,7 @@
 /* Computes the same digest as `openssl x509 -fingerprint -sha256`. */
 #include "base/fingerprint.h"
 
+#include <openssl/sha.h>
 #include <openssl/x509.h>
 #include <stdio.h>
 
@@ -14,4 +15,12 @@ fingerprint_of(const struct x509_st *cert)
     for (size_t i = 0; i < sizeof f.text / 2; i++)
         (void)snprintf(f.text + 2 * i, 3, "%02x", digest[i]);
     return f;
+}
+
+uint64_t
+fingerprint_short(struct slice data)
+{
+    uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
+    (void)SHA256(data.data, data.size, hash);
+    return get_u64(hash);
 }

@@ -1,6 +1,8 @@
-/* Identifies a certificate by its SHA-256 digest. */
+/* Identifies a certificate or other data by its SHA-256 digest. */
 #ifndef HF_BASE_FINGERPRINT_H
 #define HF_BASE_FINGERPRINT_H
+
+#include "base/bytes.h"
 
 struct x509_st;
 
@@ -10,5 +12,8 @@ struct fingerprint {
 
 /* Returns the fingerprint of cert. Its text is empty if memory runs out. */
 struct fingerprint fingerprint_of(const struct x509_st *cert);
+
+/* Returns the first 8 bytes of the SHA-256 of data, as get_u64() reads them. */
+uint64_t fingerprint_short(struct slice data);
 
 #endif

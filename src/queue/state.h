@@ -99,10 +99,11 @@ struct state {
     struct list subsets[SUBSETS]; /* See queue/subset.h. */
     struct tree access;           /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;
-    struct bytes access_digests; /* See queue/tenant/access.h. */
-    struct map shared_settings;  /* See queue/shared_settings.h. */
-    uint32_t next_key;           /* The number for the next new access key. */
-    struct list tenants;         /* All tenants (queue/tenant/tenant.h), in no particular order. */
+    struct bytes revoked;       /* A ring of digests of revoked secrets (queue/tenant/access.h). */
+    uint32_t revoked_oldest;    /* The index of the oldest. It is 0 until the ring is full. */
+    struct map shared_settings; /* See queue/shared_settings.h. */
+    uint32_t next_key;          /* The number for the next new access key. */
+    struct list tenants;        /* All tenants (queue/tenant/tenant.h), in no particular order. */
     struct map tenants_by_id;
     struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;

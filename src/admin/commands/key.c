@@ -325,8 +325,11 @@ handle_key_rotate(struct command *command)
     const struct record_access *old = find_key(command, command->args[0]);
     if (old == NULL)
         return;
-    struct record_access key = {
-        .id = old->id, .rules = old->rules, .quotas = old->quotas, .expires_ms = old->expires_ms};
+    struct record_access key = {.id = old->id,
+                                .rules = old->rules,
+                                .quotas = old->quotas,
+                                .expires_ms = old->expires_ms,
+                                .definition = old->definition};
     if (!read_expiry(command, &key))
         return;
     struct bytes text = {0};

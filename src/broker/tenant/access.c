@@ -99,27 +99,8 @@ access_keeps_secret(const struct state *s, const struct record_access *access)
     return old != NULL && slice_equal(old->fields.secrets[0], access->secrets[0]);
 }
 
-static void
-add_digest(struct broker *b, uint64_t digest)
-{
-    if (digest != 0 && !access_digests_are_full(b->state) && !access_has_digest(b->state, digest))
-        batch_apply(b, NULL, true,
-                    &(struct record){.type = RECORD_ACCESS_DIGEST, .access_digest = digest});
-}
-
-static void
-add_digests(struct broker *b, const struct access_digests *digests)
-{
-    add_digest(b, digests->secret);
-    add_digest(b, digests->definition);
-}
-
-/* `digests` may be NULL. */
-static enum status
-set_access(struct broker *b,
-           const struct record_access *access,
-           const struct access_digests *digests,
-           uint64_t *ret_batch)
+enum status
+broker_set_access(struct broker *b, const struct record_access *access, uint64_t *ret_batch)
 {
     struct access_key key;
     const char *error = NULL;
@@ -152,37 +133,11 @@ set_access(struct broker *b,
     enum status checked = record_check(&record, b->state->format_version);
     if (checked != ST_OK)
         return checked;
-    if (digests != NULL)
-        batch_pin(b);
     *ret_batch = operate_apply(b, &record);
-    if (digests != NULL) {
-        add_digests(b, digests);
-        batch_unpin(b);
-    }
     if (old == NULL)
         authz_key_added(b);
     else
         authz_keys_changed(b);
-    return ST_OK;
-}
-
-enum status
-broker_set_access(struct broker *b, const struct record_access *access, uint64_t *ret_batch)
-{
-    return set_access(b, access, NULL, ret_batch);
-}
-
-enum status
-broker_define_access(struct broker *b,
-                     const struct record_access *access,
-                     const struct access_digests *digests)
-{
-    uint64_t batch;
-    if (access != NULL)
-        return set_access(b, access, digests, &batch);
-    if (!b->is_leading)
-        return ST_NOTLEADER;
-    add_digests(b, digests);
     return ST_OK;
 }
 

@@ -34,19 +34,6 @@ bool access_keeps_secret(const struct state *s, const struct record_access *acce
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,
                               uint64_t *ret_batch) MUST_USE;
-
-/* The digests of a key's entry in a definitions file (queue/tenant/access.h). */
-struct access_digests {
-    uint64_t definition; /* Covers the entire entry with its secret. */
-    uint64_t secret;     /* Covers the id and the secret. It is 0 if the entry has no secret. */
-};
-
-/* Works like broker_set_access(), and adds the digests to the state in the same log entry. If
- * `access` is NULL, because the key already matches its definition, only adds the digests. */
-enum status broker_define_access(struct broker *b,
-                                 const struct record_access *access,
-                                 const struct access_digests *digests) MUST_USE;
-
 /* Deletes an access key and ends its activity. The change is committed when
  * broker_committed_batch() reaches *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has
  * that id. */

@@ -356,9 +356,6 @@ apply_fields(struct state *s, struct queue *q, const struct record *record, uint
     case RECORD_ACCESS_USED:
         access_set_used(s, record->access.id, record->access.used_ms);
         break;
-    case RECORD_ACCESS_DIGEST:
-        access_add_digest(s, record->access_digest);
-        break;
     case RECORD_NOOP:
     case RECORD_TYPE_COUNT:
         assert(record->type == RECORD_NOOP);

@@ -360,9 +360,6 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         CODE_SLICE(c, record->access.id, CODE_U8);
         CODE_U64(c, record->access.used_ms);
         return ST_OK;
-    case RECORD_ACCESS_DIGEST:
-        CODE_U64(c, record->access_digest);
-        return ST_OK;
     case RECORD_ACCESS_DELETE:
         CODE_SLICE(c, record->access.id, CODE_U8);
         return ST_OK;

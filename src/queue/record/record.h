@@ -47,7 +47,6 @@ struct record {
         struct queue_fence fence;
         struct backup_status backup;
         struct record_access access;
-        uint64_t access_digest;
         struct record_event event;
         struct record_logged_replies logged_replies;
         struct record_queue_create create;

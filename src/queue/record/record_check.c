@@ -315,8 +315,6 @@ fields_are_valid(const struct record *record)
         return record_access_is_valid(&record->access);
     case RECORD_ACCESS_USED:
         return record_is_access_id(record->access.id) && is_time(record->access.used_ms);
-    case RECORD_ACCESS_DIGEST:
-        return true;
     case RECORD_ACCESS_DELETE:
         return record_is_access_id(record->access.id);
     case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */

@@ -264,6 +264,8 @@ struct record_access {
     uint64_t created_ms;
     uint64_t used_ms;    /* The last recorded use (replica/key_use.h), or 0. */
     uint64_t expires_ms; /* 0 if the key does not expire. */
+    /* The digest of the definition that was last applied to the key, or 0. It covers no secret. */
+    uint64_t definition;
     /* The key's number. Records do not contain it. It is assigned when the record that
      * creates the key is applied. */
     uint32_t number;

@@ -117,6 +117,7 @@ mix_access(uint64_t h, const struct record_access *access)
     h = digest_mix(h, access->created_ms);
     h = digest_mix(h, access->used_ms);
     h = digest_mix(h, access->expires_ms);
+    h = digest_mix(h, access->definition);
     h = digest_mix(h, (uint64_t)access->quotas.is_exempt << 32 | access->number);
     for (unsigned id = 0; id < QUOTA_COUNT; id++)
         if (quota_info(id)->since == FORMAT_VERSION_FIRST)
@@ -140,8 +141,9 @@ digest_frame(const struct state *s)
     if ((s->backup.last_ms | s->backup.max_age_ms | s->backup.expected_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->backup.last_ms), s->backup.max_age_ms),
                        s->backup.expected_ms);
-    if (s->access_digests.size > 0)
-        h = digest_mix_bytes(h, slice_of(s->access_digests.data, s->access_digests.size));
+    if (s->revoked.size > 0)
+        h = digest_mix_bytes(digest_mix(h, s->revoked_oldest),
+                             slice_of(s->revoked.data, s->revoked.size));
     if (s->next_key != KEY_FIRST)
         h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))

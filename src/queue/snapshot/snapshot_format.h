@@ -54,17 +54,17 @@ enum snapshot_frame {
     /* Contains the number that the next access key to be created will get. This frame
      * precedes the access keys, and is omitted if no access key has ever existed. */
     SNAPSHOT_NEXT_KEY = 22,
-    SNAPSHOT_DEDICATED = 24,      /* Marks the preceding queue as a dedicated queue. */
-    SNAPSHOT_DAILY_TASKS = 25,    /* The daily counts of the preceding queue's tasks. */
-    SNAPSHOT_METADATA = 26,       /* The tags and stored attributes of the preceding queue. */
-    SNAPSHOT_JOB = 29,            /* An entry of the index of job ids. */
-    SNAPSHOT_FENCE = 30,          /* The fence of the preceding queue. */
-    SNAPSHOT_TIME_OFFSET = 31,    /* Contains state.time_offset, and is omitted if that is 0. */
-    SNAPSHOT_SCHEDULE = 32,       /* A schedule of any earlier queue. */
-    SNAPSHOT_OUTCOMES = 40,       /* A chunk of outcomes. Those of one queue are in order. */
-    SNAPSHOT_HORIZON = 41,        /* Contains state.outcomes.horizon_ms, unless that is 0. */
-    SNAPSHOT_BACKUP = 42,         /* Contains state.backup, unless that is 0. */
-    SNAPSHOT_ACCESS_DIGESTS = 43, /* Contains state.access_digests, unless that is empty. */
+    SNAPSHOT_DEDICATED = 24,   /* Marks the preceding queue as a dedicated queue. */
+    SNAPSHOT_DAILY_TASKS = 25, /* The daily counts of the preceding queue's tasks. */
+    SNAPSHOT_METADATA = 26,    /* The tags and stored attributes of the preceding queue. */
+    SNAPSHOT_JOB = 29,         /* An entry of the index of job ids. */
+    SNAPSHOT_FENCE = 30,       /* The fence of the preceding queue. */
+    SNAPSHOT_TIME_OFFSET = 31, /* Contains state.time_offset, and is omitted if that is 0. */
+    SNAPSHOT_SCHEDULE = 32,    /* A schedule of any earlier queue. */
+    SNAPSHOT_OUTCOMES = 40,    /* A chunk of outcomes. Those of one queue are in order. */
+    SNAPSHOT_HORIZON = 41,     /* Contains state.outcomes.horizon_ms, unless that is 0. */
+    SNAPSHOT_BACKUP = 42,      /* Contains state.backup, unless that is 0. */
+    SNAPSHOT_REVOKED = 43,     /* Contains the ring state.revoked, unless that is empty. */
 };
 
 struct snapshot_counts {

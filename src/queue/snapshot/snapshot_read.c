@@ -245,13 +245,14 @@ load_next_key(struct state *s, struct reader *r)
 }
 
 static enum status
-load_access_digests(struct state *s, struct reader *r)
+load_revoked(struct state *s, struct reader *r)
 {
-    size_t size = reader_left(r);
-    if (s->access_digests.size > 0 || size == 0 || size % ACCESS_DIGEST_BYTES != 0 ||
-        size > ACCESS_DIGESTS_MAX * ACCESS_DIGEST_BYTES)
+    s->revoked_oldest = read_u32(r);
+    size_t size = reader_left(r), count = size / ACCESS_DIGEST_BYTES;
+    if (s->revoked.size > 0 || count == 0 || size % ACCESS_DIGEST_BYTES != 0 ||
+        count > ACCESS_REVOKED_MAX || s->revoked_oldest >= (count < ACCESS_REVOKED_MAX ? 1 : count))
         return ST_CORRUPT;
-    bytes_put_slice(&s->access_digests, read_slice(r, size));
+    bytes_put_slice(&s->revoked, read_slice(r, size));
     return ST_OK;
 }
 
@@ -616,8 +617,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_next_key(s, &r);
     case SNAPSHOT_ACCESS:
         return load_access(l, &r);
-    case SNAPSHOT_ACCESS_DIGESTS:
-        return load_access_digests(s, &r);
+    case SNAPSHOT_REVOKED:
+        return load_revoked(s, &r);
     case SNAPSHOT_DEDUP:
         return snapshot_dedup_get(s, &r, &l->objects_digest);
     case SNAPSHOT_JOB:

@@ -328,9 +328,10 @@ write_header(struct snapshot *snapshot, const struct state *s)
         bytes_put_u64(b, s->outcomes.horizon_ms);
         write_frame(snapshot, SNAPSHOT_HORIZON, slice_of(NULL, 0));
     }
-    if (s->access_digests.size > 0) {
-        bytes_put(b, s->access_digests.data, s->access_digests.size);
-        write_frame(snapshot, SNAPSHOT_ACCESS_DIGESTS, slice_of(NULL, 0));
+    if (s->revoked.size > 0) {
+        bytes_put_u32(b, s->revoked_oldest);
+        bytes_put_slice(b, slice_of(s->revoked.data, s->revoked.size));
+        write_frame(snapshot, SNAPSHOT_REVOKED, slice_of(NULL, 0));
     }
     if (s->next_key != KEY_FIRST) {
         bytes_put_u32(b, s->next_key);

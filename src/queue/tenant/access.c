@@ -1,6 +1,7 @@
 /* Stores access keys in a tree ordered by id, and encodes and decodes them. */
 #include "queue/tenant/access.h"
 
+#include "base/fingerprint.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/record/record_check.h"
@@ -31,7 +32,7 @@ access_init(struct state *s)
     tree_init(&s->access, compare_nodes);
     map_init(&s->access_by_number);
     s->next_key = KEY_FIRST;
-    s->access_digests.is_secret = true;
+    s->revoked.is_secret = true;
 }
 
 void
@@ -51,7 +52,7 @@ access_fini(struct state *s)
         access_free(s, CONTAINER_OF(node, struct stored_access, in_access));
     }
     map_fini(&s->access_by_number);
-    access_drop_digests(s);
+    access_drop_revoked(s);
 }
 
 struct stored_access *
@@ -132,9 +133,43 @@ access_undo(struct state *s, struct stored_access *old, struct stored_access *no
     access_free(s, now);
 }
 
+static uint64_t
+digest_of(struct slice id, struct slice secret)
+{
+    struct bytes text = {.is_secret = true};
+    bytes_put_slice(&text, id);
+    bytes_put_u8(&text, 0);
+    bytes_put_slice(&text, secret);
+    uint64_t digest = fingerprint_short(slice_of(text.data, text.size));
+    bytes_fini(&text);
+    return digest;
+}
+
+static void
+revoke_secret(struct state *s, struct slice id, struct slice secret)
+{
+    if (s->revoked.size < ACCESS_REVOKED_MAX * ACCESS_DIGEST_BYTES) {
+        UNDO_SAVE(s, s->revoked.size);
+        bytes_put_u64(&s->revoked, digest_of(id, secret));
+        return;
+    }
+    /* A full ring is never reallocated, so the undo log may point into it. */
+    uint8_t *oldest = s->revoked.data + s->revoked_oldest * ACCESS_DIGEST_BYTES;
+    undo_log_save(s, oldest, ACCESS_DIGEST_BYTES);
+    UNDO_SAVE(s, s->revoked_oldest);
+    put_u64(oldest, digest_of(id, secret));
+    s->revoked_oldest = (s->revoked_oldest + 1) % ACCESS_REVOKED_MAX;
+}
+
 static void
 change(struct state *s, struct stored_access *old, struct stored_access *now)
 {
+    if (old != NULL && old->fields.secrets[0].size > 0 &&
+        (now == NULL || !slice_equal(old->fields.secrets[0], now->fields.secrets[0])))
+        revoke_secret(s, old->fields.id, old->fields.secrets[0]);
+    /* A key without a secret still admits client certificates and people who sign in. */
+    if (old != NULL && now == NULL)
+        revoke_secret(s, old->fields.id, slice_from_text(""));
     struct undo_record *undo = undo_log_add(s, UNDO_ACCESS);
     access_replace(s, old, now);
     if (undo == NULL) {
@@ -183,27 +218,20 @@ access_delete(struct state *s, struct slice id)
 }
 
 bool
-access_has_digest(const struct state *s, uint64_t digest)
+access_is_revoked(const struct state *s, struct slice id, struct slice secret)
 {
-    for (size_t at = 0; at < s->access_digests.size; at += ACCESS_DIGEST_BYTES)
-        if (get_u64(s->access_digests.data + at) == digest)
+    uint64_t digest = digest_of(id, secret);
+    for (size_t at = 0; at < s->revoked.size; at += ACCESS_DIGEST_BYTES)
+        if (get_u64(s->revoked.data + at) == digest)
             return true;
     return false;
 }
 
 void
-access_add_digest(struct state *s, uint64_t digest)
+access_drop_revoked(struct state *s)
 {
-    if (access_digests_are_full(s))
-        return;
-    UNDO_SAVE(s, s->access_digests.size);
-    bytes_put_u64(&s->access_digests, digest);
-}
-
-void
-access_drop_digests(struct state *s)
-{
-    bytes_fini(&s->access_digests);
+    bytes_fini(&s->revoked);
+    s->revoked_oldest = 0;
 }
 
 static void
@@ -224,6 +252,7 @@ code_access(struct record_codec c, struct record_access *fields)
     CODE_U64(c, fields->created_ms);
     CODE_U64(c, fields->used_ms);
     CODE_U64(c, fields->expires_ms);
+    CODE_U64(c, fields->definition);
 }
 
 void

@@ -2,15 +2,16 @@
  * stored as text that the leader has validated. The broker builds the parsed key set
  * for the network threads (rpc/access.h) from this data.
  *
- * The state also has a digest of each key definition and each secret that a definitions file has
- * supplied (decision "definitions"). The digests outlive their keys, and are never evicted. They
- * are derived from secrets, so no reply or log line may contain them. */
+ * When a key is deleted or gets another secret, the state remembers a digest of its id and old
+ * secret, even if that secret has a grace period. Beyond ACCESS_REVOKED_MAX, it forgets the oldest.
+ * Only an administrator can cause that. The digests would let a reader test guesses of a secret, so
+ * no reply or log line may contain them. */
 #ifndef HF_QUEUE_ACCESS_H
 #define HF_QUEUE_ACCESS_H
 
 #include "queue/state.h"
 
-#define ACCESS_DIGESTS_MAX  65536
+#define ACCESS_REVOKED_MAX  65536
 #define ACCESS_DIGEST_BYTES sizeof(uint64_t)
 
 /* An immutable access key. A change replaces the entire struct. */
@@ -39,23 +40,15 @@ access_has_expired(const struct record_access *key, uint64_t wall_ms)
     return key->expires_ms != 0 && key->expires_ms <= wall_ms;
 }
 
-/* Returns true if the state has this digest. Takes linear time. */
-bool access_has_digest(const struct state *s, uint64_t digest);
+/* Returns true if the key with this id has lost this secret, even if it has it again. The empty
+ * secret counts as lost after a deletion. Takes linear time. */
+bool access_is_revoked(const struct state *s, struct slice id, struct slice secret);
 
-/* Returns true if the state takes no more digests, so a missing digest proves nothing. */
-static inline bool
-access_digests_are_full(const struct state *s)
-{
-    return s->access_digests.size >= ACCESS_DIGESTS_MAX * ACCESS_DIGEST_BYTES;
-}
-
-/* Wipes all digests. Only for a state without an undo log, from which a backup is extracted. */
-void access_drop_digests(struct state *s);
+/* Forgets all revoked secrets. Only for a state without an undo log, from which a backup is
+ * extracted. */
+void access_drop_revoked(struct state *s);
 
 /* --- Internal to src/queue --- */
-
-/* Appends a digest, unless the digests are full. */
-void access_add_digest(struct state *s, uint64_t digest);
 
 /* Creates an access key from a copy of `fields`, or replaces the key that has the same
  * id. A new key gets the next number, and a replacement keeps the number. */

@@ -581,18 +581,49 @@ test("a node with a new disk undoes no revocation, also of a key that was applie
   assert.ok(await logsIn("lost", "old-PRIVATE"));
 });
 
-test("a start applies no earlier version of a key, and no earlier secret in a new version", async () => {
-  const start = (allow, secret) => {
-    const file = write({ keys: { rolled: { "secret-file": write(secret), allow } } });
-    return ok(definitions("apply", file, "--startup"));
-  };
-  assert.match(await start("a:publish", "a-PRIVATE"), /create key rolled/);
-  assert.match(await start("b:publish", "a-PRIVATE"), /change key rolled/);
-  assert.match(await start("a:publish", "a-PRIVATE"), /^skip key rolled: .*after this definition was applied/);
-  assert.match(await start("b:publish", "b-PRIVATE"), /change key rolled/);
+/** Applies one key as a starting node does. */
+function startWith(id, secret, definition, ...args) {
+  const file = write({ keys: { [id]: { "secret-file": write(secret), ...definition } } });
+  return ok(definitions("apply", file, "--startup", ...args));
+}
+
+test("a start applies a reverted definition, but no revoked secret", async () => {
+  const start = (allow, secret) => startWith("rolled", secret, { allow });
+  assert.match(await start("orders:publish", "a-PRIVATE"), /create key rolled/);
+  assert.match(await start("*:admin", "a-PRIVATE"), /change key rolled/);
+  assert.match(await start("orders:publish", "a-PRIVATE"), /change key rolled/);
+  assert.equal((await exported()).keys.rolled.allow, "orders:publish");
+  assert.match(await start("orders:publish", "b-PRIVATE"), /change key rolled/);
   assert.match(await start("c:publish", "a-PRIVATE"), /^skip key rolled: .*secret has been revoked/);
-  assert.equal(await start("b:publish", "b-PRIVATE"), "no changes\n");
+  assert.equal(await start("orders:publish", "b-PRIVATE"), "no changes\n");
   assert.ok(await logsIn("rolled", "b-PRIVATE"));
+});
+
+test("a start brings back no revoked secret that no file has supplied before", async () => {
+  for (const [id, revocation] of Object.entries({ gone: "delete", turned: "rotate", eased: "rotate --keep 600" })) {
+    const { secret } = ctl(`key create ${id} --allow *:publish`);
+    ctl(`key ${revocation} ${id} --yes`);
+    assert.match(await startWith(id, secret, { allow: "*:publish" }), /^skip key .*secret has been revoked/);
+  }
+});
+
+test("a start revives an expired key only with a new secret", async () => {
+  const start = (allow, secret) => startWith("ended", secret, { allow, expires: "2300-01-01" });
+  await start("a:publish", "a-PRIVATE");
+  ctl("key set ended --expires now");
+  assert.match(await start("b:publish", "a-PRIVATE"), /^skip key ended: .*has expired/);
+  assert.ok(ctl("key show ended").expired);
+  assert.match(await start("b:publish", "b-PRIVATE"), /change key ended/);
+  assert.ok(await logsIn("ended", "b-PRIVATE"));
+});
+
+test("a restriction survives a rotation and a start, which lists the key with --json", async () => {
+  await startWith("limited", "a-PRIVATE", { allow: "*:publish" });
+  ctl("key set limited --allow a:publish");
+  const { secret } = ctl("key rotate limited --yes");
+  const { changes, skipped } = JSON.parse(await startWith("limited", secret, { allow: "*:publish" }, "--json"));
+  assert.deepEqual([changes, skipped.map(({ kind, name }) => `${kind} ${name}`)], [[], ["key limited"]]);
+  assert.match(skipped[0].reason, /after this definition was applied/);
 });
 
 test("a start does not undo a deletion that follows its dry run", async () => {
@@ -613,8 +644,10 @@ test("a restored node keeps the backup's revocations, and applies a secret that 
   single.ctl(1, "key", "delete", "leaked", "--yes");
   await ok(run(tool, ["--socket", socket, "backup", whole]));
   await ok(run(tool, ["--socket", socket, "backup", bare, "--no-secrets"]));
-  const digest = createHash("sha256").update("leaked\0leaked-PRIVATE\0").digest().subarray(0, 8);
-  assert.deepEqual([readFileSync(whole).includes(digest), readFileSync(bare).includes(digest)], [true, false]);
+  const hasDigest = (backup, text) =>
+    readFileSync(backup).includes(createHash("sha256").update(text).digest().subarray(0, 8));
+  assert.ok(hasDigest(whole, "leaked\0leaked-PRIVATE"));
+  for (const text of ["leaked\0leaked-PRIVATE", "renewed\0old-PRIVATE"]) assert.ok(!hasDigest(bare, text));
 
   await single.command("stop", "1");
   writeFileSync(file, JSON.stringify({ keys: { leaked: key("leaked-PRIVATE"), renewed: key("new-PRIVATE") } }));

@@ -28,7 +28,6 @@ static const struct exemption {
     {RECORDS, "format-version", "There is only one format version."},
     {RECORDS, "time-offset", "The replica writes it. The simulator varies the clocks."},
     {RECORDS, "access-used", "The replica writes it, and it changes no queue."},
-    {RECORDS, "access-digest", "Only a definitions file causes it, and it changes no queue."},
 };
 
 static bool (*is_exercised)[ROWS_MAX];

@@ -397,8 +397,6 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE ||
                type == RECORD_ACCESS_USED) {
         fill_sample_access(&record.access);
-    } else if (type == RECORD_ACCESS_DIGEST) {
-        record.access_digest = UINT64_C(0xfedcba9876543210);
     } else if (type == RECORD_EVENT) {
         record.event = (struct record_event){.at_ms = 1796000000123u,
                                              .action = EVENT_DEAD_LETTERS,

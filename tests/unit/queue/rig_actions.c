@@ -395,6 +395,9 @@ act_access(struct rig *rig)
     record.access.created_ms = record.access.until_ms + 1;
     record.access.used_ms = record.access.until_ms + 2;
     record.access.expires_ms = record.access.until_ms + 3;
+    record.access.definition = record.access.until_ms + 4;
+    if (record.access.until_ms % 3 == 0)
+        record.access.secrets[0] = slice_from_text("rotated");
     if (record.type == RECORD_ACCESS_DELETE && record.access.until_ms % 2 == 0)
         record.type = RECORD_ACCESS_USED;
     rig_apply(rig, &record);

@@ -4,8 +4,11 @@
 
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/tenant/tenant.h"
+#include "queue/undo.h"
 #include "rig.h"
 #include "suites.h"
+
+#include <stdio.h>
 
 static const struct slice BILLING = {.data = (const uint8_t *)"billing", .size = 7};
 
@@ -97,32 +100,71 @@ START_TEST(a_recreated_key_has_a_new_number_and_the_old_queues)
 }
 END_TEST
 
-START_TEST(digests_are_replicated_rolled_back_and_never_evicted)
+static bool
+is_revoked(const struct state *s, const char *secret)
+{
+    return access_is_revoked(s, BILLING, slice_from_text(secret));
+}
+
+START_TEST(a_replaced_or_deleted_secret_is_revoked)
 {
     struct rig rig;
-    struct record record = {.type = RECORD_ACCESS_DIGEST, .access_digest = 1};
+    struct record record = rig_sample(RECORD_ACCESS_SET);
     rig_init(&rig, 1);
     propose(&rig, &record);
-    rig_commit(&rig, 1);
-    uint64_t before = state_digest(rig.a);
-    record.access_digest = 2;
     propose(&rig, &record);
-    ck_assert(access_has_digest(rig.a, 2));
+    ck_assert_uint_eq(rig.a->revoked.size, 0);
+    record.access.secrets[1] = record.access.secrets[0];
+    record.access.secrets[0] = slice_from_text("another");
+    propose(&rig, &record);
+    rig_commit(&rig, 3);
+    ck_assert(is_revoked(rig.b, "s3cret") && !is_revoked(rig.b, "another"));
+    ck_assert(!access_is_revoked(rig.b, slice_from_text("other"), slice_from_text("s3cret")));
+    record.type = RECORD_ACCESS_DELETE;
+    propose(&rig, &record);
+    ck_assert(is_revoked(rig.a, "another") && is_revoked(rig.a, ""));
     rig_rollback(&rig);
-    ck_assert(access_has_digest(rig.a, 1) && !access_has_digest(rig.a, 2));
-    ck_assert_uint_eq(state_digest(rig.a), before);
+    ck_assert(is_revoked(rig.a, "s3cret") && !is_revoked(rig.a, "another"));
+    ck_assert(!is_revoked(rig.a, ""));
+    rig_fini(&rig);
+}
+END_TEST
 
-    struct state *copy = copy_through_snapshot(rig.b);
-    before = state_digest(copy);
-    for (; record.access_digest <= ACCESS_DIGESTS_MAX + 1; record.access_digest++)
-        state_apply_record(copy, &record, copy->timestamp_ms);
-    ck_assert_uint_ne(state_digest(copy), before);
-    struct state *full = copy_through_snapshot(copy);
-    ck_assert(access_digests_are_full(full) && !access_digests_are_full(rig.b));
-    ck_assert(access_has_digest(full, 1) && access_has_digest(full, ACCESS_DIGESTS_MAX));
-    ck_assert(!access_has_digest(full, ACCESS_DIGESTS_MAX + 1));
-    state_free(full);
+/* Gives the key the secrets `first` to `last` in turn. */
+static void
+rotate(struct state *s, unsigned first, unsigned last)
+{
+    struct record record = rig_sample(RECORD_ACCESS_SET);
+    for (unsigned i = first; i <= last; i++) {
+        char secret[16];
+        (void)snprintf(secret, sizeof secret, "%u", i);
+        record.access.secrets[0] = slice_from_text(secret);
+        state_apply_record(s, &record, s->timestamp_ms);
+    }
+}
+
+START_TEST(the_oldest_revocation_is_forgotten_and_returns_with_a_rollback)
+{
+    struct rig rig;
+    rig_init(&rig, 1);
+    struct state *s = copy_through_snapshot(rig.b);
+    rotate(s, 1, ACCESS_REVOKED_MAX);
+    uint64_t before = state_digest(s);
+    s->undo_log = undo_log_new();
+    rotate(s, ACCESS_REVOKED_MAX + 1, ACCESS_REVOKED_MAX + 3);
+    ck_assert(!is_revoked(s, "1") && !is_revoked(s, "2") && is_revoked(s, "3"));
+    undo_log_rollback(s);
+    undo_log_free(s->undo_log);
+    s->undo_log = NULL;
+    ck_assert_uint_eq(state_digest(s), before);
+
+    rotate(s, ACCESS_REVOKED_MAX + 1, ACCESS_REVOKED_MAX + 3);
+    struct state *copy = copy_through_snapshot(s);
+    rotate(copy, 0, 0);
+    ck_assert(!is_revoked(copy, "3") && is_revoked(copy, "4") && is_revoked(copy, "65539"));
+    ck_assert_uint_eq(copy->revoked.size, ACCESS_REVOKED_MAX * ACCESS_DIGEST_BYTES);
     state_free(copy);
+    state_free(s);
     rig_fini(&rig);
 }
 END_TEST
@@ -150,7 +192,8 @@ suite_access(void)
     TCase *tc = tcase_create("access");
     tcase_add_test(tc, replacing_and_deleting_a_key_are_rolled_back_completely);
     tcase_add_test(tc, a_recreated_key_has_a_new_number_and_the_old_queues);
-    tcase_add_test(tc, digests_are_replicated_rolled_back_and_never_evicted);
+    tcase_add_test(tc, a_replaced_or_deleted_secret_is_revoked);
+    tcase_add_test(tc, the_oldest_revocation_is_forgotten_and_returns_with_a_rollback);
     tcase_add_test(tc, an_automatic_quota_allows_nine_tenths_of_what_others_have_left);
     suite_add_tcase(suite, tc);
     return suite;

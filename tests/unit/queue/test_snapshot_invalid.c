@@ -4,10 +4,12 @@
 #include "base/mem.h"
 #include "queue/record/format_version.h"
 #include "queue/snapshot/snapshot_format.h"
+#include "queue/tenant/access.h"
 #include "rig.h"
 #include "suites.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static struct bytes snapshot_bytes;
 
@@ -146,6 +148,37 @@ START_TEST(a_duplicate_frame_is_rejected)
 }
 END_TEST
 
+/* The loader gets no trailer, so that only the check of the frame can reject it. */
+START_TEST(a_malformed_ring_of_revoked_secrets_is_rejected)
+{
+    enum { FULL = ACCESS_REVOKED_MAX * ACCESS_DIGEST_BYTES };
+    static const struct {
+        uint32_t frames, oldest, size_bytes;
+        enum status status;
+    } cases[] = {
+        {1, 0, 8, ST_OK},       {1, ACCESS_REVOKED_MAX - 1, FULL, ST_OK},
+        {2, 0, 8, ST_CORRUPT},  {1, 0, 0, ST_CORRUPT},
+        {1, 0, 9, ST_CORRUPT},  {1, 0, FULL + 8, ST_CORRUPT},
+        {1, 1, 16, ST_CORRUPT}, {1, ACCESS_REVOKED_MAX, FULL, ST_CORRUPT},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct state *loaded = NULL;
+        struct snapshot_loader *l = snapshot_loader_new();
+        snapshot_bytes.size = SNAPSHOT_HEADER_BYTES;
+        for (uint32_t j = 0; j < cases[i].frames; j++) {
+            bytes_put_u8(&snapshot_bytes, SNAPSHOT_REVOKED);
+            bytes_put_u32(&snapshot_bytes, 4 + cases[i].size_bytes);
+            bytes_put_u32(&snapshot_bytes, cases[i].oldest);
+            memset(bytes_extend(&snapshot_bytes, cases[i].size_bytes), 1, cases[i].size_bytes);
+        }
+        enum status fed =
+            snapshot_loader_feed(l, slice_of(snapshot_bytes.data, snapshot_bytes.size));
+        ck_assert_msg(fed == cases[i].status, "case %zu", i);
+        ck_assert_int_eq(snapshot_loader_finish(l, &loaded), ST_CORRUPT);
+    }
+}
+END_TEST
+
 START_TEST(random_corruption_never_crashes)
 {
     struct rig rig;
@@ -198,6 +231,7 @@ suite_snapshot_invalid(void)
     tcase_add_test(tc, every_flipped_bit_is_refused);
     tcase_add_test(tc, an_unknown_version_is_a_version_error);
     tcase_add_test(tc, a_duplicate_frame_is_rejected);
+    tcase_add_test(tc, a_malformed_ring_of_revoked_secrets_is_rejected);
     tcase_add_loop_test(tc, random_corruption_never_crashes, 0, 3);
     tcase_add_test(tc, a_failed_allocation_is_reported);
     suite_add_tcase(suite, tc);

@@ -1,11 +1,11 @@
 /* The section "keys". No reply contains a secret. If the file supplies no secret, an existing key
  * keeps its own, and a new key has none until `key rotate` generates one.
  *
- * Every real run adds the digests of a key's definition and secret to the replicated state. A starting
- * node applies neither a second time, so it undoes no revocation and no newer version of the file. */
+ * find_objection() has the rule for a starting node, which holdfast.conf(5) states. */
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/key_change.h"
 #include "admin/commands/key_quotas.h"
+#include "base/fingerprint.h"
 #include "base/text/calendar.h"
 #include "base/text/key_token.h"
 #include "broker/tenant/access.h"
@@ -13,7 +13,6 @@
 #include "broker/work.h"
 #include "queue/tenant/access.h"
 
-#include <openssl/sha.h>
 #include <string.h>
 
 #define TOKEN_RULE "use 1 to %d characters from A-Z, a-z, 0-9, '-' and '_'"
@@ -149,24 +148,13 @@ compare(struct item *item, const struct record_access *old, const struct record_
                                          : "(none until 'key rotate' generates one)"));
 }
 
-static uint64_t
-digest_of(const struct bytes *text)
-{
-    uint8_t hash[SHA256_DIGEST_LENGTH];
-    (void)SHA256(text->data, text->size, hash);
-    return get_u64(hash);
-}
-
 /* Hashes only what the file states, and in parsed form, so that the result depends neither on the
- * stored key nor on the file's layout. The digests are stored, so their input must never change. */
-static struct access_digests
-digests_of(const struct item *item, const struct record_access *key)
+ * stored key nor on the file's layout. The digest is stored, so its input must never change. It
+ * omits the secret, because `key export` and a backup without secrets contain it. */
+static uint64_t
+digest_of(const struct item *item, const struct record_access *key)
 {
-    struct access_digests digests = {.secret = 0};
-    struct bytes text = {.is_secret = true};
-    bytes_printf(&text, "%s%c%s%c", item->name, 0, item->secret, 0);
-    if (item->secret[0] != '\0')
-        digests.secret = digest_of(&text);
+    struct bytes text = {0};
     bytes_put_slice(&text, key->rules);
     bytes_put_u8(&text, 0);
     for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
@@ -177,29 +165,35 @@ digests_of(const struct item *item, const struct record_access *key)
     }
     if (json_tree_has(item->definition, "expires"))
         bytes_put_u64(&text, key->expires_ms);
-    digests.definition = digest_of(&text);
+    uint64_t digest = fingerprint_short(slice_of(text.data, text.size));
     bytes_fini(&text);
-    return digests;
+    return digest;
 }
 
-/* Returns the reason why a starting node must not make this change, or NULL if it may. */
+/* Returns the reason why a starting node must not change `old` into `key`, or NULL if it may. */
 static const char *
-find_repetition(const struct state *s,
-                const struct record_access *key,
-                const struct access_digests *digests)
+find_objection(const struct item *item,
+               const struct record_access *old,
+               const struct record_access *key)
 {
-    if (access_has_digest(s, digests->definition))
-        return "the key was changed or deleted after this definition was applied";
-    if (!access_keeps_secret(s, key) && access_has_digest(s, digests->secret))
-        return "the file's secret has been revoked";
-    if (access_digests_are_full(s))
-        return "the cluster's record of applied key definitions is full";
+    uint64_t now_ms = broker_access_time_ms(item->broker);
+    if (!access_keeps_secret(item->state, key)) {
+        work_charge(item->broker, item->state->revoked.size / ACCESS_DIGEST_BYTES);
+        if (!access_is_revoked(item->state, key->id, slice_from_text(item->secret)))
+            return NULL;
+        return item->secret[0] != '\0' ? "the file's secret has been revoked"
+                                       : "the key has been deleted";
+    }
+    if (key->definition == old->definition)
+        return "the key was changed after this definition was applied";
+    if (access_has_expired(old, now_ms) && !access_has_expired(key, now_ms))
+        return "the key has expired, and the file has no new secret for it";
     return NULL;
 }
 
-/* Stores the key with its digests, or deletes it if both are NULL. */
+/* Stores the key, or deletes it if `key` is NULL. Writes nothing unless `differs` is true. */
 static bool
-store(struct item *item, const struct record_access *key, const struct access_digests *digests)
+store(struct item *item, const struct record_access *key, bool differs)
 {
     uint64_t batch;
     if (item->is_dry_run && key_change_has_results(item->key_change)) {
@@ -207,14 +201,13 @@ store(struct item *item, const struct record_access *key, const struct access_di
             bytes_put_text(&item->note, "the change affects what the key has created:");
         key_change_print(item->key_change, &item->note);
     }
-    if (item->is_dry_run || (key == NULL && !item->is_changed))
+    if (item->is_dry_run || !differs)
         return true;
     /* Each change rebuilds the set of all keys. */
-    if (item->is_changed)
-        work_charge(item->broker, WORK_DECISION_STEPS * item->state->access.count);
-    enum status st =
-        key != NULL ? broker_define_access(item->broker, item->is_changed ? key : NULL, digests)
-                    : broker_delete_access(item->broker, slice_from_text(item->name), &batch);
+    work_charge(item->broker, WORK_DECISION_STEPS * item->state->access.count);
+    enum status st = key != NULL
+                         ? broker_set_access(item->broker, key, &batch)
+                         : broker_delete_access(item->broker, slice_from_text(item->name), &batch);
     if (st != ST_OK)
         command_fail_status(item->command, st, "there is no such key");
     return st == ST_OK;
@@ -247,10 +240,9 @@ define_cb(struct item *item)
         !(item->is_operator && access_keeps_secret(item->state, &key)))
         return refuse_own(item);
     compare(item, &old, &key);
-    const struct access_digests digests = digests_of(item, &key);
-    work_charge(item->broker, item->state->access_digests.size / ACCESS_DIGEST_BYTES);
+    key.definition = digest_of(item, &key);
     if (item->is_startup && item->is_changed)
-        item->warning = find_repetition(item->state, &key, &digests);
+        item->warning = find_objection(item, &old, &key);
     item->is_withheld = item->warning != NULL;
     if (item->is_withheld)
         return true;
@@ -261,7 +253,7 @@ define_cb(struct item *item)
                          LIMIT_ACCESS_KEYS);
     if (!key_change_check(item->key_change, item->command))
         return false;
-    return store(item, &key, &digests);
+    return store(item, &key, item->is_changed || key.definition != old.definition);
 }
 
 static bool
@@ -284,7 +276,7 @@ remove_cb(struct item *item)
         return item_fail(item, EXIT_REFUSED,
                          "--prune deletes no key that sign-in-key or sign-in-groups names: keep "
                          "it in the file, or use 'key delete'");
-    return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL, NULL);
+    return is_in_use(item->command, id) ? refuse_own(item) : store(item, NULL, item->is_changed);
 }
 
 const struct section SECTION_KEYS = {

@@ -205,7 +205,7 @@ check_skips(struct run *r)
 static void
 print_report(struct run *r)
 {
-    if (r->o->is_json && r->file.is_foreign) {
+    if (r->o->is_json && (r->file.is_foreign || r->file.is_startup)) {
         json_array_end(&r->w);
         json_array_begin(&r->w, "skipped");
     }
@@ -362,21 +362,11 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
 static void
 withhold(struct run *r, struct definition *d, const char *warning)
 {
-    struct bytes name = {0}, reason = {0}, line = {0};
-    bytes_printf(&name, "%s%s%s", d->node->key, d->section->has_parents ? " of " : "", d->parent);
-    bytes_printf(&reason, "%s: only 'definitions apply' makes such a change", warning);
-    const struct skip skip = {.parts = {slice_from_text(d->section->noun),
-                                        slice_of(name.data, name.size),
-                                        slice_of(reason.data, reason.size)}};
-    describe_skip(&line, &skip);
-    if (r->o->is_json)
-        ctl_note(r->o, "%.*s", (int)line.size, (const char *)line.data);
-    else
-        bytes_printf(&r->report, "%.*s\n", (int)line.size, (const char *)line.data);
+    bytes_printf(&r->file.skipped,
+                 "%c%s%c%s%s%s%c%s: only 'definitions apply' makes such a change%c",
+                 SKIP_IS_HARMLESS, d->section->noun, 0, d->node->key,
+                 d->section->has_parents ? " of " : "", d->parent, 0, warning, 0);
     d->is_withheld = true;
-    bytes_fini(&line);
-    bytes_fini(&name);
-    bytes_fini(&reason);
 }
 
 static bool

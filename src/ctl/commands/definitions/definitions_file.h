@@ -71,7 +71,7 @@ struct definitions {
     size_t count;
     bool is_foreign; /* True if RabbitMQ has exported the file. */
     bool is_startup; /* True if a node applies the file at its start. */
-    /* For each part of such a file that is not applied, a byte with its enum skip_effect, and three C
+    /* For each part of the file that is not applied, a byte with its enum skip_effect, and three C
      * strings: kind, name and reason. */
     struct bytes skipped;
     size_t serious_skips; /* The number of those with SKIP_AFFECTS_MESSAGES. */
