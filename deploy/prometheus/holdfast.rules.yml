@@ -332,7 +332,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Clients keep failing to authenticate with the protocol {{ $labels.protocol }}
-          description: A client has outdated credentials, or somebody is guessing them. The log event auth.failed has the address and the key id.
+          description: A client has outdated credentials, or somebody is guessing them. The log event auth.failed has the address, and the key id if that key exists.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clients-fail-to-authenticate
 
       - alert: HoldfastSlowClients

@@ -138,7 +138,7 @@ logins_failing(struct problem_text *s, const struct problem_subject *of)
     bytes_put_u8(&s->text, '.');
     bytes_put_text(&s->cause, "A client's key or password was rotated, was deleted or has expired, "
                               "or somebody is guessing credentials.");
-    bytes_put_text(&s->next, "Find the key and the client's address in that node's log event "
+    bytes_put_text(&s->next, "Find the client's address in that node's log event "
                              "auth.failed, and give the client its current secret.");
 }
 
