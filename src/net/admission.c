@@ -2,6 +2,9 @@
  * admission_source, which lists its connections in order of arrival. A heap orders the
  * sources by connection count. A source exists only while it has connections.
  *
+ * The handshake slots of an address have a source of their own, with the phase SLOTS_PHASE. It
+ * counts the slots that the address holds, and lists the connections that wait for one.
+ *
  * An evicted connection usually belongs to another thread. Its entry is moved to that
  * thread's eviction list and stays valid, because only the owner frees it. Until the
  * owner closes the socket, the descriptor limit is exceeded. Up to OVER_MAX such extra
@@ -13,6 +16,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #include <assert.h>
 #include <string.h>
@@ -25,6 +29,10 @@
 #define OVER_MAX  32
 #define OVER_MS   5
 
+#define SLOTS_PHASE   ADMISSION_PHASES
+#define RESERVE_RATIO 8  /* See grant_handshakes(). */
+#define TIME_BITS     44 /* The bits of a monotonic time in ms. */
+
 struct admission_source {
     struct map_node in_map;
     struct heap_node in_heap;
@@ -36,8 +44,9 @@ struct admission_source {
 struct admission_entry {
     struct list_node node;           /* In the source's entries or in an eviction list. */
     struct admission_source *source; /* NULL after eviction. */
-    struct list_node in_handshake_waiters;
-    bool has_handshake_slot;
+    /* NULL until the connection requests a slot. It has the slot unless in_waiters is linked. */
+    struct admission_source *slots;
+    struct list_node in_waiters;
     unsigned thread;
     uint64_t since_ms;
     uint8_t key[KEY_BYTES];
@@ -59,7 +68,8 @@ admission_init(struct admission *a, const struct admission_options *options)
     a->evictions = mem_calloc(options->threads, sizeof(*a->evictions));
     for (unsigned i = 0; i < options->threads; i++)
         list_init(&a->evictions[i]);
-    list_init(&a->handshake_waiters);
+    heap_init(&a->by_slots);
+    a->reserved_handshakes = options->max_handshakes / RESERVE_RATIO;
     a->free_handshakes = options->max_handshakes;
     a->notify_cb = options->notify_cb;
     a->ctx = options->ctx;
@@ -77,6 +87,7 @@ admission_fini(struct admission *a)
     assert(a->by_key.count == 0);
     map_fini(&a->by_key);
     heap_fini(&a->by_count);
+    heap_fini(&a->by_slots);
     mem_free(a->evictions);
     (void)pthread_mutex_destroy(&a->lock);
 }
@@ -189,24 +200,56 @@ put_in(struct admission *a, struct admission_entry *e, const uint8_t key[KEY_BYT
     return true;
 }
 
+/* Updates the position of an address in by_slots, or frees its source if that is unused. */
+static void
+rank_slots(struct admission *a, struct admission_source *h)
+{
+    struct list_node *oldest = list_first(&h->entries);
+    heap_remove(&a->by_slots, &h->in_heap);
+    if (oldest != NULL)
+        heap_insert(&a->by_slots, &h->in_heap,
+                    (h->count << TIME_BITS) +
+                        CONTAINER_OF(oldest, struct admission_entry, in_waiters)->since_ms);
+    else if (h->count == 0)
+        set_count(a, h, 0);
+}
+
+/* Returns the waiting address that holds the fewest slots, or NULL. */
+static struct admission_source *
+first_waiting(const struct admission *a)
+{
+    struct heap_node *first = heap_first(&a->by_slots);
+    return first == NULL ? NULL : CONTAINER_OF(first, struct admission_source, in_heap);
+}
+
+/* An address gets a reserved slot only while it holds a small fraction of the number that are
+ * free. It therefore takes many addresses to use up the reserve. */
 static void
 grant_handshakes(struct admission *a)
 {
-    struct list_node *node;
-    while (a->free_handshakes > 0 && (node = list_pop_front(&a->handshake_waiters)) != NULL) {
-        CONTAINER_OF(node, struct admission_entry, in_handshake_waiters)->has_handshake_slot = true;
+    struct admission_source *h;
+    while ((h = first_waiting(a)) != NULL &&
+           a->free_handshakes > min_u64(a->reserved_handshakes, h->count * RESERVE_RATIO)) {
+        list_remove(list_first(&h->entries));
+        h->count++;
         a->free_handshakes--;
+        rank_slots(a, h);
     }
 }
 
 static void
 end_handshake(struct admission *a, struct admission_entry *e)
 {
-    if (list_is_linked(&e->in_handshake_waiters))
-        list_remove(&e->in_handshake_waiters);
-    if (e->has_handshake_slot)
+    if (e->slots == NULL)
+        return;
+    if (list_is_linked(&e->in_waiters)) {
+        list_remove(&e->in_waiters);
+    } else {
+        e->slots->count--;
         a->free_handshakes++;
-    e->has_handshake_slot = false;
+    }
+    rank_slots(a, e->slots);
+    e->slots = NULL;
     grant_handshakes(a);
 }
 
@@ -269,11 +312,16 @@ admission_advance(struct admission *a, struct admission_entry *entry, enum admis
 bool
 admission_begin_handshake(struct admission *a, struct admission_entry *entry)
 {
+    uint8_t key[KEY_BYTES];
+    memcpy(key, entry->key, KEY_BYTES);
+    key[PHASE_AT] = SLOTS_PHASE;
     (void)pthread_mutex_lock(&a->lock);
-    if (!entry->has_handshake_slot && !list_is_linked(&entry->in_handshake_waiters))
-        list_push_back(&a->handshake_waiters, &entry->in_handshake_waiters);
-    grant_handshakes(a);
-    bool has_slot = entry->has_handshake_slot;
+    if (entry->slots == NULL && (entry->slots = get_source(a, key)) != NULL) {
+        list_push_back(&entry->slots->entries, &entry->in_waiters);
+        rank_slots(a, entry->slots);
+        grant_handshakes(a);
+    }
+    bool has_slot = entry->slots != NULL && !list_is_linked(&entry->in_waiters);
     (void)pthread_mutex_unlock(&a->lock);
     return has_slot;
 }
@@ -287,12 +335,13 @@ admission_end_handshake(struct admission *a, struct admission_entry *entry)
 }
 
 bool
-admission_has_handshake_waiters(struct admission *a)
+admission_is_slot_wanted(struct admission *a, const struct admission_entry *entry)
 {
     (void)pthread_mutex_lock(&a->lock);
-    bool has_waiters = !list_is_empty(&a->handshake_waiters);
+    const struct admission_source *h = first_waiting(a);
+    bool is_wanted = h != NULL && h->count <= entry->slots->count;
     (void)pthread_mutex_unlock(&a->lock);
-    return has_waiters;
+    return is_wanted;
 }
 
 void

@@ -13,8 +13,10 @@
  * immediately could prevent every login.
  *
  * A TLS handshake needs three times the memory of an idle connection, so at most max_handshakes
- * are in progress. Further connections get their handshake slots in order of request
- * (conn/conn_handshake.c).
+ * connections have a handshake slot, and the others wait (conn/conn_handshake.c). The address that
+ * holds the fewest slots is served first, and its connections in order of request. Some slots are
+ * reserved for addresses that hold few, so a flood does not make other addresses wait. No slot is
+ * taken from a client that makes progress, because a reconnect storm looks like a flood.
  *
  * A struct admission is a pool of max_sockets descriptors. A node has one pool for all clients
  * and a small one that is reserved for the admin port. A new connection evicts only connections
@@ -62,8 +64,9 @@ struct admission {
     struct heap by_count;
     /* For each network thread, the evicted connections that it must close. */
     struct list *evictions;
-    struct list handshake_waiters; /* The entries that wait for a slot, oldest first. */
-    uint64_t free_handshakes;      /* The number of free handshake slots. */
+    struct heap by_slots;     /* The addresses that wait for a slot, in the order of service. */
+    uint64_t free_handshakes; /* The number of free handshake slots. */
+    uint64_t reserved_handshakes;
     admission_notify_cb *notify_cb;
     void *ctx;
     _Atomic uint64_t count; /* The number of connections that have not logged in yet. */
@@ -116,8 +119,9 @@ bool admission_begin_handshake(struct admission *a, struct admission_entry *entr
 /* Releases the connection's handshake slot or withdraws its request. admission_leave() also does
  * this. Only the connection's network thread may call this function. */
 void admission_end_handshake(struct admission *a, struct admission_entry *entry);
-/* Returns true if any connection waits for a handshake slot. */
-bool admission_has_handshake_waiters(struct admission *a);
+/* Returns true if a connection waits whose address holds no more slots than the address of entry.
+ * entry must have a slot. */
+bool admission_is_slot_wanted(struct admission *a, const struct admission_entry *entry);
 /* Counts a connection for the client that its proxy has reported. Does nothing if memory runs out.
  * Only the connection's network thread may call this function. */
 void admission_set_source(struct admission *a,

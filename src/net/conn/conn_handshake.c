@@ -11,7 +11,7 @@
  * connections.
  *
  * A handshake also needs a slot (net/admission.h). Without one, the connection waits unread and
- * asks again every CHECK_MS. While any connection waits, a handshake is dropped if it has waited
+ * asks again every CHECK_MS. While its slot is wanted, a handshake is dropped if it has waited
  * for its client for the whole grace period. Delays that the node causes do not count, so a busy
  * node does not drop the handshakes of a reconnect storm. */
 #include "net/conn/conn_steps.h"
@@ -258,7 +258,7 @@ conn_check_handshake(struct conn *c)
     }
     c->handshake_idle_ms += CHECK_MS;
     if (c->handshake_idle_ms < c->worker->shared->handshake_grace_ms ||
-        !admission_has_handshake_waiters(c->pool))
+        !admission_is_slot_wanted(c->pool, c->admission))
         return;
     log_limited(LOG_WARN, "client.refused", "reason=%s",
                 log_quote("too many TLS handshakes: closing those that have stalled"));

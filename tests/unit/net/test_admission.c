@@ -181,11 +181,51 @@ START_TEST(handshake_slots_are_granted_in_order_of_request)
     admission_leave(&admission, e[0]);
     ck_assert(!admission_begin_handshake(&admission, e[3]));
     ck_assert(admission_begin_handshake(&admission, e[2]));
-    ck_assert(admission_has_handshake_waiters(&admission));
+    ck_assert(admission_is_slot_wanted(&admission, e[2]));
     admission_leave(&admission, e[2]);
-    ck_assert(!admission_has_handshake_waiters(&admission));
     ck_assert(admission_begin_handshake(&admission, e[3]));
+    ck_assert(!admission_is_slot_wanted(&admission, e[3]));
     close_admission(&e[3], 1);
+}
+END_TEST
+
+START_TEST(floods_from_a_few_addresses_do_not_delay_another_address)
+{
+    enum { SLOTS = 512, EACH = 600, FLOOD = 16 * EACH };
+    static struct admission_entry *e[FLOOD + SLOTS];
+    admission_init(&admission, &(struct admission_options){
+                                   .threads = 1, .max_sockets = 20000, .max_handshakes = SLOTS});
+    for (int i = 0; i < FLOOD; i++) {
+        e[i] = admit(v4(1 + (uint32_t)i / EACH), 0);
+        bool has_slot = admission_begin_handshake(&admission, e[i]);
+        /* A load balancer can use most of the slots. */
+        ck_assert(i >= EACH || has_slot == (i < SLOTS - SLOTS / 8));
+    }
+    int count = FLOOD;
+    do
+        e[count++] = admit(v4(99), 0);
+    while (admission_begin_handshake(&admission, e[count - 1]));
+    ck_assert_int_gt(count - 1, FLOOD);
+    ck_assert(admission_is_slot_wanted(&admission, e[0]));
+    close_admission(e, count);
+}
+END_TEST
+
+START_TEST(address_with_the_fewest_slots_is_served_first_and_keeps_its_slot)
+{
+    admission_init(&admission, &(struct admission_options){
+                                   .threads = 1, .max_sockets = 100, .max_handshakes = 3});
+    struct admission_entry *e[5];
+    for (int i = 0; i < 5; i++) {
+        e[i] = admit(v4(i < 4 ? 1 : 2), i);
+        ck_assert(admission_begin_handshake(&admission, e[i]) == (i < 3));
+    }
+    admission_leave(&admission, e[0]);
+    ck_assert(!admission_begin_handshake(&admission, e[3]));
+    ck_assert(admission_begin_handshake(&admission, e[4]));
+    ck_assert(admission_is_slot_wanted(&admission, e[1]));
+    ck_assert(!admission_is_slot_wanted(&admission, e[4]));
+    close_admission(&e[1], 4);
 }
 END_TEST
 
@@ -270,6 +310,8 @@ suite_admission(void)
     tcase_add_test(t, address_over_its_limit_evicts_its_own_connection);
     tcase_add_test(t, eviction_before_ownership_is_reported_by_admission_own);
     tcase_add_test(t, handshake_slots_are_granted_in_order_of_request);
+    tcase_add_test(t, floods_from_a_few_addresses_do_not_delay_another_address);
+    tcase_add_test(t, address_with_the_fewest_slots_is_served_first_and_keeps_its_slot);
     tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
     tcase_add_test(t, a_key_is_reported_as_used_until_its_connection_has_closed);
