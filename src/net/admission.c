@@ -238,7 +238,7 @@ grant_handshakes(struct admission *a)
 }
 
 static void
-end_handshake(struct admission *a, struct admission_entry *e)
+release_slot(struct admission *a, struct admission_entry *e)
 {
     if (e->slots == NULL)
         return;
@@ -249,7 +249,6 @@ end_handshake(struct admission *a, struct admission_entry *e)
         a->free_handshakes++;
     }
     rank_slots(a, e->slots);
-    e->slots = NULL;
     grant_handshakes(a);
 }
 
@@ -326,14 +325,6 @@ admission_begin_handshake(struct admission *a, struct admission_entry *entry)
     return has_slot;
 }
 
-void
-admission_end_handshake(struct admission *a, struct admission_entry *entry)
-{
-    (void)pthread_mutex_lock(&a->lock);
-    end_handshake(a, entry);
-    (void)pthread_mutex_unlock(&a->lock);
-}
-
 bool
 admission_is_slot_wanted(struct admission *a, const struct admission_entry *entry)
 {
@@ -368,7 +359,7 @@ admission_leave(struct admission *a, struct admission_entry *entry)
     (void)pthread_mutex_lock(&a->lock);
     if (list_is_linked(&entry->node))
         unlink_entry(a, entry);
-    end_handshake(a, entry);
+    release_slot(a, entry);
     (void)pthread_mutex_unlock(&a->lock);
     atomic_fetch_sub(&a->count, 1);
     mem_free(entry);

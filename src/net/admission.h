@@ -12,7 +12,8 @@
  * connections wait in the listen backlog until then. Otherwise, clients that reconnect
  * immediately could prevent every login.
  *
- * A TLS handshake needs three times the memory of an idle connection, so at most max_handshakes
+ * A TLS handshake needs three times the memory of an idle connection, and an incomplete TLS record
+ * needs almost as much. From the handshake until the login, at most max_handshakes
  * connections have a handshake slot, and the others wait (conn/conn_handshake.c). The address that
  * holds the fewest slots is served first, and its connections in order of request. Some slots are
  * reserved for addresses that hold few, so a flood does not make other addresses wait. No slot is
@@ -37,9 +38,8 @@
 #include <stdatomic.h>
 
 #define ADMISSION_GRACE_MS           100
-/* How long a TLS handshake may wait for its client before it must yield its slot. The client needs
- * one or two round trips. There can be about twice as many waiting connections as slots, so a
- * connection waits for about three of these periods at most. */
+/* How long the TLS handshake, and then the login, may wait for the client before the connection
+ * must yield its slot. Each takes up to three round trips. */
 #define ADMISSION_HANDSHAKE_GRACE_MS 1500
 
 /* Signals that the given thread must call admission_run_evictions(). */
@@ -113,12 +113,10 @@ bool admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, 
 void
 admission_advance(struct admission *a, struct admission_entry *entry, enum admission_phase phase);
 /* Requests a handshake slot, and returns true if the connection has one. Otherwise the caller
- * must ask again later, and the connection keeps its position among the waiting ones.
+ * must ask again later, and the connection keeps its position among the waiting ones. It keeps
+ * the slot until admission_leave().
  * Only the connection's network thread may call this function. */
 bool admission_begin_handshake(struct admission *a, struct admission_entry *entry) MUST_USE;
-/* Releases the connection's handshake slot or withdraws its request. admission_leave() also does
- * this. Only the connection's network thread may call this function. */
-void admission_end_handshake(struct admission *a, struct admission_entry *entry);
 /* Returns true if a connection waits whose address holds no more slots than the address of entry.
  * entry must have a slot. */
 bool admission_is_slot_wanted(struct admission *a, const struct admission_entry *entry);

@@ -38,7 +38,7 @@ struct net_memory {
     uint64_t unsent_body_bytes;     /* The message bodies that such output refers to. */
     uint64_t pending_request_bytes; /* Pending requests. */
     uint64_t preauth_bytes;         /* Input of unauthenticated connections. */
-    uint64_t handshakes;            /* The number of TLS handshakes in progress. */
+    uint64_t handshakes;            /* The number of handshake slots (net/admission.h). */
 };
 
 /* A protocol and the addresses on which it is served. */

@@ -10,6 +10,7 @@
 
 #include "net/conn/conn_steps.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 
 #include <assert.h>
@@ -68,6 +69,14 @@ is_silent(const struct conn *c)
 }
 
 static void
+yield_slot(struct conn *c)
+{
+    log_limited(LOG_WARN, "client.refused", "reason=%s",
+                log_quote("too many TLS handshakes: closing those that stall before the login"));
+    conn_drop(c, "evicted before login to free a handshake slot");
+}
+
+static void
 on_timer(struct timer *timer)
 {
     struct conn *c = CONTAINER_OF(timer, struct conn, timer);
@@ -82,7 +91,8 @@ on_timer(struct timer *timer)
         conn_drop(c, "login timed out");
         break;
     case CONN_DUE_HANDSHAKE:
-        conn_check_handshake(c);
+        if (conn_check_handshake(c))
+            yield_slot(c);
         break;
     case CONN_DUE_MESSAGE:
         conn_send_close(c, CLOSE_REASON_TOO_SLOW);

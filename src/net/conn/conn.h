@@ -106,7 +106,7 @@ struct conn {
     uint64_t accepted_ms;
     /* The time of the next conn_check_handshake(), or 0 if there is none. */
     uint64_t handshake_check_ms;
-    uint64_t handshake_idle_ms; /* How long the TLS handshake has waited for the client. */
+    uint64_t handshake_idle_ms; /* How long the handshake or login has waited for the client. */
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
     uint64_t stalled_ms; /* The time at which is_stalled was set. */

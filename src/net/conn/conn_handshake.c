@@ -11,12 +11,11 @@
  * connections.
  *
  * A handshake also needs a slot (net/admission.h). Without one, the connection waits unread and
- * asks again every CHECK_MS. While its slot is wanted, a handshake is dropped if it has waited
- * for its client for the whole grace period. Delays that the node causes do not count, so a busy
- * node does not drop the handshakes of a reconnect storm. */
+ * asks again every CHECK_MS. It keeps the slot until it logs in or is dropped. While its slot is
+ * wanted, it is dropped if it has waited for its client for the whole grace period, which restarts
+ * once, after the handshake. Delays that the node causes do not count, so a busy node does not drop
+ * the clients of a reconnect storm. */
 #include "net/conn/conn_steps.h"
-
-#include "base/log.h"
 
 #include <errno.h>
 #include <openssl/err.h>
@@ -208,8 +207,7 @@ shake_hands(struct conn *c)
     }
     if (result == 1) {
         tls_erase_handshake_keys(c->ssl);
-        admission_end_handshake(c->pool, c->admission);
-        c->handshake_check_ms = 0;
+        c->handshake_idle_ms = 0;
         conn_want_write(c, false);
         if (c->state != CONN_DEAD && conn_open_protocol(c))
             conn_set_state(c, CONN_PREAUTH);
@@ -247,20 +245,26 @@ conn_handshake(struct conn *c)
     admission_advance(c->pool, c->admission, ADMISSION_VALIDATED);
 }
 
-void
+/* Returns true if the login waits for a leader, for its verification or for its turn. */
+static bool
+is_delayed_by_node(const struct conn *c)
+{
+    return c->state == CONN_PREAUTH && (c->stream.awaits_leader || c->stream.pending_requests > 0 ||
+                                        (c->is_stalled && !c->is_blocked));
+}
+
+bool
 conn_check_handshake(struct conn *c)
 {
     schedule_check(c);
     if (c->state == CONN_SNIFF) {
         if (admission_begin_handshake(c->pool, c->admission))
             conn_sniff(c);
-        return;
+        return false;
     }
+    if (is_delayed_by_node(c))
+        return false;
     c->handshake_idle_ms += CHECK_MS;
-    if (c->handshake_idle_ms < c->worker->shared->handshake_grace_ms ||
-        !admission_is_slot_wanted(c->pool, c->admission))
-        return;
-    log_limited(LOG_WARN, "client.refused", "reason=%s",
-                log_quote("too many TLS handshakes: closing those that have stalled"));
-    conn_drop(c, "evicted from a stalled TLS handshake");
+    return c->handshake_idle_ms >= c->worker->shared->handshake_grace_ms &&
+           admission_is_slot_wanted(c->pool, c->admission);
 }

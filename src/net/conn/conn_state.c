@@ -81,6 +81,7 @@ conn_leave_admission(struct conn *c)
     (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
     admission_leave(c->pool, c->admission);
     c->admission = NULL;
+    c->handshake_check_ms = 0;
 }
 
 void
@@ -207,12 +208,12 @@ get_deadlines(const struct conn *c, uint64_t ret_at_ms[CONN_DUE_NOTHING])
 {
     for (enum conn_due due = 0; due < CONN_DUE_NOTHING; due++)
         ret_at_ms[due] = UINT64_MAX;
+    ret_at_ms[CONN_DUE_HANDSHAKE] = if_set(c->handshake_check_ms);
     if (c->state == CONN_FLUSH || c->state == CONN_LINGER) {
         ret_at_ms[CONN_DUE_CLOSE] = c->ends_ms;
         return;
     }
     ret_at_ms[CONN_DUE_LOGIN] = login_deadline(c);
-    ret_at_ms[CONN_DUE_HANDSHAKE] = if_set(c->handshake_check_ms);
     ret_at_ms[CONN_DUE_MESSAGE] = message_deadline(c);
     ret_at_ms[CONN_DUE_PROBE] = c->probed_ms != 0 ? c->probed_ms + LIMIT_PROBE_MS : UINT64_MAX;
     ret_at_ms[CONN_DUE_SILENCE] = if_set(c->silence_check_ms);
@@ -479,8 +480,7 @@ conn_finish(struct conn *c, enum ending ending)
     bytes_fini(&c->rest);
     conn_mark_dirty(c);
     conn_want_read(c, true); /* Input is read and discarded. */
-    if (c->state != CONN_DEAD)
-        timers_set(&c->worker->timers, &c->timer, c->ends_ms);
+    conn_set_deadline(c);
 }
 
 static void

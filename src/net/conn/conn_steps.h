@@ -32,9 +32,9 @@ void conn_sniff(struct conn *c);
  * this iteration has reached its handshake limit. */
 void conn_handshake(struct conn *c);
 
-/* Asks again for a handshake slot if the connection waits for one. Drops the connection if its
- * handshake has stalled and another connection needs the slot. */
-void conn_check_handshake(struct conn *c);
+/* Asks again for a handshake slot if the connection waits for one. Returns true if the caller must
+ * drop the connection, because its client has stalled and another connection needs the slot. */
+bool conn_check_handshake(struct conn *c) MUST_USE;
 
 /* --- conn_read.c --- */
 

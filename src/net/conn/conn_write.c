@@ -183,7 +183,7 @@ shut_down(struct conn *c)
         return;
     if (!c->stream.is_revoked)
         c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
-    timers_set(&c->worker->timers, &c->timer, c->ends_ms);
+    conn_set_deadline(c);
     if (!c->stream.awaits_client_close && shutdown(c->fd, SHUT_WR) != 0)
         conn_drop(c, "reset by the client");
 }

@@ -1,6 +1,7 @@
 /* Tests connection admission without sockets, as well as the queue cache and address
  * parsing. */
 #include "net/admission.h"
+#include "net/conn/conn_steps.h"
 #include "net/queue_cache.h"
 #include "net/slots.h"
 #include "net/socket.h"
@@ -176,8 +177,6 @@ START_TEST(handshake_slots_are_granted_in_order_of_request)
         ck_assert(admission_begin_handshake(&admission, e[i]) == (i == 0));
     }
     admission_leave(&admission, e[1]);
-    admission_end_handshake(&admission, e[0]);
-    /* A completed handshake does not release its slot again at the login. */
     admission_leave(&admission, e[0]);
     ck_assert(!admission_begin_handshake(&admission, e[3]));
     ck_assert(admission_begin_handshake(&admission, e[2]));
@@ -226,6 +225,53 @@ START_TEST(address_with_the_fewest_slots_is_served_first_and_keeps_its_slot)
     ck_assert(admission_is_slot_wanted(&admission, e[1]));
     ck_assert(!admission_is_slot_wanted(&admission, e[4]));
     close_admission(&e[1], 4);
+}
+END_TEST
+
+/* Advances the worker's clock by up to ms, and returns true if the connection must yield its slot.
+ * If is_busy is set, the connection has input, but other handshakes use up every iteration. */
+static bool
+yields_within(struct conn *c, uint64_t ms, bool is_busy)
+{
+    struct worker *w = c->worker;
+    w->handshakes = 1000;
+    for (uint64_t end_ms = w->tick.now_ms + ms; w->tick.now_ms < end_ms;) {
+        w->tick.now_ms += 10;
+        if (is_busy)
+            conn_handshake(c);
+        if (conn_next_due(c, w->tick.now_ms) == CONN_DUE_HANDSHAKE && conn_check_handshake(c))
+            return true;
+    }
+    return false;
+}
+
+START_TEST(only_delays_of_the_client_use_up_the_grace_period)
+{
+    static struct net_shared shared = {.handshake_grace_ms = ADMISSION_HANDSHAKE_GRACE_MS};
+    static struct worker w = {.shared = &shared, .tick.now_ms = 1000};
+    open_admission(100);
+    struct admission_entry *e[] = {admit(v4(1), 0), admit(v4(1), 1)};
+    ck_assert(admission_begin_handshake(&admission, e[0]));
+    ck_assert(!admission_begin_handshake(&admission, e[1]));
+    atomic_store(&shared.queue_cache.longest_login_secs, 3600);
+    struct conn c = {.worker = &w,
+                     .state = _i == 0 ? CONN_TLS : CONN_PREAUTH,
+                     .pool = &admission,
+                     .admission = e[0],
+                     .accepted_ms = 1000,
+                     .handshake_check_ms = 1100,
+                     .is_stalled = _i == 1,
+                     .stream = {.awaits_leader = _i == 2, .pending_requests = _i == 3}};
+    c.timer.node.position = 1; /* The timer appears to be set, so w.timers is not used. */
+    ck_assert(!yields_within(&c, 2 * ADMISSION_HANDSHAKE_GRACE_MS, _i == 0));
+    c.is_stalled = false;
+    c.stream = (struct stream){0};
+    if (_i == 1)
+        c.state = CONN_LINGER;
+    c.ends_ms = UINT64_MAX;
+    ck_assert(!yields_within(&c, ADMISSION_HANDSHAKE_GRACE_MS - 100, false));
+    ck_assert(yields_within(&c, 100, false));
+    close_admission(e, 2);
 }
 END_TEST
 
@@ -312,6 +358,7 @@ suite_admission(void)
     tcase_add_test(t, handshake_slots_are_granted_in_order_of_request);
     tcase_add_test(t, floods_from_a_few_addresses_do_not_delay_another_address);
     tcase_add_test(t, address_with_the_fewest_slots_is_served_first_and_keeps_its_slot);
+    tcase_add_loop_test(t, only_delays_of_the_client_use_up_the_grace_period, 0, 4);
     tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
     tcase_add_test(t, a_key_is_reported_as_used_until_its_connection_has_closed);

@@ -516,32 +516,43 @@ open_with_two_handshakes(uint64_t grace_ms)
                                          .handshake_grace_ms = grace_ms});
 }
 
-START_TEST(reconnect_storm_waits_for_handshake_slots_and_loses_no_client)
+/* The first clients have used up their grace period, but wait for the node. */
+START_TEST(slow_logins_keep_their_handshake_slots)
 {
-    enum { COUNT = 8 };
-    struct client clients[COUNT];
-    struct pollfd unfinished[COUNT];
-    struct client silent;
-    open_with_two_handshakes(0);
-    client_connect(&silent, rig.port);
-    for (int i = 0; i < COUNT; i++) {
-        send_hello(&clients[i]);
-        unfinished[i] = (struct pollfd){.fd = clients[i].fd, .events = POLLIN};
+    struct client clients[3];
+    open_with_two_handshakes(1);
+    rig_hold_logins(&rig);
+    for (int i = 0; i < 2; i++) {
+        client_connect(&clients[i], rig.port);
+        client_upgrade(&clients[i], "localhost", "");
+        client_send_login(&clients[i], "publisher", "good");
     }
-    AWAIT(rig_counts(&rig).open_clients == COUNT + 1);
-    /* Nobody logs in yet, so only the handshakes may count against the limit. */
-    for (int left = COUNT; left > 0; left--) {
-        AWAIT(poll(unfinished, COUNT, 0) == (left == 1 ? 1 : 2));
-        int i = 0;
-        while (unfinished[i].revents == 0)
-            i++;
-        finish_handshake(&clients[i]);
-        unfinished[i].fd = -1;
-    }
-    ck_assert_uint_eq(rig_counts(&rig).open_clients, COUNT + 1);
-    for (int i = 0; i < COUNT; i++)
+    rig_await_held(&rig, 2);
+    send_hello(&clients[2]);
+    ck_assert_int_eq(poll(&(struct pollfd){.fd = clients[2].fd, .events = POLLIN}, 1, 300), 0);
+    rig_release(&rig);
+    for (int i = 0; i < 2; i++)
+        client_expect(&clients[i], LOGIN_OK);
+    finish_handshake(&clients[2]);
+    for (int i = 0; i < 3; i++)
         client_free(&clients[i]);
-    client_free(&silent);
+    close_all();
+}
+END_TEST
+
+START_TEST(connection_within_a_tls_record_yields_its_slot)
+{
+    struct client clients[3];
+    open_with_two_handshakes(1);
+    for (int i = 0; i < 2; i++) {
+        client_connect(&clients[i], rig.port);
+        client_tls(&clients[i]);
+        client_send_raw(&clients[i], "\x17\3\3\x40\0x", 6);
+    }
+    client_login(&clients[2], rig.port, "publisher");
+    AWAIT(rig_counts(&rig).open_clients < 3);
+    for (int i = 0; i < 3; i++)
+        client_free(&clients[i]);
     close_all();
 }
 END_TEST
@@ -805,7 +816,8 @@ suite_memory(void)
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, memory_of_an_unauthenticated_connection_is_limited);
-    tcase_add_test(t, reconnect_storm_waits_for_handshake_slots_and_loses_no_client);
+    tcase_add_test(t, slow_logins_keep_their_handshake_slots);
+    tcase_add_test(t, connection_within_a_tls_record_yields_its_slot);
     tcase_add_loop_test(t, stalled_handshakes_yield_their_slots_to_waiting_connections, 0, 2);
     tcase_add_test(t, oversized_login_gets_an_out_of_memory_reply);
     tcase_add_test(t, address_may_use_no_more_preauth_memory_than_remains_free);
