@@ -89,6 +89,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.result = r;
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
+    model.expired_count = 0;
     if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
         model.consumers[l->client].by = l->by;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
@@ -122,6 +123,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.memory_bytes = line_number(l, "memory", UNLIMITED);
         model.segment_bytes = line_number(l, "segment", UNLIMITED);
         model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
+        model.bulk_messages = line_number(l, "bulk", UNLIMITED);
         model.has_paging = line_has(l, "resident");
         model.can_shorten_queues = model.has_paging && line_number(l, "short", UNLIMITED) >=
                                                            line_number(l, "resident", 0) / 8;
@@ -163,11 +165,17 @@ is_in_failed_commit(const struct observation *o)
 }
 
 /* Only the first delivery to a receive must be prompt, because a repeated attempt may find its
- * messages gone. A pending receive, purge or task can also take the ready message first. */
+ * messages gone. A pending receive, purge or task can also take the ready message first.
+ *
+ * A receive waits for the removal of messages that are past their retention. Each bulk step takes a
+ * millisecond, which adds up only if the option `bulk` makes the steps small. */
 static void
 check_receive_time(const struct object *q, const struct observation *o)
 {
-    bool is_prompt = o->at_ms < model.line_ms + RECEIVE_MS;
+    model.expired_count +=
+        o->type == SAW_DEPARTURE && o->removal == LEFT_EXPIRED && retention_of(q) != UNLIMITED;
+    uint64_t removal_ms = model.expired_count / model.bulk_messages;
+    bool is_prompt = o->at_ms < model.line_ms + RECEIVE_MS + removal_ms;
     if (o->type == SAW_DELIVERY && o->client == model.line->client) {
         REQUIRE(is_prompt || model.line->by != BY_SQS || consumer_count(q) > 0 ||
                     model.result->status != RESULT_DONE || model.result->count == 0,

@@ -278,9 +278,10 @@ extern struct model {
     const struct result *result;
     /* The earlier task that must end before the task of the current line starts, or NULL. */
     const struct task *awaited_task;
-    uint64_t line_ms;    /* The time at which the current line began. */
-    uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
-    unsigned receivable; /* A message that the current receive could get when it began, or 0. */
+    uint64_t line_ms;       /* The time at which the current line began. */
+    uint64_t request_ms;    /* The time at which the last line other than `wait` ended. */
+    unsigned receivable;    /* A message that the current receive could get when it began, or 0. */
+    unsigned expired_count; /* The messages that have expired in its queue since then. */
     /* The messages that the current line has certainly deleted, and those that it may have. */
     uint64_t deleted_min, deleted_max;
 
@@ -305,6 +306,7 @@ extern struct model {
     uint64_t memory_bytes; /* The memory budget. */
     uint64_t disk_bytes;
     uint64_t segment_bytes, archive_segment_bytes;
+    uint64_t bulk_messages;      /* The messages in a step of a bulk operation. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
