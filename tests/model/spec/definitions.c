@@ -487,6 +487,7 @@ change_subscription(struct object *q, const struct line *l)
             set_filter(b, l);
     } else if (b != NULL &&
                (line_is(l, "subscription pause") || line_is(l, "subscription resume"))) {
+        b->was_resumed |= b->is_paused && line_is(l, "subscription resume");
         b->is_paused = line_is(l, "subscription pause");
     }
 }

@@ -175,13 +175,15 @@ forward_destinations(const struct copy *c)
     return queues & ~cycle_of(died_in);
 }
 
-/* A topic keeps messages for a paused subscription, even if its queue does not exist yet. */
+/* A topic keeps messages for a paused subscription, even if its queue does not exist yet. A resumed
+ * subscription cannot catch up without its queue, so the topic keeps its messages too. */
 bool
 may_forward(const struct copy *c)
 {
     const struct content successor = successor_of(c);
     EACH_IN (b, model.bindings)
-        if (b->from != NULL && b->from == c->queue->exchange && b->is_paused &&
+        if (b->from != NULL && b->from == c->queue->exchange &&
+            (b->is_paused || (b->was_resumed && !b->to->exists)) &&
             binding_selects(b, &successor, successor.route))
             return true;
     return forward_destinations(c) != 0;

@@ -231,6 +231,7 @@ struct binding {
     const struct key *creator;
     unsigned first; /* The first entry of the archive that a subscription can receive. */
     bool is_paused, outlives_queue;
+    bool was_resumed; /* It may still be behind because of a pause. */
 };
 
 /* A message that a topic has accepted. Its subscriptions may receive it much later. */
