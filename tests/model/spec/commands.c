@@ -220,10 +220,12 @@ purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    /* A dead letter that has a destination may stay if that is not full at this moment. */
+    /* A dead letter that has a destination may stay if that is not full at this moment. If the
+     * queue is its own destination, the purge itself makes space. */
     EACH_COPY (c, q)
         if (c->state == DEAD && q->exchange != NULL && may_forward(c) &&
-            (model.has_shortage || has_quotas()))
+            (model.has_shortage || has_quotas() ||
+             ((forward_destinations(c) & q->bit) && may_be_full(q, SERIAL_MAX))))
             c->promises &= ~(unsigned)TO_DELETE;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||
