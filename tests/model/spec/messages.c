@@ -766,6 +766,20 @@ count_deletion(const struct copy *c)
     return by_line || by_earlier;
 }
 
+/* A blocked AMQP 0-9-1 connection can end before the server has read a rejection. The message is
+ * then discarded only if it is exhausted. */
+static bool
+may_be_discarded(struct copy *c)
+{
+    if (fate_of(c) == DELETED)
+        return true;
+    if (c->state != IN_FLIGHT || !HAS_SENT(c, SETTLE_REJECT) ||
+        model.consumers[c->holder].by != BY_AMQP091 || model.now_ms < c->held_until_ms)
+        return false;
+    c->settlements &= ~(1u << SETTLE_REJECT);
+    return fate_of(c) == DELETED;
+}
+
 static void
 see_departure(struct copy *c, const struct observation *o)
 {
@@ -780,7 +794,7 @@ see_departure(struct copy *c, const struct observation *o)
     else if (o->removal == LEFT_DELETED)
         is_excused = count_deletion(c);
     else if (o->removal == LEFT_DISCARDED)
-        is_excused = fate_of(c) == DELETED ||
+        is_excused = may_be_discarded(c) ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
         is_excused = has_twin(q, c) || has_twin(target_of(c, TO_REDRIVE), c) ||
