@@ -617,6 +617,25 @@ test("a start revives an expired key only with a new secret", async () => {
   assert.ok(await logsIn("ended", "b-PRIVATE"));
 });
 
+test("a start extends a key that has expired as its file said", async () => {
+  await startWith("timed", "a-PRIVATE", { allow: "a:publish", expires: "2020-01-01" });
+  assert.ok(ctl("key show timed").expired);
+  await startWith("timed", "a-PRIVATE", { allow: "a:publish", expires: "2300-01-01" });
+  assert.ok(await logsIn("timed", "a-PRIVATE"));
+});
+
+test("a new secret in the file keeps a restriction and an expiry", async () => {
+  const start = (secret) => startWith("kept", secret, { allow: "*:publish", expires: "2300-01-01" });
+  await start("a-PRIVATE");
+  ctl("key set kept --allow a:publish");
+  await start("b-PRIVATE");
+  assert.equal((await exported()).keys.kept.allow, "a:publish");
+  assert.ok(await logsIn("kept", "b-PRIVATE"));
+  ctl("key set kept --expires now");
+  await start("c-PRIVATE");
+  assert.ok(ctl("key show kept").expired);
+});
+
 test("a restriction survives a rotation and a start, which lists the key with --json", async () => {
   await startWith("limited", "a-PRIVATE", { allow: "*:publish" });
   ctl("key set limited --allow a:publish");

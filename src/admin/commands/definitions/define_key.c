@@ -148,8 +148,8 @@ compare(struct item *item, const struct record_access *old, const struct record_
                                          : "(none until 'key rotate' generates one)"));
 }
 
-/* Hashes only what the file states, and in parsed form, so that the result depends neither on the
- * stored key nor on the file's layout. The digest is stored, so its input must never change. It
+/* Hashes only what the file states, so that the result depends neither on the stored key nor on
+ * the layout of the JSON. The digest is stored, so its input must never change. It
  * omits the secret, because `key export` and a backup without secrets contain it. */
 static uint64_t
 digest_of(const struct item *item, const struct record_access *key)
@@ -179,14 +179,17 @@ find_objection(const struct item *item,
     uint64_t now_ms = broker_access_time_ms(item->broker);
     if (!access_keeps_secret(item->state, key)) {
         work_charge(item->broker, item->state->revoked.size / ACCESS_DIGEST_BYTES);
-        if (!access_is_revoked(item->state, key->id, slice_from_text(item->secret)))
+        if (access_is_revoked(item->state, key->id, slice_from_text(item->secret)))
+            return item->secret[0] != '\0' ? "the file's secret has been revoked"
+                                           : "the key has been deleted";
+        /* After a restore without secrets, the file's secret can be the one that has leaked. */
+        if (old->secrets[0].size > 0)
             return NULL;
-        return item->secret[0] != '\0' ? "the file's secret has been revoked"
-                                       : "the key has been deleted";
-    }
-    if (key->definition == old->definition)
+    } else if (key->definition == old->definition) {
         return "the key was changed after this definition was applied";
-    if (access_has_expired(old, now_ms) && !access_has_expired(key, now_ms))
+    }
+    bool is_changed_by_hand = digest_of(item, old) != old->definition;
+    if (is_changed_by_hand && access_has_expired(old, now_ms) && !access_has_expired(key, now_ms))
         return "the key has expired, and the file has no new secret for it";
     return NULL;
 }
@@ -234,13 +237,20 @@ define_cb(struct item *item)
         !item_read(item, "key", "create", members) || !read_key(item, &key))
         return false;
     (void)item_at(item, NULL, NULL);
+    key.definition = digest_of(item, &key);
+    /* A new secret alone does not undo what `key set` has changed. */
+    if (item->is_startup && key.definition == old.definition &&
+        !access_keeps_secret(item->state, &key)) {
+        key.rules = old.rules;
+        key.quotas = old.quotas;
+        key.expires_ms = old.expires_ms;
+    }
     item->is_changed = item->is_new = stored == NULL;
     item->is_operator = is_operator(item->broker, &key);
     if (is_in_use(item->command, id) &&
         !(item->is_operator && access_keeps_secret(item->state, &key)))
         return refuse_own(item);
     compare(item, &old, &key);
-    key.definition = digest_of(item, &key);
     if (item->is_startup && item->is_changed)
         item->warning = find_objection(item, &old, &key);
     item->is_withheld = item->warning != NULL;
