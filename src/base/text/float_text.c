@@ -102,7 +102,9 @@ format_decimal(struct decimal d, int precision, char *out)
         *out++ = '0';
     if (!is_plain) {
         at = put_digits_before(end, (uint64_t)abs(exponent), 2);
-        out = mempcpy(stpcpy(out, exponent < 0 ? "e-" : "e+"), at, (size_t)(end - at));
+        *out++ = 'e';
+        *out++ = exponent < 0 ? '-' : '+';
+        out = mempcpy(out, at, (size_t)(end - at));
     }
     *out = '\0';
 }
