@@ -403,7 +403,6 @@ commands_end(const struct line *l)
         if (line_is(l, "migrate") && model.result->status == RESULT_DONE &&
             q->settings[ON_OVERFLOW] == DROP_HEAD)
             keep_surplus(q);
-        q->has_forgotten_publishes |= line_is(l, "migrate") && q->owner != NULL;
         /* A purge of dead letters leaves those that a consumer of the dead-letter queue has. */
         EACH_COPY (c, q)
             c->promises &=

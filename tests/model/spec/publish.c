@@ -458,8 +458,6 @@ delay_of(const struct script_message *m, const struct object *target)
 static bool
 is_duplicate(const struct script_message *m, const struct object *target, const struct dedup_id *id)
 {
-    if (target->has_forgotten_publishes)
-        return false;
     return (m->original != NULL && model.was_stored[m->original->serial]) ||
            (model.now_ms + ROUNDING_MS < id->until_ms && !target->has_changed_dedup_scope &&
             (target->settings[DEDUP_SCOPE] != PER_KEY || id->key == m->key));
