@@ -104,6 +104,19 @@ is_earlier_handle(const struct message *m, const struct api_receipt_handle *hand
            (has_stayed || m->delivery.lease - handle->lease < message_own_deliveries(m));
 }
 
+/* Returns true if m's current queue has delivered it. Until then, a handle with m's id and lease
+ * number belongs to another copy of a topic's message, which has left the queue.
+ *
+ * A move resets first_ms, but dead-lettering does not. A dead letter's count omits a lease that
+ * seemed to reach no client, whose handle is still valid. */
+static bool
+was_delivered_here(const struct message *m)
+{
+    if (m->delivery.source_queue == 0)
+        return m->delivery.first_ms != 0;
+    return message_own_deliveries(m) > 0 || m->state == MESSAGE_LEASED || m->delivery.is_blocked;
+}
+
 /* Returns true if m is in flight and prevents the delivery of other messages with the
  * same message key. */
 static bool
@@ -124,8 +137,8 @@ accepts_handle(const struct message *m,
                const struct api_receipt_handle *handle,
                uint64_t now_ms)
 {
-    bool is_latest =
-        m->state != MESSAGE_UNACKED && handle->lease > 0 && handle->lease == m->delivery.lease;
+    bool is_latest = m->state != MESSAGE_UNACKED && handle->lease > 0 &&
+                     handle->lease == m->delivery.lease && was_delivered_here(m);
     if (request->operation == API_DELETE && (request->flags & API_ACCEPTS_OLD_HANDLE) != 0)
         return is_latest || (is_earlier_handle(m, handle) && !blocks_its_key(m, now_ms));
     if (!is_latest)
