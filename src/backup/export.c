@@ -400,22 +400,26 @@ put_archive(struct exporter *e)
 /* --- Everything else --- */
 
 static void
-put_producers(struct exporter *e)
+put_producers(struct exporter *e, uint8_t index)
 {
-    const struct queue *q = e->queues[0];
+    const struct queue *q = e->queues[index];
+    struct slice name = slice_from_text(index == 0 ? "" : e->names[index]);
     for (const struct dedup *d = dedup_next(q, NULL); d != NULL; d = dedup_next(q, &d->id))
         put_frame(e, &(struct import_frame){.type = IMPORT_PUBLISHED,
+                                            .name = name,
                                             .published = {.id = d->id,
                                                           .received_ms = d->received_ms,
                                                           .dedup = slice_of(d->bytes, d->size)}});
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         put_frame(e,
                   &(struct import_frame){.type = IMPORT_PRODUCER,
+                                         .name = name,
                                          .producer = {p->id, p->fields.generation,
                                                       p->fields.used_ms, p->fields.forgotten, 0}});
         for (uint32_t i = 0; i < producer_window_size(p); i++)
             put_frame(e,
                       &(struct import_frame){.type = IMPORT_PUBLISHED,
+                                             .name = name,
                                              .published = {.id = producer_window_at(p, i)->id,
                                                            .received_ms = p->fields.used_ms,
                                                            .producer = p->number,
@@ -748,9 +752,10 @@ put_stream(struct exporter *e)
     (void)put_outcomes(e, false);
     if (e->queues[0]->topic != NULL)
         put_archive(e);
-    for (uint8_t i = 0; i < 2 && e->queues[i] != NULL; i++)
+    for (uint8_t i = 0; i < 2 && e->queues[i] != NULL; i++) {
         put_messages(e, i);
-    put_producers(e);
+        put_producers(e, i);
+    }
     put_schedules(e);
     put_references(e);
     flush(e);

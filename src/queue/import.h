@@ -98,7 +98,8 @@ struct import_header {
 struct import_frame {
     enum import_frame_type type;
     /* For IMPORT_MESSAGE, the name of the queue whose dead letter the message is, or empty. For
-     * IMPORT_DEAD_SOURCE, the queue's name. For a frame with a `topic`, its stored name. */
+     * IMPORT_DEAD_SOURCE, the queue's name. For a frame with a `topic`, its stored name. For
+     * IMPORT_PRODUCER and IMPORT_PUBLISHED, empty unless the frame belongs to NAME.dlq. */
     struct slice name;
     /* The next three fields are for IMPORT_UNREAD, IMPORT_BINDING and IMPORT_REPLAY. */
     struct import_topic topic;

@@ -63,7 +63,7 @@ struct import {
      * how much of the import stream has been processed. */
     struct queue_task tasks[2];
     struct import_progress *progress;
-    bool has_new_producers;
+    bool has_new_producers[2];
     const struct uuid *move; /* The id of the move that begins the import, or NULL. */
 };
 
@@ -410,9 +410,11 @@ add_message(struct import *x, const struct import_frame *frame)
 }
 
 static unsigned
-add_producer(struct import *x, const struct record_producer *producer)
+add_producer(struct import *x, int index, const struct record_producer *producer)
 {
-    const struct queue *q = x->queues[0];
+    const struct queue *q = x->queues[index];
+    if (q == NULL)
+        return FAILURE_IMPORT_DATA;
     struct record record = {.type = RECORD_PRODUCER_SET, .queue = q->number, .producer = *producer};
     if (producer_find(q, uuid7_sequence(&producer->id)) != NULL)
         return FAILURE_IMPORT_DATA;
@@ -421,18 +423,20 @@ add_producer(struct import *x, const struct record_producer *producer)
     unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, 0);
     if (code != 0)
         return code;
-    record.producer.used_ms = import_shifted_ms(&x->tasks[0], producer->used_ms);
+    record.producer.used_ms = import_shifted_ms(&x->tasks[index], producer->used_ms);
     record.producer.account = q->tenant->account;
     propose(x->b, &record);
-    x->has_new_producers = true;
+    x->has_new_producers[index] = true;
     return 0;
 }
 
 static unsigned
-add_published(struct import *x, struct record_published published)
+add_published(struct import *x, int index, struct record_published published)
 {
-    published.received_ms = import_shifted_ms(&x->tasks[0], published.received_ms);
-    const struct queue *q = x->queues[0];
+    const struct queue *q = x->queues[index];
+    if (q == NULL)
+        return FAILURE_IMPORT_DATA;
+    published.received_ms = import_shifted_ms(&x->tasks[index], published.received_ms);
     const struct dedup *last = dedup_last(q);
     bool has_dedup = published.dedup.size > 0;
     published.account = q->tenant->account;
@@ -795,9 +799,9 @@ add_frame(struct import *x, const struct import_frame *frame)
     case IMPORT_MESSAGE:
         return add_message(x, frame);
     case IMPORT_PRODUCER:
-        return add_producer(x, &frame->producer);
+        return add_producer(x, frame->name.size > 0, &frame->producer);
     case IMPORT_PUBLISHED:
-        return add_published(x, frame->published);
+        return add_published(x, frame->name.size > 0, frame->published);
     case IMPORT_OUTCOMES:
         propose(x->b, &(struct record){.type = RECORD_IMPORT_OUTCOMES,
                                        .queue = x->queues[0]->number,
@@ -862,8 +866,9 @@ write_entry(struct import *x, struct slice bytes)
     for (int i = 0; i < 2 && x->queues[i] != NULL; i++)
         store_task(b, x->queues[i], &x->tasks[i]);
     batch_unpin(b);
-    if (x->has_new_producers)
-        producers_begin(b, leader_queue_of(x->queues[0]));
+    for (int i = 0; i < 2; i++)
+        if (x->has_new_producers[i])
+            producers_begin(b, leader_queue_of(x->queues[i]));
     return code;
 }
 

@@ -4,6 +4,7 @@
 #include "broker/admin/import.h"
 #include "broker/admin/operate.h"
 #include "broker/internal.h"
+#include "broker/leader_queue.h"
 #include "broker/time_offset.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
@@ -445,6 +446,22 @@ START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
     ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
     ck_assert(!publish_returns_id(6, "", past_id(2)));
     ck_assert_uint_eq(world_queue(w)->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(a_named_producer_needs_and_belongs_to_the_second_queue)
+{
+    struct import_frame frame = {.type = IMPORT_PRODUCER,
+                                 .name = slice_from_text("demo.dlq"),
+                                 .producer = {past_id(9), 1, w->b->clock.time_ms, 4, 0}};
+    queue.is_dedicated = _i == 1;
+    begin(&queue, 0);
+    import_frame_put(&queue.frames, &frame);
+    ck_assert_uint_eq(send_frames(&queue), queue.is_dedicated ? 0 : FAILURE_IMPORT_DATA);
+    world_commit(w);
+    ck_assert_uint_eq(world_queue(w)->producers.count, 0);
+    struct queue *dlq = state_queue_by_name(w->state, frame.name);
+    ck_assert(!queue.is_dedicated || !list_is_empty(&leader_queue_of(dlq)->idle_producers));
 }
 END_TEST
 
@@ -988,6 +1005,7 @@ suite_import(void)
     tcase_add_test(tc, an_import_raises_a_length_limit_that_would_drop_its_messages);
     tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
     tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 3);
+    tcase_add_loop_test(tc, a_named_producer_needs_and_belongs_to_the_second_queue, 0, 2);
     tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);
     tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
     tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
