@@ -158,6 +158,12 @@ read_record(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
         conn_drop(c, "TLS renegotiation");
         return 0;
     }
+    if (SSL_get_state(c->ssl) == TLS_ST_SR_KEY_UPDATE) {
+        /* OpenSSL would hold the buffers of a handshake until the message's last byte arrives. No
+         * client needs to split these five bytes across records. */
+        conn_drop(c, "incomplete TLS key update");
+        return 0;
+    }
     if (got > 0)
         return (size_t)got;
     switch (SSL_get_error(c->ssl, got)) {

@@ -8,6 +8,7 @@
 #include "base/tls/tls_pace.h"
 
 #include <errno.h>
+#include <openssl/hmac.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -282,7 +283,8 @@ has_survived_key_updates(int count)
     client_login(&client, rig.port, "publisher");
     bool is_alive = true;
     for (int i = 0; i < count && is_alive; i++)
-        is_alive = SSL_key_update(client.ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 &&
+        is_alive = SSL_key_update(client.ssl, i == 1 ? SSL_KEY_UPDATE_REQUESTED
+                                                     : SSL_KEY_UPDATE_NOT_REQUESTED) == 1 &&
                    SSL_do_handshake(client.ssl) == 1;
     is_alive = is_alive && client_send_text(&client, PUBLISH) && client_need(&client, 1);
     client_free(&client);
@@ -432,6 +434,55 @@ START_TEST(incomplete_renegotiation_ends_the_connection)
 }
 END_TEST
 
+static uint8_t traffic_secret[32];
+
+static void
+save_traffic_secret(const SSL *ssl, const char *line)
+{
+    (void)ssl;
+    if (strstr(line, "CLIENT_TRAFFIC_SECRET_0 ") == line)
+        ck_assert(OPENSSL_hexstr2buf_ex(traffic_secret, sizeof traffic_secret, NULL,
+                                        strrchr(line, ' ') + 1, 0));
+}
+
+/* Derives a key from the secret and an encoded HkdfLabel (RFC 8446, section 7.1). */
+static void
+derive_key(const char *label, size_t size, uint8_t ret_key[32])
+{
+    ck_assert(HMAC(EVP_sha256(), traffic_secret, sizeof traffic_secret, (const uint8_t *)label,
+                   size, ret_key, NULL) != NULL);
+}
+
+/* OpenSSL never splits a KeyUpdate, so the test encrypts a record with only its header. */
+START_TEST(incomplete_key_update_ends_the_connection)
+{
+    uint8_t record[26] = {SSL3_RT_APPLICATION_DATA, 3, 3, 0, 21,
+                          SSL3_MT_KEY_UPDATE,       0, 0, 1, SSL3_RT_HANDSHAKE};
+    uint8_t key[32];
+    uint8_t iv[32];
+    char ticket[4096];
+    int size = 0;
+    client_connect(&client, rig.port);
+    client.context = SSL_CTX_new(TLS_client_method());
+    SSL_CTX_set_ciphersuites(client.context, "TLS_AES_128_GCM_SHA256");
+    SSL_CTX_set_keylog_callback(client.context, save_traffic_secret);
+    client.ssl = SSL_new(client.context);
+    SSL_set_fd(client.ssl, client.fd);
+    ck_assert_int_eq(SSL_connect(client.ssl), 1);
+    derive_key("\0\20\11tls13 key\0\1", 14, key);
+    derive_key("\0\14\10tls13 iv\0\1", 13, iv);
+    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
+    ck_assert(EVP_EncryptInit(cipher, EVP_aes_128_gcm(), key, iv) &&
+              EVP_EncryptUpdate(cipher, NULL, &size, record, 5) &&
+              EVP_EncryptUpdate(cipher, record + 5, &size, record + 5, 5) &&
+              EVP_EncryptFinal(cipher, record + 10, &size) &&
+              EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, 16, record + 10));
+    EVP_CIPHER_CTX_free(cipher);
+    client_send_raw(&client, record, sizeof record);
+    ck_assert_uint_lt(client_read_plain(&client, ticket, sizeof ticket), sizeof ticket);
+}
+END_TEST
+
 START_TEST(client_may_disconnect_at_every_stage)
 {
     for (int i = 0; i < 40; i++) {
@@ -502,6 +553,7 @@ suite_invalid_input(void)
     tcase_add_loop_test(t, oversized_client_hello_is_rejected, 0, 3);
     tcase_add_test(t, incomplete_client_hello_counts_as_unauthenticated_memory);
     tcase_add_test(t, incomplete_renegotiation_ends_the_connection);
+    tcase_add_test(t, incomplete_key_update_ends_the_connection);
     suite_add_tcase(s, t);
     return s;
 }
