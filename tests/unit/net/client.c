@@ -59,7 +59,8 @@ client_upgrade(struct client *c, const char *host, const char *extra)
                         "Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
                         "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n%s\r\n",
                         host, extra);
-    client_tls(c);
+    if (c->ssl == NULL)
+        client_tls(c);
     ck_assert(client_send(c, request, (size_t)size));
     for (;;) {
         ck_assert(client_need(c, c->in.size - c->in_at + 1));

@@ -39,8 +39,8 @@ void client_connect_slow(struct client *c, uint16_t port, int receive_bytes);
 /* Performs the TLS handshake. */
 void client_tls(struct client *c);
 
-/* Performs the TLS handshake and the WebSocket upgrade. extra contains additional
- * header lines, or is "". */
+/* Performs the TLS handshake, unless the client has done so, and the WebSocket upgrade. extra
+ * contains additional header lines, or is "". */
 void client_upgrade(struct client *c, const char *host, const char *extra);
 
 /* Connects, upgrades, logs in with a valid password and waits for the reply. */

@@ -516,6 +516,37 @@ open_with_two_handshakes(uint64_t grace_ms)
                                          .handshake_grace_ms = grace_ms});
 }
 
+/* The grace period is unlimited, so that a slow machine cannot make a client stall. The tests in
+ * test_admission.c check which delays use it up. */
+START_TEST(every_client_of_a_reconnect_storm_logs_in)
+{
+    enum { COUNT = 40 };
+    struct client clients[COUNT];
+    struct pollfd waiting[COUNT];
+    open_with_two_handshakes(0);
+    for (int i = 0; i < COUNT; i++) {
+        send_hello(&clients[i]);
+        waiting[i] = (struct pollfd){.fd = clients[i].fd, .events = POLLIN};
+    }
+    for (int left = COUNT; left > 0; left--) {
+        /* The server answers only the clients that have a slot. */
+        AWAIT(poll(waiting, COUNT, 0) == (left == 1 ? 1 : 2));
+        int i = 0;
+        while (waiting[i].revents == 0)
+            i++;
+        waiting[i].fd = -1;
+        finish_handshake(&clients[i]);
+        client_upgrade(&clients[i], "localhost", "");
+        client_send_login(&clients[i], "publisher", "good");
+        client_expect(&clients[i], LOGIN_OK);
+    }
+    AWAIT(rig_counts(&rig).open_clients == COUNT);
+    for (int i = 0; i < COUNT; i++)
+        client_free(&clients[i]);
+    close_all();
+}
+END_TEST
+
 /* The first clients have used up their grace period, but wait for the node. */
 START_TEST(slow_logins_keep_their_handshake_slots)
 {
@@ -816,6 +847,7 @@ suite_memory(void)
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, memory_of_an_unauthenticated_connection_is_limited);
+    tcase_add_test(t, every_client_of_a_reconnect_storm_logs_in);
     tcase_add_test(t, slow_logins_keep_their_handshake_slots);
     tcase_add_test(t, connection_within_a_tls_record_yields_its_slot);
     tcase_add_loop_test(t, stalled_handshakes_yield_their_slots_to_waiting_connections, 0, 2);
