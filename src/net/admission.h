@@ -16,8 +16,9 @@
  * needs almost as much. From the handshake until the login, at most max_handshakes
  * connections have a handshake slot, and the others wait (conn/conn_handshake.c). The address that
  * holds the fewest slots is served first, and its connections in order of request. Some slots are
- * reserved for addresses that hold few, so a flood does not make other addresses wait. No slot is
- * taken from a client that makes progress, because a reconnect storm looks like a flood.
+ * reserved for addresses that hold few, so a flood does not make other addresses wait. A reconnect
+ * storm looks like a flood, so a slot is taken only from a client that has neither completed its
+ * handshake nor transferred 16 KiB within ADMISSION_HANDSHAKE_GRACE_MS.
  *
  * A struct admission is a pool of max_sockets descriptors. A node has one pool for all clients
  * and a small one that is reserved for the admin port. A new connection evicts only connections

@@ -107,6 +107,8 @@ struct conn {
     /* The time of the next conn_check_handshake(), or 0 if there is none. */
     uint64_t handshake_check_ms;
     uint64_t handshake_idle_ms; /* How long the handshake or login has waited for the client. */
+    /* The sum of socket_read and socket_written when progress last reset handshake_idle_ms. */
+    uint64_t progress_bytes;
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
     uint64_t stalled_ms; /* The time at which is_stalled was set. */

@@ -13,8 +13,9 @@
  * A handshake also needs a slot (net/admission.h). Without one, the connection waits unread and
  * asks again every CHECK_MS. It keeps the slot until it logs in or is dropped. While its slot is
  * wanted, it is dropped if it has waited for its client for the whole grace period, which restarts
- * once, after the handshake. Delays that the node causes do not count, so a busy node does not drop
- * the clients of a reconnect storm. */
+ * after the handshake and after every PROGRESS_BYTES of input and output. The login timeout bounds
+ * the total. Delays that the node causes do not count, so a busy node does not drop the clients of
+ * a reconnect storm. */
 #include "net/conn/conn_steps.h"
 
 #include <errno.h>
@@ -25,6 +26,7 @@
 #define HANDSHAKES_A_TICK  8
 #define PRESSURE_ADMIT_MS  100
 #define CHECK_MS           100
+#define PROGRESS_BYTES     SSL3_RT_MAX_PLAIN_LENGTH
 
 /* Reads until c->rest contains size bytes. Returns false if more data is needed or the
  * connection was dropped. */
@@ -260,6 +262,11 @@ conn_check_handshake(struct conn *c)
     if (c->state == CONN_SNIFF) {
         if (admission_begin_handshake(c->pool, c->admission))
             conn_sniff(c);
+        return false;
+    }
+    if (c->socket_read + c->socket_written - c->progress_bytes >= PROGRESS_BYTES) {
+        c->progress_bytes = c->socket_read + c->socket_written;
+        c->handshake_idle_ms = 0;
         return false;
     }
     if (is_delayed_by_node(c))

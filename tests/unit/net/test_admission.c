@@ -275,6 +275,35 @@ START_TEST(only_delays_of_the_client_use_up_the_grace_period)
 }
 END_TEST
 
+/* The client uploads or downloads 20 KiB per second, and then slows down to a trickle. */
+START_TEST(transfer_keeps_its_slot_but_a_trickle_does_not)
+{
+    static struct net_shared shared = {.handshake_grace_ms = ADMISSION_HANDSHAKE_GRACE_MS};
+    static struct worker w = {.shared = &shared, .tick.now_ms = 1000};
+    open_admission(100);
+    struct admission_entry *e[] = {admit(v4(1), 0), admit(v4(1), 1)};
+    ck_assert(admission_begin_handshake(&admission, e[0]));
+    ck_assert(!admission_begin_handshake(&admission, e[1]));
+    atomic_store(&shared.queue_cache.longest_login_secs, 3600);
+    struct conn c = {.worker = &w,
+                     .state = CONN_PREAUTH,
+                     .pool = &admission,
+                     .admission = e[0],
+                     .handshake_check_ms = w.tick.now_ms + 100};
+    c.timer.node.position = 1; /* The timer appears to be set, so w.timers is not used. */
+    uint64_t *bytes = _i == 0 ? &c.socket_read : &c.socket_written;
+    for (int i = 0; i < 40; i++) {
+        *bytes += SSL3_RT_MAX_PLAIN_LENGTH / 8;
+        ck_assert(!yields_within(&c, 100, false));
+    }
+    for (int ms = 100; ms <= ADMISSION_HANDSHAKE_GRACE_MS; ms += 100) {
+        *bytes += 1000;
+        ck_assert(yields_within(&c, 100, false) == (ms == ADMISSION_HANDSHAKE_GRACE_MS));
+    }
+    close_admission(e, 2);
+}
+END_TEST
+
 START_TEST(queue_cache_tracks_limits_and_the_longest_login_timeout)
 {
     struct queue_cache d;
@@ -359,6 +388,7 @@ suite_admission(void)
     tcase_add_test(t, floods_from_a_few_addresses_do_not_delay_another_address);
     tcase_add_test(t, address_with_the_fewest_slots_is_served_first_and_keeps_its_slot);
     tcase_add_loop_test(t, only_delays_of_the_client_use_up_the_grace_period, 0, 4);
+    tcase_add_loop_test(t, transfer_keeps_its_slot_but_a_trickle_does_not, 0, 2);
     tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
     tcase_add_test(t, addresses_are_split_into_host_and_port);
     tcase_add_test(t, a_key_is_reported_as_used_until_its_connection_has_closed);
