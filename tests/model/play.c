@@ -20,6 +20,7 @@
 #define LEAPS             3
 #define DRAIN_ROUNDS      12
 #define FORWARDED_MAX     5000
+#define JUDGED_MAX        (2 * FORWARDED_MAX)
 
 unsigned verbosity;
 
@@ -93,10 +94,26 @@ observe(const struct observation *o)
         print_observation(o);
 }
 
+static _Noreturn void
+end_large_run(void)
+{
+    world_check();
+    compare_end_if(compare_is_on(), "the run ends");
+    if (verbosity > 0)
+        printf("# The run ends, because its dead letters have multiplied too often.\n");
+    leave(0);
+}
+
+/* A single request can take the run far beyond FORWARDED_MAX, and the model's time grows with the
+ * square of the copies. The observations behind JUDGED_MAX copies are therefore not judged. */
 static void
 judge_held(unsigned from, unsigned to)
 {
+    static unsigned judged_count;
     for (const struct observation *o = held + from; o < held + to; o++) {
+        judged_count += o->type == SAW_ARRIVAL && o->forwarding != 0;
+        if (judged_count > JUDGED_MAX)
+            end_large_run();
         if (o->type != SAW_DEFINITION)
             compare_observe(o);
         model_observe(o);
@@ -154,11 +171,7 @@ end_if_too_large(void)
         return;
     world_flush();
     judge_background();
-    world_check();
-    compare_end_if(compare_is_on(), "the run ends");
-    if (verbosity > 0)
-        printf("# The run ends, because its dead letters have multiplied too often.\n");
-    leave(0);
+    end_large_run();
 }
 
 static void
