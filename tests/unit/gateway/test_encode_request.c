@@ -113,7 +113,7 @@ START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
         .link = {4, "name", ACTOR, 7, 8, true, true, true, 9, {ACCESS_ANY, true, true, true}, NULL},
-        .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key", "", 0},
+        .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key", "", 0, ""},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
         .type = QUEUE_COPY,

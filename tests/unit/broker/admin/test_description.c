@@ -29,8 +29,8 @@ describe(enum body_type type, struct slice body, enum attributes_kind kind, stru
     const struct uuid id = {{1}};
     struct bytes all = {0};
     fields = message_fields_default();
-    fields.type = type;
-    fields.attributes_kind = kind;
+    fields.type = (uint8_t)type;
+    fields.attributes_kind = (uint8_t)kind;
     fields.body_size = (uint32_t)body.size;
     fields.attributes_size = (uint32_t)block.size;
     bytes_put_slice(&all, body);
