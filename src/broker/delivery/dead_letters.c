@@ -182,8 +182,8 @@ dead_letters_report_left(const struct state *s,
     if (name == NULL && own != NULL && holds_other_messages(q, own))
         bytes_printf(&note,
                      "the queue '%s' holds messages that did not come from '%s'. They count as "
-                     "dead letters, but the dlq commands skip them. Use 'msg search', 'msg move' "
-                     "or 'msg purge' with --queue %s",
+                     "dead letters, but the dlq commands skip them. Use 'msg search' and "
+                     "'msg delete' with --queue %s",
                      own->name, q->name, own->name);
     else if (name == NULL)
         put_forwarded_note(&note, s, q);
