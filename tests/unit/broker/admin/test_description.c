@@ -187,6 +187,7 @@ START_TEST(a_step_reads_few_messages_with_floating_point_properties)
     describe(BODY_AMQP, slice_of(message.data, message.size), ATTRIBUTES_NONE, slice_of(NULL, 0));
     ck_assert(has("t", "0"));
     ck_assert(_i == 1 ? count_per_step() <= 50 : count_per_step() >= 200);
+    ck_assert_uint_le(count_per_step(), 250);
     bytes_fini(&message);
 }
 END_TEST
