@@ -767,14 +767,15 @@ count_deletion(const struct copy *c)
 }
 
 /* A blocked AMQP 0-9-1 connection can end before the server has read a rejection. The message is
- * then discarded only if it is exhausted. */
+ * then discarded only if it is exhausted. A cancel, which leaves the channel open, is no such end. */
 static bool
 may_be_discarded(struct copy *c)
 {
     if (fate_of(c) == DELETED)
         return true;
     if (c->state != IN_FLIGHT || !HAS_SENT(c, SETTLE_REJECT) ||
-        model.consumers[c->holder].by != BY_AMQP091 || model.now_ms < c->held_until_ms)
+        model.consumers[c->holder].by != BY_AMQP091 || model.now_ms < c->held_until_ms ||
+        c->held_at_most_ms == UNLIMITED)
         return false;
     c->settlements &= ~(1u << SETTLE_REJECT);
     return fate_of(c) == DELETED;
