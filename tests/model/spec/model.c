@@ -252,6 +252,21 @@ end_extension(void)
         }
 }
 
+/* A resumed subscription has caught up if a wait with its queue has left it nothing to read. */
+static void
+end_catch_ups(void)
+{
+    if (model.has_shortage || model.now_ms < model.line_ms + GRACE_MS)
+        return;
+    EACH_IN (b, model.bindings) {
+        if (!b->was_resumed || b->to == NULL || !b->to->exists)
+            continue;
+        b->was_resumed = false;
+        EACH_ARCHIVED (a)
+            b->was_resumed |= a->topic == b->from && (a->allowed & b->to->bit);
+    }
+}
+
 void
 model_end_line(uint64_t now_ms)
 {
@@ -270,8 +285,10 @@ model_end_line(uint64_t now_ms)
         REQUIRE(q->replaced_id == 0, "Owed", "no copy has replaced a dead letter of %s", q->name);
     }
     commands_skip_lags();
-    if (line_is(l, "wait"))
+    if (line_is(l, "wait")) {
+        end_catch_ups();
         return;
+    }
     model.request_ms = now_ms;
     definitions_unbind_key(NULL);
     if (line_is(l, "publish"))
