@@ -35,7 +35,8 @@ admission_check_limits(const struct broker *b,
     unsigned quarters = added->quarters != 0 ? added->quarters : 4;
     if (mode == ADMIT_OPERATOR && trim_check_keeps(q->settings, q) != 0)
         return FAILURE_TARGET_EXPIRES;
-    if (mode == ADMIT_PROGRESS && q->counts.dead > 0 && queue_forwards(q))
+    if (q->counts.dead > 0 && (mode == ADMIT_FORWARD || mode == ADMIT_PROGRESS) &&
+        queue_forwards(q))
         quarters *= 2;
     if (size.messages > 0)
         size.messages += q->counts.messages + lq->admitted.messages;

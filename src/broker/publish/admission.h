@@ -18,10 +18,12 @@ struct leader_queue;
 
 enum admission_mode {
     ADMIT_PUBLISH, /* A queue with on-overflow=drop-head makes space for the message. */
+    /* Works like ADMIT_PUBLISH for a forwarded message. The queues of a retry loop can all be full
+     * of dead letters that wait for each other, so such a queue may be filled to twice its limits. */
+    ADMIT_FORWARD,
     /* The message replaces a stored one, and may be the only way to free space. It has the need
      * MEMORY_PROGRESS, and the limits of broker/publish/successor.c take the place of
-     * max-stored-bytes and the disk's limits. The queues of a retry loop can all be full of dead
-     * letters that wait for each other, so such a queue may be filled to twice its limits. */
+     * max-stored-bytes and the disk's limits. A queue's own limits are those of ADMIT_FORWARD. */
     ADMIT_PROGRESS,
     /* The message is part of an operator's work or of a catch-up, and must not cause a loss. The
      * delayed messages of a drop-head queue count, because they can become due together. If that

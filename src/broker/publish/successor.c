@@ -148,13 +148,13 @@ admit(struct broker *b, struct successor *s, struct survey *v)
 {
     publish_apply_defaults(b, s->to->queue, &s->publish);
     s->publish.dedup_size = 0; /* content-dedup must not drop a retry of the same body. */
-    const struct admission_result ordinary = route(s, v, ADMIT_PUBLISH);
+    const struct admission_result ordinary = route(s, v, ADMIT_FORWARD);
     const struct admission_result r = ordinary.code != 0 ? route(s, v, ADMIT_PROGRESS) : ordinary;
     s->route = v->route;
     if (r.result == SEND_STORED && (ordinary.code == 0 || may_overdraw(s, v, ordinary.code)))
         return SUCCESSOR_ADMITTED;
     if (r.result == SEND_STORED)
-        return ordinary.result == SEND_OVERFLOWED ? SUCCESSOR_FULL : SUCCESSOR_SHORT;
+        return SUCCESSOR_SHORT;
     if (v->may_match_later)
         return SUCCESSOR_PAUSED;
     if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||

@@ -215,17 +215,27 @@ commands_skip_lags(void)
                 a->owed &= a->topic == b->from ? ~b->to->bit : UINT32_MAX;
 }
 
+/* Returns true if q may be too full for its own dead letter c. A purge then makes space for it. */
+static bool
+may_await_own_space(const struct object *q, const struct copy *c)
+{
+    unsigned count = count_in(q, WAITING) + count_in(q, IN_FLIGHT) + count_in(q, DEAD);
+    return (forward_destinations(c) & q->bit) &&
+           (count / 2 >= q->settings[MAX_MESSAGES] ||
+            (q->settings[ON_OVERFLOW] != DROP_HEAD &&
+             (q->settings[MAX_LENGTH_BYTES] < UNLIMITED ||
+              count_in(q, WAITING) >= q->settings[MAX_LENGTH])));
+}
+
 static void
 purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    /* A dead letter that has a destination may stay if that is not full at this moment. If the
-     * queue is its own destination, the purge itself makes space. */
+    /* A dead letter that has a destination may stay if that is not full at this moment. */
     EACH_COPY (c, q)
         if (c->state == DEAD && q->exchange != NULL && may_forward(c) &&
-            (model.has_shortage || has_quotas() ||
-             ((forward_destinations(c) & q->bit) && may_be_full(q, SERIAL_MAX))))
+            (model.has_shortage || has_quotas() || may_await_own_space(q, c)))
             c->promises &= ~(unsigned)TO_DELETE;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||

@@ -7,7 +7,6 @@
 /* A dead letter that had no destination is tried again after about a minute. */
 #define FORWARD_RETRY_MS      120000
 /* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
-#define STARVED_MESSAGES      16
 /* The memory that a message needs besides its body, and for its history if it is durable. */
 #define OVERHEAD_BYTES        512
 #define HISTORY_BYTES         1024
@@ -294,23 +293,18 @@ may_lack_reserve(const struct object *q)
 static void
 check_forwarding(const struct object *q)
 {
-    uint32_t blocked = 0, full = 0, supplied = 0;
+    uint32_t blocked = 0;
     if (q->exchange == NULL || may_lack_reserve(q) ||
         model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
         return;
-    EACH_OBJECT (to) {
+    EACH_OBJECT (to)
         if (to->exists && (!has_space(to, true) || (has_quotas() && to->copies != NULL)))
             blocked |= to->bit;
-        full |= to->exists && !has_space(to, false) ? to->bit : 0;
-        supplied |=
-            count_in(to, WAITING) + count_in(to, IN_FLIGHT) >= STARVED_MESSAGES ? to->bit : 0;
-    }
     EACH_COPY (c, q) {
         uint32_t queues =
             c->state == DEAD && c->is_forwarded && must_forward(c) ? forward_destinations(c) : 0;
-        uint32_t waits = blocked | ((queues & supplied) ? full : 0);
-        REQUIRE(queues == 0 || (queues & waits) || (q->exchange->name[0] == 't' && waits != 0) ||
-                    may_stop_growth(q, queues),
+        REQUIRE(queues == 0 || (queues & blocked) ||
+                    (q->exchange->name[0] == 't' && blocked != 0) || may_stop_growth(q, queues),
                 "Live", "%s does not forward message %u", q->name, c->content.m->serial);
     }
 }

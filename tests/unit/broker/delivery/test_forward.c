@@ -724,6 +724,21 @@ START_TEST(a_retry_loop_of_full_queues_goes_on)
 }
 END_TEST
 
+START_TEST(a_full_retry_loop_goes_on_until_its_quota_is_used)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    tenant_set_key(&w, "app", QUOTA_BYTES);
+    ck_assert_uint_eq(declare_as("app", routed_queue("work", "x", NULL)), 0);
+    set_in("work", SETTING_MAX_MESSAGES, 1);
+    bind_fanout("x", "work");
+    bind_fanout("x", "demo");
+    ck_assert_uint_eq(tenant_send(&w, "app", "work", 16000, NULL), 0);
+    for (unsigned i = 0; i < 150 && waiting_first(named("work")) != NULL; i++, tick(20))
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+    ck_assert(demo()->counts.messages > 50 && stored_bytes("app") <= QUOTA_BYTES);
+}
+END_TEST
+
 /* Settles the first message of "work" as an AMQP 1.0 consumer of a plain address. */
 static void
 settle_plain(enum outcome outcome)
@@ -979,6 +994,7 @@ suite_forward(void)
     tcase_add_test(c, a_publisher_cannot_divert_the_messages_of_others_to_itself);
     tcase_add_test(c, a_loop_obeys_the_rate_quota);
     tcase_add_loop_test(c, a_retry_loop_of_full_queues_goes_on, 0, 2);
+    tcase_add_test(c, a_full_retry_loop_goes_on_until_its_quota_is_used);
     tcase_add_test(c, a_retry_loop_through_a_dead_letter_queue_is_no_cycle);
     tcase_add_test(c, a_queue_with_an_ack_is_no_delay_queue);
     tcase_add_loop_test(c, a_setting_wins_over_the_convention_of_the_queues_creator, 0,
