@@ -6,7 +6,6 @@
 
 /* A dead letter that had no destination is tried again after about a minute. */
 #define FORWARD_RETRY_MS      120000
-/* No destination exceeds its limit for a dead letter if one of them has this many live messages. */
 /* The memory that a message needs besides its body, and for its history if it is durable. */
 #define OVERHEAD_BYTES        512
 #define HISTORY_BYTES         1024
