@@ -284,7 +284,8 @@ browse_put_page(struct json_writer *w,
                      page.found, (unsigned long long)total, plural(total),
                      STATE_NAMES[search->state], next[0] != '\0' ? "; continue with --after " : "",
                      next);
-    if (search->state == BROWSE_DEAD)
+    if (search->state == BROWSE_DEAD &&
+        !dead_letters_report_others(s, q, total, w, "; ", search->text))
         put_uncovered(w, s, search);
     return status;
 }

@@ -6,6 +6,7 @@
 #include "broker/admin/message_history.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/stats_query.h"
+#include "broker/delivery/dead_letters.h"
 #include "broker/internal.h"
 #include "protocol/content/description.h"
 #include "queue/message/bulk.h"
@@ -242,7 +243,14 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
         if (fields->is_open)
             memset(&fields->cursor, fields->is_before ? 0xff : 0, sizeof fields->cursor);
     }
-    return admin_code_of_scan(fill_page(b, &range, &page));
+    enum status status = fill_page(b, &range, &page);
+    bool has_seen_all = status == ST_OK && fields->is_open && !reply->has_more && !is_full(&page);
+    if (is_dead && has_seen_all && fields->is_detailed && fields->members.size == 0) {
+        struct json_writer w;
+        json_write_begin(&w, &fields->members);
+        dead_letters_report_others(b->state, q, fields->examined, &w, "", NULL);
+    }
+    return admin_code_of_scan(status);
 }
 
 unsigned

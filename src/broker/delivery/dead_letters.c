@@ -56,7 +56,7 @@ dead_letters_find(const struct state *s, const struct queue *q, const struct uui
 
 /* --- Dead letters that were left behind --- */
 
-#define CHECKED_MAX 1000 /* A search of a dead-letter queue examines at most this many messages. */
+#define CHECKED_MAX 1000 /* may_remain() examines at most this many messages. */
 
 /* One line of METADATA_LEFT_IN, which consists of an id and a queue name. The newest is first. */
 struct leftover {
@@ -154,17 +154,15 @@ put_forwarded_note(struct bytes *note, const struct state *s, const struct queue
             q->name, q->name, q->name, queue_dead_letters(s, q) > 0 ? " --filter origin=*" : "");
 }
 
-/* Returns true if one of the oldest resident messages in NAME.dlq is not a dead letter of q. */
-static bool
-holds_other_messages(const struct queue *q, const struct queue *dlq)
+/* Writes the note to w and `text`, which may be NULL, and frees it. */
+static void
+put_note(struct bytes *note, struct json_writer *w, const char *prefix, struct bytes *text)
 {
-    struct tree_node *n = tree_first(&dlq->messages);
-    for (uint32_t i = 0; n != NULL && i < CHECKED_MAX; i++, n = tree_next(n)) {
-        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (m->state != MESSAGE_DEAD && !dead_letters_include(q, m))
-            return true;
-    }
-    return false;
+    if (w != NULL)
+        json_put_text(w, "note", slice_of(note->data, note->size));
+    if (text != NULL)
+        bytes_printf(text, "%s%.*s", prefix, (int)note->size, (const char *)note->data);
+    bytes_fini(note);
 }
 
 bool
@@ -178,14 +176,7 @@ dead_letters_report_left(const struct state *s,
     struct leftover left;
     struct bytes note = {0};
     const char *name = next_leftover(s, q, &list, &left) ? left.dlq->name : NULL;
-    const struct queue *own = dead_letters_queue(s, q);
-    if (name == NULL && own != NULL && holds_other_messages(q, own))
-        bytes_printf(&note,
-                     "the queue '%s' holds messages that did not come from '%s'. They count as "
-                     "dead letters, but the dlq commands skip them. Use 'msg search' and "
-                     "'msg delete' with --queue %s",
-                     own->name, q->name, own->name);
-    else if (name == NULL)
+    if (name == NULL)
         put_forwarded_note(&note, s, q);
     else
         bytes_printf(
@@ -199,10 +190,26 @@ dead_letters_report_left(const struct state *s,
         return false;
     if (w != NULL && name != NULL)
         json_put_string(w, "left_in", name);
-    if (w != NULL)
-        json_put_text(w, "note", slice_of(note.data, note.size));
-    if (text != NULL)
-        bytes_printf(text, "%s%.*s", prefix, (int)note.size, (const char *)note.data);
-    bytes_fini(&note);
+    put_note(&note, w, prefix, text);
+    return true;
+}
+
+bool
+dead_letters_report_others(const struct state *s,
+                           const struct queue *q,
+                           uint64_t found,
+                           struct json_writer *w,
+                           const char *prefix,
+                           struct bytes *text)
+{
+    const struct queue *dlq = dead_letters_queue(s, q);
+    struct bytes note = {0};
+    if (dlq == NULL || found >= dead_letters_count(s, q))
+        return false;
+    bytes_printf(&note,
+                 "the queue '%s' may hold messages that did not come from '%s'. They count as dead "
+                 "letters, but the dlq commands skip them. 'msg search --queue %s' lists them too",
+                 dlq->name, q->name, dlq->name);
+    put_note(&note, w, prefix, text);
     return true;
 }

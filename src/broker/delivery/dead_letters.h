@@ -38,13 +38,20 @@ void dead_letters_leave(struct broker *b, const struct queue *q, const struct qu
 /* If q may have left dead letters in another queue, writes the members "left_in" and "note" to the
  * open object of w, appends `prefix` and the note to `text`, and returns true. w and `text` may be
  * NULL. Reads nothing from disk, so it also reports a queue that is too large to check. Forwarded
- * dead letters (broker/delivery/forwarded.h) and other messages in NAME.dlq get a note without
- * "left_in". */
+ * dead letters (broker/delivery/forwarded.h) get a note without "left_in". */
 bool dead_letters_report_left(const struct state *s,
                               const struct queue *q,
                               struct json_writer *w,
                               const char *prefix,
                               struct bytes *text);
+/* Works like dead_letters_report_left(), but reports other messages in NAME.dlq. It infers them if
+ * `found`, the number of dead letters that a scan has found, is below dead_letters_count(). */
+bool dead_letters_report_others(const struct state *s,
+                                const struct queue *q,
+                                uint64_t found,
+                                struct json_writer *w,
+                                const char *prefix,
+                                struct bytes *text);
 
 /* Returns the number of dead letters of q. All messages in its NAME.dlq count as such. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);

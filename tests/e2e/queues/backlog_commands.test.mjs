@@ -157,10 +157,11 @@ test("the dlq commands of a subscription report the messages that they skip", as
   await t.publish(topic, numbered(2));
   await t.consume("noted", 2, { ack: 0 });
   assert.equal((await t.json("dlq list --queue noted")).note, undefined);
-  await t.ctl("pub noted.dlq other --count 3");
+  await t.ctl(`pub noted.dlq other --count ${COUNT}`);
+  await pagedOut("noted.dlq");
   assert.match((await t.ctl("dlq redrive --all --queue noted")).out, /2 of 2 /);
-  for (const line of ["dlq list", "dlq groups", "dlq purge --yes"])
-    assert.match((await t.json(`${line} --queue noted`)).note, /'noted\.dlq' holds messages that did not come from/);
+  for (const line of ["dlq list", "dlq groups", "msg search --state dead"])
+    assert.match((await t.json(`${line} --queue noted`)).note, /'noted\.dlq' may hold messages that did not come from/);
 });
 
 const FAILED = { ack: 0, reason: "page 7 is missing" };

@@ -272,6 +272,7 @@ static void
 reply_groups(struct command *command, const struct queue *q, bool is_complete)
 {
     struct groups_context *context = command->context;
+    const struct state *s = command_state(command);
     struct reasons *reasons = &context->reasons;
     /* Dead letters can come and go during the scan. */
     if (is_complete || reasons->total < reasons->scanned)
@@ -283,8 +284,8 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     print_groups(&command->text, q, context);
     if (context->is_forwarded)
         json_put_bool(&w, "forwarded", true);
-    else
-        dead_letters_report_left(command_state(command), q, &w, "\n", &command->text);
+    else if (!dead_letters_report_others(s, q, reasons->total, &w, "\n", &command->text))
+        dead_letters_report_left(s, q, &w, "\n", &command->text);
     json_object_end(&w);
     command->then_cb = NULL;
     command_reply_query(command);
