@@ -274,6 +274,7 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     struct groups_context *context = command->context;
     const struct state *s = command_state(command);
     struct reasons *reasons = &context->reasons;
+    bool has_found_fewer = is_complete && reasons->scanned < reasons->total;
     /* Dead letters can come and go during the scan. */
     if (is_complete || reasons->total < reasons->scanned)
         reasons->total = reasons->scanned;
@@ -284,7 +285,8 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     print_groups(&command->text, q, context);
     if (context->is_forwarded)
         json_put_bool(&w, "forwarded", true);
-    else if (!dead_letters_report_others(s, q, reasons->total, &w, "\n", &command->text))
+    else if (!has_found_fewer ||
+             !dead_letters_report_others(s, q, reasons->scanned, &w, "\n", &command->text))
         dead_letters_report_left(s, q, &w, "\n", &command->text);
     json_object_end(&w);
     command->then_cb = NULL;
