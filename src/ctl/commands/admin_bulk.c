@@ -133,9 +133,8 @@ static enum ctl_exit
 run_bulk(struct bulk *b)
 {
     enum ctl_exit code = count_bulk(b);
-    /* A note that names no queue is about forwarded dead letters. */
-    bool has_forwarded = b->left_behind.note[0] != '\0' && b->left_behind.queue[0] == '\0';
-    if (code == CTL_DONE && b->target == NULL && b->count == 0 && has_forwarded)
+    /* Only the node's search can tell whether there are forwarded dead letters. */
+    if (code == CTL_DONE && b->target == NULL && b->count == 0)
         return pass_to_node(b->o);
     if (code == CTL_DONE)
         reply(b);

@@ -204,6 +204,7 @@ test("commands behave the same over the control socket and over wss", () => {
     assert.equal(json("dlq", "redrive", ids[0], ...transport).redriven, 1);
     assert.equal(json("dlq", "redrive", "--count", "1", ...transport).redriven, 1);
     assert.equal(ctl(["dlq", "redrive", ids[0], ...transport]).status, EXIT.notFound);
+    assert.equal(json("dlq", "redrive", "--all", "--filter", "reason=nack", ...transport).redriven, 0);
     assert.equal(ctl(["dlq", "redrive", ids[2], "--all", ...transport]).status, EXIT.usage);
     assert.equal(ctl(["dlq", "redrive", ...transport]).status, EXIT.usage);
     const history = json("msg", "history", ids[0], ...transport);

@@ -909,6 +909,18 @@ test("a redrive searches a long destination, and ignores it only if it has nothi
   for (const queue of ["w", "long"]) await ch.purgeQueue(queue);
 });
 
+test("a redrive over WebSocket finds a dead letter that no report counts", async () => {
+  const ch = await declareOrigins("/", "w");
+  const overWebSocket = using("remote", "*:manage").with(1, cluster.info.nodes[0].url);
+  for (const queue of ["w", "dead"]) {
+    await fail(ch, "w", "a");
+    await bury(ch, "dead");
+    assert.match(ok("dlq", "redrive", queue, "--all", ...overWebSocket), /1 of 1 /);
+    await ch.purgeQueue("w");
+    await ch.purgeQueue("dead");
+  }
+});
+
 test("a redrive finds the dead letters that a queue holds, however long that queue or its destination is", async () => {
   const ch = await declareOrigins("/");
   await ch.assertQueue("long");
