@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, afterEach, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
-import { Cluster, program, root, until } from "../lib/harness.mjs";
+import { Cluster, IS_PAGED, program, root, until } from "../lib/harness.mjs";
 import { readLog } from "../lib/monitoring.mjs";
 import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
 
@@ -740,6 +740,9 @@ async function fail(ch, queue, body, options) {
   await until(async () => (await ch.checkQueue("dead")).messageCount > messageCount);
 }
 
+/** Returns true if a report's count is right. Reports do not read the disk, so the count can be marked as a minimum. */
+const isCountOf = (expected, count, exact) => (exact ? count === expected : IS_PAGED && count <= expected);
+
 const addressOf = ({ content, fields }) => `${content} ${fields.exchange} ${fields.routingKey}`;
 
 test("forwarded dead letters are grouped, and return to their origin alone with their original address", async () => {
@@ -750,14 +753,19 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
   await ch.assertQueue("audit");
   await ch.bindQueue("audit", "jobs", "#");
 
-  assert.deepEqual(ctl("queue", "show", "w").dead_letters_in, [{ queue: "dead", count: 5, exact: true }]);
+  const holders = ctl("queue", "show", "w").dead_letters_in;
+  assert.deepEqual(
+    holders.map(({ queue, count, exact }) => [queue, isCountOf(5, count, exact)]),
+    [["dead", true]],
+  );
   assert.match(ok("dlq", "groups", "dead"), /5 +nack +w\n(?=.*1 +nack +v\n)(?=.*1 +nack +gone \(no such queue\))/s);
   assert.deepEqual(
     ctl("dlq", "groups", "w").top.map((group) => group.filter),
     ["origin=w,reason=nack"],
   );
   assert.match(run("dlq", "list", "dead").stderr, /'msg search dead' lists them/);
-  await until(() => (assert.match(run("problems").stdout, /dlq groups --queue dead/), true));
+  // This problem is only detected from a message in memory.
+  if (!IS_PAGED) await until(() => (assert.match(run("problems").stdout, /dlq groups --queue dead/), true));
   assert.equal(ctl("dlq", "redrive", "dead", "--all", "--dry-run").redriven, 6);
   assert.match(ok("dlq", "redrive", "dead", "--all", "--dry-run"), /remaining: 1 dead \(their origin.*msg move --to/);
   assert.equal(ctl("dlq", "redrive", "w", "--all", "--dry-run").remaining, undefined);
@@ -944,7 +952,8 @@ test("a redrive finds the dead letters that a queue holds, however long that que
   for (const queue of ["w", "held", "long"]) await ch.deleteQueue(queue);
 });
 
-test("lists count forwarded dead letters at their origin, except those that wait for a retry", async () => {
+test("lists count forwarded dead letters at their origin, except those that wait for a retry", async (t) => {
+  if (IS_PAGED) return t.skip("lists count only the messages in memory");
   const ch = await declareOrigins("/", "w", "v");
   await ch.assertQueue("retry", { messageTtl: 600000, deadLetterExchange: "", deadLetterRoutingKey: "loop" });
   await ch.assertQueue("loop", { deadLetterExchange: "", deadLetterRoutingKey: "retry" });

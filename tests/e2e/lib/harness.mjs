@@ -24,9 +24,8 @@ const CALM_ELECTION_MS = 4000;
 // Node 1 almost always leads a new cluster. Choosing another node exposes tests that rely on that by accident.
 const FIRST_LEADER = 2;
 // With a tiny HOLDFAST_TEST_RESIDENT_BYTES, the tests run against queues whose messages are paged out.
-const PAGING = process.env.HOLDFAST_TEST_RESIDENT_BYTES
-  ? { "resident-bytes": process.env.HOLDFAST_TEST_RESIDENT_BYTES }
-  : {};
+export const IS_PAGED = Boolean(process.env.HOLDFAST_TEST_RESIDENT_BYTES);
+const PAGING = IS_PAGED ? { "resident-bytes": process.env.HOLDFAST_TEST_RESIDENT_BYTES } : {};
 
 /** Returns the path of a built program, in HOLDFAST_BIN if that is set. `dir` is its directory below src. */
 export function program(dir, name) {
