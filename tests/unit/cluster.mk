@@ -14,5 +14,6 @@ tests_unit_test_cluster_SOURCES = \
 	tests/unit/cluster/test_components.c \
 	tests/unit/cluster/test_relay.c \
 	tests/unit/cluster/test_trust.c
+tests_unit_test_cluster_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=uv_timer_start
 tests_unit_test_cluster_LDADD = cluster/libcluster.a raft/librlog.a src/base/libbase.a $(RAFT_LIBS) \
 	$(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ISAL_LIBS) $(UNIT_LIBS) -lpthread

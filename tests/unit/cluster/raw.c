@@ -5,9 +5,19 @@
 
 #include <assert.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #define TIMEOUT_NS 2000000000u
+
+/* The waits in this file never sleep, so they use CPU time, which other processes do not affect. */
+static uint64_t
+cpu_time_ns(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+}
 
 /* Runs one event loop iteration. Returns false if the TLS call failed permanently or
  * the timeout has passed. */
@@ -18,7 +28,7 @@ should_retry(struct raw *raw, int result, uint64_t began_ns)
     if (error != SSL_ERROR_WANT_READ && error != SSL_ERROR_WANT_WRITE)
         return false;
     uv_run(&raw->rig->loop, UV_RUN_NOWAIT);
-    return rig_now_ns() - began_ns < TIMEOUT_NS;
+    return cpu_time_ns() - began_ns < TIMEOUT_NS;
 }
 
 bool
@@ -37,7 +47,7 @@ raw_connect(struct raw *raw, struct rig *rig, unsigned to, unsigned as)
     raw->fd = rig_socket(rig, to);
     raw->ssl = SSL_new(raw->context);
     SSL_set_fd(raw->ssl, raw->fd);
-    uint64_t began_ns = rig_now_ns();
+    uint64_t began_ns = cpu_time_ns();
     int result;
     while ((result = SSL_connect(raw->ssl)) != 1) {
         if (!should_retry(raw, result, began_ns))
@@ -57,7 +67,7 @@ raw_close(struct raw *raw)
 void
 raw_send(struct raw *raw, struct slice bytes)
 {
-    uint64_t began_ns = rig_now_ns();
+    uint64_t began_ns = cpu_time_ns();
     while (bytes.size > 0) {
         int count = SSL_write(raw->ssl, bytes.data, (int)bytes.size);
         if (count > 0)
@@ -70,7 +80,7 @@ raw_send(struct raw *raw, struct slice bytes)
 static bool
 read_exactly(struct raw *raw, uint8_t *out, uint32_t size)
 {
-    uint64_t began_ns = rig_now_ns();
+    uint64_t began_ns = cpu_time_ns();
     for (uint32_t done = 0; done < size;) {
         int count = SSL_read(raw->ssl, out + done, (int)(size - done));
         if (count > 0)
@@ -100,7 +110,7 @@ bool
 raw_is_ended(struct raw *raw)
 {
     uint8_t byte;
-    uint64_t began_ns = rig_now_ns();
+    uint64_t began_ns = cpu_time_ns();
     for (;;) {
         int count = SSL_read(raw->ssl, &byte, 1);
         if (count > 0)
@@ -109,7 +119,7 @@ raw_is_ended(struct raw *raw)
         if (error != SSL_ERROR_WANT_READ && error != SSL_ERROR_WANT_WRITE)
             return true;
         uv_run(&raw->rig->loop, UV_RUN_NOWAIT);
-        if (rig_now_ns() - began_ns > TIMEOUT_NS)
+        if (cpu_time_ns() - began_ns > TIMEOUT_NS)
             return false;
     }
 }

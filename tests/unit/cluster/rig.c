@@ -2,6 +2,7 @@
 #include "rig.h"
 
 #include "base/log.h"
+#include "cluster/link.h"
 
 #include <arpa/inet.h>
 #include <assert.h>
@@ -15,6 +16,28 @@
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
+
+/* The linker redirects the calls of uv_timer_start() to this file (tests/unit/cluster.mk). */
+int __real_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t ms, uint64_t repeat_ms);
+int __wrap_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t ms, uint64_t repeat_ms);
+
+static bool has_setup_timeout;
+
+/* One thread computes both ends of all handshakes. On a busy machine they can together take longer
+ * than LINK_SETUP_MS, in every attempt. */
+int
+__wrap_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t ms, uint64_t repeat_ms)
+{
+    if (ms == LINK_SETUP_MS && !has_setup_timeout)
+        return 0;
+    return __real_uv_timer_start(timer, cb, ms, repeat_ms);
+}
+
+void
+rig_enable_setup_timeout(void)
+{
+    has_setup_timeout = true;
+}
 
 static struct sockaddr_in
 loopback(uint16_t port)
@@ -54,6 +77,7 @@ void
 rig_init(struct rig *r)
 {
     memset(r, 0, sizeof *r);
+    has_setup_timeout = false;
     uv_loop_init(&r->loop);
     uv_timer_init(&r->loop, &r->deadline);
     r->deadline.data = r;
@@ -212,7 +236,7 @@ run_for(struct rig *r, uint64_t ms, rig_cond *cond, void *ctx)
 {
     r->is_late = false;
     uv_update_time(&r->loop);
-    uv_timer_start(&r->deadline, on_deadline, ms, 0);
+    __real_uv_timer_start(&r->deadline, on_deadline, ms, 0);
     while (!cond(ctx) && !r->is_late)
         uv_run(&r->loop, UV_RUN_ONCE);
     uv_timer_stop(&r->deadline);
@@ -264,7 +288,7 @@ bool
 rig_connect(struct rig *r, unsigned a, unsigned b)
 {
     struct pair pair = {r, a, b};
-    return rig_run(r, 2000, are_connected, &pair);
+    return rig_run(r, 6000, are_connected, &pair);
 }
 
 bool

@@ -51,6 +51,9 @@ struct rig {
  * node. */
 void rig_init(struct rig *r);
 
+/* Applies LINK_SETUP_MS to new links. By default, the rig gives a handshake unlimited time. */
+void rig_enable_setup_timeout(void);
+
 /* Stops all nodes and asserts that no handle remains on the event loop. */
 void rig_fini(struct rig *r);
 
