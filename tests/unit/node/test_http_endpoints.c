@@ -23,29 +23,31 @@ wakeup_cb(uv_async_t *wakeup)
     (void)wakeup;
 }
 
-/* Selects a loopback port that is currently free. */
-static void
-choose_port(void)
+/* Selects a free loopback port. Returns a socket that reserves it for a listener. */
+static int
+reserve_port(void)
 {
     socklen_t size = sizeof to;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     to = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&to, sizeof to), 0);
     ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&to, &size), 0);
-    (void)close(fd);
+    ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(to.sin_port));
+    return fd;
 }
 
 static void
 set_up(void)
 {
     memset(&node, 0, sizeof node);
-    choose_port();
+    int reservation = reserve_port();
     config.metrics_listen = address;
     node.config = &config;
     ck_assert_int_eq(uv_loop_init(&node.loop), 0);
     ck_assert_int_eq(uv_async_init(&node.loop, &node.wakeup, wakeup_cb), 0);
     ck_assert_int_eq(endpoints_open(&node, &node.endpoints), ST_OK);
+    (void)close(reservation);
 }
 
 static void
