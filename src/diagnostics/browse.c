@@ -233,11 +233,15 @@ has_estimated_totals(const struct queue *q, uint64_t now_ms)
 
 /* Reports the dead letters that a search does not cover. */
 static void
-put_uncovered(struct json_writer *w, const struct state *s, const struct search *search)
+put_uncovered(struct json_writer *w,
+              const struct state *s,
+              const struct search *search,
+              uint64_t found)
 {
     const struct queue *dlq = dead_letters_shared_queue(s, search->queue);
     if (dlq == NULL || search->may_read_shared) {
-        dead_letters_report_left(s, search->queue, w, "; ", search->text);
+        if (!dead_letters_report_left(s, search->queue, w, "; ", search->text))
+            dead_letters_report_others(s, search->queue, found, w, "; ", search->text);
         return;
     }
     json_put_string(w, "left_in", dlq->name);
@@ -284,9 +288,8 @@ browse_put_page(struct json_writer *w,
                      page.found, (unsigned long long)total, plural(total),
                      STATE_NAMES[search->state], next[0] != '\0' ? "; continue with --after " : "",
                      next);
-    if (search->state == BROWSE_DEAD &&
-        !dead_letters_report_others(s, q, total, w, "; ", search->text))
-        put_uncovered(w, s, search);
+    if (search->state == BROWSE_DEAD)
+        put_uncovered(w, s, search, total);
     return status;
 }
 

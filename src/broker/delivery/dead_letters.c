@@ -194,7 +194,7 @@ dead_letters_report_left(const struct state *s,
     return true;
 }
 
-bool
+void
 dead_letters_report_others(const struct state *s,
                            const struct queue *q,
                            uint64_t found,
@@ -205,11 +205,10 @@ dead_letters_report_others(const struct state *s,
     const struct queue *dlq = dead_letters_queue(s, q);
     struct bytes note = {0};
     if (dlq == NULL || found >= dead_letters_count(s, q))
-        return false;
+        return;
     bytes_printf(&note,
                  "the queue '%s' may hold messages that did not come from '%s'. They count as dead "
                  "letters, but the dlq commands skip them. 'msg search --queue %s' lists them too",
                  dlq->name, q->name, dlq->name);
     put_note(&note, w, prefix, text);
-    return true;
 }

@@ -44,9 +44,10 @@ bool dead_letters_report_left(const struct state *s,
                               struct json_writer *w,
                               const char *prefix,
                               struct bytes *text);
-/* Works like dead_letters_report_left(), but reports other messages in NAME.dlq. It infers them if
- * `found`, the number of dead letters that a scan has found, is below dead_letters_count(). */
-bool dead_letters_report_others(const struct state *s,
+/* Writes a note as dead_letters_report_left() does, about other messages in NAME.dlq.
+ * It infers them if `found`, the number of dead letters that a scan has found, is below
+ * dead_letters_count(). */
+void dead_letters_report_others(const struct state *s,
                                 const struct queue *q,
                                 uint64_t found,
                                 struct json_writer *w,

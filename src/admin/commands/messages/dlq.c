@@ -285,9 +285,8 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     print_groups(&command->text, q, context);
     if (context->is_forwarded)
         json_put_bool(&w, "forwarded", true);
-    else if (!has_found_fewer ||
-             !dead_letters_report_others(s, q, reasons->scanned, &w, "\n", &command->text))
-        dead_letters_report_left(s, q, &w, "\n", &command->text);
+    else if (!dead_letters_report_left(s, q, &w, "\n", &command->text) && has_found_fewer)
+        dead_letters_report_others(s, q, reasons->scanned, &w, "\n", &command->text);
     json_object_end(&w);
     command->then_cb = NULL;
     command_reply_query(command);
