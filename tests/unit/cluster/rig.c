@@ -288,7 +288,7 @@ bool
 rig_connect(struct rig *r, unsigned a, unsigned b)
 {
     struct pair pair = {r, a, b};
-    return rig_run(r, 6000, are_connected, &pair);
+    return rig_run(r, 4000, are_connected, &pair);
 }
 
 bool
