@@ -487,8 +487,12 @@ end_delivery(struct copy *c)
         c->attempts_min++;
     if (is_timeout && !is_settled && !c->is_polled && consumer->timeout_ms != model.now_ms) {
         consumer->timeouts++;
-        consumer->stalls += c->is_for_active && consumer->queue == q &&
-                            c->since_ms >= MAX_OF(consumer->started_ms, consumer->settled_ms);
+        /* With a small work budget, one timeout returns its messages in several steps. */
+        if (c->is_for_active && consumer->queue == q && c->since_ms >= consumer->stalled_ms &&
+            c->since_ms >= MAX_OF(consumer->started_ms, consumer->settled_ms)) {
+            consumer->stalls++;
+            consumer->stalled_ms = model.now_ms;
+        }
         consumer->timeout_ms = model.now_ms;
     }
 }

@@ -256,7 +256,7 @@ struct consumer {
     /* How often it has reached the ack timeout since it last settled, and how many of those timeouts
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
-    uint64_t timeout_ms, started_ms, settled_ms;
+    uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
     /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. That
      * is NULL if a settlement may have come before the timeout. */
     uint64_t overdue_ms;
