@@ -30,28 +30,23 @@
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 
-#define MOVE_HOPS_MAX 8
+#define MOVE_HOPS_MAX  8
 /* The most copies of a topic's message that one stale handle examines. One publish has fewer. */
-#define COPIES_MAX    (2 * LIMIT_SUBSCRIPTIONS + 1)
+#define COPIES_MAX     (2 * LIMIT_SUBSCRIPTIONS + 1)
+/* A copy whose lease number is further than this from a handle's counts as another copy. */
+#define LEASE_SPAN_MAX 4096
 
-/* Returns true if m is the message for which q issued the receipt handle. The caller
- * has found m, which may be NULL, under the handle's id in a queue other than q. */
+/* Returns true if m is the message for which another queue issued the receipt handle. The caller
+ * has found m, which may be NULL, under the handle's id.
+ *
+ * The copies of a topic's message share that id, but their lease numbers are far apart (see
+ * lease_number_first()). Every move increments the number. */
 static bool
-is_moved_message(const struct message *m,
-                 const struct queue *q,
-                 const struct api_receipt_handle *handle)
+is_moved_message(const struct message *m, const struct api_receipt_handle *handle)
 {
-    if (m == NULL || m->fields.envelope_size == 0)
-        return m != NULL;
-    /* A topic's message has the same id in all subscriptions, so m may be another
-     * subscription's copy. Treat m as the handle's message only if both of these are
-     * true:
-     * - Its lease number is above the handle's, because every move increments that
-     *   number.
-     * - It came from q, or it may have been redriven. A redriven copy does not record
-     *   which subscription it came from. */
-    return m->delivery.lease > handle->lease &&
-           (m->delivery.source_queue == q->number || msg_history_may_be_redriven(m));
+    return m != NULL &&
+           (m->fields.envelope_size == 0 || (m->delivery.lease > handle->lease &&
+                                             m->delivery.lease - handle->lease <= LEASE_SPAN_MAX));
 }
 
 /* Returns true if the handle's message has moved from q to another queue and is
@@ -67,7 +62,7 @@ is_in_other_queue(const struct broker *b,
     const struct state *s = b->state;
     const struct queue *at = uuid_compare(&handle->id, &s->max_untracked_id) > 0 ? q : NULL;
     for (unsigned hops = 0; at != NULL && hops < MOVE_HOPS_MAX; hops++) {
-        if (is_moved_message(queue_message(at, &handle->id), q, handle))
+        if (is_moved_message(queue_message(at, &handle->id), handle))
             return true;
         if (!queue_may_have_moved(s, at, &handle->id) || at->moved_to == q->number)
             return false;
@@ -79,7 +74,7 @@ is_in_other_queue(const struct broker *b,
     /* The order depends on addresses, so stopping at a match would make the charge vary. */
     while (count < COPIES_MAX && (entry = handle_index_next(s, &handle->id, entry)) != NULL) {
         const struct message *m = entry->message;
-        is_found |= is_moved_message(m, q, handle) && !m->queue->is_deleted;
+        is_found |= is_moved_message(m, handle) && !m->queue->is_deleted;
         count++;
     }
     work_charge(b, WORK_VISIT_STEPS * count);
@@ -104,19 +99,6 @@ is_earlier_handle(const struct message *m, const struct api_receipt_handle *hand
            (has_stayed || m->delivery.lease - handle->lease < message_own_deliveries(m));
 }
 
-/* Returns true if m's current queue has delivered it. Until then, a handle with m's id and lease
- * number belongs to another copy of a topic's message, which has left the queue.
- *
- * A move resets first_ms, but dead-lettering does not. A dead letter's count omits a lease that
- * seemed to reach no client, whose handle is still valid. */
-static bool
-was_delivered_here(const struct message *m)
-{
-    if (m->delivery.source_queue == 0)
-        return m->delivery.first_ms != 0;
-    return message_own_deliveries(m) > 0 || m->state == MESSAGE_LEASED || m->delivery.is_blocked;
-}
-
 /* Returns true if m is in flight and prevents the delivery of other messages with the
  * same message key. */
 static bool
@@ -137,8 +119,8 @@ accepts_handle(const struct message *m,
                const struct api_receipt_handle *handle,
                uint64_t now_ms)
 {
-    bool is_latest = m->state != MESSAGE_UNACKED && handle->lease > 0 &&
-                     handle->lease == m->delivery.lease && was_delivered_here(m);
+    bool is_latest =
+        m->state != MESSAGE_UNACKED && handle->lease > 0 && handle->lease == m->delivery.lease;
     if (request->operation == API_DELETE && (request->flags & API_ACCEPTS_OLD_HANDLE) != 0)
         return is_latest || (is_earlier_handle(m, handle) && !blocks_its_key(m, now_ms));
     if (!is_latest)
@@ -189,7 +171,7 @@ locate_cb(void *ctx, struct message *m)
         if (uuid_compare(&handle->id, &m->id) != 0)
             continue;
         if (m->queue != located->queue)
-            located->is_on_disk[i] |= is_moved_message(m, located->queue, handle);
+            located->is_on_disk[i] |= is_moved_message(m, handle);
         else if (m->state == MESSAGE_WAITING && !counts_as_gone(located->b, m, request) &&
                  accepts_handle(m, request, handle, located->b->clock.time_ms))
             action = SCAN_PAGE_IN;

@@ -1,6 +1,8 @@
 /* Maintains the tree of leased messages, ordered by the end of the lease. */
 #include "queue/message/leased.h"
 
+#include "queue/snapshot/digest.h"
+
 struct end_key {
     uint64_t until_ms;
     uint64_t order;
@@ -73,4 +75,10 @@ struct message *
 leased_next(const struct message *m)
 {
     return message_of(tree_next(&m->in_leased));
+}
+
+uint32_t
+lease_number_first(const struct queue *q, uint64_t order)
+{
+    return 1u << 30 | (uint32_t)(digest_mix(digest_mix(DIGEST_SEED, q->number), order) >> 34);
 }

@@ -4,6 +4,7 @@
 #include "queue/state.h"
 
 #include "queue/message/dedup.h"
+#include "queue/message/leased.h"
 #include "queue/message/move.h"
 #include "queue/message/origin.h"
 #include "queue/message/outcomes.h"
@@ -72,12 +73,8 @@ queue_replay(struct state *s,
     struct message_position position =
         message_waiting_position(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
     position_renew(&position, &m->fields, position.ready_ms);
-    /* A consumer may still have a receipt handle (message id and lease number) for an
-     * earlier copy of this message. So that the old handle does not match the replayed
-     * copy, its lease numbers start at one of 2^30 values, chosen by hashing its order
-     * number. */
-    position.delivery.lease =
-        1u << 30 | (uint32_t)(publish->order * UINT64_C(0x9e3779b97f4a7c15) >> 34);
+    /* A search for the receipt handle of an earlier copy finds only messages with a number. */
+    position.delivery.lease = lease_number_first(q, publish->order);
     message_move(s, m, &position, NULL);
     return m;
 }

@@ -837,7 +837,8 @@ has_moved_from(const struct copy *c, const struct copy *old)
 static bool
 is_for_other_copy(const struct copy *c, const struct observation *o)
 {
-    if ((o->type != SAW_SETTLEMENT && o->type != SAW_CONFIRMED_ACK) || c->delivered_ms != 0)
+    if ((o->type != SAW_SETTLEMENT && o->type != SAW_CONFIRMED_ACK) || c->holder == o->client ||
+        c->was_taken_from[o->client])
         return false;
     for (const struct copy *old = model.gone; old != NULL; old = old->next)
         if (old->id == o->id && old->queue == c->queue && old->is_polled &&
