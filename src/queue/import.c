@@ -7,6 +7,7 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
+#include "queue/message/leased.h"
 #include "queue/message/ledger.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
@@ -495,6 +496,7 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
     if (task != NULL)
         shift_message(task, &stored.message);
     stored.message.order = fields->order;
+    stored.message.delivery.lease = lease_number_first(q, fields->order);
     stored.message.delivery.source_queue = fields->source_queue;
     stored.message.fields.account = q->tenant->account;
     ledger_add(s, q, &(struct ledger){.entered = 1});

@@ -34,7 +34,7 @@
 /* The most copies of a topic's message that one stale handle examines. One publish has fewer. */
 #define COPIES_MAX     (2 * LIMIT_SUBSCRIPTIONS + 1)
 /* A copy whose lease number is further than this from a handle's counts as another copy. */
-#define LEASE_SPAN_MAX 4096
+#define LEASE_SPAN_MAX 65536
 
 /* Returns true if m is the message for which another queue issued the receipt handle. The caller
  * has found m, which may be NULL, under the handle's id.
