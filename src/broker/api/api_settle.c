@@ -36,17 +36,14 @@
 /* A copy whose lease number is further than this from a handle's counts as another copy. */
 #define LEASE_SPAN_MAX 65536
 
-/* Returns true if m is the message for which another queue issued the receipt handle. The caller
- * has found m, which may be NULL, under the handle's id.
- *
- * The copies of a topic's message share that id, but their lease numbers are far apart (see
- * lease_number_first()). Every move increments the number. */
+/* Returns true if the handle was issued for m, which has been delivered or moved since. The caller
+ * has found m, which may be NULL, under the handle's id. Copies of a message share that id, but
+ * their lease numbers are far apart (see lease_number_first()). */
 static bool
-is_moved_message(const struct message *m, const struct api_receipt_handle *handle)
+is_outdated_handle(const struct message *m, const struct api_receipt_handle *handle)
 {
-    return m != NULL &&
-           (m->fields.envelope_size == 0 || (m->delivery.lease > handle->lease &&
-                                             m->delivery.lease - handle->lease <= LEASE_SPAN_MAX));
+    return m != NULL && handle->lease > 0 && handle->lease < m->delivery.lease &&
+           m->delivery.lease - handle->lease <= LEASE_SPAN_MAX;
 }
 
 /* Returns true if the handle's message has moved from q to another queue and is
@@ -62,7 +59,7 @@ is_in_other_queue(const struct broker *b,
     const struct state *s = b->state;
     const struct queue *at = uuid_compare(&handle->id, &s->max_untracked_id) > 0 ? q : NULL;
     for (unsigned hops = 0; at != NULL && hops < MOVE_HOPS_MAX; hops++) {
-        if (is_moved_message(queue_message(at, &handle->id), handle))
+        if (is_outdated_handle(queue_message(at, &handle->id), handle))
             return true;
         if (!queue_may_have_moved(s, at, &handle->id) || at->moved_to == q->number)
             return false;
@@ -74,7 +71,7 @@ is_in_other_queue(const struct broker *b,
     /* The order depends on addresses, so stopping at a match would make the charge vary. */
     while (count < COPIES_MAX && (entry = handle_index_next(s, &handle->id, entry)) != NULL) {
         const struct message *m = entry->message;
-        is_found |= is_moved_message(m, handle) && !m->queue->is_deleted;
+        is_found |= is_outdated_handle(m, handle) && !m->queue->is_deleted;
         count++;
     }
     work_charge(b, WORK_VISIT_STEPS * count);
@@ -85,8 +82,8 @@ is_in_other_queue(const struct broker *b,
  * delivery happened after m entered its current queue or was last redriven.
  *
  * Each delivery increments the lease number of m, and a handle contains that number. If
- * m did not come from a topic and was never moved or redriven, the function accepts
- * every number below the current one. Otherwise, if m has had N deliveries since it
+ * m was never moved or redriven, the function accepts all its earlier
+ * numbers. Otherwise, if m has had N deliveries since it
  * arrived or was redriven, only the last N numbers qualify. A lease renewal through the
  * SMQ API, or a lease that never reached its client, also increments the number. The
  * function may therefore reject a valid handle, but it never accepts an invalid one. */
@@ -94,8 +91,8 @@ static bool
 is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
 {
     bool has_stayed = m->delivery.source_queue == 0 && m->delivery.renewed_secs == 0 &&
-                      m->fields.envelope_size == 0 && !msg_history_may_be_redriven(m);
-    return handle->lease > 0 && handle->lease < m->delivery.lease &&
+                      !msg_history_may_be_redriven(m);
+    return is_outdated_handle(m, handle) &&
            (has_stayed || m->delivery.lease - handle->lease < message_own_deliveries(m));
 }
 
@@ -171,7 +168,7 @@ locate_cb(void *ctx, struct message *m)
         if (uuid_compare(&handle->id, &m->id) != 0)
             continue;
         if (m->queue != located->queue)
-            located->is_on_disk[i] |= is_moved_message(m, handle);
+            located->is_on_disk[i] |= is_outdated_handle(m, handle);
         else if (m->state == MESSAGE_WAITING && !counts_as_gone(located->b, m, request) &&
                  accepts_handle(m, request, handle, located->b->clock.time_ms))
             action = SCAN_PAGE_IN;

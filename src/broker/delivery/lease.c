@@ -57,9 +57,8 @@ lease_begin(struct broker *b,
             uint64_t attempt)
 {
     struct queue_totals *totals = &m->queue->totals;
-    uint32_t number = m->delivery.lease == 0 && m->fields.envelope_size > 0
-                          ? lease_number_first(m->queue, m->order)
-                          : lease_number_after(m->delivery.lease);
+    uint32_t number = m->delivery.lease == 0 ? lease_number_first(m->queue, m->order)
+                                             : lease_number_after(m->delivery.lease);
     struct record_lease lease = {m->id, number, b->clock.time_ms + 1000 * secs, credential,
                                  attempt};
     totals->delivered++;

@@ -80,5 +80,8 @@ leased_next(const struct message *m)
 uint32_t
 lease_number_first(const struct queue *q, uint64_t order)
 {
-    return 1u << 30 | (uint32_t)(digest_mix(digest_mix(DIGEST_SEED, q->number), order) >> 34);
+    /* Queue numbers repeat in another cluster, but creation times do not. */
+    uint64_t hash =
+        digest_mix(digest_mix(digest_mix(DIGEST_SEED, q->created_ms), q->number), order);
+    return 1u << 30 | (uint32_t)(hash >> 34);
 }

@@ -30,11 +30,11 @@ struct message *leased_from(const struct queue *q, uint64_t until_ms, uint64_t o
 /* Returns the message whose lease ends next after that of m, or NULL. */
 struct message *leased_next(const struct message *m);
 
-/* Returns the first lease number for the copy that has this order number in q.
+/* Returns the first lease number for the message that has this order number in q.
  *
- * The copies that a topic or an import makes of a message share its id, and can follow each other into
- * one queue. Each therefore starts at one of 2^30 numbers, chosen by a hash, so that its receipt
- * handles do not match another copy. */
+ * The copies that a topic or an import makes of a message share its id, and can follow each other
+ * into one queue. Each message therefore starts at one of 2^30 numbers, chosen by a hash, so that
+ * its receipt handles do not match another copy. */
 uint32_t lease_number_first(const struct queue *q, uint64_t order);
 
 /* Returns the lease number that follows `number`. Numbers wrap around and skip 0, which means

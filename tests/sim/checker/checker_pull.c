@@ -44,8 +44,9 @@ struct pulled {
      * its last delivery, or 0. */
     uint64_t follows;
     uint64_t attempt;         /* The attempt id of the request that got that delivery, or 0. */
-    uint64_t passed_leases;   /* Bit n is set if a client was sent lease n. */
-    uint64_t released_leases; /* Bit n is set if lease n was released as undelivered. */
+    uint64_t passed_leases;   /* Bit n is set if a client was sent lease lease_base + n. */
+    uint64_t released_leases; /* Bit n is set if that lease was released as undelivered. */
+    uint32_t lease_base;      /* It is 0 until the checker has seen a lease. */
     bool is_tried;            /* True if a delete was sent. */
     bool is_gone;             /* True if a delete was confirmed. */
     /* When a delete was confirmed to a client that may not have had the latest lease, or
@@ -388,11 +389,14 @@ pull_reported(struct sim *s, const struct sim_conn *conn, const struct api_reque
         tasks_reported(s, c, &api_request->tasks[i]);
 }
 
-/* Returns the bit that represents a lease number. Leases from 64 on are not tracked. */
+/* Returns the bit that represents a lease number of m. Only the 64 numbers around the first one that
+ * the checker has seen are tracked. */
 static uint64_t
-lease_bit(uint32_t lease)
+lease_bit(struct pulled *m, uint32_t lease)
 {
-    return lease < 64 ? UINT64_C(1) << lease : 0;
+    if (m->lease_base == 0)
+        m->lease_base = lease - 16;
+    return lease - m->lease_base < 64 ? UINT64_C(1) << (lease - m->lease_base) : 0;
 }
 
 static void
@@ -410,7 +414,7 @@ pull_passed(struct sim *s, const struct api_request *reply)
         struct pulled *m = by_body(s, reply->messages[i].body);
         if (m == NULL)
             continue;
-        m->passed_leases |= lease_bit(reply->messages[i].handle.lease);
+        m->passed_leases |= lease_bit(m, reply->messages[i].handle.lease);
         check_undelivered(s, m);
     }
 }
@@ -422,7 +426,7 @@ pull_released(struct sim *s, const struct message *released)
     if (m == NULL)
         return;
     sim_log_client(s, "p%llu is released as undelivered", (unsigned long long)key_of(s, m));
-    m->released_leases |= lease_bit(released->delivery.lease);
+    m->released_leases |= lease_bit(m, released->delivery.lease);
     check_undelivered(s, m);
 }
 

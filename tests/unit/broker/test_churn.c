@@ -350,7 +350,7 @@ START_TEST(a_delivery_count_does_not_wrap_around)
     struct queue *q = world_queue(&n.w);
     queue_message(q, &id)->deliveries = UINT32_MAX;
     queue_message(state_queue(n.w.other, q->number), &id)->deliveries = UINT32_MAX;
-    ck_assert_uint_eq(receive(&n.w).lease, 1);
+    ck_assert_uint_gt(receive(&n.w).lease, 0);
     ck_assert_uint_eq(queue_message(q, &id)->deliveries, UINT32_MAX);
 }
 END_TEST

@@ -621,8 +621,11 @@ START_TEST(only_one_search_for_handles_holds_more_than_a_window)
     static const char *const names[] = {"demo", "other"};
     create_queue(&w, "other");
     publish_many(API_ENTRIES, 750000);
-    for (unsigned i = 0; i < API_ENTRIES; i++)
-        (void)receive(&w);
+    struct api_receipt_handle outdated[API_ENTRIES];
+    for (unsigned i = 0; i < API_ENTRIES; i++) {
+        outdated[i] = receive(&w);
+        outdated[i].lease--;
+    }
     world_tick(&w, 60000);
     segments_page_out(&w, world_queue(&w), 8, NULL);
     ck_assert_uint_eq(world_queue(&w)->counts.paged, id_count);
@@ -631,7 +634,7 @@ START_TEST(only_one_search_for_handles_holds_more_than_a_window)
         struct api_request *request =
             api_request_new(API_DELETE, 100 + k, slice_from_text(names[k]), API_ENTRIES);
         for (unsigned i = 0; i < API_ENTRIES; i++)
-            request->handles[i].id = ids[k == 0 ? i : API_ENTRIES - 1 - i];
+            request->handles[i] = outdated[k == 0 ? i : API_ENTRIES - 1 - i];
         broker_handle(w.b, &request->rpc);
     }
     uint64_t first_bytes = 0;

@@ -252,14 +252,16 @@ START_TEST(an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full
     set_setting(&w, SETTING_DEAD_LETTER_QUEUE, state_queue_by_name(w.state, name)->number);
     use_up_deliveries();
     send_text(&w, "poison", 0);
-    receive(&w); /* This fills the dead-letter queue. */
-    send_text(&w, "fresh", 0);
+    /* This fills the dead-letter queue. */
+    struct api_receipt_handle exhausted = receive(&w);
+    struct uuid fresh = send_text(&w, "fresh", 0);
     world_tick(&w, LEASE_MS);
     world_commit(&w);
     world_fail_over(&w);
     /* The exhausted message must not starve the newer one. */
-    ck_assert_uint_eq(receive(&w).lease, 1);
-    ck_assert_uint_eq(receive(&w).lease, 2);
+    struct api_receipt_handle first = receive(&w);
+    ck_assert_int_eq(uuid_compare(&first.id, &fresh), 0);
+    ck_assert_uint_eq(receive(&w).lease, exhausted.lease + 1);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 0);
 }
 END_TEST
@@ -285,9 +287,9 @@ END_TEST
 
 START_TEST(a_higher_limit_makes_an_exhausted_message_deliverable)
 {
-    use_up_deliveries();
+    struct api_receipt_handle handle = use_up_deliveries();
     set_setting(&w, SETTING_MAX_DELIVERIES, 2);
-    ck_assert_uint_eq(receive(&w).lease, 2);
+    ck_assert_uint_eq(receive(&w).lease, handle.lease + 1);
 }
 END_TEST
 

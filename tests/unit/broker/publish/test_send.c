@@ -320,9 +320,11 @@ END_TEST
 START_TEST(a_zero_length_lease_has_expired_by_the_next_request)
 {
     set_setting(&w, SETTING_LEASE_SECS, 0);
-    send_text(&w, "one", 0);
+    struct uuid id = send_text(&w, "one", 0);
     rpc_free(&execute(&w, demo_request(API_RECEIVE, 2, 1))->rpc);
-    ck_assert_uint_eq(receive(&w).lease, 2);
+    uint32_t first = queue_message(world_queue(&w), &id)->delivery.lease;
+    ck_assert_uint_gt(first, 0);
+    ck_assert_uint_eq(receive(&w).lease, first + 1);
 }
 END_TEST
 
