@@ -307,12 +307,11 @@ repeats_target(const struct object *o, const struct line *l)
            has_permission(to, MAY_PUBLISH);
 }
 
-/* A repeated creation counts as a use, and takes over the target that it names. */
+/* A repeated creation takes over the target that it names. */
 static void
 create_unless_present(struct object *o, const struct line *l)
 {
     if (o->exists) {
-        o->used_ms = l->by == BY_AMQP091 ? model.now_ms : o->used_ms;
         if (repeats_target(o, l))
             o->target_creator = key_named(l->key);
         return;

@@ -252,6 +252,14 @@ end_extension(void)
         }
 }
 
+/* A queue can reach its x-expires before the declaration arrives, so only the reply makes the use
+ * certain. */
+static void
+end_declaration(struct object *q)
+{
+    q->used_ms = MAX_OF(q->used_ms, model.line_ms);
+}
+
 /* A resumed subscription has caught up if a wait with its queue has left it nothing to read. */
 static void
 end_catch_ups(void)
@@ -299,5 +307,7 @@ model_end_line(uint64_t now_ms)
         check_receive(object_named(l->words[1]));
     else if (line_is(l, "extend"))
         end_extension();
+    else if (line_is(l, "create") && l->by == BY_AMQP091 && model.result->status == RESULT_DONE)
+        end_declaration(object_named(l->words[1]));
     commands_end(l);
 }
