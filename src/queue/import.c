@@ -496,7 +496,8 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
     if (task != NULL)
         shift_message(task, &stored.message);
     stored.message.order = fields->order;
-    if (stored.message.delivery.lease > 0)
+    /* A move leaves no other copy behind, so its receipt handles stay valid. */
+    if (stored.message.delivery.lease > 0 && (task == NULL || !task->import.is_move))
         stored.message.delivery.lease = lease_number_first(q, fields->order);
     stored.message.delivery.source_queue = fields->source_queue;
     stored.message.fields.account = q->tenant->account;

@@ -34,7 +34,7 @@
 /* The most copies of a topic's message that one stale handle examines. One publish has fewer. */
 #define COPIES_MAX     (2 * LIMIT_SUBSCRIPTIONS + 1)
 /* A copy whose lease number is further than this from a handle's counts as another copy. */
-#define LEASE_SPAN_MAX 65536
+#define LEASE_SPAN_MAX 4096
 
 /* Returns true if the handle was issued for m, which has been delivered or moved since. The caller
  * has found m, which may be NULL, under the handle's id. Copies of a message share that id, but
@@ -82,11 +82,11 @@ is_in_other_queue(const struct broker *b,
  * delivery happened after m entered its current queue or was last redriven.
  *
  * Each delivery increments the lease number of m, and a handle contains that number. If
- * m was never moved or redriven, the function accepts all its earlier
- * numbers. Otherwise, if m has had N deliveries since it
- * arrived or was redriven, only the last N numbers qualify. A lease renewal through the
- * SMQ API, or a lease that never reached its client, also increments the number. The
- * function may therefore reject a valid handle, but it never accepts an invalid one. */
+ * m was never moved or redriven, the last LEASE_SPAN_MAX numbers qualify. Otherwise, if m
+ * has had N deliveries since it arrived or was redriven, only the last N numbers do. A lease
+ * renewal through the SMQ API, or a lease that never reached its client, also increments the
+ * number. The function may therefore reject a valid handle, but it never accepts one from
+ * before a move. */
 static bool
 is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
 {

@@ -32,7 +32,7 @@ struct message *leased_next(const struct message *m);
 
 /* Returns the first lease number for the message that has this order number in q.
  *
- * The copies that a topic or an import makes of a message share its id, and can follow each other
+ * The copies that a topic or a restore makes of a message share its id, and can follow each other
  * into one queue. Each message therefore starts at one of 2^30 numbers, chosen by a hash, so that
  * its receipt handles do not match another copy. */
 uint32_t lease_number_first(const struct queue *q, uint64_t order);

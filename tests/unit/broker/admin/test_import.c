@@ -226,13 +226,15 @@ START_TEST(an_imported_archive_does_not_age_by_its_time_offset)
 }
 END_TEST
 
-START_TEST(an_import_replaces_the_lease_number)
+START_TEST(only_a_move_keeps_the_lease_number_which_can_wrap_around)
 {
+    struct uuid move = past_id(2);
+    queue.move = _i == 1 ? &move : NULL;
     begin(&queue, 1);
     put_message((struct message){.id = past_id(1), .delivery.lease = UINT32_MAX});
     finish(&queue);
     struct api_receipt_handle handle = receive(w);
-    ck_assert(handle.lease > 1u << 30 && handle.lease <= 1u << 31);
+    ck_assert_int_eq(handle.lease == 1, _i == 1);
     ck_assert_uint_eq(delete_message(w, &handle), 0);
     ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
 }
@@ -996,7 +998,7 @@ suite_import(void)
     tcase_add_loop_test(tc, a_past_offset_widens_only_earlier_ranges_and_is_exported_again, 0, 2);
     tcase_add_test(tc, a_past_offset_cannot_end_in_the_future);
     tcase_add_loop_test(tc, an_imported_archive_does_not_age_by_its_time_offset, 0, 2);
-    tcase_add_test(tc, an_import_replaces_the_lease_number);
+    tcase_add_loop_test(tc, only_a_move_keeps_the_lease_number_which_can_wrap_around, 0, 2);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
     tcase_add_loop_test(tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
