@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 #include "base/topic_name.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/leased.h"
@@ -496,8 +497,11 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
     if (task != NULL)
         shift_message(task, &stored.message);
     stored.message.order = fields->order;
-    /* A move leaves no other copy behind, so its receipt handles stay valid. */
-    if (stored.message.delivery.lease > 0 && (task == NULL || !task->import.is_move))
+    /* A move leaves no other copy behind, so its receipt handles stay valid. They can be from a
+     * queue that the message has left in the source cluster. */
+    if (task != NULL && task->import.is_move)
+        raise_max_id(&s->max_untracked_id, &stored.message.id);
+    else if (stored.message.delivery.lease > 0)
         stored.message.delivery.lease = lease_number_first(q, fields->order);
     stored.message.delivery.source_queue = fields->source_queue;
     stored.message.fields.account = q->tenant->account;

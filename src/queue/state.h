@@ -197,8 +197,8 @@ struct state {
     struct node_outcomes outcomes;
     /* For queue_may_have_moved(): a message with an id up to this one may have moved
      * between queues although no queue's max_moved_id shows it. This covers moves
-     * before the snapshot was loaded, and moves out of queues that have been deleted.
-     * Not replicated. */
+     * before the snapshot was loaded, in another cluster, and out of queues that have been
+     * deleted. Not replicated. */
     struct uuid max_untracked_id;
     struct tree handles; /* See queue/message/handle_index.h. */
     uint32_t snapshot_generation;

@@ -112,7 +112,8 @@ struct result {
     uint64_t lag; /* The lag that the reply reports as skipped or discarded. */
     /* The queue from which a redrive returns forwarded dead letters, or empty for any other reply. */
     char holder[NAME_BYTES];
-    char text[256]; /* The start of the reply or error, for people. */
+    char text[256];  /* The start of the reply or error, for people. */
+    bool is_restore; /* `migrate` has restored the queues instead of moving them. */
 };
 
 /* Passes an observation to the model. The player holds it back until the current line has its

@@ -832,6 +832,28 @@ has_moved_from(const struct copy *c, const struct copy *old)
     return c != NULL;
 }
 
+static bool
+has_moved_on(const struct copy *old)
+{
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            if (c->id == old->id && has_moved_from(c, old))
+                return true;
+    return false;
+}
+
+/* After a confirmed SQS delete, one of the copies that had this id in q must be in no queue. */
+static void
+check_deleted(const struct object *q, const struct observation *o)
+{
+    bool has_moved = false, has_ended = false;
+    for (const struct copy *old = model.gone; old != NULL; old = old->next)
+        if (old->id == o->id && old->queue == q)
+            *(has_moved_on(old) ? &has_moved : &has_ended) = true;
+    REQUIRE(has_ended || !has_moved, "Honest",
+            "message %u of %s is in another queue after a confirmed delete", o->serial, q->name);
+}
+
 /* Returns true if o concerns a receipt handle for another copy than c, which had the same id and has
  * left c's queue. */
 static bool
@@ -880,6 +902,9 @@ messages_observe(struct object *q, const struct observation *o)
         return;
     }
     struct copy *c = find_copy(q, o);
+    if (o->type == SAW_CONFIRMED_ACK && model.line->by == BY_SQS &&
+        model.line->client == o->client && !model.is_restored)
+        check_deleted(q, o);
     if (o->type == SAW_CONFIRMED_ACK)
         see_confirmed_ack(c, o);
     else if (o->type != SAW_SETTLEMENT)

@@ -464,6 +464,7 @@ backup_run_migration(const struct line *l, struct result *ret_result)
     /* A restore can put a lag into its queue ("Unread messages" in docs/operations/backup.md). The
      * model does not know a lag of expired or filtered messages. */
     compare_end_if(compare_is_on() && m.is_restore, "a migration restores a lag");
+    ret_result->is_restore = m.is_restore;
     if (m.is_restore)
         ret_result->status = copy_all(&m, ret_result) ? RESULT_DONE : RESULT_FAILED;
     else if (fence_all(&m, "draining", ret_result) && fence_all(&m, "closed", ret_result) &&
