@@ -3,8 +3,8 @@
  * The handle of a message's current lease is always accepted. If the request has the
  * flag API_ACCEPTS_OVERDUE, the handle of an expired lease is also accepted until the
  * message is delivered again, unless the queue's key-mode is ordered. If a DELETE has
- * the flag API_ACCEPTS_OLD_HANDLE, the handle of any earlier delivery is accepted too,
- * with two exceptions:
+ * the flag API_ACCEPTS_OLD_HANDLE, the handles of the last LEASE_SPAN_MAX deliveries are
+ * accepted too, with two exceptions:
  *
  * 1. Another consumer has the message, and other messages with the same message key
  *    wait for it. A delete would let the next of them be delivered while that consumer

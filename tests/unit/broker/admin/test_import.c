@@ -228,13 +228,12 @@ END_TEST
 
 START_TEST(only_a_move_keeps_the_lease_number_which_can_wrap_around)
 {
-    struct uuid move = past_id(2);
-    queue.move = _i == 1 ? &move : NULL;
+    queue.move = _i == 1 ? &(struct uuid){{1}} : NULL;
     begin(&queue, 1);
     put_message((struct message){.id = past_id(1), .delivery.lease = UINT32_MAX});
     finish(&queue);
     struct api_receipt_handle handle = receive(w);
-    ck_assert_int_eq(handle.lease == 1, _i == 1);
+    ck_assert(_i == 1 ? handle.lease == 1 : handle.lease > 1u << 30 && handle.lease <= 1u << 31);
     ck_assert_uint_eq(delete_message(w, &handle), 0);
     ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
 }
