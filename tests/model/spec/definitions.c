@@ -663,7 +663,9 @@ has_reached_x_expires(const struct object *q)
         if (q->settings[KEY_MODE] == ORDERED && model.has_paging && c->state == WAITING &&
             latest_of(c, expiry_of(c)) >= end_ms)
             blocked_ms = 0;
-        bool was_dead = c->state == DEAD && c->is_forwarded && c->since_ms < end_ms;
+        if (c->since_ms >= end_ms) /* A topic's lag can supply a message that has long expired. */
+            continue;
+        bool was_dead = c->state == DEAD && c->is_forwarded;
         bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
                            latest_of(c, expiry_of(c)) < MIN_OF(end_ms, deletion_time_of(c));
         REQUIRE(!(was_dead || was_expired) || !must_forward(c) || c->unroutable_ms >= end_ms,
