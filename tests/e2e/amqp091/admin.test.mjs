@@ -48,9 +48,9 @@ function refused(content, pattern, ...args) {
   assert.match(stderr, /nothing was changed/);
 }
 
-function using(name, allow) {
+function using(name, allow, url = cluster.info.nodes[0].admin) {
   const key = write(name, ok("key", "create", name, "--allow", allow, "--json"));
-  return ["--url", cluster.info.nodes[0].admin, "--ca", cluster.info.ca, "--key-file", key];
+  return ["--url", url, "--ca", cluster.info.ca, "--key-file", key];
 }
 
 const declared = (name, more) => ({ [name]: { declaration: { name, ...more } } });
@@ -773,7 +773,7 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
   assert.equal(run("dlq", "purge", "dead", "--filter", "origin=w", "--yes").status, 2);
 
   const { messages } = ctl("msg", "search", "dead", "--filter", "origin=w,reason=nack");
-  const overWebSocket = using("operator", "*:manage").with(1, cluster.info.nodes[0].url);
+  const overWebSocket = using("operator", "*:manage", cluster.info.nodes[0].url);
   assert.match(run("dlq", "get", "w", messages[4].id).stderr, /'msg get' on the queue that 'queue show w' names/);
   assert.match(ok("msg", "get", "dead", messages[4].id), /\ne\n?$/);
   ok("dlq", "redrive", messages[4].id, "--queue", "w", ...overWebSocket);
@@ -919,7 +919,7 @@ test("a redrive searches a long destination, and ignores it only if it has nothi
 
 test("a redrive over WebSocket finds a dead letter that no report counts", async () => {
   const ch = await declareOrigins("/", "w");
-  const overWebSocket = using("remote", "*:manage").with(1, cluster.info.nodes[0].url);
+  const overWebSocket = using("remote", "*:manage", cluster.info.nodes[0].url);
   for (const queue of ["w", "dead"]) {
     await fail(ch, "w", "a");
     await bury(ch, "dead");

@@ -240,7 +240,9 @@ test(
   },
   async () => {
     for (const { node } of targets) {
-      const r = await rawLogin({ url: node.url.replace("localhost", "[::1]") }, "subscriber");
+      // Debian 12's Node.js cannot match an IPv6 address against a certificate.
+      const options = { servername: "localhost" };
+      const r = await rawLogin({ url: node.url.replace("localhost", "[::1]") }, "subscriber", options);
       r.destroy();
     }
   },
