@@ -221,6 +221,7 @@ backup_run_fence(const struct line *l, struct result *ret_result)
 struct migration {
     struct bytes roots;   /* The number of the first queue or topic of each move. */
     struct bytes members; /* The numbers of all of them, one move after the other. */
+    struct bytes keys;    /* The result of export_keys(). */
     /* If true, a subscription has a lag, which no move accepts. Each member is then restored instead. */
     bool is_restore;
     bool is_reversed; /* If true, the queues are restored before their topics. */
@@ -417,14 +418,13 @@ finish_source(const struct migration *m, struct world *source)
 static bool
 copy_all(const struct migration *m, struct result *ret_result)
 {
-    struct bytes keys = {0}, streams = {0}, moves = {0};
+    struct bytes streams = {0}, moves = {0};
     struct world *source = world;
-    export_keys(&keys);
     export_all(m, &streams, &moves);
     leader_step_snapshot(UINT32_MAX);
     view_check();
     observer_mute(true);
-    unsigned code = fill_target(&keys, &streams, &moves);
+    unsigned code = fill_target(&m->keys, &streams, &moves);
     observer_mute(false);
     if (code == 0) {
         observer_roll_back(); /* The export lacks what the source has not committed. */
@@ -441,7 +441,6 @@ copy_all(const struct migration *m, struct result *ret_result)
             fail_run("Owed", "the import of %s cannot be finished", s->progress.queue->name);
         stream_fini(s);
     }
-    bytes_fini(&keys);
     bytes_fini(&streams);
     bytes_fini(&moves);
     return code == 0;
@@ -457,6 +456,9 @@ backup_run_migration(const struct line *l, struct result *ret_result)
     if (!plan_migration(&m))
         return;
     clients_close_all();
+    /* Time passes here, and a queue can end. A restore has no fence, so its plan must follow. */
+    bytes_clear(&m.keys);
+    export_keys(&m.keys);
     world_flush();
     ret_result->status = RESULT_FAILED;
     if (!plan_migration(&m))
