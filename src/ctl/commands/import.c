@@ -248,6 +248,7 @@ import_send(const struct options *o,
             const char *name,
             const char *new_name,
             const char *move,
+            enum import_extent extent,
             struct import_result *ret_result)
 {
     const char *arguments[] = {"holdfastd", "--backup-export",
@@ -263,11 +264,12 @@ import_send(const struct options *o,
         return code;
     ctl_progress_begin(&s.progress, "import", PROGRESS_COUNT);
     code = send_header(&s, move);
-    if (code == CTL_DONE && !ret_result->is_finished && ret_result->size_bytes > 0)
+    bool has_frames = code == CTL_DONE && !ret_result->is_finished && extent == SEND_ALL;
+    if (has_frames && ret_result->size_bytes > 0)
         ctl_note(o, "continuing the import after %llu of %llu message%s",
                  (unsigned long long)ret_result->messages, (unsigned long long)s.total,
                  plural(s.total));
-    if (code == CTL_DONE && !ret_result->is_finished)
+    if (has_frames)
         code = send_frames(&s);
     ctl_progress_end(&s.progress);
     daemon_close(&s.exporter);
@@ -338,7 +340,7 @@ ctl_restore_queue(const struct options *o, char **argv)
         (void)snprintf(topic, sizeof topic, TOPIC_NAME_PREFIX "%s", name_plain_text(name));
         name = topic;
     }
-    enum ctl_exit code = import_send(o, argv[1], name, o->new_name, NULL, &result);
+    enum ctl_exit code = import_send(o, argv[1], name, o->new_name, NULL, SEND_ALL, &result);
     if (code == CTL_EXISTS)
         return ctl_fail(o, code,
                         "'%s' already exists and was not created from this backup: delete "

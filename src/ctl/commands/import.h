@@ -17,6 +17,11 @@ struct import_result {
     bool is_finished;    /* True if clients can use the queue. */
 };
 
+enum import_extent {
+    SEND_HEADER, /* Only creates the queue. A later call with SEND_ALL continues the import. */
+    SEND_ALL,
+};
+
 /* Sends the queue or topic `name` from the backup to the cluster, under new_name unless that is
  * NULL. Continues an earlier import of the same file, and sends nothing if that import has
  * finished. Clients cannot use the queue before import_finish(). Returns CTL_NOT_FOUND if the
@@ -27,6 +32,7 @@ enum ctl_exit import_send(const struct options *o,
                           const char *name,
                           const char *new_name,
                           const char *move,
+                          enum import_extent extent,
                           struct import_result *ret_result) MUST_USE;
 
 /* Opens the queue of a successful import_send() to clients, and updates *result. Fails unless the

@@ -379,14 +379,14 @@ backup_cb(const struct options *o, void *ctx)
  * that cluster replies to a status request, because import_send() fails if its first request
  * reaches no node. After that request, import_send() survives failovers. */
 static enum ctl_exit
-send_member(struct move *m, struct member *member)
+send_member(struct move *m, struct member *member, enum import_extent extent)
 {
     struct fence_status there = {.members = NULL};
     enum ctl_exit code = fence(m, &m->target, member->name, "status", &there);
     status_fini(&there);
     if (code != CTL_DONE)
         return code;
-    code = import_send(select_cluster(&m->target), m->file, member->name, NULL, m->id,
+    code = import_send(select_cluster(&m->target), m->file, member->name, NULL, m->id, extent,
                        &member->import);
     if (code == CTL_EXISTS)
         return ctl_fail(m->o, code,
@@ -394,6 +394,22 @@ send_member(struct move *m, struct member *member)
                         "created from %s. Save any messages that clients have sent to "
                         "it, and then delete it there",
                         member->name, m->file);
+    return code;
+}
+
+/* Creates the later members whose dead-letter queue is the member at `index`. The target links a
+ * dead letter to its source only if the source exists when the dead letter is imported. Such
+ * members occur in a cycle or a long chain of dead-letter queues (fence_members()). */
+static enum ctl_exit
+create_later_sources(struct move *m, size_t index)
+{
+    enum ctl_exit code = CTL_DONE;
+    for (size_t i = index + 1; i < m->status.member_count && code == CTL_DONE; i++) {
+        struct member *source = &m->status.members[i];
+        if (has_own_import(source) && !source->import.is_finished &&
+            strcmp(source->links.dead_letter_queue, m->status.members[index].name) == 0)
+            code = send_member(m, source, SEND_HEADER);
+    }
     return code;
 }
 
@@ -478,7 +494,9 @@ copy(struct move *m)
         struct member *member = &m->status.members[i];
         if (!has_own_import(member) || member->import.is_finished)
             continue;
-        code = send_member(m, member);
+        code = create_later_sources(m, i);
+        if (code == CTL_DONE)
+            code = send_member(m, member, SEND_ALL);
         uint64_t expected = expected_messages(&m->status, member);
         if (code == CTL_DONE && strcmp(member->kind, "topic") != 0 &&
             member->import.messages != expected)

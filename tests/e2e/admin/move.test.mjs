@@ -132,6 +132,25 @@ test("a queue moves with its dead-letter exchange, and goes on forwarding", asyn
   for (const body of "abc") assert.equal(String((await rabbit.get(channel, "narrow")).content), body);
 });
 
+test("queues that are each other's dead-letter queue keep the sources of their dead letters in a move", async () => {
+  const names = ["ping", "pong"];
+  for (const name of names) source.ctl(1, "queue", "create", name);
+  for (const [i, name] of names.entries()) {
+    source.ctl(1, "queue", "set", name, `dead-letter-queue=${names[1 - i]}`);
+    const { MessageId } = JSON.parse((await sqs(source, "SendMessage", name, { MessageBody: name })).text);
+    succeeds(ctl("dlq", "move", MessageId, "--queue", name));
+  }
+  succeeds(move("queue", "ping", "--keys", "ignore"));
+  for (const name of names) target.ctl(1, "dlq", "redrive", "--count", "1", "--queue", name);
+  for (const name of names) {
+    const { Messages } = JSON.parse((await sqs(target, "ReceiveMessage", name, { MaxNumberOfMessages: 10 })).text);
+    assert.deepEqual(
+      Messages?.map((m) => m.Body),
+      [name],
+    );
+  }
+});
+
 test("the contexts are listed by name", () => {
   assert.match(ctl("context", "list").stdout, /\bnew\b[^]*\bold\b/);
 });

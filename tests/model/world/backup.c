@@ -35,6 +35,7 @@ struct stream {
     char *data;
     size_t size;
     size_t header_bytes;
+    const struct queue *original, *dead_letter_queue; /* These are in the source cluster. */
     struct import_progress progress;
     bool is_finished;
 };
@@ -83,7 +84,7 @@ export_queue(const struct queue *q, const char *new_name)
 {
     const struct backup_options o = {.file = "backup", .queue = q->name, .new_name = new_name};
     FILE *out = stdout, *errors = stderr;
-    struct stream s = {0};
+    struct stream s = {.original = q, .dead_letter_queue = queue_dead_target(q->state, q)};
     char notes[256] = "";
     stdout = open_memstream(&s.data, &s.size);
     stderr = fmemopen(notes, sizeof notes - 1, "w");
@@ -117,12 +118,20 @@ fail_import(struct result *ret_result, unsigned code)
     (void)snprintf(ret_result->text, sizeof ret_result->text, "%s", failure_text(code));
 }
 
+/* Begins or continues an import. Returns an error code, or 0. */
+static unsigned
+send_header(struct stream *s, const struct uuid *move)
+{
+    return broker_import_begin(world->broker, slice_of(s->data, s->header_bytes), move,
+                               &s->progress);
+}
+
 /* Begins an import and writes the whole stream. Returns an error code, or 0. */
 static unsigned
 send_stream(struct stream *s, const struct uuid *move)
 {
     struct import_progress *p = &s->progress;
-    unsigned code = broker_import_begin(world->broker, slice_of(s->data, s->header_bytes), move, p);
+    unsigned code = send_header(s, move);
     const struct uuid task = p->task;
     uint64_t stalled_ms = 0;
     while (code == 0 && s->header_bytes + p->offset < s->size) {
@@ -373,6 +382,11 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
             fail_run("Owed", "a key cannot be imported: %s", result.text);
     }
     EACH (struct stream, s, streams) {
+        /* A move creates a queue before it sends that queue's dead-letter queue. */
+        EACH (struct stream, later, streams)
+            if (code == 0 && moves->size > 0 && later > s &&
+                later->dead_letter_queue == s->original)
+                code = send_header(later, move);
         code = code != 0 ? code : send_stream(s, moves->size > 0 ? move++ : NULL);
         /* A queue must not remove messages while the observer is muted. */
         s->is_finished = code == 0 && moves->size == 0 && !trim_has_ttl(s->progress.queue) &&
