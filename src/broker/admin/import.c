@@ -216,7 +216,7 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
         return q->number;
     if (q != NULL && q->topic == NULL)
         note_unusable_dlq(x, from->create.name, q);
-    else if (operate_is_queue_name(name))
+    else if (x->move == NULL && operate_is_queue_name(name)) /* A move sends that queue later. */
         bytes_printf(&x->progress->notes,
                      "the dead-letter queue '%.*s' does not exist, so dead letters stay "
                      "in their queue until you restore it too\n",

@@ -140,7 +140,9 @@ test("queues that are each other's dead-letter queue keep the sources of their d
     const { MessageId } = JSON.parse((await sqs(source, "SendMessage", name, { MessageBody: name })).text);
     succeeds(ctl("dlq", "move", MessageId, "--queue", name));
   }
-  succeeds(move("queue", "ping", "--keys", "ignore"));
+  const moved = move("queue", "ping", "--keys", "ignore");
+  succeeds(moved);
+  assert.doesNotMatch(moved.stderr, /does not exist/);
   for (const name of names) target.ctl(1, "dlq", "redrive", "--count", "1", "--queue", name);
   for (const name of names) {
     const { Messages } = JSON.parse((await sqs(target, "ReceiveMessage", name, { MaxNumberOfMessages: 10 })).text);
