@@ -240,13 +240,15 @@ record_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_m
     }
 }
 
-/* Returns true if q's running import has all its messages. Such an import may be waiting for
- * other imports, because a move opens its queues only after it has copied all of them. */
+/* Returns true if q's running import has all its messages, or is part of a move and has received
+ * only its header. Such an import may be waiting for other imports, because a move first creates
+ * its queues, then copies them in turn, and opens them only after it has copied all of them. */
 static bool
 may_await_other_imports(const struct queue *q)
 {
     const struct queue_task *task = task_running(q, TASK_IMPORT);
-    return task != NULL && task->moved == task->total;
+    return task != NULL &&
+           (task->moved == task->total || (task->import.is_move && task->cursor.position == 0));
 }
 
 static void

@@ -216,9 +216,10 @@ START_TEST(a_move_that_stays_in_one_phase_is_reported)
 }
 END_TEST
 
-/* Begins the import of a queue with this many messages, and returns the import's progress. */
+/* Begins the import of a queue with this many messages, and returns the import's progress. `move`
+ * is NULL for a restore. */
 static struct import_progress
-begin_import(const char *name, uint64_t messages)
+begin_import(const char *name, uint64_t messages, const struct uuid *move)
 {
     struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
     struct import_progress progress = {0};
@@ -230,7 +231,7 @@ begin_import(const char *name, uint64_t messages)
     memcpy(header.queues[0].create.settings, spec.settings, sizeof spec.settings);
     memcpy(header.queues[0].create.logins, spec.logins, sizeof spec.logins);
     import_header_put(&frame, &header);
-    ck_assert_uint_eq(broker_import_begin(w.b, slice_of(frame.data, frame.size), NULL, &progress),
+    ck_assert_uint_eq(broker_import_begin(w.b, slice_of(frame.data, frame.size), move, &progress),
                       0);
     bytes_fini(&frame);
     return progress;
@@ -259,9 +260,9 @@ is_import_stalled(const struct import_progress *progress)
 
 START_TEST(an_import_with_all_its_messages_is_not_stalled_while_another_one_advances)
 {
-    struct import_progress complete = begin_import("complete", 0);
-    struct import_progress abandoned = begin_import("abandoned", 1);
-    struct import_progress active = begin_import("active", 1);
+    struct import_progress complete = begin_import("complete", 0, NULL);
+    struct import_progress abandoned = begin_import("abandoned", 1, NULL);
+    struct import_progress active = begin_import("active", 1, NULL);
     for (int minute = 0; minute < 10; minute++) {
         advance_import(&active);
         pass(MINUTE_MS);
@@ -271,6 +272,25 @@ START_TEST(an_import_with_all_its_messages_is_not_stalled_while_another_one_adva
     for (int minute = 0; minute < 5; minute++)
         pass(MINUTE_MS);
     ck_assert(is_import_stalled(&complete) && is_import_stalled(&active));
+}
+END_TEST
+
+START_TEST(a_queue_that_awaits_its_turn_in_a_move_is_stalled_only_when_the_move_stops)
+{
+    const struct uuid move = {{1}};
+    struct import_progress waiting = begin_import("waiting", 1, &move);
+    struct import_progress abandoned = begin_import("abandoned", 1, &(struct uuid){{2}});
+    struct import_progress active = begin_import("active", 1, &move);
+    advance_import(&abandoned);
+    for (int minute = 0; minute < 10; minute++) {
+        advance_import(&active);
+        pass(MINUTE_MS);
+        ck_assert(!is_import_stalled(&waiting) && !is_import_stalled(&active));
+    }
+    ck_assert(is_import_stalled(&abandoned));
+    for (int minute = 0; minute < 5; minute++)
+        pass(MINUTE_MS);
+    ck_assert(is_import_stalled(&waiting) && is_import_stalled(&active));
 }
 END_TEST
 
@@ -748,6 +768,7 @@ suite_monitor(void)
     tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);
     tcase_add_test(tc, a_move_that_stays_in_one_phase_is_reported);
     tcase_add_test(tc, an_import_with_all_its_messages_is_not_stalled_while_another_one_advances);
+    tcase_add_test(tc, a_queue_that_awaits_its_turn_in_a_move_is_stalled_only_when_the_move_stops);
     tcase_add_test(tc, a_shutdown_is_not_a_failure);
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);
