@@ -707,6 +707,18 @@ put_header(struct exporter *e)
     bytes_fini(&maps[1]);
 }
 
+/* Selects q, and its dead-letter queue if q owns it. `name` is q's plain name in the stream. */
+static void
+set_queues(struct exporter *e, const struct queue *q, const char *name)
+{
+    e->queues[0] = q;
+    e->queues[1] = queue_owns_dlq(q) ? queue_dead_target(e->state, q) : NULL;
+    (void)snprintf(e->names[0], sizeof e->names[0], "%s%s",
+                   q->topic != NULL ? TOPIC_NAME_PREFIX : "", name);
+    (void)snprintf(e->names[1], sizeof e->names[1], "%s" SUBSCRIPTION_DLQ_SUFFIX, name);
+    job_index_hide_stale(state_queue(e->state, q->number));
+}
+
 /* Finds the queues to export and determines their new names. Returns an exit code. */
 static int
 select_queues(struct exporter *e)
@@ -736,18 +748,13 @@ select_queues(struct exporter *e)
                       "holdfastd: the backup does not contain the dead-letter queue of "
                       "'%s', so the restored queue has none: see 'holdfastctl queue set'\n",
                       q->name);
-    e->queues[0] = q;
-    e->queues[1] = queue_owns_dlq(q) ? queue_dead_target(e->state, q) : NULL;
-    (void)snprintf(e->names[0], sizeof e->names[0], "%s%s",
-                   q->topic != NULL ? TOPIC_NAME_PREFIX : "", name);
-    (void)snprintf(e->names[1], sizeof e->names[1], "%s" SUBSCRIPTION_DLQ_SUFFIX, name);
+    set_queues(e, q, name);
     return EXIT_DONE;
 }
 
 static void
 put_stream(struct exporter *e)
 {
-    job_index_hide_stale(state_queue(e->state, e->queues[0]->number));
     put_header(e);
     (void)put_outcomes(e, false);
     if (e->queues[0]->topic != NULL)
@@ -761,6 +768,20 @@ put_stream(struct exporter *e)
     flush(e);
 }
 
+/* Writes the name, a NUL and the header frame of each queue that has its own stream. */
+static void
+put_all_headers(struct exporter *e)
+{
+    LIST_FOREACH (node, &e->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL || queue_of_dlq(e->state, q) != NULL || e->code != EXIT_DONE)
+            continue;
+        set_queues(e, q, name_plain_text(q->name));
+        bytes_put(&e->out, q->name, strlen(q->name) + 1);
+        put_header(e);
+    }
+}
+
 int
 backup_export(const struct backup_options *options)
 {
@@ -770,9 +791,9 @@ backup_export(const struct backup_options *options)
         return code;
     struct exporter e = {.options = options, .loaded = &l, .state = l.state};
     e.code = backup_check_seekable(options, &l);
-    if (e.code == EXIT_DONE)
-        e.code = select_queues(&e);
-    if (e.code == EXIT_DONE)
+    if (e.code == EXIT_DONE && options->queue == NULL)
+        put_all_headers(&e);
+    else if (e.code == EXIT_DONE && (e.code = select_queues(&e)) == EXIT_DONE)
         put_stream(&e);
     bytes_fini(&e.out);
     bytes_fini(&e.scratch);

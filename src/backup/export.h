@@ -9,7 +9,8 @@
 #include "backup/verify.h"
 
 /* Verifies the backup, and writes the import stream for options->queue to standard output. The
- * stream gives the queue the name options->new_name, unless that is NULL. Prints any error and
+ * stream gives the queue the name options->new_name, unless that is NULL. If options->queue is
+ * NULL, writes only the name, a NUL and the header frame of each queue. Prints any error and
  * returns an exit code, like the functions in backup/verify.h. */
 int backup_export(const struct backup_options *options);
 

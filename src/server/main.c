@@ -63,7 +63,7 @@ static const char USAGE[] =
     "       holdfastd --config FILE --skip-record INDEX [--rejoin] [--yes] [--json]\n"
     "       holdfastd --backup-check FILE [--name NAME] [--json]\n"
     "       holdfastd --backup-extract FILE TO [--queue NAME] [--no-secrets]\n"
-    "       holdfastd --backup-export FILE --queue NAME [--as NAME]\n"
+    "       holdfastd --backup-export FILE [--queue NAME [--as NAME]]\n"
     "       holdfastd --restore FILE --config FILE [--queue NAME] [--json]\n"
     "       holdfastd --openapi\n"
     "       holdfastd --version\n";
@@ -149,8 +149,9 @@ static bool
 has_valid_backup_arguments(const struct arguments *a)
 {
     if (a->is_export || a->backup.new_name != NULL)
-        return a->is_export && a->backup.queue != NULL && a->backup.to == NULL && !a->is_restore &&
-               !a->backup.has_no_secrets && !a->data.is_json;
+        return a->is_export && (a->backup.queue != NULL || a->backup.new_name == NULL) &&
+               a->backup.to == NULL && !a->is_restore && !a->backup.has_no_secrets &&
+               !a->data.is_json;
     if (a->backup.to != NULL)
         return (a->backup.queue != NULL || a->backup.has_no_secrets) && !a->is_restore;
     if (a->backup.has_no_secrets)

@@ -248,7 +248,6 @@ import_send(const struct options *o,
             const char *name,
             const char *new_name,
             const char *move,
-            enum import_extent extent,
             struct import_result *ret_result)
 {
     const char *arguments[] = {"holdfastd", "--backup-export",
@@ -264,15 +263,56 @@ import_send(const struct options *o,
         return code;
     ctl_progress_begin(&s.progress, "import", PROGRESS_COUNT);
     code = send_header(&s, move);
-    bool has_frames = code == CTL_DONE && !ret_result->is_finished && extent == SEND_ALL;
-    if (has_frames && ret_result->size_bytes > 0)
+    if (code == CTL_DONE && !ret_result->is_finished && ret_result->size_bytes > 0)
         ctl_note(o, "continuing the import after %llu of %llu message%s",
                  (unsigned long long)ret_result->messages, (unsigned long long)s.total,
                  plural(s.total));
-    if (has_frames)
+    if (code == CTL_DONE && !ret_result->is_finished)
         code = send_frames(&s);
     ctl_progress_end(&s.progress);
     daemon_close(&s.exporter);
+    bytes_fini(&s.window);
+    bytes_fini(&s.encoded);
+    return code;
+}
+
+enum ctl_exit
+import_read_headers(const struct options *o, const char *file, struct bytes *headers)
+{
+    return daemon_run(o, WORDS("holdfastd", "--backup-export", file), headers);
+}
+
+/* Returns the header frame of the queue `name`, or an empty slice if `rest` has none. */
+static struct slice
+find_header(struct slice rest, const char *name)
+{
+    const uint8_t *nul;
+    while (rest.size > 0 && (nul = memchr(rest.data, 0, rest.size)) != NULL) {
+        const uint8_t *frame = nul + 1;
+        size_t left = (size_t)(slice_end(rest) - frame);
+        if (left < FRAME_HEADER_BYTES || get_u32(frame + 1) > left - FRAME_HEADER_BYTES)
+            break;
+        size_t size = FRAME_HEADER_BYTES + get_u32(frame + 1);
+        if (strcmp((const char *)rest.data, name) == 0)
+            return slice_of(frame, size);
+        rest = slice_of(frame + size, left - size);
+    }
+    return slice_of(NULL, 0);
+}
+
+enum ctl_exit
+import_create(const struct options *o,
+              const struct bytes *headers,
+              const char *name,
+              const char *move)
+{
+    struct import_result result = {.is_finished = false};
+    struct sender s = {.o = o, .result = &result};
+    struct slice header = find_header(slice_of(headers->data, headers->size), name);
+    if (header.size == 0)
+        return ctl_fail(o, CTL_NOT_FOUND, "the backup has no queue '%s'", name);
+    bytes_put_slice(&s.window, header);
+    enum ctl_exit code = call(&s, WORDS("import", "begin", encode(&s, 0, header.size), move));
     bytes_fini(&s.window);
     bytes_fini(&s.encoded);
     return code;
@@ -340,7 +380,7 @@ ctl_restore_queue(const struct options *o, char **argv)
         (void)snprintf(topic, sizeof topic, TOPIC_NAME_PREFIX "%s", name_plain_text(name));
         name = topic;
     }
-    enum ctl_exit code = import_send(o, argv[1], name, o->new_name, NULL, SEND_ALL, &result);
+    enum ctl_exit code = import_send(o, argv[1], name, o->new_name, NULL, &result);
     if (code == CTL_EXISTS)
         return ctl_fail(o, code,
                         "'%s' already exists and was not created from this backup: delete "

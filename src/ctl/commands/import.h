@@ -17,11 +17,6 @@ struct import_result {
     bool is_finished;    /* True if clients can use the queue. */
 };
 
-enum import_extent {
-    SEND_HEADER, /* Only creates the queue. A later call with SEND_ALL continues the import. */
-    SEND_ALL,
-};
-
 /* Sends the queue or topic `name` from the backup to the cluster, under new_name unless that is
  * NULL. Continues an earlier import of the same file, and sends nothing if that import has
  * finished. Clients cannot use the queue before import_finish(). Returns CTL_NOT_FOUND if the
@@ -32,8 +27,18 @@ enum ctl_exit import_send(const struct options *o,
                           const char *name,
                           const char *new_name,
                           const char *move,
-                          enum import_extent extent,
                           struct import_result *ret_result) MUST_USE;
+
+/* Appends the headers of all queues in the backup to `headers`. Reads the backup only once. */
+enum ctl_exit
+import_read_headers(const struct options *o, const char *file, struct bytes *headers) MUST_USE;
+
+/* Creates the queue `name` for a move from the result of import_read_headers(). import_send()
+ * continues the import. Returns CTL_EXISTS in the same way as that function. */
+enum ctl_exit import_create(const struct options *o,
+                            const struct bytes *headers,
+                            const char *name,
+                            const char *move) MUST_USE;
 
 /* Opens the queue of a successful import_send() to clients, and updates *result. Fails unless the
  * cluster has accepted exactly the number of messages that the backup contains. */

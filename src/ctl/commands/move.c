@@ -377,17 +377,19 @@ backup_cb(const struct options *o, void *ctx)
 
 /* Sends one queue or topic from the backup file to the target cluster. First waits until
  * that cluster replies to a status request, because import_send() fails if its first request
- * reaches no node. After that request, import_send() survives failovers. */
+ * reaches no node. After that request, import_send() survives failovers. If `headers` is not
+ * NULL, only creates the queue. */
 static enum ctl_exit
-send_member(struct move *m, struct member *member, enum import_extent extent)
+send_member(struct move *m, struct member *member, const struct bytes *headers)
 {
     struct fence_status there = {.members = NULL};
     enum ctl_exit code = fence(m, &m->target, member->name, "status", &there);
     status_fini(&there);
     if (code != CTL_DONE)
         return code;
-    code = import_send(select_cluster(&m->target), m->file, member->name, NULL, m->id, extent,
-                       &member->import);
+    const struct options *o = select_cluster(&m->target);
+    code = headers != NULL ? import_create(o, headers, member->name, m->id)
+                           : import_send(o, m->file, member->name, NULL, m->id, &member->import);
     if (code == CTL_EXISTS)
         return ctl_fail(m->o, code,
                         "the target cluster has a queue or topic named %s that was not "
@@ -397,19 +399,24 @@ send_member(struct move *m, struct member *member, enum import_extent extent)
     return code;
 }
 
-/* Creates the later members whose dead-letter queue is the member at `index`. The target links a
- * dead letter to its source only if the source exists when the dead letter is imported. Such
- * members occur in a cycle or a long chain of dead-letter queues (fence_members()). */
+/* Creates the queues that follow the member at `first`, which is the first queue to be copied. The
+ * target links a dead letter to its source only if the source exists when the dead letter is
+ * imported, and any queue can be that source. */
 static enum ctl_exit
-create_later_sources(struct move *m, size_t index)
+create_later_queues(struct move *m, size_t first)
 {
+    struct bytes headers = {0};
     enum ctl_exit code = CTL_DONE;
-    for (size_t i = index + 1; i < m->status.member_count && code == CTL_DONE; i++) {
-        struct member *source = &m->status.members[i];
-        if (has_own_import(source) && !source->import.is_finished &&
-            strcmp(source->links.dead_letter_queue, m->status.members[index].name) == 0)
-            code = send_member(m, source, SEND_HEADER);
+    for (size_t i = first + 1; i < m->status.member_count && code == CTL_DONE; i++) {
+        struct member *member = &m->status.members[i];
+        if (!has_own_import(member) || member->import.is_finished)
+            continue;
+        if (headers.size == 0)
+            code = import_read_headers(m->o, m->file, &headers);
+        if (code == CTL_DONE)
+            code = send_member(m, member, &headers);
     }
+    bytes_fini(&headers);
     return code;
 }
 
@@ -486,6 +493,7 @@ static enum ctl_exit
 copy(struct move *m)
 {
     bool has_file = access(m->file, F_OK) == 0;
+    bool has_created_queues = false;
     /* An import can resume only from the file with which it began. */
     enum ctl_exit code = check_imports(m, !has_file);
     if (code == CTL_DONE && !has_file)
@@ -494,12 +502,15 @@ copy(struct move *m)
         struct member *member = &m->status.members[i];
         if (!has_own_import(member) || member->import.is_finished)
             continue;
-        code = create_later_sources(m, i);
+        bool is_queue = strcmp(member->kind, "topic") != 0;
+        if (is_queue && !has_created_queues) {
+            code = create_later_queues(m, i);
+            has_created_queues = true;
+        }
         if (code == CTL_DONE)
-            code = send_member(m, member, SEND_ALL);
+            code = send_member(m, member, NULL);
         uint64_t expected = expected_messages(&m->status, member);
-        if (code == CTL_DONE && strcmp(member->kind, "topic") != 0 &&
-            member->import.messages != expected)
+        if (code == CTL_DONE && is_queue && member->import.messages != expected)
             code = ctl_fail(m->o, CTL_FAILED,
                             "%s has %llu message%s, but the target has received %llu: "
                             "delete %s, and repeat the command",

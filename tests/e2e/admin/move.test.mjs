@@ -153,6 +153,19 @@ test("queues that are each other's dead-letter queue keep the sources of their d
   }
 });
 
+test("a dead letter keeps its source in a move after the source has changed its dead-letter queue", async () => {
+  for (const name of ["former", "holder"]) source.ctl(1, "queue", "create", name);
+  source.ctl(1, "queue", "set", "former", "dead-letter-queue=holder");
+  const { MessageId } = JSON.parse((await sqs(source, "SendMessage", "former", { MessageBody: "left" })).text);
+  succeeds(ctl("dlq", "move", MessageId, "--queue", "former"));
+  succeeds(ctl("queue", "set", "former", "dead-letter-queue="));
+  source.ctl(1, "queue", "set", "holder", "dead-letter-queue=former");
+  succeeds(move("queue", "holder", "--keys", "ignore"));
+  target.ctl(1, "msg", "move", "--queue", "holder", "--count", "1");
+  const { Messages } = JSON.parse((await sqs(target, "ReceiveMessage", "former")).text);
+  assert.equal(Messages?.[0].Body, "left");
+});
+
 test("the contexts are listed by name", () => {
   assert.match(ctl("context", "list").stdout, /\bnew\b[^]*\bold\b/);
 });

@@ -35,7 +35,7 @@ struct stream {
     char *data;
     size_t size;
     size_t header_bytes;
-    const struct queue *original, *dead_letter_queue; /* These are in the source cluster. */
+    bool is_topic;
     struct import_progress progress;
     bool is_finished;
 };
@@ -78,13 +78,15 @@ __wrap_backup_first_archive_segment(const struct loaded_backup *l, const struct 
     return 0;
 }
 
-/* new_name may be NULL. The caller passes the result to stream_fini(). */
+/* q and new_name may be NULL, as in backup_export(). The caller passes the result to
+ * stream_fini(). */
 static struct stream
 export_queue(const struct queue *q, const char *new_name)
 {
-    const struct backup_options o = {.file = "backup", .queue = q->name, .new_name = new_name};
+    const struct backup_options o = {
+        .file = "backup", .queue = q != NULL ? q->name : NULL, .new_name = new_name};
     FILE *out = stdout, *errors = stderr;
-    struct stream s = {.original = q, .dead_letter_queue = queue_dead_target(q->state, q)};
+    struct stream s = {.is_topic = q != NULL && q->topic != NULL};
     char notes[256] = "";
     stdout = open_memstream(&s.data, &s.size);
     stderr = fmemopen(notes, sizeof notes - 1, "w");
@@ -94,8 +96,9 @@ export_queue(const struct queue *q, const char *new_name)
     stdout = out;
     stderr = errors;
     if (code != EXIT_DONE)
-        fail_run("Owed", "%s cannot be exported: %s", q->name, notes);
-    s.header_bytes = IMPORT_FRAME_HEADER_BYTES + (get_u32((uint8_t *)s.data + 1) & 0xffffff);
+        fail_run("Owed", "%s cannot be exported: %s", q != NULL ? q->name : "a header", notes);
+    if (q != NULL)
+        s.header_bytes = IMPORT_FRAME_HEADER_BYTES + (get_u32((uint8_t *)s.data + 1) & 0xffffff);
     return s;
 }
 
@@ -336,6 +339,7 @@ export_all(const struct migration *m, struct bytes *streams, struct bytes *moves
     if (!world_run(world_now_ms() + DRAIN_MS, is_settled_cb, NULL))
         fail_run("Live", "a closed fence has not ended the sessions");
     world_flush();
+    struct stream headers = export_queue(NULL, NULL);
     EACH (uint64_t, root, &m->roots) {
         const struct uuid id = move_id(*root);
         fence_members(world->leader, &id, &group);
@@ -343,10 +347,14 @@ export_all(const struct migration *m, struct bytes *streams, struct bytes *moves
             if (queue_of_dlq(world->leader, group.members[i]) != NULL)
                 continue;
             const struct stream s = export_queue(group.members[i], NULL);
+            if (!s.is_topic && memmem(headers.data, headers.size, s.data, s.header_bytes) == NULL)
+                fail_run("Owed", "%s has another header in the export of all headers",
+                         group.members[i]->name);
             APPEND(streams, &s);
             APPEND(moves, &id);
         }
     }
+    stream_fini(&headers);
 }
 
 /* Appends the result of `key export` for each access key, each with a NUL. */
@@ -382,11 +390,12 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
             fail_run("Owed", "a key cannot be imported: %s", result.text);
     }
     EACH (struct stream, s, streams) {
-        /* A move creates a queue before it sends that queue's dead-letter queue. */
-        EACH (struct stream, later, streams)
-            if (code == 0 && moves->size > 0 && later > s &&
-                later->dead_letter_queue == s->original)
-                code = send_header(later, move);
+        /* A move creates its later queues before it sends a queue. A repeated header is ignored. */
+        for (size_t i = 1; moves->size > 0 && !s->is_topic && code == 0 &&
+                           s + i < ITEMS(struct stream, streams) + LENGTH(struct stream, streams) &&
+                           uuid_compare(&move[i], move) == 0;
+             i++)
+            code = send_header(s + i, move);
         code = code != 0 ? code : send_stream(s, moves->size > 0 ? move++ : NULL);
         /* A queue must not remove messages while the observer is muted. */
         s->is_finished = code == 0 && moves->size == 0 && !trim_has_ttl(s->progress.queue) &&
