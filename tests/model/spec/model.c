@@ -210,8 +210,11 @@ model_observe(const struct observation *o)
                      (line_has(model.line, "rollback") || model.result->status != RESULT_DONE);
     if (o->type == SAW_SETTLEMENT && !is_undone) {
         consumer->unsettled -= consumer->unsettled > 0;
-        if (consumer->by != BY_AMQP10 || !is_in_failed_commit(o))
+        if (consumer->by != BY_AMQP10 || !is_in_failed_commit(o)) {
+            if (consumer->timeouts > 0)
+                consumer->recovery_ms = o->at_ms + ROUNDING_MS;
             consumer->timeouts = consumer->stalls = 0;
+        }
         consumer->is_ready &=
             !line_has(model.line, "elsewhere"); /* It now refuses some messages. */
         consumer->settled_ms = o->at_ms;

@@ -93,7 +93,8 @@ is_idle(const struct consumer *consumer)
         limit = c->losses > 0 ? 1 : limit;
     }
 
-    if (consumer->by == BY_AMQP10 && model.now_ms < consumer->settled_ms + ROUNDING_MS)
+    if (model.now_ms < consumer->recovery_ms ||
+        (consumer->by == BY_AMQP10 && model.now_ms < consumer->settled_ms + ROUNDING_MS))
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||

@@ -257,6 +257,8 @@ struct consumer {
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
+    /* The time by which the server has the first settlement after a timeout, which ends a stall. */
+    uint64_t recovery_ms;
     /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. That
      * is NULL if a settlement may have come before the timeout. */
     uint64_t overdue_ms;
