@@ -212,7 +212,11 @@ measure_before(struct step *s,
          * id although it is delivered after the segment's first message. */
         if (is_behind && (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
             break;
-        if (!is_behind && m->state == MESSAGE_WAITING)
+        /* Only this walk meets messages that are due long after g. Page-out can remove the durable
+         * ones from the window, but the others would fill it until their delay ends. */
+        bool is_overtaken =
+            walk->index == WALK_IDS && m->fields.durability == 0 && m->ready_ms > s->now_ms;
+        if (!is_behind && !is_overtaken && m->state == MESSAGE_WAITING)
             bytes += message_cost_bytes(m);
         walk->node = tree_next(walk->node);
     }
@@ -291,16 +295,6 @@ is_look_ahead(const struct step *s)
             waiting_ready(s->q, s->now_ms) != NULL);
 }
 
-/* Returns true if look-ahead may exceed its limit, because messages of durability 0 use most of the
- * queue's memory. They cannot be paged out, so delayed ones would hold back the whole backlog. */
-static bool
-is_displaced(const struct step *s)
-{
-    uint64_t volatile_bytes = s->q->counts.volatile_bytes;
-    return s->is_starved && queue_resident_bytes(s->q) - volatile_bytes <
-                                min_u64(volatile_bytes, s->b->pager.limits.look_ahead_bytes / 8);
-}
-
 /* Requests a page-in even though many resident messages would be delivered before the
  * messages that it reads. This is called look-ahead, and its purpose is to find
  * messages with other message keys or for a selective consumer. It reads the first due
@@ -317,7 +311,7 @@ plan_look_ahead(struct step *s)
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
     struct window window = s->window;
-    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q) && !is_displaced(s)) {
+    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q)) {
         if (s->is_starved && g->front.ready_ms <= s->now_ms)
             s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
         return;
