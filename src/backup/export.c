@@ -789,6 +789,9 @@ backup_export(const struct backup_options *options)
     int code = backup_load(options, &l);
     if (code != EXIT_DONE)
         return code;
+    /* A queue's tombstones must not evict the outcomes of another queue, whose header would then
+     * differ from that of its own stream. There is at most one for each job id in the backup. */
+    l.state->outcomes.budget_bytes = UINT64_MAX;
     struct exporter e = {.options = options, .loaded = &l, .state = l.state};
     e.code = backup_check_seekable(options, &l);
     if (e.code == EXIT_DONE && options->queue == NULL)

@@ -14,6 +14,7 @@
  *   --backup-check FILE                verify a backup
  *   --backup-extract FILE TO               extract one queue or remove the secrets
  *   --backup-export FILE --queue NAME  write the import stream of one queue
+ *   --backup-export FILE               write only the header of each queue's stream
  *   --restore FILE --config FILE       create a data directory from a backup
  *
  * Operators use only the first three forms directly. holdfastctl runs the others for its
