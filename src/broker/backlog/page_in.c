@@ -199,6 +199,10 @@ measure_before(struct step *s,
                const struct backlog_segment *g,
                uint64_t max_bytes)
 {
+    /* The walk in id order meets messages that are due long after g. Those of durability 0 cannot be
+     * paged out, and would fill the window. Passing them is slow, so it is the last resort. */
+    bool omits_delayed =
+        walk->index == WALK_IDS && s->is_starved && !pager_may_look_ahead(s->b, s->q);
     uint64_t bytes = 0;
     for (unsigned visits = 0; bytes < max_bytes; visits++) {
         const struct message *m = resident_walk_message(walk);
@@ -212,11 +216,8 @@ measure_before(struct step *s,
          * id although it is delivered after the segment's first message. */
         if (is_behind && (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
             break;
-        /* Only this walk meets messages that are due long after g. Page-out can remove the durable
-         * ones from the window, but the others would fill it until their delay ends. */
-        bool is_overtaken =
-            walk->index == WALK_IDS && m->fields.durability == 0 && m->ready_ms > s->now_ms;
-        if (!is_behind && !is_overtaken && m->state == MESSAGE_WAITING)
+        bool is_omitted = omits_delayed && m->fields.durability == 0 && m->ready_ms > s->now_ms;
+        if (!is_behind && !is_omitted && m->state == MESSAGE_WAITING)
             bytes += message_cost_bytes(m);
         walk->node = tree_next(walk->node);
     }
@@ -295,6 +296,16 @@ is_look_ahead(const struct step *s)
             waiting_ready(s->q, s->now_ms) != NULL);
 }
 
+/* Returns true if look-ahead may exceed its limit, because messages of durability 0 use most of the
+ * queue's memory. They cannot be paged out, so delayed ones would hold back the whole backlog. */
+static bool
+is_displaced(const struct step *s)
+{
+    uint64_t volatile_bytes = s->q->counts.volatile_bytes;
+    return s->is_starved && queue_resident_bytes(s->q) - volatile_bytes <
+                                min_u64(volatile_bytes, s->b->pager.limits.look_ahead_bytes / 8);
+}
+
 /* Requests a page-in even though many resident messages would be delivered before the
  * messages that it reads. This is called look-ahead, and its purpose is to find
  * messages with other message keys or for a selective consumer. It reads the first due
@@ -311,7 +322,7 @@ plan_look_ahead(struct step *s)
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
     struct window window = s->window;
-    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q)) {
+    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q) && !is_displaced(s)) {
         if (s->is_starved && g->front.ready_ms <= s->now_ms)
             s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
         return;

@@ -180,11 +180,10 @@ pager_is_below(const struct broker *b,
 {
     const struct backlog_segment *g = backlog_after(q, 0);
     uint64_t account = g == NULL ? q->tenant->account : charges_largest(g->charges);
-    uint64_t resident_bytes = queue_resident_bytes(q) - q->counts.volatile_bytes;
-    uint64_t used_bytes = memory_queue_used_bytes(q) - q->counts.volatile_bytes;
+    uint64_t used_bytes = memory_queue_used_bytes(q);
     uint64_t max_bytes = min_u64(b->memory.budget_bytes / 4,
                                  used_bytes + memory_available(b, MEMORY_SPARE, account, q));
-    return (resident_bytes + added_bytes) * LOOK_AHEAD_LIMIT <
+    return (queue_resident_bytes(q) + added_bytes) * LOOK_AHEAD_LIMIT <
                b->pager.limits.look_ahead_bytes * level &&
            (used_bytes + added_bytes) * LOOK_AHEAD_LIMIT < max_bytes * level;
 }

@@ -45,7 +45,7 @@ struct pager_limits {
      * be paged out to key segments, which hold only that key's messages. */
     uint32_t key_bytes;
     uint32_t append_bytes; /* 1 MiB: the smallest page-out below the budget. */
-    /* 256 MiB: if a queue has this many durable resident bytes, it stops paging in more
+    /* 256 MiB: if a queue has this many resident bytes, it stops paging in more
      * messages to find one that an idle consumer can receive. */
     uint64_t look_ahead_bytes;
     uint32_t compact_after_ms; /* 10 minutes. */
@@ -195,8 +195,7 @@ bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
  * no resident message can be delivered to it. */
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
-/* Returns true if the queue's durable resident messages and added_bytes together are below this
- * level. Messages of durability 0 only reduce the free memory, as those of other queues do. */
+/* Returns true if the queue's resident messages and added_bytes together are below this level. */
 bool pager_is_below(const struct broker *b,
                     const struct queue *q,
                     enum look_ahead_level level,
