@@ -200,9 +200,11 @@ measure_before(struct step *s,
                uint64_t max_bytes)
 {
     /* The walk in id order meets messages that are due long after g. Those of durability 0 cannot be
-     * paged out, and would fill the window. Passing them is slow, so it is the last resort. */
-    bool omits_delayed =
-        walk->index == WALK_IDS && s->is_starved && !pager_may_look_ahead(s->b, s->q);
+     * paged out, and would fill the window. Passing them is slow, so it is the last resort, and is
+     * not tried if they could use up the visits. */
+    bool omits_delayed = walk->index == WALK_IDS && s->is_starved &&
+                         s->q->counts.messages - s->q->counts.durable < STEP_VISITS_MAX &&
+                         !pager_may_look_ahead(s->b, s->q);
     uint64_t bytes = 0;
     for (unsigned visits = 0; bytes < max_bytes; visits++) {
         const struct message *m = resident_walk_message(walk);
