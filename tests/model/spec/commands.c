@@ -243,6 +243,14 @@ purge(const struct line *l, struct object *q)
                 "Honest", "the purge of %s does not report its lag", q->name);
 }
 
+static struct copy *
+owe_archived(struct object *q, const struct archived *a)
+{
+    struct copy *owed = owe(q, &a->content, COPIED);
+    *owed = copy_of_archived(a, q);
+    return owed;
+}
+
 /* The copy gets each durable message with its clocks, and those that the original had yet to read. */
 static void
 restore_messages(struct object *q, struct object *original)
@@ -267,14 +275,15 @@ restore_messages(struct object *q, struct object *original)
                               .is_expiration_stopped = c->is_expiration_stopped};
     }
     EACH_ARCHIVED (a) {
-        bool is_unread = a->allowed & original->bit;
-        if (!is_unread && (a->topic == NULL || a->topic != original->tasks[DO_REPLAY].other))
-            continue;
-        struct copy *owed = owe(q, &a->content, COPIED);
-        *owed = copy_of_archived(a, q);
-        if (!is_unread)
-            restart(owed, owed->due_ms);
-        owed->is_optional = !(a->owed & original->bit);
+        bool is_owed = a->owed & original->bit;
+        if (a->allowed & original->bit)
+            owe_archived(q, a)->is_optional = !is_owed;
+        /* The subscription may have skipped a message, which a replay then still has to read. */
+        if (!is_owed && a->topic != NULL && a->topic == original->tasks[DO_REPLAY].other) {
+            struct copy *replayed = owe_archived(q, a);
+            restart(replayed, replayed->due_ms);
+            replayed->is_optional = true;
+        }
     }
     /* The copy must not delete a message that the original would have forwarded. */
     for (struct copy *c = model.owed; c != NULL && original->exchange != NULL; c = c->next) {

@@ -386,8 +386,9 @@ publish_occurrence(struct schedule *s)
 static unsigned
 rank_of(const struct copy *owed, const struct observation *o)
 {
-    return 8u * (owed->first_id == o->first_id) +
-           4u * (owed->entry != NULL && is_source_of(owed->entry, o)) + 2u * !owed->is_optional +
+    bool is_source = owed->entry != NULL && is_source_of(owed->entry, o);
+    return 16u * (owed->first_id == o->first_id) + 8u * is_source + 4u * !owed->is_optional +
+           2u * (is_source && owed->content.is_renewed == o->is_replayed) +
            (owed->due_ms == o->ready_ms);
 }
 

@@ -309,7 +309,7 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
     struct message *discarded = m == NULL ? stored_message_load(s, q, &stored) : NULL;
     const struct listed copy = listed_of(m != NULL ? m : discarded);
     stored_message_unload(s, discarded);
-    add_arrival(q, &copy, false);
+    add_arrival(q, &copy, stored.message.fields.is_replayed);
     if (m == NULL)
         add_departure(q, &copy, &counted, NULL);
     return m;
