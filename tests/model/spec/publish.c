@@ -549,6 +549,10 @@ publish_see_deletion(struct object *q)
     unsigned end = is_routed ? first + (unsigned)line_number(l, "count", 1) : 0;
     for (unsigned i = first; i < end; i++)
         is_certain[i] = is_awaited[i] && withdraw(script_message(i));
+    EACH_ARCHIVED (a) /* A message is not part of a lag until its topic has accepted it. */
+        if (line_is(l, "publish") && a->line_ms == model.line_ms && !a->content.forwarding &&
+            is_awaited[a->content.m->serial])
+            a->owed &= ~q->bit;
     definitions_see_deletion(q);
     for (unsigned i = first; i < end; i++)
         if (is_awaited[i])
