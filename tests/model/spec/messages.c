@@ -497,12 +497,23 @@ end_delivery(struct copy *c)
     }
 }
 
+/* An ack timeout can end a delivery while a request for a delay is on its way. The ready time shows
+ * which of them came first. */
+static void
+forget_overtaken_delay(struct copy *c, const struct observation *o)
+{
+    if (!c->is_polled && model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT] &&
+        MAX_OF(o->ready_ms, model.now_ms) < model.now_ms + c->snooze_ms)
+        c->settlements &= ~(1u << SETTLE_SNOOZE | 1u << SETTLE_FAIL);
+}
+
 static void
 see_return(struct copy *c, const struct observation *o)
 {
     const uint64_t *settings = c->queue->settings;
     uint64_t min_ms = model.now_ms,
              max_ms = model.now_ms + MAX_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
+    forget_overtaken_delay(c, o);
     end_delivery(c);
     if (HAS_SENT(c, SETTLE_SNOOZE)) {
         set_due_time(c, min_ms = max_ms = model.now_ms + c->snooze_ms);
