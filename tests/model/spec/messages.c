@@ -686,9 +686,10 @@ pass_on(struct copy *c, const struct observation *o)
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c, o->forwarding);
     } else if (target != NULL && o->death == DIED_OTHERWISE) {
-        struct task *task = &q->tasks[is_move ? DO_MOVE : DO_RETURN];
-        REQUIRE(is_redrive || task->count_max == 0 || ++task->count <= task->count_max, "Permitted",
-                "a move or return from %s has exceeded its count", q->name);
+        if (!is_redrive && !is_move && target_of(c, TO_MOVE) == target)
+            q->moved_or_returned++;
+        else if (!is_redrive)
+            commands_count_moved(q, is_move ? DO_MOVE : DO_RETURN, 1);
         struct copy *moved = owe(target, &c->content, MOVED);
         moved->moved_from = c;
         moved->due_ms = target == c->source || target == origin_of_copy(c) ? 0 : c->ready_ms;

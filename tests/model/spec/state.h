@@ -212,6 +212,8 @@ struct object {
 
     struct copy *copies; /* In order of arrival. */
     struct task tasks[TASK_TYPES];
+    uint64_t
+        moved_or_returned; /* The messages that either of these running tasks can have taken. */
     struct dedup_id dedup_ids[DEDUP_MAX];
     bool has_changed_dedup_scope, has_had_sqs_receive;
     uint64_t presettled_end_ms; /* The time at which a presettled consumer has last ended, or 0. */
@@ -452,6 +454,7 @@ void commands_skip_lags(void);
 void commands_end(const struct line *l);
 /* Checks the reply to a pending purge, which excuses no deletion afterwards. */
 void commands_see_purge_end(struct object *q, const struct observation *o);
+void commands_count_moved(struct object *q, enum task_type type, uint64_t count);
 void commands_see_task_end(struct object *q, const struct observation *o);
 
 /* --- progress.c --- */
