@@ -344,9 +344,12 @@ check_consumer(const struct consumer *consumer)
     if (!has_space(q, false) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
                                     q->settings[MAX_MESSAGES] / 2)
         return;
+    /* The subscription also needs time to catch up after the last dead letter has left. */
+    const struct object *dlq = q->dead_letter_queue;
     bool may_have_full_dlq =
         (model.has_small_disk || (model.has_memory_limit && !model.can_shorten_queues)) &&
-        q->name[0] == 's' && q->dead_letter_queue != NULL && q->dead_letter_queue->copies != NULL;
+        q->name[0] == 's' && dlq != NULL &&
+        (dlq->copies != NULL || model.now_ms < dlq->changed_ms + GRACE_MS);
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||
                     (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_memory(q),
