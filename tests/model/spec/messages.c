@@ -782,16 +782,18 @@ count_deletion(const struct copy *c)
     return by_line || by_earlier;
 }
 
-/* A blocked AMQP 0-9-1 connection can end before the server has read a rejection. The message is
- * then discarded only if it is exhausted. A cancel, which leaves the channel open, is no such end. */
+/* An ack timeout or the end of a blocked AMQP 0-9-1 connection can come before the server has read a
+ * rejection. The message is then discarded only if it is exhausted. A cancel, which leaves the
+ * channel open, is no such end. */
 static bool
 may_be_discarded(struct copy *c)
 {
     if (fate_of(c) == DELETED)
         return true;
-    if (c->state != IN_FLIGHT || !HAS_SENT(c, SETTLE_REJECT) ||
-        model.consumers[c->holder].by != BY_AMQP091 || model.now_ms < c->held_until_ms ||
-        c->held_at_most_ms == UNLIMITED)
+    bool is_overdue = model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT];
+    bool has_closed = model.consumers[c->holder].by == BY_AMQP091 &&
+                      model.now_ms >= c->held_until_ms && c->held_at_most_ms != UNLIMITED;
+    if (c->state != IN_FLIGHT || !HAS_SENT(c, SETTLE_REJECT) || !(is_overdue || has_closed))
         return false;
     c->settlements &= ~(1u << SETTLE_REJECT);
     return fate_of(c) == DELETED;
