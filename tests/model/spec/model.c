@@ -82,6 +82,23 @@ change_leader(void)
     model.leader_ms = model.now_ms;
 }
 
+static void
+start_cluster(const struct line *l)
+{
+    model.has_small_disk = line_has(l, "disk");
+    model.disk_bytes = line_number(l, "disk", UNLIMITED);
+    model.memory_bytes = line_number(l, "memory", UNLIMITED);
+    model.segment_bytes = line_number(l, "segment", UNLIMITED);
+    model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
+    model.bulk_messages = line_number(l, "bulk", UNLIMITED);
+    model.latency_ms = line_number(l, "latency", 0);
+    model.has_paging = line_has(l, "resident");
+    model.can_shorten_queues =
+        model.has_paging && line_number(l, "short", UNLIMITED) >= line_number(l, "resident", 0) / 8;
+    model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
+    model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;
+}
+
 void
 model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
 {
@@ -118,17 +135,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {
-        model.has_small_disk = line_has(l, "disk");
-        model.disk_bytes = line_number(l, "disk", UNLIMITED);
-        model.memory_bytes = line_number(l, "memory", UNLIMITED);
-        model.segment_bytes = line_number(l, "segment", UNLIMITED);
-        model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
-        model.bulk_messages = line_number(l, "bulk", UNLIMITED);
-        model.has_paging = line_has(l, "resident");
-        model.can_shorten_queues = model.has_paging && line_number(l, "short", UNLIMITED) >=
-                                                           line_number(l, "resident", 0) / 8;
-        model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
-        model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;
+        start_cluster(l);
     } else if (line_is(l, "credit")) {
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
     } else if (line_is(l, "shortage")) {
@@ -212,7 +219,7 @@ model_observe(const struct observation *o)
         consumer->unsettled -= consumer->unsettled > 0;
         if (consumer->by != BY_AMQP10 || !is_in_failed_commit(o)) {
             if (consumer->timeouts > 0)
-                consumer->recovery_ms = o->at_ms + ROUNDING_MS;
+                consumer->recovery_ms = o->at_ms + model.latency_ms + 1;
             consumer->timeouts = consumer->stalls = 0;
         }
         consumer->is_ready &=

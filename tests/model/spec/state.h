@@ -312,6 +312,7 @@ extern struct model {
     uint64_t disk_bytes;
     uint64_t segment_bytes, archive_segment_bytes;
     uint64_t bulk_messages;      /* The messages in a step of a bulk operation. */
+    uint64_t latency_ms;         /* The time that a commit takes. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
