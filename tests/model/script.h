@@ -100,6 +100,7 @@ struct script_message {
     bool has_priority, has_durability, replaces;
     /* The client sets these. A producer's retry has the sequence number of an earlier message. */
     enum publish_result result;
+    uint64_t result_ms; /* The time at which the client has learned the result. */
     const struct script_message *original;
 };
 

@@ -39,8 +39,10 @@ void
 serials_set_result(struct serials serials, enum publish_result result)
 {
     for (unsigned serial = serials.first; serial < serials.end; serial++)
-        if (script_message(serial)->result <= PUBLISH_UNKNOWN)
+        if (script_message(serial)->result <= PUBLISH_UNKNOWN) {
             script_message(serial)->result = result;
+            script_message(serial)->result_ms = world_now_ms();
+        }
 }
 
 struct slice

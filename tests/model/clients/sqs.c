@@ -238,7 +238,8 @@ finish_publish(struct client *c, struct aws_call *call, struct serials serials, 
     const char *reply = finish(c, call, RESULT_DONE);
     for (unsigned serial = serials.first; call->status != 0 && serial < serials.end; serial++) {
         bool is_stored = reply != NULL && (!is_batch || has_succeeded(reply, serial));
-        script_message(serial)->result = is_stored ? PUBLISH_CONFIRMED : PUBLISH_REJECTED;
+        serials_set_result((struct serials){serial, serial + 1},
+                           is_stored ? PUBLISH_CONFIRMED : PUBLISH_REJECTED);
         if (!is_stored)
             (void)client_report(c, RESULT_DONE, slice_of_bytes(&call->reply));
     }

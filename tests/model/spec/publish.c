@@ -551,7 +551,7 @@ publish_see_deletion(struct object *q)
         is_certain[i] = is_awaited[i] && withdraw(script_message(i));
     EACH_ARCHIVED (a) /* A message is not part of a lag until its topic has accepted it. */
         if (line_is(l, "publish") && a->line_ms == model.line_ms && !a->content.forwarding &&
-            is_awaited[a->content.m->serial])
+            is_awaited[a->content.m->serial] && a->content.m->result_ms >= model.now_ms)
             a->owed &= ~q->bit;
     definitions_see_deletion(q);
     for (unsigned i = first; i < end; i++)
