@@ -428,6 +428,7 @@ apply_late_settlement(struct copy *c)
     c->holder = client;
     see_settlement(c, &c->late);
     c->late.client = 0;
+    model.overtaken = model.overtaken == SERIAL(c) ? 0 : model.overtaken;
 }
 
 /* Returns true if the current line of the message's holder may have closed its channel. */
@@ -497,13 +498,17 @@ end_delivery(struct copy *c)
 }
 
 /* An ack timeout can end a delivery while a request for a delay is on its way. The ready time shows
- * which of them came first. */
+ * which of them came first. A WebSocket request must then fail, or apply to the next assignment. */
 static void
 forget_overtaken_delay(struct copy *c, const struct observation *o)
 {
-    if (!c->is_polled && model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT] &&
-        MAX_OF(o->ready_ms, model.now_ms) < model.now_ms + c->snooze_ms)
-        c->settlements &= ~(1u << SETTLE_SNOOZE | 1u << SETTLE_FAIL);
+    if (c->is_polled || model.now_ms < c->since_ms + c->queue->settings[ACK_TIMEOUT] ||
+        MAX_OF(o->ready_ms, model.now_ms) >= model.now_ms + c->snooze_ms)
+        return;
+    if ((HAS_SENT(c, SETTLE_SNOOZE) || HAS_SENT(c, SETTLE_FAIL)) &&
+        c->late.client == model.line->client && c->late.at_ms >= model.line_ms)
+        model.overtaken = SERIAL(c);
+    c->settlements &= ~(1u << SETTLE_SNOOZE | 1u << SETTLE_FAIL);
 }
 
 static void

@@ -106,7 +106,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.result = r;
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
-    model.expired_count = 0;
+    model.expired_count = model.overtaken = 0;
     if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
         model.consumers[l->client].by = l->by;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
@@ -293,6 +293,8 @@ model_end_line(uint64_t now_ms)
     for (const struct copy *c = model.owed; c != NULL; c = c->next)
         REQUIRE(c->is_optional, "Owed", "message %u has not reached %s", c->content.m->serial,
                 c->queue->name);
+    REQUIRE(model.overtaken == 0 || model.result->status != RESULT_DONE, "Honest",
+            "a delay of message %u was confirmed but not applied", model.overtaken);
     if (model.result->status != RESULT_UNKNOWN)
         model.owed = NULL;
     else if (!line_is(l, "publish") && now_ms >= model.line_ms + REPLY_MS)

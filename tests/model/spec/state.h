@@ -287,6 +287,7 @@ extern struct model {
     uint64_t request_ms;    /* The time at which the last line other than `wait` ended. */
     unsigned receivable;    /* A message that the current receive could get when it began, or 0. */
     unsigned expired_count; /* The messages that have expired in its queue since then. */
+    unsigned overtaken;     /* A message that has timed out before the line delayed it, or 0. */
     /* The messages that the current line has certainly deleted, and those that it may have. */
     uint64_t deleted_min, deleted_max;
 
