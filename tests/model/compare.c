@@ -305,6 +305,12 @@ watch_change(const struct copy *c, const struct observation *o)
     if (o->type == SAW_DEATH ? o->death == DIED_EXPIRED
                              : o->type == SAW_DEPARTURE && o->removal == LEFT_EXPIRED)
         watch_expiry(c, o);
+    /* The leader "removes expired messages periodically" (docs/internals/decisions/state.md), so a
+     * delivery that fails just after its deadline can still leave a dead letter. */
+    uint64_t end_ms = MIN_OF(retention_end_of(c), c->ttl_end_ms);
+    permit_if(c->state == IN_FLIGHT && o->at_ms >= end_ms && o->at_ms < end_ms + GRACE_MS &&
+              (o->type == SAW_DEATH ? o->death == DIED_EXHAUSTED
+                                    : o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED));
     /* See "The head with `key-mode=ordered`" in the table. */
     if (c->state == WAITING &&
         (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED)))
