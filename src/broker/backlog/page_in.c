@@ -592,6 +592,14 @@ may_be_next(const struct step *s, const struct backlog_segment *g)
            !(backlog_precedes(shared, &front) && is_fetching(s->in, shared));
 }
 
+/* Returns true if neither a delivery nor trimming can free memory until a message of g is resident. */
+static bool
+is_stuck(const struct step *s, const struct backlog_segment *g)
+{
+    return s->q->counts.in_flight == 0 && (g->leader.is_trimmed || selective_is_starved(s->lq) ||
+                                           waiting_ready(s->q, s->now_ms) == NULL);
+}
+
 /* Returns the limits for the fetch's next record. They are 0 if it must wait for memory. */
 static struct page_in_limits
 limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_segment *g)
@@ -602,8 +610,7 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
     uint64_t max_bytes = s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
     /* The reserve is only for the next message. A later one might have to wait for another segment,
      * and its memory could then be missing for that segment's message. */
-    if (allowed_bytes < min_bytes && is_awaited && s->q->counts.in_flight == 0 &&
-        may_be_next(s, g)) {
+    if (allowed_bytes < min_bytes && is_awaited && is_stuck(s, g) && may_be_next(s, g)) {
         allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
         max_bytes = 1;
     }
