@@ -185,31 +185,23 @@ pinned_bytes(uint64_t object_bytes)
     return bytes;
 }
 
-/* Returns an upper bound for the body that q must page in next. */
-static uint64_t
-next_body_bytes(const struct object *q)
-{
-    uint64_t bytes = 0;
-    EACH_COPY (c, q)
-        if (c->state == WAITING && model.has_paging)
-            bytes = MAX_OF(bytes, c->content.m->size);
-    return bytes;
-}
-
 /* Returns true if messages that cannot be paged out may leave no memory for the next message of q.
  * A queue with nothing in flight may use a reserve, which lasts until 3/4 of the budget is in use.
  * Any other queue is certain of only a quarter, within which it also reads past blocked keys. */
 static bool
 may_lack_memory(const struct object *q)
 {
+    uint64_t next_bytes = 0;
     if (count_in(q, IN_FLIGHT) > 0)
         return pinned_bytes(0) > model.memory_bytes / 4;
-    return pinned_bytes(OBJECT_BYTES) + next_body_bytes(q) > model.memory_bytes / 4 * 3;
+    EACH_COPY (c, q)
+        if (c->state == WAITING && model.has_paging)
+            next_bytes = MAX_OF(next_bytes, c->content.m->size);
+    return pinned_bytes(OBJECT_BYTES) + next_bytes > model.memory_bytes / 4 * 3;
 }
 
 /* What a receive has read ahead in another queue can fill a small budget for some seconds. A full SQS
- * reply stays resident while any reader is attached, which matters if q cannot use the reserve.
- * One tenant's page-in ends just above 7/8 of the budget with the reserve, and 13/16 without it. */
+ * reply stays resident while any reader is attached, which matters if q cannot use the reserve. */
 static bool
 may_await_page_out(const struct object *q)
 {
@@ -218,11 +210,8 @@ may_await_page_out(const struct object *q)
         if (other != q && (model.now_ms < other->used_ms + GRACE_MS ||
                            (other->has_had_sqs_receive && count_in(q, IN_FLIGHT) > 0)))
             EACH_COPY (c, other)
-                if (c->state != IN_FLIGHT && !c->content.is_volatile)
-                    bytes += c->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES;
-    unsigned sixteenths = count_in(q, IN_FLIGHT) > 0 ? 13 : 14;
-    return bytes > 0 && pinned_bytes(OBJECT_BYTES) + bytes + next_body_bytes(q) >
-                            model.memory_bytes / 16 * sixteenths;
+                bytes += c->content.m->size;
+    return bytes > model.memory_bytes / 2;
 }
 
 unsigned
