@@ -573,8 +573,10 @@ claim_id(struct state *s, const struct queue *q, struct stored_message *entry)
     const struct message *resident = queue_message(q, &stored->id);
     /* Two messages with the same id and source queue are duplicates. However,
      * IMPORT_MISSING_QUEUE means that the source queue is unknown, so two messages with
-     * that value may come from different queues. */
-    if (resident != NULL && stored->delivery.source_queue != IMPORT_MISSING_QUEUE &&
+     * that value may come from different queues. A dead letter is not delivered, so it cannot take
+     * the place of a waiting copy. */
+    if (resident != NULL && (resident->state != MESSAGE_DEAD || stored->state == MESSAGE_DEAD) &&
+        stored->delivery.source_queue != IMPORT_MISSING_QUEUE &&
         resident->delivery.source_queue == stored->delivery.source_queue &&
         !is_either_transferred(s, resident, entry))
         return false;

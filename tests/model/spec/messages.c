@@ -603,12 +603,14 @@ check_expiry(struct copy *c, uint64_t end_ms)
 }
 
 /* The dead letters of two queues are never twins, because each must return to its own source. */
+/* In its own queue, a waiting message cannot give way to a dead letter. */
 static bool
 has_twin(const struct object *q, const struct copy *c)
 {
     for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
          other = other->next)
         if (other != c && other->first_id == c->first_id &&
+            (q != c->queue || c->state != WAITING || other->state != DEAD) &&
             (q != c->queue || other->source == c->source || !other->source || !c->source))
             return true;
     return false;
