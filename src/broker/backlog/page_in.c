@@ -640,6 +640,9 @@ is_too_early(const struct step *s, struct backlog_segment *g, const struct store
         return is_early;
     struct backlog_head head = {stored->number, message_waiting_since_ms(m),
                                 message_own_ttl_end_ms(m)};
+    if (queue_forwards(s->q)) /* Trimming then also applies the retention. */
+        head.ttl_end_ms = min_u64(
+            head.ttl_end_ms, queue_retention_end_ms(s->q, false, message_retained_since_ms(m)));
     g->leader.head = head;
     return is_early &&
            min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) > s->now_ms;

@@ -209,6 +209,16 @@ await_page_in(struct pass *p, struct backlog_segment *g)
     return !g->leader.is_unreadable;
 }
 
+/* Returns when m must leave the head. In a queue that forwards, a head that is past its retention
+ * cannot wait for the periodic step, because it holds back the expired messages behind it. */
+static uint64_t
+head_end_ms(const struct message *m)
+{
+    uint64_t ttl_end_ms = message_ttl_end_ms(m);
+    uint64_t end_ms = queue_deadline_ms(m->queue, false, message_clocks(m));
+    return end_ms < ttl_end_ms && queue_forwards(m->queue) ? end_ms : ttl_end_ms;
+}
+
 uint64_t
 trim_front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
@@ -217,8 +227,12 @@ trim_front_end_ms(const struct queue *q, const struct backlog_segment *g)
     /* The wait of a message that was requeued began before its ready time. */
     uint64_t since_ms = min_u64(g->front.ready_ms, g->min_retained_ms);
     uint64_t at_ms = queue_ttl_end_ms(q, is_known ? head->waiting_ms : since_ms);
+    bool forwards = queue_forwards(q);
+    if (forwards) /* See head_end_ms(). */
+        at_ms = min_u64(at_ms, queue_retention_end_ms(
+                                   q, false, is_known ? head->waiting_ms : g->min_retained_ms));
     /* The periodic search deletes other expired messages more cheaply. */
-    if (g->left.with_ttl > 0 && (g->has_wait_ttl || queue_forwards(q)))
+    if ((forwards && is_known) || (g->left.with_ttl > 0 && (g->has_wait_ttl || forwards)))
         at_ms = min_u64(at_ms, is_known ? head->ttl_end_ms : g->min_ttl_end_ms);
     return at_ms;
 }
@@ -268,7 +282,7 @@ expire_heads(struct pass *p)
         uint8_t priority = m->fields.priority;
         bool is_before_ordered = !is_behind_ordered(p, waiting_place_of(m));
         bool is_head = is_before_ordered && !backlog_precedes(p->fronts[priority], m);
-        uint64_t end_ms = message_ttl_end_ms(m);
+        uint64_t end_ms = head_end_ms(m);
         bool is_spared = end_ms <= p->now_ms && trim_spares(m, p->now_ms);
         if (is_head && end_ms <= p->now_ms && !is_spared && !awaits_forwarding(p->q) &&
             may_remove(p)) {
@@ -449,7 +463,7 @@ trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
     const struct queue *q = lq->queue;
     for (const struct message *m = waiting_first(q); m != NULL;
          m = waiting_first_of(q, m->fields.priority + 1))
-        if (message_ttl_end_ms(m) <= at_ms)
+        if (head_end_ms(m) <= at_ms)
             return true;
     SEGMENT_FOREACH (g, q)
         if (g->stream.kind != BACKLOG_DEAD && trim_front_end_ms(q, g) <= at_ms)
@@ -510,7 +524,7 @@ trim_after_dispatch(struct broker *b, struct leader_queue *lq, bool is_complete)
     if (is_complete && !awaits_consumer(b, lq, q->counts.memory_bytes))
         end_offer(b, lq);
     if (is_complete && (trim_is_pending(lq) || may_have_surplus(q) ||
-                        (first != NULL && message_ttl_end_ms(first) <= b->clock.time_ms)))
+                        (first != NULL && head_end_ms(first) <= b->clock.time_ms)))
         (void)trim(b, lq, true);
     else if (may_have_surplus(q) || (trim_has_ttl(q) && waiting_length(q).messages > 0))
         timer_advance(b, queue_timer(lq, TIMER_TRIM), b->clock.time_ms + CHECK_MS);

@@ -7,7 +7,8 @@
  * message is paged out, the pager reads it as it would for a consumer, so messages always leave in
  * delivery order.
  *
- * The messages become dead letters if queue_forwards(), and are otherwise deleted. Leader only. */
+ * The messages become dead letters if queue_forwards(), and are otherwise deleted. If such a queue
+ * has times to live, trimming also deletes a head that is past its retention. Leader only. */
 #ifndef HF_BROKER_TRIM_H
 #define HF_BROKER_TRIM_H
 

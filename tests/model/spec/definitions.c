@@ -654,22 +654,19 @@ has_reached_x_expires(const struct object *q)
     uint64_t end_ms = q->used_ms + q->settings[X_EXPIRES];
     if (model.now_ms < end_ms || !is_unused(q))
         return false;
-    /* A message expires only at the head of such a queue. A message that is past its retention
-     * remains the head until it is removed, for which check_queue() sets the limit. */
-    uint64_t blocked_ms = UNLIMITED;
+    uint64_t blocked_ms = UNLIMITED; /* A message expires only at the head of such a queue. */
     EACH_COPY (c, q)
-        if (c->state == WAITING && latest_of(c, ttl_end_of(c)) >= end_ms)
+        if (c->state == WAITING && latest_of(c, expiry_of(c)) >= end_ms)
             blocked_ms = MIN_OF(blocked_ms, c->due_ms);
     EACH_COPY (c, q) {
         /* On disk, the head of an ordered queue is the message that has arrived first. */
         if (q->settings[KEY_MODE] == ORDERED && model.has_paging && c->state == WAITING &&
-            latest_of(c, ttl_end_of(c)) >= end_ms)
+            latest_of(c, expiry_of(c)) >= end_ms)
             blocked_ms = 0;
         if (c->since_ms >= end_ms) /* A topic's lag can supply a message that has long expired. */
             continue;
         bool was_dead = c->state == DEAD && c->is_forwarded;
         bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
-                           c->behind_ms < end_ms &&
                            latest_of(c, expiry_of(c)) < MIN_OF(end_ms, deletion_time_of(c));
         REQUIRE(!(was_dead || was_expired) || !must_forward(c) || c->unroutable_ms >= end_ms,
                 "Excused", "%s has ended before it forwarded message %u", q->name,

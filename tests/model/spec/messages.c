@@ -64,7 +64,8 @@ retention_end_of(const struct copy *c)
     return c->retention_from_ms + retention_of(q);
 }
 
-uint64_t
+/* Returns the end of the message's wait or of its time to live, whichever is first. */
+static uint64_t
 ttl_end_of(const struct copy *c)
 {
     uint64_t expiration_ms = c->is_expiration_stopped ? UNLIMITED : c->content.expiration_ms;
@@ -805,17 +806,6 @@ may_be_discarded(struct copy *c)
     return fate_of(c) == DELETED;
 }
 
-/* Records until when the expired message c may have kept other messages from the head. */
-static void
-leave_head(const struct copy *c)
-{
-    bool is_by_arrival = c->queue->settings[KEY_MODE] == ORDERED && model.has_paging;
-    uint64_t until_ms = MIN_OF(model.now_ms, latest_of(c, ttl_end_of(c)));
-    EACH_COPY (other, c->queue)
-        if (is_by_arrival || other->ready_ms >= c->due_ms)
-            other->behind_ms = MAX_OF(other->behind_ms, until_ms);
-}
-
 static void
 see_departure(struct copy *c, const struct observation *o)
 {
@@ -844,8 +834,6 @@ see_departure(struct copy *c, const struct observation *o)
         if (o->removal == LEFT_MERGED && twin->first_id == c->first_id &&
             line_is(model.line, "restore"))
             twin->attempts_max = MAX_OF(twin->attempts_max, c->attempts_max);
-    if (o->removal == LEFT_EXPIRED && c->state == WAITING)
-        leave_head(c);
     remove_copy(c);
 }
 

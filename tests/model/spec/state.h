@@ -129,8 +129,7 @@ struct copy {
     uint64_t due_ms;         /* The end of its delay. */
     uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
     uint64_t retention_from_ms, ttl_end_ms;
-    uint64_t behind_ms; /* Until then it may have been behind a message that has since expired. */
-    bool is_direct;     /* It was published to its queue, possibly through the default exchange. */
+    bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
 
     unsigned holder;                 /* The client that has it in flight, or 0. */
@@ -421,8 +420,6 @@ unsigned count_in(const struct object *q, enum copy_state state);
 bool may_be_full(const struct object *q, uint64_t more);
 /* Returns the earliest time at which the message reaches its retention. */
 uint64_t retention_end_of(const struct copy *c);
-/* Returns the end of the message's wait or of its time to live, whichever is first. */
-uint64_t ttl_end_of(const struct copy *c);
 /* Returns the earliest time at which the message may expire. */
 uint64_t expiry_of(const struct copy *c);
 /* Returns the latest time at which the message may reach a deadline that has this earliest time. */
