@@ -384,8 +384,8 @@ backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
  * The queue can already have a resident copy of a topic message with the same id. If the two copies
  * are dead letters of different queues, the stored copy gets a new id, so that a redrive can return
  * one copy to each queue. It also gets a new id if a task has moved either copy here from another
- * queue. Otherwise the message was read from the archive a second time, and the stored copy is
- * discarded. */
+ * queue, or if it is waiting and the resident copy is dead. Otherwise the message was read from the
+ * archive a second time, and the stored copy is discarded. */
 void backlog_page_in(struct state *s,
                      struct queue *q,
                      const struct record_page_in *page,
