@@ -461,6 +461,8 @@ bool
 trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
 {
     const struct queue *q = lq->queue;
+    if (!trim_has_ttl(q))
+        return lq->surplus_mib > 0;
     for (const struct message *m = waiting_first(q); m != NULL;
          m = waiting_first_of(q, m->fields.priority + 1))
         if (head_end_ms(m) <= at_ms)
