@@ -27,7 +27,8 @@ const commands = commandsIn(readFileSync(join(root, ".github/ISSUE_TEMPLATE/bug_
 
 /** Runs a command of the template for the test's node, and returns all that it prints. */
 function run(command, env = {}) {
-  const [name, ...args] = command.replace("/etc/holdfast/holdfast.conf", config).split(" ");
+  const [first, filter = "cat"] = command.split(" | ");
+  const [name, ...args] = first.replace("/etc/holdfast/holdfast.conf", config).split(" ");
   if (name === "journalctl") return readFileSync(join(node.dir, "log"), "utf8");
   const options = { encoding: "utf8", env: { ...process.env, ...env } };
   const r =
@@ -35,7 +36,7 @@ function run(command, env = {}) {
       ? spawnSync(server, args, options)
       : spawnSync(program("ctl", name), ["--socket", node.socket, ...args], options);
   assert.notEqual(r.stdout, "", `${command}: ${r.stderr}`);
-  return r.stdout + r.stderr;
+  return execFileSync("sh", ["-c", filter], { input: r.stdout, encoding: "utf8" }) + r.stderr;
 }
 
 before(async () => {
@@ -49,7 +50,9 @@ before(async () => {
   const publisher = await cluster.publisher();
   for (let i = 0; i < 3; i++) await publisher.ask({ body: secret(), durability: 2 });
   const subscriber = await cluster.subscriber(1);
-  await subscriber.ask({ id: (await subscriber.message()).id, ack: 0 });
+  // A parser's error often quotes the body, and a worker passes it on as the failure reason.
+  const reason = `"${secret()}" is not valid JSON`;
+  await subscriber.ask({ id: (await subscriber.message()).id, ack: 0, reason });
   await Promise.all([publisher.drop(), subscriber.drop()]);
 });
 after(() => cluster.down());
@@ -108,7 +111,8 @@ test("no thread of holdfastctl blocks a fault, and its crash is logged", { skip 
   assert.match(errors, / event=process\.crashed signal=SIGSEGV .* backtrace="/);
 });
 
-test("the commands print the settings, but no secret or body", () => {
+test("the commands print the settings, but no secret or body", async () => {
+  await until(() => run("holdfastctl problems").includes("is not valid JSON"));
   const environment = { HOLDFAST_CLUSTER_TOKEN: secret(), HOLDFAST_DRAIN_SECS: "9" };
   const report = [{}, environment]
     .flatMap((env) => [...commands, "holdfastctl queue show demo"].map((command) => run(command, env)))
