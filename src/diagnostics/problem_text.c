@@ -67,7 +67,9 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
         &s->next, c->voters_connected < majority(c)
                       ? "Start the nodes that are down, or repair the network between them. If the "
                         "log says 'the cluster ids differ' after a restore, start only the "
-                        "restored nodes, and stop those of the old cluster."
+                        "restored nodes, and stop those of the old cluster. If a majority is "
+                        "permanently lost, follow 'Recovering from quorum loss' in "
+                        "holdfast-cluster(7)."
                       : "An election takes a few seconds. If this persists, check the "
                         "nodes' logs.");
 }
@@ -166,7 +168,8 @@ node_down(struct problem_text *s, const struct problem_subject *of)
                  phrase_counted(c->voters, "voting node").text);
     bytes_printf(&s->cause, "It is stopped or cannot connect to node %" PRIu64 ".", c->node);
     bytes_put_text(&s->next, "Start the node or check its network.");
-    if (waiting_health(c) != NULL) /* The advice of no_leader() applies instead. */
+    /* In these cases, the advice of no_leader() applies instead. */
+    if (waiting_health(c) != NULL || c->voters_connected < majority(c))
         return;
     if (c->voters_connected == majority(c))
         bytes_put_text(&s->cause, " The cluster will lose its quorum if another voter fails.");

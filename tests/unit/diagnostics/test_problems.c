@@ -478,6 +478,9 @@ static const struct {
     {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "replace it", false},
     {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "will lose its quorum", false},
     {PROBLEM_NODE_DOWN, NODE_WAIT_NONE, 2, "replace it", true},
+    {PROBLEM_NODE_DOWN, NODE_WAIT_NONE, 1, "replace it", false},
+    {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 1, "Recovering from quorum loss", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 2, "Recovering from quorum loss", false},
 };
 
 START_TEST(the_advice_without_a_leader_depends_on_what_the_node_waits_for)
