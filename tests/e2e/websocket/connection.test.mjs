@@ -12,12 +12,15 @@ import { Raw, Wire, closeFrame, frame, pack, upgrade } from "../lib/raw.mjs";
 
 const LIMIT = 65536; // max-ws-msg-len
 const MESSAGE_SECS = 2;
+// A process that opens 100 connections at once can need more than the default 10 s to log them in. The tests of the
+// login timeout set their own value.
+const LONG_LOGIN = { "no-reply-timeout-secs": 300 };
 const DEFLATE = "permessage-deflate; client_no_context_takeover; server_no_context_takeover";
 
 let cluster, targets;
 before(
   async () => {
-    cluster = await Cluster.up({ nodes: 3, set: { "message-timeout-secs": MESSAGE_SECS } });
+    cluster = await Cluster.up({ nodes: 3, set: { ...LONG_LOGIN, "message-timeout-secs": MESSAGE_SECS } });
     const leader = await cluster.waitLeader();
     const of = (id) => cluster.info.nodes.find((n) => n.id === id);
     const follower = cluster.info.nodes.find((n) => n.id !== leader).id;
@@ -415,13 +418,10 @@ test("the login timeout covers TCP, TLS, the upgrade and the login request", { t
 
 everywhere("a new login timeout applies immediately to unauthenticated connections", async (node, where) => {
   if (where !== "leader") return;
-  const LOGIN_SECS = 10; // The default login timeout.
   const waiting = await raw(targets[1].node);
   const here = await raw(node);
   await sleep(1100);
-  await withSettings({ "no-reply-timeout-secs": 1 }, () =>
-    Promise.all([waiting.gone(LOGIN_SECS * 500), here.gone(LOGIN_SECS * 500)]),
-  );
+  await withSettings({ "no-reply-timeout-secs": 1 }, () => Promise.all([waiting.gone(), here.gone()]));
 });
 
 // --- Close codes -----------------------------------------------------------------------------------
@@ -775,7 +775,7 @@ test("no rejected or copy-mode message was stored", async () => {
 let small;
 before(
   async () => {
-    small = await Cluster.up({ nodes: 1, set: { "max-tasks": 4 } });
+    small = await Cluster.up({ nodes: 1, set: { ...LONG_LOGIN, "max-tasks": 4 } });
   },
   { timeout: 90000 },
 );
