@@ -61,6 +61,14 @@ function runRecipe(guide, title) {
   fixture.run(["sh", "-ec", `${tool}\n${codeOf(guide, title, "sh")}`]);
 }
 
+/** Starts a Celery worker, and waits until it consumes. Its queue does not show that, as an earlier test can leave it. */
+async function startWorker(t, app, env) {
+  const command = ["venv/bin/celery", "--app", app, "worker", "--concurrency=1", "--loglevel=info"];
+  const worker = fixture.start(t, command, env);
+  await worker.waitFor(" ready.");
+  return worker;
+}
+
 const sqsUrl = ({ sqs }) => sqs.replace("http:", "sqs:");
 const amqpUrl = ({ amqp }) => amqp.replace("//", "//guest:guest@");
 
@@ -70,8 +78,7 @@ for (const [title, brokerUrl] of [
 ])
   test(`${title}, a schedule replaces Celery beat, and each task has its own id and can be retried`, async (t) => {
     const env = { BROKER_URL: brokerUrl(fixture.node) };
-    const worker = fixture.start(t, ["venv/bin/celery", "--app", "beat", "worker", "--concurrency=1"], env);
-    await until(() => fixture.ctl("queue", "show", "celery"), 60000);
+    const worker = await startWorker(t, "beat", env);
     runRecipe("celery-beat", title);
     fixture.ctl("schedule", "set", "sales-report", "--every", "1s");
     const ids = () =>
@@ -91,17 +98,12 @@ const hasFailureRate = async () => (await inspect()).history.failed_percent.some
 /** Starts a worker of failing.py, and waits for its queue. The result can also send the tasks, and end their failures. */
 async function startFailingWorker(t, brokerUrl, settings) {
   const env = { BROKER_URL: brokerUrl(fixture.node), SETTINGS: settings, FIXED: `${fixture.cluster.dir}/fixed` };
-  const worker = fixture.start(
-    t,
-    ["venv/bin/celery", "--app", "failing", "worker", "--concurrency=1", "--loglevel=info"],
-    env,
-  );
+  const worker = await startWorker(t, "failing", env);
   t.after(() => {
     rmSync(env.FIXED, { force: true });
     for (const { queue } of fixture.ctl("queue", "list", "--prefix", "celery").queues)
       fixture.ctl("queue", "delete", queue, "--yes");
   });
-  await worker.waitFor(" ready.");
   return {
     ...worker,
     send: () => fixture.run(["venv/bin/python", "failing.py"], env),
