@@ -61,7 +61,7 @@ function runRecipe(guide, title) {
   fixture.run(["sh", "-ec", `${tool}\n${codeOf(guide, title, "sh")}`]);
 }
 
-/** Starts a Celery worker, and waits until it consumes. Its queue does not show that, as an earlier test can leave it. */
+/** Starts a Celery worker, and waits until it consumes. Its queue can already exist from an earlier test. */
 async function startWorker(t, app, env) {
   const command = ["venv/bin/celery", "--app", app, "worker", "--concurrency=1", "--loglevel=info"];
   const worker = fixture.start(t, command, env);
