@@ -105,7 +105,7 @@ list_queue(struct page *p, const struct name_entry *e)
     bytes_printf(&command->text, "%s%-24s %10llu messages %8llu in flight %8llu%s dead%s",
                  command->text.size > 0 ? "\n" : "", q->name,
                  (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
-                 (unsigned long long)(dead_letters_count(s, q) + forwarded.count),
+                 (unsigned long long)dead_letters_count(s, q) + forwarded.count,
                  forwarded.is_exact ? "" : "+", q->is_paused ? ", paused" : "");
     if (q->fence.phase != FENCE_NONE)
         bytes_put_text(&command->text, q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
