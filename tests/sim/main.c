@@ -329,9 +329,9 @@ find_mutant(const struct command *c, const struct mutant *m)
                      m->plan == NULL ? "seed" : "its plan in world",
                      (unsigned long long)total.first_failed, m->what, total.first_reason);
     else if (total.failed > 0)
-        (void)printf("mutant %-24s NOT confirmed: the real code fails too\n", m->name);
+        (void)printf("FAIL mutant %-24s NOT confirmed: the real code fails too\n", m->name);
     else
-        (void)printf("mutant %-24s NOT found by %llu seeds: %s\n", m->name,
+        (void)printf("FAIL mutant %-24s NOT found by %llu seeds: %s\n", m->name,
                      (unsigned long long)total.passed, m->what);
     (void)fflush(stdout);
     return is_found;
