@@ -90,13 +90,27 @@ begin_sync(struct sim *s, struct sim_store *a)
             (struct store_stall){now_ms, now_ms + us / 1000};
 }
 
+static enum status
+write_cb(struct store_location ctx, struct segment_name name, uint32_t offset, struct slice bytes)
+{
+    struct sim_store *a = CONTAINER_OF(ctx.base, struct sim_store, files);
+    enum status status = memfiles_table(&a->files).write(ctx, name, offset, bytes);
+    if (status == ST_FULL && a->files.kind == STORE_BACKLOG) {
+        struct model_segment *g = segment_model_find(a->node->sim, name.id);
+        if (g != NULL)
+            g->refused |= (uint8_t)(1u << a->node->id);
+    }
+    return status;
+}
+
 static void
 post(void *ctx, struct store_job *job)
 {
     struct sim_store *a = ctx;
     struct sim_node *n = a->node;
     struct sim *s = n->sim;
-    const struct store_files files = memfiles_table(&a->files);
+    struct store_files files = memfiles_table(&a->files);
+    files.write = write_cb;
     if (a->store == NULL)
         a->store =
             segment_store_new(&files, &(struct segment_store_callbacks){give_cb, event_cb, a});

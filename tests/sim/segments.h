@@ -40,6 +40,7 @@ struct model_segment {
      * in an injected fault. */
     uint8_t excused;
     uint8_t corrupted; /* One bit for each node whose file awaits a repair. */
+    uint8_t refused;   /* One bit for each node whose full disk has refused a write to the file. */
     bool was_excused;  /* True if `excused` has ever been set. */
     /* Each node's file, or NULL. Valid only within checker_segments.c. */
     struct memfile *files[SIM_NODES_MAX + 1];
@@ -121,7 +122,7 @@ bool segments_are_corrupt(struct sim *s);
  * in the mask `sources`. */
 void segments_note_degraded(struct sim *s, uint32_t sources);
 
-/* Returns true if the error code reports an unavailable segment, and a corrupt or lost file has
+/* Returns true if the error code reports an unavailable segment, and a corrupt, lost or unwritten file has
  * recently been unrepairable without a faulty or unreachable member, or in the time that a request had left.
  * Also returns true for the timeout of a search whose request, sent at sent_us, has waited through an outage. */
 bool segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us);

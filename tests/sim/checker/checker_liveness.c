@@ -16,7 +16,8 @@
  *   live-repair    A request waits for a repair until its deadline, and at least GRACE_MS. If the
  *                  majority can rebuild the segment, the request may then fail only if a fault had
  *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
- *                  count, because a store neither fetches nor serves during an fsync.
+ *                  count, because a store neither fetches nor serves during an fsync. If the leader's
+ *                  full disk has refused a write to the segment, BYPASS_MS starts when it has space.
  *   live-snapshot  A snapshot suspends the leader's requests and timers for at most WAIT_ROUNDS
  *                  consecutive commits, however slow the disks are.
  *
@@ -235,6 +236,24 @@ unstalled_ms(const struct segment_model *m, uint64_t from_ms, uint64_t to_ms)
     return total_ms;
 }
 
+/* Returns true if the disk of b's node has refused a write to g, and has not had space for long
+ * enough at at_ms to complete the file. */
+static bool
+lacked_space(const struct sim *s,
+             const struct broker *b,
+             const struct model_segment *g,
+             uint64_t at_ms)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        if (!has(g->refused, i) || !n->is_alive || replica_broker(n->replica) != b)
+            continue;
+        uint64_t space_ms = sim_node_now_ms(s) - s->now_us / 1000 + n->disk->full_until_us / 1000;
+        return unstalled_ms(s->segments, space_ms, at_ms) < BYPASS_MS;
+    }
+    return false;
+}
+
 WRAPPED(backlog_reader_fails_at);
 
 /* Applies live-repair. A request may have spent most of its two seconds on other files or behind other
@@ -252,6 +271,8 @@ __wrap_backlog_reader_fails_at(struct broker *b,
     const struct model_segment *g = segment_model_find(s, reader->segment);
     if (g != NULL && g->was_excused &&
         unstalled_ms(s->segments, reader->failing_ms, reader->failed_ms) < BYPASS_MS)
+        s->segments->unavailable_us = s->now_us;
+    if (g != NULL && lacked_space(s, b, g, reader->failed_ms))
         s->segments->unavailable_us = s->now_us;
     return true;
 }
