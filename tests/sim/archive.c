@@ -161,6 +161,20 @@ sim_archive_open(struct sim_node *n, enum store_kind kind)
     return (struct store_worker){post, take, a, a->files.first != NULL};
 }
 
+/* Clears the node's `refused` bit of each backlog file that has since been completed, so that it
+ * excuses nothing in the next period without space. The write that completes a file cannot clear
+ * the bit, because the broker may not yet have seen a read that failed just before it. */
+static void
+clear_refused(const struct sim *s, const struct sim_store *a)
+{
+    for (const struct memfile *f = a->files.first; f != NULL; f = f->next) {
+        struct model_segment *g = segment_model_find(s, f->name.id);
+        if (g != NULL && f->bytes.size > 0 && f->bytes.size >= g->committed_bytes &&
+            memcmp(f->bytes.data, g->bytes.data, g->committed_bytes) == 0)
+            g->refused &= (uint8_t) ~(1u << a->node->id);
+    }
+}
+
 /* Makes the store's disk full while the log's disk is. A disk that has just become full still has
  * space for a few small appends. */
 static void
@@ -170,6 +184,8 @@ apply_full(struct sim *s, struct sim_store *a)
     if (s->now_us >= a->node->disk->full_until_us) {
         files->total_bytes = 0;
     } else if (files->total_bytes == 0) {
+        if (files->kind == STORE_BACKLOG)
+            clear_refused(s, a);
         files->other_bytes = 1u << 30;
         files->total_bytes = files->other_bytes + sim_range(s, 0, 2000);
         for (const struct memfile *f = files->first; f != NULL; f = f->next)
