@@ -96,6 +96,19 @@ rlog_report_data(struct rlog *r, uint64_t peer, uint64_t now_ms)
         p->data_ms = now_ms;
 }
 
+uint64_t
+rlog_longest_silence_ms(const struct rlog *r)
+{
+    uint64_t since_ms = r->now_ms;
+    for (unsigned i = 0; i < r->raft.configuration.n; i++) {
+        const struct raft_server *s = &r->raft.configuration.servers[i];
+        const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
+        if (s->role == RAFT_VOTER && s->id != r->options.id)
+            since_ms = min_u64(since_ms, p == NULL ? 0 : p->data_ms);
+    }
+    return r->now_ms - max_u64(since_ms, r->opened_ms);
+}
+
 /* Records a delay that the leader has survived. Outages and the work of a leader change
  * do not predict further delays. */
 static void

@@ -27,6 +27,10 @@
  * needs at most a sixteenth of that. LOG_ENTRIES_MAX limits the time to replay small entries. */
 #define ENTRY_BUDGET_BYTES 2048
 #define LOG_ENTRIES_MAX    1000000
+/* The log stays short while a voter is absent. If the leader fails when that voter returns, nothing
+ * commits until it has received the snapshot and the log after it. The delay keeps the extra
+ * snapshot away from a failover or a restart. */
+#define ABSENT_MS          10000
 
 uint64_t
 snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes)
@@ -50,6 +54,12 @@ long_log_max_bytes(uint64_t free_bytes)
     return excess_u64(free_bytes, STORE_MARGIN_BYTES) / FREE_DIVISOR;
 }
 
+static uint64_t
+short_log_bytes(const struct snapshotter *m)
+{
+    return max_u64(m->bytes, m->min_bytes);
+}
+
 uint64_t
 snapshotter_due_bytes(const struct snapshotter *m,
                       uint64_t state_bytes,
@@ -57,7 +67,7 @@ snapshotter_due_bytes(const struct snapshotter *m,
                       uint64_t entries,
                       uint64_t free_bytes)
 {
-    uint64_t min_bytes = max_u64(m->bytes, m->min_bytes);
+    uint64_t min_bytes = short_log_bytes(m);
     if (m->min_bytes < SNAPSHOT_BYTES || entries >= m->max_entries)
         return min_bytes;
     /* If the state has shrunk, the next snapshot is cheaper than the last one. */
@@ -72,8 +82,13 @@ snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const s
 {
     if (m->snapshot != NULL || rlog_snapshot_is_running(rlog))
         return false;
-    return m->is_wanted ||
-           rlog_log_bytes(rlog) >=
+    if (m->is_wanted)
+        return true;
+    uint64_t log_bytes = rlog_log_bytes(rlog);
+    if (log_bytes < short_log_bytes(m))
+        return false;
+    return rlog_longest_silence_ms(rlog) >= ABSENT_MS ||
+           log_bytes >=
                snapshotter_due_bytes(
                    m, account_admitted_bytes(&state->accounts.sum) + state->outcomes.used_bytes,
                    state->queue_count, rlog_log_entries(rlog), rlog_free_bytes(rlog));

@@ -567,6 +567,61 @@ START_TEST(the_scanner_finds_all_segments_in_chunks_of_any_size)
 }
 END_TEST
 
+/* Commits resident messages with a total of mib MiB. */
+static void
+publish_resident(unsigned mib)
+{
+    struct broker *b = replica_broker(leader->node->replica);
+    for (unsigned i = 0; i < 2 * mib; i++) {
+        const struct page_writer w = {replica_state(leader->node->replica), queue(),
+                                      batch_begin(b, true), record_cb, b};
+        (void)page_writer_publish(&w, 512u << 10);
+        three_run(&t, 5);
+    }
+}
+
+static uint64_t
+last_snapshot_of(const struct worker *w)
+{
+    struct rlog_status status;
+    rlog_get_status(replica_rlog(w->node->replica), &status);
+    return status.snapshot_index;
+}
+
+/* Runs for some seconds, in which each running node's keepalives reach the others. */
+static void
+run_with_keepalives(unsigned seconds)
+{
+    while (seconds-- > 0) {
+        for (int to = 0; to < NODES; to++)
+            for (int from = 0; from < NODES; from++)
+                if (from != to && !t.nodes[from].has_failed)
+                    rlog_report_data(replica_rlog(t.nodes[to].replica), t.nodes[from].id, t.now_ms);
+        three_run(&t, 1000);
+    }
+}
+
+START_TEST(a_snapshot_is_not_postponed_while_a_voter_is_absent)
+{
+    for (int i = 0; i < NODES; i++)
+        t.nodes[i].disk.health.free_bytes = UINT64_C(100) << 30;
+    publish_resident(12);
+    uint64_t index = replica_state(leader->node->replica)->applied;
+    for (int i = 0; i < NODES; i++)
+        replica_request_snapshot(t.nodes[i].replica, index);
+    run_with_keepalives(1);
+    publish_resident(66); /* The log may now grow to 96 MiB instead of 64 MiB. */
+    run_with_keepalives(11);
+    lagging->node->has_failed = true;
+    run_with_keepalives(8);
+    ck_assert_uint_eq(last_snapshot_of(leader), index);
+    ck_assert_uint_eq(last_snapshot_of(other), index);
+    run_with_keepalives(3);
+    ck_assert_uint_gt(last_snapshot_of(leader), index);
+    ck_assert_uint_gt(last_snapshot_of(other), index);
+}
+END_TEST
+
 Suite *
 catch_up_suite(void)
 {
@@ -595,6 +650,7 @@ catch_up_suite(void)
                         2);
     tcase_add_test(tc, a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good);
     tcase_add_test(tc, the_scanner_finds_all_segments_in_chunks_of_any_size);
+    tcase_add_test(tc, a_snapshot_is_not_postponed_while_a_voter_is_absent);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -12,8 +12,8 @@ report(const struct page_writer *w, const struct record *record)
         w->record_cb(w->ctx, record);
 }
 
-static struct uuid
-publish(const struct page_writer *w, size_t body_bytes)
+struct uuid
+page_writer_publish(const struct page_writer *w, size_t body_bytes)
 {
     struct record record = {.type = RECORD_PUBLISH, .queue = w->queue->number};
     struct record_publish *p = &record.publish;
@@ -34,7 +34,7 @@ publish(const struct page_writer *w, size_t body_bytes)
 void
 page_writer_append(const struct page_writer *w, uint64_t segment, size_t body_bytes)
 {
-    const struct uuid id = publish(w, body_bytes);
+    const struct uuid id = page_writer_publish(w, body_bytes);
     const struct backlog_segment *g = backlog_find(w->queue, segment);
     struct record record = {.type = RECORD_PAGE_OUT, .queue = w->queue->number};
     record.page_out = (struct record_page_out){

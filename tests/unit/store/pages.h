@@ -13,6 +13,9 @@ struct page_writer {
     void *ctx;
 };
 
+/* Publishes one message, which stays resident. Returns its id. */
+struct uuid page_writer_publish(const struct page_writer *w, size_t body_bytes);
+
 /* Publishes one message and pages it out to the end of the segment with this id. Creates the
  * segment if necessary. */
 void page_writer_append(const struct page_writer *w, uint64_t segment, size_t body_bytes);
