@@ -118,8 +118,9 @@ struct rlog_peer {
     uint64_t progress_ms;
     /* The send time of the newest AppendEntries to which the peer has replied. */
     uint64_t heard_ms;
-    uint64_t margin_ms; /* The margin of the peer's suspicion time, as it last reported. */
-    uint64_t data_ms;   /* The time at which any data last arrived from the peer. */
+    uint64_t margin_ms;  /* The margin of the peer's suspicion time, as it last reported. */
+    uint64_t data_ms;    /* The time at which any data last arrived from the peer. */
+    uint64_t data_index; /* The last index of this node's log at data_ms. */
     /* The peer's recovery state. */
     /* True if the peer has reported its position (its last term and index) since this
      * node started. */
@@ -231,7 +232,7 @@ struct rlog {
     struct rlog_disk *disk;
     struct raft raft;
     uint64_t now_ms;
-    uint64_t opened_ms;
+    uint64_t opened_index;    /* The last index of the log when it was opened. */
     uint64_t clock_offset_ms; /* The Raft library's time is now_ms plus this offset. */
     uint64_t random;
     bool is_opening;

@@ -270,7 +270,7 @@ rlog_open(const struct rlog_options *options,
     r->options = *options;
     r->callbacks = *callbacks;
     r->disk = disk;
-    r->now_ms = r->opened_ms = now_ms;
+    r->now_ms = now_ms;
     r->random = options->seed;
     r->is_opening = true;
     r->reported_role = RLOG_FOLLOWER;
@@ -281,6 +281,7 @@ rlog_open(const struct rlog_options *options,
     open_log(r);
     disk->ops->found_done(disk->ctx);
     r->is_opening = false;
+    r->opened_index = r->log.last;
     if (!r->is_stopped) {
         r->has_more_to_apply = true; /* This makes the first tick due immediately. */
         return ST_OK;

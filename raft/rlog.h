@@ -431,9 +431,10 @@ bool rlog_may_be_suspected(const struct rlog *r, uint64_t now_ms);
  * neither the election timeout nor fencing. */
 void rlog_report_data(struct rlog *r, uint64_t peer, uint64_t now_ms);
 
-/* Returns the longest time for which another voter has sent no data, counted from rlog_open() at
- * the earliest. Returns 0 for a sole voter. */
-uint64_t rlog_longest_silence_ms(const struct rlog *r);
+/* Returns the most bytes of the log after the snapshot that an absent voter has missed, or 0. A
+ * voter is absent if its direct link has carried no data for absent_ms. Only the entries since
+ * rlog_open() count. */
+uint64_t rlog_missed_bytes(const struct rlog *r, uint64_t absent_ms);
 
 /* Reports that one event loop iteration has worked for busy_ms. Any leader may have the
  * same work, so this node lengthens its suspicion time. */

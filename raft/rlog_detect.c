@@ -92,21 +92,27 @@ void
 rlog_report_data(struct rlog *r, uint64_t peer, uint64_t now_ms)
 {
     struct rlog_peer *p = rlog_peer_find(r, peer);
-    if (p != NULL)
-        p->data_ms = now_ms;
+    if (p == NULL)
+        return;
+    p->data_ms = now_ms;
+    p->data_index = r->log.last;
 }
 
 uint64_t
-rlog_longest_silence_ms(const struct rlog *r)
+rlog_missed_bytes(const struct rlog *r, uint64_t absent_ms)
 {
-    uint64_t since_ms = r->now_ms;
+    uint64_t index = r->log.last;
     for (unsigned i = 0; i < r->raft.configuration.n; i++) {
         const struct raft_server *s = &r->raft.configuration.servers[i];
         const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
-        if (s->role == RAFT_VOTER && s->id != r->options.id)
-            since_ms = min_u64(since_ms, p == NULL ? 0 : p->data_ms);
+        if (s->role != RAFT_VOTER || s->id == r->options.id)
+            continue;
+        if (p == NULL || p->data_ms == 0)
+            index = min_u64(index, r->opened_index);
+        else if (r->now_ms >= p->data_ms + absent_ms)
+            index = min_u64(index, p->data_index);
     }
-    return r->now_ms - max_u64(since_ms, r->opened_ms);
+    return rlog_bytes_after(r, max_u64(index, r->snapshot.index));
 }
 
 /* Records a delay that the leader has survived. Outages and the work of a leader change

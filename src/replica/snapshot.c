@@ -27,9 +27,8 @@
  * needs at most a sixteenth of that. LOG_ENTRIES_MAX limits the time to replay small entries. */
 #define ENTRY_BUDGET_BYTES 2048
 #define LOG_ENTRIES_MAX    1000000
-/* The log stays short while a voter is absent. If the leader fails when that voter returns, nothing
- * commits until it has received the snapshot and the log after it. The delay keeps the extra
- * snapshot away from a failover or a restart. */
+/* A voter is absent after this much silence, which is several keepalive intervals. If the leader
+ * fails when it returns, nothing commits until it has received the log that it has missed. */
 #define ABSENT_MS          10000
 
 uint64_t
@@ -82,13 +81,8 @@ snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const s
 {
     if (m->snapshot != NULL || rlog_snapshot_is_running(rlog))
         return false;
-    if (m->is_wanted)
-        return true;
-    uint64_t log_bytes = rlog_log_bytes(rlog);
-    if (log_bytes < short_log_bytes(m))
-        return false;
-    return rlog_longest_silence_ms(rlog) >= ABSENT_MS ||
-           log_bytes >=
+    return m->is_wanted || rlog_missed_bytes(rlog, ABSENT_MS) >= short_log_bytes(m) ||
+           rlog_log_bytes(rlog) >=
                snapshotter_due_bytes(
                    m, account_admitted_bytes(&state->accounts.sum) + state->outcomes.used_bytes,
                    state->queue_count, rlog_log_entries(rlog), rlog_free_bytes(rlog));

@@ -55,7 +55,8 @@ uint64_t snapshotter_due_bytes(const struct snapshotter *m,
                                uint64_t entries,
                                uint64_t free_bytes);
 /* Returns true if no snapshot is being written, and either m->is_wanted is set or the log has grown
- * by snapshotter_due_bytes(). No snapshot is postponed while a voter has been silent for 10 s. */
+ * by snapshotter_due_bytes(). A postponement also ends when a voter that has been silent for 10 s
+ * has missed as much log as the last snapshot's size and m->min_bytes. */
 bool
 snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const struct state *state);
 /* Begins a snapshot. state must be at the log's last applied entry. Returns false if

@@ -601,7 +601,7 @@ run_with_keepalives(unsigned seconds)
     }
 }
 
-START_TEST(a_snapshot_is_not_postponed_while_a_voter_is_absent)
+START_TEST(a_postponement_ends_when_an_absent_voter_has_missed_much_log)
 {
     for (int i = 0; i < NODES; i++)
         t.nodes[i].disk.health.free_bytes = UINT64_C(100) << 30;
@@ -610,13 +610,16 @@ START_TEST(a_snapshot_is_not_postponed_while_a_voter_is_absent)
     for (int i = 0; i < NODES; i++)
         replica_request_snapshot(t.nodes[i].replica, index);
     run_with_keepalives(1);
-    publish_resident(66); /* The log may now grow to 96 MiB instead of 64 MiB. */
-    run_with_keepalives(11);
+    publish_resident(10); /* The log may now grow to 96 MiB instead of 64 MiB. */
+    run_with_keepalives(1);
     lagging->node->has_failed = true;
-    run_with_keepalives(8);
+    /* Either condition alone must not end the postponement. */
+    publish_resident(_i == 0 ? 60 : 66);
+    run_with_keepalives(_i == 0 ? 11 : 7);
     ck_assert_uint_eq(last_snapshot_of(leader), index);
     ck_assert_uint_eq(last_snapshot_of(other), index);
-    run_with_keepalives(3);
+    publish_resident(_i == 0 ? 6 : 0);
+    run_with_keepalives(4);
     ck_assert_uint_gt(last_snapshot_of(leader), index);
     ck_assert_uint_gt(last_snapshot_of(other), index);
 }
@@ -650,7 +653,7 @@ catch_up_suite(void)
                         2);
     tcase_add_test(tc, a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good);
     tcase_add_test(tc, the_scanner_finds_all_segments_in_chunks_of_any_size);
-    tcase_add_test(tc, a_snapshot_is_not_postponed_while_a_voter_is_absent);
+    tcase_add_loop_test(tc, a_postponement_ends_when_an_absent_voter_has_missed_much_log, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
