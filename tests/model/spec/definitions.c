@@ -651,9 +651,14 @@ is_unused(const struct object *o)
 static bool
 has_reached_x_expires(const struct object *q)
 {
+    return model.now_ms >= q->used_ms + q->settings[X_EXPIRES] && is_unused(q);
+}
+
+/* Returns a message that q must forward before x-expires deletes it, or NULL. */
+static const struct copy *
+find_unforwarded(const struct object *q)
+{
     uint64_t end_ms = q->used_ms + q->settings[X_EXPIRES];
-    if (model.now_ms < end_ms || !is_unused(q))
-        return false;
     uint64_t blocked_ms = UNLIMITED; /* A message expires only at the head of such a queue. */
     EACH_COPY (c, q)
         if (c->state == WAITING && latest_of(c, expiry_of(c)) >= end_ms)
@@ -668,11 +673,10 @@ has_reached_x_expires(const struct object *q)
         bool was_dead = c->state == DEAD && c->is_forwarded;
         bool was_expired = c->state == WAITING && c->ready_ms < blocked_ms &&
                            latest_of(c, expiry_of(c)) < MIN_OF(end_ms, deletion_time_of(c));
-        REQUIRE(!(was_dead || was_expired) || !must_forward(c) || c->unroutable_ms >= end_ms,
-                "Excused", "%s has ended before it forwarded message %u", q->name,
-                c->content.m->serial);
+        if ((was_dead || was_expired) && must_forward(c) && c->unroutable_ms < end_ms)
+            return c;
     }
-    return true;
+    return NULL;
 }
 
 static bool
@@ -701,15 +705,19 @@ may_end_itself(const struct object *o)
            (o->is_auto_delete && o->has_been_used &&
             (is_unused(o) || model.now_ms < model.disrupted_until_ms)) ||
            (o->exclusive_to != 0 && model.now_ms < model.disrupted_until_ms) ||
-           has_reached_x_expires(o) || has_reached_delete_unused(o);
+           (has_reached_x_expires(o) && find_unforwarded(o) == NULL) ||
+           has_reached_delete_unused(o);
 }
 
 void
 definitions_see_deletion(struct object *o)
 {
     bool ends_itself = may_end_itself(o);
-    REQUIRE(ends_itself || o->may_end || (o->owner != NULL && o->owner->may_end), "Excused",
-            "%s was deleted without a reason", o->name);
+    bool has_reason = ends_itself || o->may_end || (o->owner != NULL && o->owner->may_end);
+    const struct copy *lost = !has_reason && has_reached_x_expires(o) ? find_unforwarded(o) : NULL;
+    REQUIRE(lost == NULL, "Excused", "%s has ended before it forwarded message %u", o->name,
+            lost->content.m->serial);
+    REQUIRE(has_reason, "Excused", "%s was deleted without a reason", o->name);
     REQUIRE(
         ends_itself || !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
             ((!line_has(model.line, "if-unused") || is_unused(o)) &&
