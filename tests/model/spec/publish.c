@@ -490,7 +490,8 @@ publish_one(const struct script_message *m, struct object *target)
     /* Outside a transaction, a full queue rejects only its own copy of an AMQP 0-9-1 message. */
     if (m->result == PUBLISH_UNSENT || (!c.is_volatile && is_duplicate(m, target, id)) ||
         (m->result == PUBLISH_REJECTED &&
-         (m->by != BY_AMQP091 || line_has(model.line, "transaction"))))
+         (m->by != BY_AMQP091 || line_has(model.line, "transaction") ||
+          !has_permission(target, MAY_PUBLISH))))
         return;
     if (job != NULL && m->replaces)
         job->marks |= TO_DELETE;
