@@ -232,7 +232,8 @@ struct rlog {
     struct rlog_disk *disk;
     struct raft raft;
     uint64_t now_ms;
-    uint64_t opened_index;    /* The last index of the log when it was opened. */
+    uint64_t opened_ms;
+    uint64_t opened_index;    /* The last index of the log at opened_ms. */
     uint64_t clock_offset_ms; /* The Raft library's time is now_ms plus this offset. */
     uint64_t random;
     bool is_opening;

@@ -270,7 +270,7 @@ rlog_open(const struct rlog_options *options,
     r->options = *options;
     r->callbacks = *callbacks;
     r->disk = disk;
-    r->now_ms = now_ms;
+    r->now_ms = r->opened_ms = now_ms;
     r->random = options->seed;
     r->is_opening = true;
     r->reported_role = RLOG_FOLLOWER;

@@ -432,7 +432,7 @@ bool rlog_may_be_suspected(const struct rlog *r, uint64_t now_ms);
 void rlog_report_data(struct rlog *r, uint64_t peer, uint64_t now_ms);
 
 /* Returns the most bytes of the log after the snapshot that an absent voter has missed, or 0. A
- * voter is absent if its direct link has carried no data for absent_ms. Only the entries since
+ * voter is absent if its direct link has carried no data for absent_ms. Only the time and entries since
  * rlog_open() count. */
 uint64_t rlog_missed_bytes(const struct rlog *r, uint64_t absent_ms);
 

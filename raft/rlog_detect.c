@@ -107,10 +107,9 @@ rlog_missed_bytes(const struct rlog *r, uint64_t absent_ms)
         const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
         if (s->role != RAFT_VOTER || s->id == r->options.id)
             continue;
-        if (p == NULL || p->data_ms == 0)
-            index = min_u64(index, r->opened_index);
-        else if (r->now_ms >= p->data_ms + absent_ms)
-            index = min_u64(index, p->data_index);
+        bool was_heard = p != NULL && p->data_ms != 0;
+        if (r->now_ms >= (was_heard ? p->data_ms : r->opened_ms) + absent_ms)
+            index = min_u64(index, was_heard ? p->data_index : r->opened_index);
     }
     return rlog_bytes_after(r, max_u64(index, r->snapshot.index));
 }

@@ -613,6 +613,8 @@ START_TEST(a_postponement_ends_when_an_absent_voter_has_missed_much_log)
     publish_resident(10); /* The log may now grow to 96 MiB instead of 64 MiB. */
     run_with_keepalives(1);
     lagging->node->has_failed = true;
+    if (_i == 2)
+        three_node_reopen(other->node);
     /* Either condition alone must not end the postponement. */
     publish_resident(_i == 0 ? 60 : 66);
     run_with_keepalives(_i == 0 ? 11 : 7);
@@ -653,7 +655,7 @@ catch_up_suite(void)
                         2);
     tcase_add_test(tc, a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good);
     tcase_add_test(tc, the_scanner_finds_all_segments_in_chunks_of_any_size);
-    tcase_add_loop_test(tc, a_postponement_ends_when_an_absent_voter_has_missed_much_log, 0, 2);
+    tcase_add_loop_test(tc, a_postponement_ends_when_an_absent_voter_has_missed_much_log, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }
