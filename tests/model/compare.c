@@ -205,6 +205,21 @@ meets_earlier_entry(const struct object *q, const struct observation *o)
     return false;
 }
 
+/* The lists and priorities of a queue "cover only the messages that its subscriptions have reached"
+ * (holdfast-topics(7)). Returns true if c has just come from a lag, and its delay has ended after a
+ * later message of that lag became ready. The size of a step then decides which comes first. */
+static bool
+precedes_earlier_lag(const struct copy *c)
+{
+    if (c->entry == NULL || c->since_ms < slot_ms || c->queue->settings[KEY_MODE] == ORDERED)
+        return false;
+    EACH_ARCHIVED (a)
+        if (a > c->entry && a->topic == c->entry->topic && (a->allowed & c->queue->bit) != 0 &&
+            copy_of_archived(a, c->queue).due_ms < c->due_ms)
+            return true;
+    return false;
+}
+
 /* "Order between keys: Approximate." */
 static bool
 meets_other_key(const struct copy *c)
@@ -300,6 +315,7 @@ watch_change(const struct copy *c, const struct observation *o)
     const struct object *q = c->queue;
     if ((o->type == SAW_ASSIGNMENT || o->type == SAW_DEPARTURE) && meets_other_key(c))
         events.chose_key |= q->bit;
+    permit_if(o->type == SAW_ASSIGNMENT && precedes_earlier_lag(c));
     if (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED))
         events.removed |= q->bit;
     if (o->type == SAW_DEATH ? o->death == DIED_EXPIRED
