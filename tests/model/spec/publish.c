@@ -387,7 +387,8 @@ static unsigned
 rank_of(const struct copy *owed, const struct observation *o)
 {
     bool is_source = owed->entry != NULL && is_source_of(owed->entry, o);
-    return 16u * (owed->first_id == o->first_id) + 8u * is_source + 4u * !owed->is_optional +
+    return 32u * (owed->first_id == o->first_id) + 16u * ((owed->state == DEAD) == o->is_dead) +
+           8u * is_source + 4u * !owed->is_optional +
            2u * (is_source && owed->content.is_renewed == o->is_replayed) +
            (owed->due_ms == o->ready_ms);
 }
