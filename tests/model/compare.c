@@ -205,13 +205,14 @@ meets_earlier_entry(const struct object *q, const struct observation *o)
     return false;
 }
 
-/* The lists and priorities of a queue "cover only the messages that its subscriptions have reached"
+/* The delivery order of a queue covers "only the messages that its subscriptions have reached"
  * (holdfast-topics(7)). Returns true if c has just come from a lag, and its delay has ended after a
  * later message of that lag became ready. The size of a step then decides which comes first. */
 static bool
 precedes_earlier_lag(const struct copy *c)
 {
-    if (c->entry == NULL || c->since_ms < slot_ms || c->queue->settings[KEY_MODE] == ORDERED)
+    if (c->entry == NULL || c->since_ms < slot_ms || c->attempts_max > 0 ||
+        c->queue->settings[KEY_MODE] == ORDERED)
         return false;
     EACH_ARCHIVED (a)
         if (a > c->entry && a->topic == c->entry->topic && (a->allowed & c->queue->bit) != 0 &&
