@@ -405,7 +405,10 @@ commands_end(const struct line *l)
     bool is_purge = line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
     uint64_t count = model.result->count;
     REQUIRE(model.awaited_task == NULL, "Honest", "a task has started beside one of the same kind");
-    if (is_purge && count != NEVER)
+    if (line_is(l, "purge") && model.result->status != RESULT_DONE)
+        REQUIRE(model.deleted_min == 0 || !queue_of(l)->exists, "Excused",
+                "a failed purge has deleted messages of %s, which still exists", queue_of(l)->name);
+    else if (is_purge && count != NEVER)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
     if (line_is(l, "dlq redrive") && line_has(l, "--count") && count == 0 &&

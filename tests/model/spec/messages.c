@@ -780,9 +780,10 @@ await_replacement(const struct copy *c)
 static bool
 count_deletion(const struct copy *c)
 {
-    bool by_line =
-        (c->marks & TO_DELETE) || (model.result->status == RESULT_DONE &&
-                                   !line_has(model.line, "--dry-run") && commands_delete(c));
+    /* commands_end() checks the deletions of a client's purge that has not succeeded. */
+    bool has_run = model.result->status == RESULT_DONE || line_is(model.line, "purge");
+    bool by_line = (c->marks & TO_DELETE) ||
+                   (has_run && !line_has(model.line, "--dry-run") && commands_delete(c));
     bool by_earlier = c->state != DEAD && may_be_purging(c->queue);
     model.deleted_min += !by_earlier;
     model.deleted_max += by_line;
