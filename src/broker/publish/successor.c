@@ -101,17 +101,22 @@ route(const struct successor *s, struct survey *v, enum admission_mode mode)
     if (s->is_by_names)
         return route_check_names(v->b, s->host, false, &s->publish, &how);
     struct admission_result r = admission_check(v->b, s->to, &s->publish, &how);
-    if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
+    /* A topic checks the memory after the routing, even for a message that would get no copy. */
+    bool is_routed =
+        r.result == SEND_STORED || (mode == ADMIT_PROGRESS && r.code == FAILURE_NO_MEMORY);
+    if (!is_routed || s->to->queue->topic == NULL)
         return r;
+    if (topic_is_exchange(s->to->queue))
+        return route_latest(v->b)->copies > 0 ? r : route_result(v->b);
     add_subscriptions(v, s->to);
     if (v->destinations > s->to->unknown_matches ||
         s->to->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return r;
     enum fanout_match behind = fanout_match_behind(v->b, s->to->queue, &s->publish);
+    if (behind == FANOUT_MATCH)
+        return r;
     v->may_match_later = v->destinations > 0 || behind == FANOUT_UNKNOWN;
-    if (behind != FANOUT_MATCH)
-        r.result = SEND_UNROUTABLE;
-    return r;
+    return (struct admission_result){SEND_UNROUTABLE, 0};
 }
 
 /* Returns true if a successor may be published although the ordinary admission has failed with
