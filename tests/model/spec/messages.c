@@ -876,17 +876,18 @@ check_deleted(const struct object *q, const struct observation *o)
             "message %u of %s is in another queue after a confirmed delete", o->serial, q->name);
 }
 
-/* Returns true if o concerns a receipt handle for another copy than c, which had the same id and has
- * left c's queue. */
+/* Returns true if o concerns a receipt handle or an AMQP 0-9-1 delivery tag for another copy than c,
+ * which had the same id and has left c's queue. */
 static bool
 is_for_other_copy(const struct copy *c, const struct observation *o)
 {
     if ((o->type != SAW_SETTLEMENT && o->type != SAW_CONFIRMED_ACK) || c->holder == o->client ||
         c->was_taken_from[o->client])
         return false;
+    bool is_tag = model.consumers[o->client].by == BY_AMQP091;
     for (const struct copy *old = model.gone; old != NULL; old = old->next)
-        if (old->id == o->id && old->queue == c->queue && old->is_polled &&
-            old->was_taken_from[o->client] && !has_moved_from(c, old))
+        if (old->id == o->id && old->queue == c->queue && !has_moved_from(c, old) &&
+            (is_tag || (old->is_polled && old->was_taken_from[o->client])))
             return true;
     return false;
 }
