@@ -11,6 +11,7 @@
 #include "broker/tenant/disk_space.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/outcomes.h"
+#include "queue/senders.h"
 #include "queue/topic/subscription.h"
 #include "store/listing.h"
 #include "tests/model/world/internal.h"
@@ -45,9 +46,10 @@ struct world_limits world_limits;
 static struct broker_options options;
 static uint64_t now_ms = START_MS;
 static uint64_t latency_ms, work_divisor, disk_bytes;
-static bool has_input;  /* True if the gateway may have a request that the leader lacks. */
-static bool has_output; /* True if the last iteration was not idle. */
-static unsigned futile; /* The entries and reads since the last progress. */
+static bool has_input;      /* True if the gateway may have a request that the leader lacks. */
+static bool has_output;     /* True if the last iteration was not idle. */
+static unsigned futile;     /* The entries and reads since the last progress. */
+static uint64_t skip_reads; /* The largest result of reads_to_skip() since then. */
 
 uint64_t
 world_now_ms(void)
@@ -65,6 +67,7 @@ void
 cluster_note_progress(void)
 {
     futile = 0;
+    skip_reads = 0;
 }
 
 struct state *
@@ -159,6 +162,20 @@ cluster_drop_log(void)
     bytes_clear(&world->log);
 }
 
+/* Returns the reads that a running redrive may need to skip the messages that others have put into
+ * this dead-letter queue. A segment "is read once for each window that overlaps it"
+ * (docs/internals/decisions/state.md), and `bulk` limits the messages of a window. */
+static uint64_t
+reads_to_skip(uint64_t queue)
+{
+    const struct state *s = world->leader;
+    const struct queue *dlq = state_queue(s, queue), *q = NULL;
+    while (dlq != NULL && (q = senders_next_dead_source(s, dlq, q)) != NULL)
+        if (task_running(q, TASK_REDRIVE) != NULL)
+            return dlq->counts.messages / world_limits.bulk * dlq->segments.count;
+    return 0;
+}
+
 static bool
 run_reads(void)
 {
@@ -173,6 +190,7 @@ run_reads(void)
             printf("      read of %u bytes, queue %llu\n", r.request.size_bytes,
                    (unsigned long long)r.request.queue);
         futile += !files_count_periodic_read(&r.request);
+        skip_reads = max_u64(skip_reads, reads_to_skip(r.request.queue));
         broker_segment_was_read(world->broker, r.request.id, files_read(&r.request));
         has_read = true;
     }
@@ -366,7 +384,7 @@ world_tick(uint64_t ms)
     subscriptions_free_step(world->follower, UINT64_MAX);
     if (has_output)
         leader_step_snapshot(SNAPSHOT_OBJECTS);
-    if (futile > FUTILE_MAX + SCANS_MAX * LENGTH(struct segment_file, &world->files))
+    if (futile > FUTILE_MAX + SCANS_MAX * LENGTH(struct segment_file, &world->files) + skip_reads)
         fail_run("Bounded", "the broker keeps logging or reading without an effect");
     return has_output || has_commands || world->log.size + world->reads.size > 0 ||
            !broker_is_settled(world->broker);
