@@ -338,7 +338,7 @@ is_on_its_way(const struct copy *c, unsigned client)
 static void
 see_delivery(struct copy *c, const struct observation *o)
 {
-    const struct consumer *consumer = &model.consumers[o->client];
+    struct consumer *consumer = &model.consumers[o->client];
     bool is_polled = o->is_polled, is_repeated = c->unseen == 0;
     uint64_t held = 0, held_bytes = 0;
     REQUIRE(o->serial == SERIAL(c) &&
@@ -358,6 +358,10 @@ see_delivery(struct copy *c, const struct observation *o)
     REQUIRE(consumer->overdue != c, "Faithful",
             "message %u of %s has returned to the channel on which it timed out", SERIAL(c),
             c->queue->name);
+    /* Only the delivery shows which channel an earlier ack timeout is closing. */
+    if (consumer->by == BY_AMQP091)
+        consumer->overdue_ms = MAX_OF(consumer->overdue_ms, c->overdue_ms);
+    c->overdue_ms = 0;
     c->unseen -= !is_repeated;
     c->resumed_by = is_repeated ? 0 : c->resumed_by;
     if (c->state == GONE && c->queue->presettled > 0)
@@ -478,6 +482,8 @@ end_delivery(struct copy *c)
     REQUIRE(is_settled || is_timeout || has_failed_request(c) || model.now_ms >= c->held_until_ms ||
                 model.now_ms < model.disrupted_until_ms,
             "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
+    if (c->unseen > 0 && model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT])
+        c->overdue_ms = model.now_ms;
     c->was_taken_from[c->holder] = true;
     c->losses += !is_settled && !c->is_polled;
     c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) ||

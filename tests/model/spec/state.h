@@ -132,14 +132,15 @@ struct copy {
     bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
 
-    unsigned holder;                 /* The client that has it in flight, or 0. */
-    unsigned unseen;                 /* Its assignments that have not reached a client yet. */
-    unsigned resumed_by;             /* The client whose resume may still repeat it, or 0. */
-    uint64_t delivered_ms;           /* The time at which it has last reached a client. */
-    uint64_t held_until_ms;          /* The end of its lease or of its consumer. */
-    uint64_t held_at_most_ms;        /* A later end, if an extension may have failed. */
-    uint64_t snooze_ms;              /* The delay that its consumer has asked for, or NEVER. */
-    unsigned settlements;            /* One bit for each enum settlement that a client has sent. */
+    unsigned holder;          /* The client that has it in flight, or 0. */
+    unsigned unseen;          /* Its assignments that have not reached a client yet. */
+    unsigned resumed_by;      /* The client whose resume may still repeat it, or 0. */
+    uint64_t delivered_ms;    /* The time at which it has last reached a client. */
+    uint64_t overdue_ms;      /* The time of an ack timeout that has preceded its delivery, or 0. */
+    uint64_t held_until_ms;   /* The end of its lease or of its consumer. */
+    uint64_t held_at_most_ms; /* A later end, if an extension may have failed. */
+    uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
+    unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
     bool was_taken_from[CLIENT_MAX]; /* The clients whose last delivery of it has ended. */
     struct observation late; /* The last WebSocket settlement of an overdue or ended delivery. */
     bool is_for_active;      /* It was assigned while the queue had dispatch=single-active. */
