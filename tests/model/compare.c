@@ -211,7 +211,7 @@ meets_earlier_entry(const struct object *q, const struct observation *o)
 static bool
 precedes_earlier_lag(const struct copy *c)
 {
-    if (c->entry == NULL || c->since_ms < slot_ms || c->attempts_max > 0 ||
+    if (c->entry == NULL || c->since_ms < slot_ms || c->attempts_max > 0 || c->delivered_ms != 0 ||
         c->queue->settings[KEY_MODE] == ORDERED)
         return false;
     EACH_ARCHIVED (a)
