@@ -129,11 +129,7 @@ admission_check_memory(const struct broker *b,
                        const struct admission *how,
                        struct memory_charge charge)
 {
-    if (how->mode != ADMIT_PROGRESS)
-        return memory_admit(b, how->tenant, charge);
-    return charge.resident_bytes > memory_available(b, MEMORY_PROGRESS, how->tenant->account, NULL)
-               ? FAILURE_NO_MEMORY
-               : 0;
+    return how->mode == ADMIT_PROGRESS ? 0 : memory_admit(b, how->tenant, charge);
 }
 
 /* Returns true if the message's fields are valid. The protocols have already rejected

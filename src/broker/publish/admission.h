@@ -21,9 +21,9 @@ enum admission_mode {
     /* Works like ADMIT_PUBLISH for a forwarded message. The queues of a retry loop can all be full
      * of dead letters that wait for each other, so such a queue may be filled to twice its limits. */
     ADMIT_FORWARD,
-    /* The message replaces a stored one, and may be the only way to free space. It has the need
-     * MEMORY_PROGRESS, and the limits of broker/publish/successor.c take the place of
-     * max-stored-bytes and the disk's limits. A queue's own limits are those of ADMIT_FORWARD. */
+    /* The message replaces a stored one, and may be the only way to free space. Only the queues' own
+     * limits are checked, as for ADMIT_FORWARD. The limits of broker/publish/successor.c take the
+     * place of those of the memory, max-stored-bytes and the disk. */
     ADMIT_PROGRESS,
     /* The message is part of an operator's work or of a catch-up, and must not cause a loss. The
      * delayed messages of a drop-head queue count, because they can become due together. If that
@@ -93,7 +93,7 @@ struct admission_result admission_check_queue(const struct broker *b,
                                               const struct leader_queue *lq,
                                               const struct publish_fields *publish,
                                               const struct admission *how);
-/* Works like memory_admit() in the mode of `how`. */
+/* Works like memory_admit(), but returns 0 for ADMIT_PROGRESS. */
 unsigned admission_check_memory(const struct broker *b,
                                 const struct admission *how,
                                 struct memory_charge charge);

@@ -101,22 +101,29 @@ route(const struct successor *s, struct survey *v, enum admission_mode mode)
     if (s->is_by_names)
         return route_check_names(v->b, s->host, false, &s->publish, &how);
     struct admission_result r = admission_check(v->b, s->to, &s->publish, &how);
-    /* A topic checks the memory after the routing, even for a message that would get no copy. */
-    bool is_routed =
-        r.result == SEND_STORED || (mode == ADMIT_PROGRESS && r.code == FAILURE_NO_MEMORY);
-    if (!is_routed || s->to->queue->topic == NULL)
+    if (r.result != SEND_STORED || s->to->queue->topic == NULL || topic_is_exchange(s->to->queue))
         return r;
-    if (topic_is_exchange(s->to->queue))
-        return route_latest(v->b)->copies > 0 ? r : route_result(v->b);
     add_subscriptions(v, s->to);
     if (v->destinations > s->to->unknown_matches ||
         s->to->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return r;
     enum fanout_match behind = fanout_match_behind(v->b, s->to->queue, &s->publish);
-    if (behind == FANOUT_MATCH)
-        return r;
     v->may_match_later = v->destinations > 0 || behind == FANOUT_UNKNOWN;
-    return (struct admission_result){SEND_UNROUTABLE, 0};
+    if (behind != FANOUT_MATCH)
+        r.result = SEND_UNROUTABLE;
+    return r;
+}
+
+/* Returns true if the reserve for progress can take all copies of the successor that was just routed. */
+static bool
+fits_reserve(const struct broker *b, const struct successor *s)
+{
+    struct memory_charge charge = publish_charge(&s->publish);
+    if (s->is_by_names)
+        charge.resident_bytes *= route_latest(b)->copies;
+    else if (s->to->queue->topic != NULL)
+        charge = fanout_charge(b, s->to, &s->publish, charge);
+    return charge.resident_bytes <= memory_available(b, MEMORY_PROGRESS, s->tenant->account, NULL);
 }
 
 /* Returns true if a successor may be published although the ordinary admission has failed with
@@ -156,6 +163,9 @@ admit(struct broker *b, struct successor *s, struct survey *v)
     const struct admission_result ordinary = route(s, v, ADMIT_FORWARD);
     const struct admission_result r = ordinary.code != 0 ? route(s, v, ADMIT_PROGRESS) : ordinary;
     s->route = v->route;
+    /* The memory comes last, so that it cannot hide a missing or full destination from a purge. */
+    if (r.result == SEND_STORED && ordinary.code != 0 && !fits_reserve(b, s))
+        return SUCCESSOR_WAITS;
     if (r.result == SEND_STORED && (ordinary.code == 0 || may_overdraw(s, v, ordinary.code)))
         return SUCCESSOR_ADMITTED;
     if (r.result == SEND_STORED)

@@ -227,6 +227,33 @@ may_await_own_space(const struct object *q, const struct copy *c)
               count_in(q, WAITING) >= q->settings[MAX_LENGTH])));
 }
 
+/* Returns true if a queue that the dead letter c must reach has been full throughout this line. */
+static bool
+has_full_destination(const struct copy *c)
+{
+    uint32_t queues = c->queue->exchange->name[0] == 't' ? 0 : forward_destinations(c);
+    EACH_OBJECT (to)
+        if ((queues & to->bit) && to->changed_ms < model.line_ms && count_in(to, DEAD) == 0 &&
+            (count_in(to, WAITING) + count_in(to, IN_FLIGHT) >= to->settings[MAX_MESSAGES] ||
+             (to->settings[ON_OVERFLOW] != DROP_HEAD && !to->has_had_delays &&
+              to->settings[MESSAGE_TTL] == UNLIMITED &&
+              count_in(to, WAITING) >= to->settings[MAX_LENGTH])))
+            return true;
+    return false;
+}
+
+/* A lack of memory excuses no dead letter with a full destination. One that was forwarded before may
+ * be waiting for a rate quota or the disk, which the server checks first. */
+static void
+end_amqp091_purge(const struct object *q)
+{
+    EACH_COPY (c, q)
+        REQUIRE(c->state != DEAD || c->since_ms >= model.line_ms || !commands_delete(c) ||
+                    !c->is_forwarded || c->content.forwarding != 0 || !has_full_destination(c),
+                "Honest", "a purge has left message %u of %s, although its destination is full",
+                c->content.m->serial, q->name);
+}
+
 static void
 purge(const struct line *l, struct object *q)
 {
@@ -411,6 +438,8 @@ commands_end(const struct line *l)
     else if (is_purge && count != NEVER)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
+    if (line_is(l, "purge") && l->by == BY_AMQP091 && model.result->status == RESULT_DONE)
+        end_amqp091_purge(queue_of(l));
     if (line_is(l, "dlq redrive") && line_has(l, "--count") && count == 0 &&
         model.result->status == RESULT_DONE && !line_has(l, "--filter") &&
         model.result->holder[0] == '\0')
