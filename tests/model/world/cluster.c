@@ -394,6 +394,9 @@ void
 world_leap(uint64_t ms)
 {
     cluster_note_progress(); /* The broker abandons its unfinished scans, and begins them again. */
+    /* A snapshot keeps the memory of a deleted queue, and a real one also advances while idle. */
+    if (world->has_deleted_queue)
+        leader_step_snapshot(UINT32_MAX);
     (void)world_tick(ms);
 }
 

@@ -63,6 +63,7 @@ struct world {
     uint64_t lead_count;
     struct snapshot *snapshot; /* The leader's snapshot in progress, or NULL. */
     uint64_t snapshot_digest;
+    bool has_deleted_queue; /* True if a queue was deleted since the latest snapshot began. */
     bool has_shortage;
 };
 

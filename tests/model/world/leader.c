@@ -55,6 +55,7 @@ leader_begin_snapshot(void)
     world_flush();
     world->snapshot_digest = state_digest(world->leader);
     world->snapshot = snapshot_begin(world->leader);
+    world->has_deleted_queue = false;
 }
 
 /* --- Leader changes --- */

@@ -206,6 +206,7 @@ __wrap_queue_delete(struct state *s, struct queue *q)
     bool was_muted = is_muted;
     if (is_leader(s) && !is_muted) {
         add(change_of(SAW_DELETION, q, NULL, NULL));
+        world->has_deleted_queue = true;
         has_volatile = has_volatile || q->counts.messages > q->counts.durable;
     }
     is_muted = true;
