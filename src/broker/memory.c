@@ -13,11 +13,9 @@
 #include <assert.h>
 
 /* This budget stands for no limit. Multiples of it do not overflow. */
-#define UNLIMITED_BYTES         (UINT64_C(1) << 56)
+#define UNLIMITED_BYTES (UINT64_C(1) << 56)
 /* A tenant is small while the free memory is at least this multiple of its usage. */
-#define SMALL_DIVISOR           4
-/* This part of the pool for archive segments is its reserve. */
-#define ARCHIVE_RESERVE_DIVISOR 16
+#define SMALL_DIVISOR   4
 
 /* The limits of a need. The ceilings are in sixteenths of the budget. */
 static const struct need_limits {
@@ -45,7 +43,6 @@ static const struct pool_limits {
 } pools[ACCOUNT_COUNTERS] = {
     /* These pools are part of the budget. */
     [ACCOUNT_QUEUES] = {2, UNLIMITED_BYTES},
-    [ACCOUNT_ARCHIVE_SEGMENTS] = {4, UNLIMITED_BYTES},
     [ACCOUNT_DEDUPS] = {4, UNLIMITED_BYTES},
     [ACCOUNT_SUBSCRIPTIONS] = {4, LIMIT_SUBSCRIPTIONS_BYTES},
     [ACCOUNT_METADATA] = {8, 64u << 20},
@@ -248,15 +245,4 @@ memory_admit_objects(const struct broker *b,
                                    .stored_bytes = counter == ACCOUNT_QUEUES ? 0 : size_bytes};
     unsigned code = memory_admit(b, t, charge);
     return code != 0 ? code : admit_to_pool(b, t, counter, size_bytes);
-}
-
-unsigned
-memory_admit_archive_segment(const struct broker *b,
-                             const struct queue *topic,
-                             bool may_use_reserve)
-{
-    const enum account_counter pool = ACCOUNT_ARCHIVE_SEGMENTS;
-    uint64_t bytes = ARCHIVE_SEGMENT_COST_BYTES +
-                     (may_use_reserve ? 0 : memory_pool_bytes(b, pool) / ARCHIVE_RESERVE_DIVISOR);
-    return memory_pool_allows(b, pool, topic->tenant->account, bytes) ? 0 : FAILURE_NO_MEMORY;
 }

@@ -97,13 +97,6 @@ unsigned memory_admit_objects(const struct broker *b,
                               enum account_counter counter,
                               uint64_t size_bytes);
 
-/* Returns 0 if the topic's tenant may have another archive segment, or else FAILURE_NO_MEMORY.
- * Consuming messages does not free a segment, so this pool and that of the queues together leave a
- * quarter of the budget for deliveries. The caller must also admit the memory from the budget. */
-unsigned memory_admit_archive_segment(const struct broker *b,
-                                      const struct queue *topic,
-                                      bool may_use_reserve);
-
 /* Returns the limit of the pool that `counter` names. */
 uint64_t memory_pool_bytes(const struct broker *b, enum account_counter counter);
 

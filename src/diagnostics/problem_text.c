@@ -365,34 +365,17 @@ clock_skew(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
-manifests(struct problem_text *s, uint64_t percent)
-{
-    bytes_printf(&s->text, "%" PRIu64 "%% of the memory for the manifests of archives is in use.",
-                 percent);
-    bytes_put_text(&s->cause,
-                   "A topic's archive grows by a file in each hour with a publish. If "
-                   "there is no memory for another file, the topic rejects new messages.");
-    bytes_put_text(&s->next,
-                   "Lower archive-days with 'holdfastctl topic set', let the subscriptions "
-                   "that are behind catch up, or add memory.");
-}
-
-static void
 memory(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
-    if (h[HEALTH_MEMORY_PRESSURE] == 0 && h[HEALTH_MANIFESTS_PERCENT] > h[HEALTH_MEMORY_PERCENT]) {
-        manifests(s, h[HEALTH_MANIFESTS_PERCENT]);
-        return;
-    }
     if (h[HEALTH_MEMORY_PRESSURE] != 0)
         bytes_printf(&s->text, "The node is using nearly all of its %s of memory.",
                      phrase_size(h[HEALTH_MEMORY_BYTES]).text);
     else
         bytes_printf(&s->text, "%" PRIu64 "%% of the memory for messages is in use.",
                      h[HEALTH_MEMORY_PERCENT]);
-    bytes_put_text(&s->cause, "In-flight messages, messages with durability 0, deduplication ids "
-                              "and the manifests of archives cannot be paged out to disk. If the "
+    bytes_put_text(&s->cause, "In-flight messages, messages with durability 0 and "
+                              "deduplication ids cannot be paged out to disk. If the "
                               "leader runs out of memory, it rejects new messages.");
     bytes_put_text(&s->next,
                    "Find the queues with the most resident bytes in 'holdfastctl queue list' "

@@ -184,8 +184,7 @@ problems_check_node(struct problems *p,
     set(p, PROBLEM_MEMORY,
         critical_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
                         h[HEALTH_MEMORY_PERCENT] >= MEMORY_FULL_PERCENT,
-                    warn_if(max_u64(h[HEALTH_MEMORY_PERCENT], h[HEALTH_MANIFESTS_PERCENT]) >=
-                            MEMORY_NEARLY_FULL_PERCENT)),
+                    warn_if(h[HEALTH_MEMORY_PERCENT] >= MEMORY_NEARLY_FULL_PERCENT)),
         now_ms);
     set(p, PROBLEM_QUOTA,
         warn_if(h[HEALTH_QUOTA_CODE] >= FAILURE_QUOTA_FIRST &&

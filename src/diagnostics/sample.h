@@ -133,9 +133,7 @@ enum health {
     HEALTH_MEMORY_BYTES,
     HEALTH_MEMORY_PRESSURE, /* 1 if memory is short, otherwise 0. */
     HEALTH_MEMORY_PERCENT,  /* The percentage of the message memory budget in use. */
-    /* The percentage in use of the pool for archive segments. */
-    HEALTH_MANIFESTS_PERCENT,
-    HEALTH_CONNECTIONS, /* Authenticated client connections. */
+    HEALTH_CONNECTIONS,     /* Authenticated client connections. */
     /* The expiry time of the certificate that clients see, or 0 if it is unknown. */
     HEALTH_CLIENT_CERTIFICATE_MS,
     HEALTH_CLUSTER_CERTIFICATE_MS,

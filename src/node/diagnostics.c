@@ -5,7 +5,6 @@
 
 #include "auth/auth.h"
 #include "base/text/text.h"
-#include "broker/memory.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
@@ -39,7 +38,6 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_MEMORY_BYTES] = "memory_bytes",
     [HEALTH_MEMORY_PRESSURE] = "memory_pressure",
     [HEALTH_MEMORY_PERCENT] = "memory_percent",
-    [HEALTH_MANIFESTS_PERCENT] = "manifests_percent",
     [HEALTH_CONNECTIONS] = "connections",
     [HEALTH_CLIENT_CERTIFICATE_MS] = "client_certificate_ms",
     [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
@@ -90,9 +88,6 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_MEMORY_PRESSURE] = n->has_memory_pressure;
     health[HEALTH_MEMORY_PERCENT] =
         n->memory.messages_bytes == 0 ? 0 : 100 * admitted_bytes / n->memory.messages_bytes;
-    health[HEALTH_MANIFESTS_PERCENT] =
-        100 * s->accounts.sum.bytes[ACCOUNT_ARCHIVE_SEGMENTS] /
-        memory_pool_bytes(replica_broker(n->replica), ACCOUNT_ARCHIVE_SEGMENTS);
     health[HEALTH_CONNECTIONS] = net_connection_count(n->net);
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
     health[HEALTH_CLUSTER_CERTIFICATE_MS] = cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;

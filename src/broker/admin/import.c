@@ -521,9 +521,6 @@ add_archived(struct import *x, const struct record_publish *archived)
     uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
     publish->location = topic_next_location_within(t, max_bytes > 0 ? max_bytes : UINT64_MAX,
                                                    publish->fields.received_ms);
-    code = publish->location.offset == 0 ? memory_admit_archive_segment(b, q, true) : 0;
-    if (code != 0)
-        return code;
     batch_begin(b, true);
     publish->encoded = batch_add(b, leader_queue_of(q), &record);
     topic_publish(b->state, q, publish, NULL, NULL);

@@ -123,9 +123,7 @@ fits_reserve(const struct broker *b, const struct successor *s)
         charge.resident_bytes *= route_latest(b)->copies;
     else if (s->to->queue->topic != NULL)
         charge = fanout_charge(b, s->to, &s->publish, charge);
-    if (charge.resident_bytes > memory_available(b, MEMORY_PROGRESS, s->tenant->account, NULL))
-        return false;
-    return s->to->queue->topic == NULL || fanout_check_segment(b, s->to, &s->publish, true) == 0;
+    return charge.resident_bytes <= memory_available(b, MEMORY_PROGRESS, s->tenant->account, NULL);
 }
 
 /* Returns true if a successor may be published although the ordinary admission has failed with

@@ -324,25 +324,6 @@ check_copies(const struct broker *b,
     return 0;
 }
 
-/* The earlier sends of a transaction may fill the last segment. An archive near its size limit may
- * use the pool's reserve, because only further messages make it drop its oldest segment. */
-unsigned
-fanout_check_segment(const struct broker *b,
-                     const struct leader_queue *lq,
-                     const struct publish_fields *publish,
-                     bool may_use_reserve)
-{
-    const struct topic *t = lq->queue->topic;
-    uint64_t max_bytes = spool_archive_max_bytes(b, lq->queue);
-    struct archive_location next =
-        topic_next_location_within(t, max_bytes, max_u64(b->clock.time_ms, t->last_ms));
-    if (!next.is_archived ||
-        (next.offset > 0 && next.offset + lq->admitted.disk_bytes < ARCHIVE_SEGMENT_BYTES))
-        return 0;
-    bool is_near_limit = topic_archive_bytes(t) + publish->body->size > max_bytes / 4 * 3;
-    return memory_admit_archive_segment(b, lq->queue, may_use_reserve || is_near_limit);
-}
-
 /* If a subscription's queue is full, the subscription catches up later from the archive or the
  * spool. Without either, it would lose the message, so the publish is rejected.
  *
@@ -359,8 +340,6 @@ fanout_check(const struct broker *b,
         is_exchange ? route_check(b, lq, publish, how) : check_filters(b, lq, how->tenant, publish);
     if (code == 0)
         code = check_copies(b, lq, publish, how);
-    if (code == 0 && how->mode != ADMIT_PROGRESS)
-        code = fanout_check_segment(b, lq, publish, false);
     if (code == 0 && is_exchange)
         return route_result(b);
     bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;

@@ -23,18 +23,12 @@ uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
 /* Performs the part of admission_check() that concerns the copies of a topic message, and charges the
  * work of the topic's filters to the publishing tenant. The errors are FAILURE_FILTER_WORK,
  * FAILURE_FILTER_RATE, and those of memory_admit() or storage_quota_check_disk() for all copies
- * together, and of fanout_check_segment(). A matching subscription that is full and cannot
- * catch up later (broker/topic/spool.h) gives the error of subscription_admit(). */
+ * together. A matching subscription that is full and cannot catch up later (broker/topic/spool.h)
+ * gives the error of subscription_admit(). */
 struct admission_result fanout_check(const struct broker *b,
                                      const struct leader_queue *lq,
                                      const struct publish_fields *publish,
                                      const struct admission *how);
-/* Returns the result of memory_admit_archive_segment() if the message would begin a segment of the
- * topic's archive or spool, and otherwise 0. */
-unsigned fanout_check_segment(const struct broker *b,
-                              const struct leader_queue *lq,
-                              const struct publish_fields *publish,
-                              bool may_use_reserve);
 /* Returns what the required copies of a topic message add to the publisher's usage. `charge` is the result
  * of publish_charge(). fanout_check() must just have evaluated the filters for the message. */
 struct memory_charge fanout_charge(const struct broker *b,

@@ -268,9 +268,8 @@ recount_queue(struct accounts *all, const struct queue *q)
                       ACCOUNT_BACKLOG, 1);
     if (q->topic == NULL)
         return;
-    uint64_t bytes = (uint64_t)(q->topic->count - q->topic->first) * ARCHIVE_SEGMENT_COST_BYTES;
-    account_add(all, q->tenant->account, ACCOUNT_SEGMENTS, bytes);
-    account_add(all, q->tenant->account, ACCOUNT_ARCHIVE_SEGMENTS, bytes);
+    account_add(all, q->tenant->account, ACCOUNT_SEGMENTS,
+                (uint64_t)(q->topic->count - q->topic->first) * ARCHIVE_SEGMENT_COST_BYTES);
     for (uint32_t i = q->topic->first; i < q->topic->count; i++)
         charges_apply(all, q->topic->segments[i].charges, ACCOUNT_ARCHIVE, 1);
     for (const struct subscription *sub = NULL;

@@ -183,7 +183,6 @@ static void
 charge_manifest(struct accounts *accounts, const struct topic *t, uint64_t count)
 {
     account_add(accounts, t->account, ACCOUNT_SEGMENTS, count * ARCHIVE_SEGMENT_COST_BYTES);
-    account_add(accounts, t->account, ACCOUNT_ARCHIVE_SEGMENTS, count * ARCHIVE_SEGMENT_COST_BYTES);
 }
 
 /* Adds the bytes in segments[from] to segments[to - 1] to the storage usage of the

@@ -326,39 +326,6 @@ START_TEST(an_archive_manifest_counts_as_memory_and_shrinks)
 }
 END_TEST
 
-/* Publishes one message each hour until "news" rejects one, with a budget that allows that soon. */
-static void
-fill_the_pool_of_archive_segments(void)
-{
-    unsigned code = 0;
-    broker_unbind(n.w.b, news_subscription(&n, "demo"));
-    memory_init(&n.w.b->memory, 150000);
-    for (int hour = 0; code == 0 && hour < 150; hour++) {
-        world_tick(&n.w, HOUR_MS);
-        code = news_publish(&n, "", "", 10000);
-        world_commit(&n.w);
-    }
-    ck_assert_uint_eq(code, FAILURE_NO_MEMORY);
-    ck_assert(!memory_is_short(n.w.b));
-}
-
-START_TEST(an_archive_at_a_limit_continues_in_a_full_pool)
-{
-    fill_the_pool_of_archive_segments();
-    const struct topic *t = news_queue(&n, "news")->topic;
-    if (_i == 0)
-        news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, topic_archive_bytes(t));
-    else
-        news_set(&n, "news", SETTING_ARCHIVE_DAYS, (t->count - t->first) / 24);
-    for (int hour = 0; hour < 200; hour++) {
-        world_tick(&n.w, HOUR_MS);
-        news_advance(&n, 10);
-        ck_assert_uint_eq(news_publish(&n, "", "", 10000), 0);
-        world_commit(&n.w);
-    }
-}
-END_TEST
-
 START_TEST(a_topic_frees_the_slots_of_deleted_subscriptions)
 {
     const struct queue *q = news_queue(&n, "news");
@@ -414,7 +381,6 @@ suite_churn(void)
     tcase_add_loop_test(tc, a_waiting_subscriber_is_trimmed_only_if_it_is_full, 0, 2);
     tcase_add_test(tc, pausing_a_subscriber_keeps_its_spool);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
-    tcase_add_loop_test(tc, an_archive_at_a_limit_continues_in_a_full_pool, 0, 2);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
     tcase_add_test(tc, a_delivery_count_does_not_wrap_around);
     tcase_add_test(tc, invalidating_the_last_lease_number_wraps_to_1);

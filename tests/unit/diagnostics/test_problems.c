@@ -193,8 +193,6 @@ static const struct {
      "critical clock-skew: The clock is 24 hours behind the rest of the cluster."},
     {HEALTH([HEALTH_MEMORY_PERCENT] = 80),
      "warn memory: 80% of the memory for messages is in use."},
-    {HEALTH([HEALTH_MEMORY_PERCENT] = 30, [HEALTH_MANIFESTS_PERCENT] = 80),
-     "warn memory: 80% of the memory for the manifests of archives is in use."},
     {HEALTH([HEALTH_MEMORY_PRESSURE] = 1, [HEALTH_MEMORY_BYTES] = 16 * GIB),
      "critical memory: The node is using nearly all of its 16 GiB of memory."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 14 * DAY), ""},
