@@ -156,6 +156,12 @@ memory_available(const struct broker *b,
         bytes, excess_u64(sixteenths(b, needs[need].queue_ceiling), memory_queue_used_bytes(q)));
 }
 
+bool
+memory_fits_below_reserves(const struct broker *b, uint64_t size_bytes)
+{
+    return size_bytes <= free_below(b, needs[MEMORY_STORE].ceiling);
+}
+
 /* --- Pools --- */
 
 uint64_t

@@ -80,6 +80,10 @@ uint64_t memory_available(const struct broker *b,
                           uint64_t account,
                           const struct queue *q);
 
+/* Returns true if size_bytes fit without the last eighth of the budget, which is kept for small
+ * tenants and for progress. */
+bool memory_fits_below_reserves(const struct broker *b, uint64_t size_bytes);
+
 /* Returns 0 if the tenant may store `charge`, with the need MEMORY_STORE. t is NULL for the
  * operator. The errors are:
  * - FAILURE_QUOTA_STORED_BYTES if the tenant would exceed max-stored-bytes.

@@ -374,12 +374,13 @@ memory(struct problem_text *s, const struct problem_subject *of)
     else
         bytes_printf(&s->text, "%" PRIu64 "%% of the memory for messages is in use.",
                      h[HEALTH_MEMORY_PERCENT]);
-    bytes_put_text(&s->cause, "In-flight messages, messages with durability 0 and "
-                              "deduplication ids cannot be paged out to disk. If the "
+    bytes_put_text(&s->cause, "In-flight messages, messages with durability 0, deduplication ids "
+                              "and the manifests of archives cannot be paged out to disk. If the "
                               "leader runs out of memory, it rejects new messages.");
-    bytes_put_text(&s->next,
-                   "Find the queues with the most resident bytes in 'holdfastctl queue list' "
-                   "and empty them. Otherwise check resident-bytes, or add memory.");
+    bytes_put_text(
+        &s->next,
+        "Find the queues with the most resident bytes in 'holdfastctl queue list' "
+        "and empty them. Otherwise check resident-bytes and archive-days, or add memory.");
 }
 
 static void

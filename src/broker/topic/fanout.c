@@ -303,6 +303,18 @@ fanout_charge(const struct broker *b,
     return charge;
 }
 
+/* A new archive segment is charged to the topic's tenant, so its publisher would remain small and
+ * could fill the reserves. The lag that keeps those segments could then never be read. */
+static bool
+lacks_segment_memory(const struct broker *b, const struct queue *q)
+{
+    if (memory_fits_below_reserves(b, ARCHIVE_SEGMENT_COST_BYTES))
+        return false;
+    struct archive_location next = topic_next_location_within(
+        q->topic, spool_archive_max_bytes(b, q), max_u64(b->clock.time_ms, q->topic->last_ms));
+    return next.is_archived && next.offset == 0;
+}
+
 /* Returns 0 if the tenant has memory and disk space for all copies of a message, and otherwise an
  * error code. The caller must have evaluated the filters. */
 static unsigned
@@ -314,8 +326,12 @@ check_copies(const struct broker *b,
     const struct memory_charge one = publish_charge(publish);
     struct memory_charge all = fanout_charge(b, lq, publish, one);
     unsigned code = admission_check_memory(b, how, all);
-    if (code != 0 || how->mode == ADMIT_PROGRESS || all.stored_bytes == one.stored_bytes)
+    if (code != 0 || how->mode == ADMIT_PROGRESS)
         return code;
+    if (lacks_segment_memory(b, lq->queue))
+        return FAILURE_NO_MEMORY;
+    if (all.stored_bytes == one.stored_bytes)
+        return 0;
     /* All backlogs are on the same disk, so any queue stands for them. */
     for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++)
         if (needs_copy(b, lq, i))

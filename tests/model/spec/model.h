@@ -31,7 +31,7 @@ void model_end_line(uint64_t now_ms);
  * without a leap in time for GRACE_MS. */
 void model_check_progress(void);
 
-/* Checks that no queue holds a message, or is owed one for which there is memory. */
+/* Checks that no queue holds or is owed a message. */
 void model_check_empty(void);
 
 /* The time within which the server must do work that is due. */

@@ -458,8 +458,7 @@ model_check_empty(void)
     excuse_missed_messages();
     EACH_OBJECT (q) {
         REQUIRE(q->copies == NULL, "Live", "%s cannot be emptied", q->name);
-        /* Empty queues do not free the memory of an archive's segments. */
-        REQUIRE(lag_of(q, NULL) == 0 || may_lack_memory(q), "Owed",
-                "%s has never received a message of its topic", q->name);
+        REQUIRE(lag_of(q, NULL) == 0, "Owed", "%s has never received a message of its topic",
+                q->name);
     }
 }
