@@ -188,20 +188,11 @@ forward_try_again(struct broker *b, struct leader_queue *lq)
     }
 }
 
-/* Keeps successor_admit() from admitting the message. */
-static bool
-hold_all_cb(void *ctx, uint64_t route)
-{
-    (void)ctx;
-    (void)route;
-    return true;
-}
-
 bool
 forward_is_stuck(struct broker *b, const struct message *m)
 {
     struct successor s;
-    enum successor_verdict verdict = successor_admit(b, m, hold_all_cb, NULL, &s);
+    enum successor_verdict verdict = successor_admit(b, m, NULL, NULL, &s);
     return verdict == SUCCESSOR_UNROUTABLE || verdict == SUCCESSOR_FULL;
 }
 

@@ -247,7 +247,7 @@ successor_admit(struct broker *b,
     if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, is_by_names, ret))
         return SUCCESSOR_UNROUTABLE;
     if (queue_is_frozen(ret->to->queue) ||
-        (is_repeated &&
+        (is_repeated && is_held_cb != NULL &&
          (is_early_retry(b, m) || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + forwarding_cost_bytes(&forwarding) / WORK_STEP_BYTES +
@@ -257,7 +257,7 @@ successor_admit(struct broker *b,
     enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)
                                      : status == ST_NOMEM ? SUCCESSOR_WAITS
                                                           : SUCCESSOR_UNROUTABLE;
-    if (verdict == SUCCESSOR_ADMITTED && is_held_cb(ctx, ret->route))
+    if (verdict == SUCCESSOR_ADMITTED && (is_held_cb == NULL || is_held_cb(ctx, ret->route)))
         verdict = SUCCESSOR_HELD;
     uint64_t bodies = is_by_names ? route_latest(b)->copies : 1;
     if (verdict == SUCCESSOR_ADMITTED && is_repeated &&

@@ -38,7 +38,8 @@ struct successor {
 
 /* Builds and routes the successor of m, which may be a copy of a paged-out dead letter. Adds no
  * record. After SUCCESSOR_ADMITTED, the caller owns ret->publish.body. is_held_cb() returns true if
- * earlier dead letters with that route are waiting. */
+ * earlier dead letters with that route are waiting. If it is NULL, m is only routed, even if it must
+ * wait for the disk or a rate quota, and SUCCESSOR_HELD replaces SUCCESSOR_ADMITTED. */
 enum successor_verdict successor_admit(struct broker *b,
                                        const struct message *m,
                                        bool (*is_held_cb)(void *ctx, uint64_t route),

@@ -242,14 +242,13 @@ has_full_destination(const struct copy *c)
     return false;
 }
 
-/* A lack of memory excuses no dead letter with a full destination. One that was forwarded before may
- * be waiting for a rate quota or the disk, which the server checks first. */
+/* No lack of memory, disk space or rate quota excuses a dead letter with a full destination. */
 static void
 end_amqp091_purge(const struct object *q)
 {
     EACH_COPY (c, q)
         REQUIRE(c->state != DEAD || c->since_ms >= model.line_ms || !commands_delete(c) ||
-                    !c->is_forwarded || c->content.forwarding != 0 || !has_full_destination(c),
+                    !c->is_forwarded || !has_full_destination(c),
                 "Honest", "a purge has left message %u of %s, although its destination is full",
                 c->content.m->serial, q->name);
 }
