@@ -9,7 +9,8 @@
 
 #include <stdio.h>
 
-#define CLEANUP_MS 1000
+#define CLEANUP_MS       1000
+#define STARVED_MESSAGES 16 /* See "Messages that wait" in holdfast-amqp091(7). */
 
 /* --- Quotas --- */
 
@@ -79,6 +80,28 @@ stored_bytes(uint64_t account)
     return sum;
 }
 
+/* Returns the part of stored_bytes() that forwarding may add at any usage, because a destination
+ * has fewer than STARVED_MESSAGES besides its dead letters. Copies that can be dead-lettered again
+ * must not multiply, so they do not count. */
+static uint64_t
+starved_bytes(uint64_t account)
+{
+    uint64_t sum = 0;
+    EACH_QUEUE (q, world->leader) {
+        if (queue_forwards(q) || q->settings[SETTING_DEAD_LETTER_QUEUE] != 0)
+            continue;
+        struct bytes all = {0};
+        unsigned count = 0;
+        list_queue(q, &all);
+        EACH (struct listed, m, &all)
+            if (m->account == account && m->forwarding != 0 && m->state != LISTED_DEAD &&
+                count++ < STARVED_MESSAGES)
+                sum += m->body_bytes + STORED_HEADER_BYTES;
+        bytes_fini(&all);
+    }
+    return sum;
+}
+
 /* A consumer that waits for an archive may exceed the quota (broker/tenant/storage_quota.h).
  * Forwarding may double it, and may pass a few messages to each queue beyond that
  * (decision "forwarding"). */
@@ -89,7 +112,10 @@ allowed_bytes(const struct ceiling *c)
     EACH (struct entry, e, &world->log) /* The leader's state includes these entries. */
         add_entry(&x, blob_slice(e->bytes));
     uint64_t bytes = c->bytes + x.copied_bytes;
-    return x.has_forwarded ? (bytes + largest_bytes) * (2 + world->leader->queue_count) : bytes;
+    if (!x.has_forwarded)
+        return bytes;
+    bytes += largest_bytes;
+    return 2 * bytes + max_u64(bytes * world->leader->queue_count, starved_bytes(c->account));
 }
 
 void
