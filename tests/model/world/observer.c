@@ -259,7 +259,7 @@ __wrap_subscription_edit(struct state *s,
 void
 __wrap_subscription_delete(struct state *s, struct subscription *sub)
 {
-    const struct queue *to = subscription_destination(s, sub);
+    const struct queue *to = subscription_receiver(sub);
     if (is_leader(s)) {
         struct change c = change_of(SAW_DEFINITION, sub->topic, NULL, NULL);
         if (to != NULL)
