@@ -122,11 +122,16 @@ export class Tab {
     return this.page.locator("dialog[open], body:not(:has(dialog[open]))");
   }
 
-  /** Waits for a text or a pattern. White space is collapsed, so "emails 3 0" matches a table row. */
+  /** Returns the visible text. White space is collapsed, so "emails 3 0" matches a table row. */
+  async text() {
+    return (await this.front.innerText()).replace(/\s+/g, " ");
+  }
+
+  /** Waits for a text or a pattern. */
   sees(wanted) {
     return until(
       async () => {
-        const text = (await this.front.innerText()).replace(/\s+/g, " ");
+        const text = await this.text();
         assert.ok(wanted.test?.(text) ?? text.includes(wanted), `"${wanted}" is not in: ${text}`);
         return true;
       },

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import { closeAll, connect, consume, openChannel, publish } from "../e2e/amqp091/support.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
-import { Tab, isFull, launch } from "./browser.mjs";
+import { Tab, WAIT_MS, isFull, launch } from "./browser.mjs";
 import { Queue, runSnippet } from "./clients.mjs";
 
 let cluster, browser, tab, page;
@@ -30,8 +30,11 @@ async function checkCharts() {
     element.getContext("2d").getImageData(0, 0, element.width, element.height).data.some(Boolean);
   assert.ok(await canvas.evaluate(isDrawn));
   const withCursor = /Depth \d\d:\d\d:\d\d Pending .* Oldest age \d\d:\d\d:\d\d Waiting for/;
-  await canvas.hover();
-  await tab.sees(withCursor);
+  // A new problem can appear above the chart, which then moves away from the pointer.
+  await until(async () => {
+    await canvas.hover();
+    return withCursor.test(await tab.text());
+  }, WAIT_MS);
   await page.mouse.move(0, 0);
   await tab.sees("Depth Pending");
   await chart.press("ArrowLeft");
