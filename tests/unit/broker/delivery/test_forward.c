@@ -388,6 +388,26 @@ remove_archive(const char *topic)
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(topic), &set, &batch), ST_OK);
 }
 
+START_TEST(a_purge_deletes_a_dead_letter_for_a_subscription_at_its_memory_limit)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("root", "*:publish,consume,manage");
+    create_ordinary("x");
+    remove_archive("topics/x");
+    declare(expiring("work", "x", NULL, 0));
+    bind_fanout("x", "demo");
+    publish_many((struct publication){.size_bytes = 60000}, 20);
+    set_in("demo", SETTING_MAX_MESSAGES_MEMORY, 1 << 20);
+    send_to("", "work", 1);
+    run_for(1000, 10);
+    ck_assert_uint_eq(named("work")->counts.dead, 1);
+    struct api_request *r = await_reply(&w, purge_of("work"));
+    ck_assert_uint_eq(r->ready_count, 1);
+    ck_assert_uint_eq(named("work")->counts.messages, 0);
+    rpc_free(&r->rpc);
+}
+END_TEST
+
 /* Each round adds a copy: in a second retry queue, a spool or an archive. */
 START_TEST(a_retry_loop_that_multiplies_stops_at_twice_the_quota)
 {
@@ -986,6 +1006,7 @@ suite_forward(void)
     tcase_add_loop_test(c, a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender, 0, 2);
     tcase_add_loop_test(c, a_short_retention_behind_a_binding_blocks_no_dead_letter, 0, 3);
     tcase_add_loop_test(c, a_delay_queue_at_its_quota_forwards_to_any_destination, 0, 2);
+    tcase_add_test(c, a_purge_deletes_a_dead_letter_for_a_subscription_at_its_memory_limit);
     tcase_add_test(c, a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it);
     tcase_add_loop_test(c, a_message_stays_only_if_it_would_lose_an_attribute, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
