@@ -379,8 +379,8 @@ undo_one(struct state *s, const struct undo_record *undo)
         msg_history_undo_text(s, undo->text.message, undo->text.old);
         break;
     case UNDO_MSG_HISTORY:
-        msg_history_undo(undo->msg_history.message,
-                         undo->msg_history.has_lost ? &undo->msg_history.lost : NULL);
+        msg_history_undo(undo->msg_history.message, &undo->msg_history.lost,
+                         undo->msg_history.is_replaced);
         break;
     }
 }

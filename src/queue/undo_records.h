@@ -203,7 +203,7 @@ struct undo_record {
         struct {
             struct message *message;
             struct msg_history_event lost;
-            bool has_lost;
+            bool is_replaced;
         } msg_history;
         struct {
             struct message *message;

@@ -214,19 +214,22 @@ msg_history_add(struct state *s, struct message *m, const struct msg_history_eve
     if (m->fields.durability == 0)
         return;
     assert(event->kind > 0 && event->kind < MSG_HISTORY_KIND_COUNT);
-    if (m->history != NULL && is_reading_of_dead(m, event->kind))
-        return;
     if (event->kind != MSG_HISTORY_PROMOTED && msg_history_has_snooze_text(m))
         msg_history_set_text(s, m, slice_of(NULL, 0));
     struct msg_history *t = reserve_event(m);
     struct undo_record *undo = undo_log_add(s, UNDO_MSG_HISTORY);
     if (undo != NULL)
         undo->msg_history.message = m;
-    if (t->count == MSG_HISTORY_MAX) {
+    if (t->count > 0 && is_reading_of_dead(m, event->kind) &&
+        is_reading_of_dead(m, t->events[t->count - 1].kind)) {
+        t->count--;
         if (undo != NULL) {
-            undo->msg_history.lost = t->events[MSG_HISTORY_FIRST];
-            undo->msg_history.has_lost = true;
+            undo->msg_history.lost = t->events[t->count];
+            undo->msg_history.is_replaced = true;
         }
+    } else if (t->count == MSG_HISTORY_MAX) {
+        if (undo != NULL)
+            undo->msg_history.lost = t->events[MSG_HISTORY_FIRST];
         memmove(&t->events[MSG_HISTORY_FIRST], &t->events[MSG_HISTORY_FIRST + 1],
                 (MSG_HISTORY_MAX - MSG_HISTORY_FIRST - 1) * sizeof t->events[0]);
         t->count--;
@@ -237,12 +240,14 @@ msg_history_add(struct state *s, struct message *m, const struct msg_history_eve
 }
 
 void
-msg_history_undo(struct message *m, const struct msg_history_event *lost)
+msg_history_undo(struct message *m, const struct msg_history_event *lost, bool is_replaced)
 {
     struct msg_history *t = m->history;
     assert(t != NULL && t->count > 0);
     t->count--;
-    if (lost != NULL) {
+    if (is_replaced) {
+        t->events[t->count++] = *lost;
+    } else if (lost->kind != 0) {
         memmove(&t->events[MSG_HISTORY_FIRST + 1], &t->events[MSG_HISTORY_FIRST],
                 (MSG_HISTORY_MAX - MSG_HISTORY_FIRST - 1) * sizeof t->events[0]);
         t->events[MSG_HISTORY_FIRST] = *lost;

@@ -5,8 +5,8 @@
  * is recorded with the timestamp of its log entry. The history holds at most MSG_HISTORY_MAX
  * events. When it is full, the first few events and the newest events are kept.
  *
- * Deliveries and requeues of a topic message in a dead-letter queue are not recorded,
- * because they would evict the event that says why it was dead-lettered.
+ * For a topic message in a dead-letter queue, each delivery or requeue replaces the previous one,
+ * because they would otherwise evict the event that says why it was dead-lettered.
  *
  * The history is replicated and included in snapshots. Durability-0 messages have no
  * history. A history counts towards the same memory limits as its message. */
@@ -125,9 +125,9 @@ bool msg_history_has_snooze_text(const struct message *m);
 /* Appends an event, unless the message has durability 0. If a snapshot is in progress,
  * the caller must call snapshot_touch() first. */
 void msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event);
-/* Removes the message's newest history event, for a rollback. `lost` is the event that
- * was evicted to make space for it, which is restored, or NULL. */
-void msg_history_undo(struct message *m, const struct msg_history_event *lost);
+/* Removes the message's newest history event, for a rollback. `lost` is the event that it
+ * has replaced or evicted, which is restored. Its kind is 0 if there was none. */
+void msg_history_undo(struct message *m, const struct msg_history_event *lost, bool is_replaced);
 /* Restores the message's previous failure reason, for a rollback. Takes ownership of
  * the reference `old`. */
 void msg_history_undo_text(struct state *s, struct message *m, struct blob *old);

@@ -393,11 +393,12 @@ test("D8 a dead letter keeps its content, delivery count, reason and time howeve
   const { id } = await publish("websocket", { ...STORY, attributes: { a: "1", z: "2" } });
   const alive = await getmsg(sub, id);
   const subscriber = await logIn(sub, "subscriber", { capacity: 1 });
-  for (const how of [{ retry: 0 }, {}])
+  // After two retries, the death is no longer among the first events of the history, which are never evicted.
+  for (const how of [{ retry: 0 }, { retry: 0 }, {}])
     await succeed(subscriber, { id: (await subscriber.message()).id, ack: 0, ...how });
   await subscriber.ask({ logout: true });
   const dead = await getmsg(dlq, id);
-  assert.deepEqual(dead, { ...alive, dead_deliveries: 2, dead_reason: "nack", dead_at: dead.dead_at });
+  assert.deepEqual(dead, { ...alive, dead_deliveries: 3, dead_reason: "nack", dead_at: dead.dead_at });
   assert.ok(dead.dead_at >= alive.accepted_at);
   for (let i = 0; i < 20; i++) await sqs(dlq, "ReceiveMessage", { VisibilityTimeout: 0, WaitTimeSeconds: 20 });
   const inspector = keyFor(`${sub}:inspect`);

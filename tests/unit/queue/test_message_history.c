@@ -134,6 +134,30 @@ START_TEST(a_rollback_removes_uncommitted_events)
 }
 END_TEST
 
+START_TEST(a_topic_message_keeps_only_its_latest_reading_in_a_dead_letter_queue)
+{
+    struct message *m = rig_publish(&rig, q, 1, "x");
+    rig_end(&rig);
+    rig_commit(&rig, 1);
+    const struct message original = *m;
+    rig.a->undo_log = NULL; /* The first two events count as committed. */
+    msg_history_add(rig.a, m, &(struct msg_history_event){.kind = MSG_HISTORY_NACKED});
+    m->delivery.source_queue = q->number;
+    m->fields.envelope_size = 1;
+    msg_history_add(rig.a, m, &(struct msg_history_event){1, 7, MSG_HISTORY_DELIVERED});
+    rig.a->undo_log = rig.undo_log;
+    rig_begin(&rig);
+    msg_history_add(rig.a, m, &(struct msg_history_event){2, 7, MSG_HISTORY_RELEASED});
+    msg_history_add(rig.a, m, &(struct msg_history_event){3, 8, MSG_HISTORY_DELIVERED});
+    ck_assert(m->history->count == 2 && msg_history_delivered_ms(m) == 3);
+    rig_rollback(&rig);
+    ck_assert(m->history->count == 2 && msg_history_delivered_ms(m) == 1);
+    m->delivery = original.delivery;
+    m->fields = original.fields;
+    rig_begin(&rig);
+}
+END_TEST
+
 START_TEST(a_message_of_durability_0_has_no_history)
 {
     struct message *m = rig_publish(&rig, q, 0, "x");
@@ -172,6 +196,7 @@ suite_msg_history(void)
     tcase_add_test(tc, the_reasons_for_ending_a_delivery_are_distinguished);
     tcase_add_test(tc, the_first_and_the_last_events_are_retained);
     tcase_add_loop_test(tc, a_rollback_removes_uncommitted_events, 0, 20);
+    tcase_add_test(tc, a_topic_message_keeps_only_its_latest_reading_in_a_dead_letter_queue);
     tcase_add_test(tc, a_message_of_durability_0_has_no_history);
     tcase_add_test(tc, a_decoded_history_has_the_original_capacity);
     suite_add_tcase(suite, tc);
