@@ -169,7 +169,14 @@ public class Features {
         // Qpid JMS itself refuses to send to the original object, so the case uses a queue with the same name.
         Queue deleted = session.createQueue(temporary.getQueueName());
         owner.close();
-        fails(InvalidDestinationException.class, () -> session.createProducer(deleted));
+        // The owner's node answers the close before the leader has deleted the queue.
+        fails(InvalidDestinationException.class, () -> {
+            for (int attempt = 0; attempt < 100; attempt++) {
+                session.createProducer(deleted).close();
+                Thread.sleep(100);
+            }
+            return null;
+        });
         MessageProducer anonymous = session.createProducer(null);
         fails(InvalidDestinationException.class, () -> send(anonymous, deleted, session.createMessage()));
         send(anonymous, queue, session.createTextMessage("b"));
