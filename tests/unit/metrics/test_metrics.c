@@ -235,6 +235,9 @@ metrics_suite(void)
     tcase_add_test(c, the_status_is_one_object);
     tcase_add_test(c, a_node_is_ready_if_it_can_serve_clients);
     tcase_add_test(c, days_are_rounded_down);
+    suite_add_tcase(s, c);
+    c = tcase_create("native");
+    tcase_set_tags(c, "native"); /* QEMU fills /proc/self/stat with zeros. */
     tcase_add_test(c, process_statistics_are_read);
     suite_add_tcase(s, c);
     return s;

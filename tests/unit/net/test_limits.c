@@ -510,7 +510,6 @@ suite_limits(void)
     tcase_add_test(t, longest_login_timeout_applies_until_the_queue_is_known);
     tcase_add_test(t, shorter_login_timeout_applies_to_open_connections);
     tcase_add_test(t, connection_over_the_limit_is_closed_silently);
-    tcase_add_test(t, only_a_silent_consumer_in_extended_mode_times_out);
     tcase_add_test(t, incomplete_fragmented_message_times_out);
     tcase_add_test(t, timely_fragments_form_one_message);
     tcase_add_test(t, a_message_over_the_limit_closes_with_1009);
@@ -528,6 +527,11 @@ suite_limits(void)
     suite_add_tcase(s, t);
     t = tcase_create("ids");
     tcase_add_test(t, connection_ids_wrap_within_their_thread_and_skip_open_connections);
+    suite_add_tcase(s, t);
+    t = tcase_create("native");
+    tcase_set_tags(t, "native"); /* QEMU truncates TCP_INFO. */
+    tcase_set_timeout(t, 60);
+    tcase_add_test(t, only_a_silent_consumer_in_extended_mode_times_out);
     suite_add_tcase(s, t);
     return s;
 }

@@ -830,7 +830,6 @@ suite_memory(void)
     tcase_add_loop_test(t, slow_consumer_receives_a_compressed_backlog_intact, 0, 2);
     tcase_add_loop_test(t, stalled_consumers_share_one_copy_of_a_large_message, 0, 2);
     tcase_add_test(t, large_messages_to_many_consumers_arrive_intact_and_in_order);
-    tcase_add_test(t, probe_closes_a_stalled_consumer);
     tcase_add_test(t, largest_backlog_is_evicted_at_the_output_budget);
     tcase_add_test(t, large_request_waits_for_memory_and_evicts_an_idle_sender);
     tcase_add_test(t, clients_wait_for_their_own_replies_at_the_request_budget);
@@ -855,6 +854,11 @@ suite_memory(void)
     tcase_add_test(t, address_may_use_no_more_preauth_memory_than_remains_free);
     tcase_add_test(t, conversion_overhead_does_not_count_against_the_write_queue);
     tcase_add_loop_test(t, conversions_wait_for_memory_and_evict_stalled_consumers, 0, 2);
+    suite_add_tcase(s, t);
+    t = tcase_create("native");
+    tcase_set_tags(t, "native"); /* QEMU truncates TCP_INFO. */
+    tcase_set_timeout(t, 60);
+    tcase_add_test(t, probe_closes_a_stalled_consumer);
     suite_add_tcase(s, t);
     return s;
 }

@@ -308,7 +308,6 @@ suite_node(void)
     TCase *t = tcase_create("node");
     tcase_set_timeout(t, 60);
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_test(t, a_probe_closes_only_a_client_that_does_not_reply);
     tcase_add_test(t, a_login_carries_the_address_of_the_client);
     tcase_add_test(t, clients_of_all_threads_are_served);
     tcase_add_test(t, port_in_use_is_reported);
@@ -319,6 +318,12 @@ suite_node(void)
     tcase_add_test(t, traffic_of_a_queue_is_counted_with_tls);
     tcase_add_test(t, accepting_resumes_after_descriptor_exhaustion);
     tcase_add_test(t, net_can_be_closed_with_open_connections);
+    suite_add_tcase(s, t);
+    t = tcase_create("native");
+    tcase_set_tags(t, "native"); /* QEMU truncates TCP_INFO. */
+    tcase_set_timeout(t, 60);
+    tcase_add_checked_fixture(t, set_up, tear_down);
+    tcase_add_test(t, a_probe_closes_only_a_client_that_does_not_reply);
     suite_add_tcase(s, t);
     return s;
 }
