@@ -111,7 +111,8 @@ async function keepsClients(nodes, set) {
 async function leadershipMoves() {
   await until(() => /event=leader\.transfer .*reason=disk_slow/.test(logOf(2)));
   const leader = await cluster.waitLeader(2);
-  assert.ok(cluster.ctl(leader, "cluster", "status").peers.find(({ id }) => id === 2).disk_slow);
+  // The new leader learns this from the first reply of node 2, which may wait for its disk.
+  await until(() => cluster.ctl(leader, "cluster", "status").peers.find(({ id }) => id === 2).disk_slow);
   return logOf(2).match(/disk\.slow (busy_ms=\d+)/)[1];
 }
 
