@@ -43,6 +43,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_nodes.c \
 	tests/unit/broker/test_paging.c tests/unit/broker/test_paging_keys.c \
 	tests/unit/broker/support/paging_helpers.c tests/unit/broker/support/paging_helpers.h \
+	tests/unit/broker/support/declare_helpers.c tests/unit/broker/support/declare_helpers.h \
 	tests/unit/broker/test_rpc.c \
 	tests/unit/broker/admin/test_metadata.c \
 	tests/unit/broker/test_queues.c \
