@@ -28,6 +28,7 @@
 #include "broker/internal.h"
 #include "raft/internal.h"
 #include "raft/wire.h"
+#include "replica/internal.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/segments.h"
@@ -48,13 +49,21 @@ has(uint32_t set, uint32_t id)
     return (set & 1u << id) != 0;
 }
 
+/* FAULT_EIO ends at the next fsync of the log. A node that holds a snapshot does not reach that
+ * fsync, and every fsync of its backlog fails meanwhile. */
+static bool
+is_held_by_failing_disk(const struct sim *s, const struct sim_node *n)
+{
+    return n->is_failing && !s->is_healed && n->replica->catch_up.step == CATCH_UP_SYNCING;
+}
+
 static bool
 is_working(const struct sim *s, const struct sim_node *n)
 {
     /* A node without a log knows no members and does not vote. */
     return sim_disk_last(n->disk) > 0 && n->is_alive && !n->is_dying && !n->is_empty &&
            s->now_us >= n->backlog_us && s->now_us >= n->paused_until_us &&
-           !sim_disk_is_faulty(n->disk);
+           !sim_disk_is_faulty(n->disk) && !is_held_by_failing_disk(s, n);
 }
 
 static bool
