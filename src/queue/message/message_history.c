@@ -190,9 +190,15 @@ reserve_event(struct message *m)
 }
 
 static bool
+is_dead_topic_message(const struct message *m)
+{
+    return m->delivery.source_queue != 0 && m->fields.envelope_size > 0;
+}
+
+static bool
 is_reading_of_dead(const struct message *m, uint8_t kind)
 {
-    return m->delivery.source_queue != 0 && m->fields.envelope_size > 0 &&
+    return is_dead_topic_message(m) &&
            (msg_history_is_delivery(kind) || msg_history_is_return(kind));
 }
 
@@ -212,6 +218,10 @@ void
 msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event)
 {
     if (m->fields.durability == 0)
+        return;
+    /* A promotion between two deliveries would keep the second from replacing the first. It cannot
+     * replace a snooze either, because that event identifies the text as a snooze's reason. */
+    if (event->kind == MSG_HISTORY_PROMOTED && is_dead_topic_message(m))
         return;
     assert(event->kind > 0 && event->kind < MSG_HISTORY_KIND_COUNT);
     if (event->kind != MSG_HISTORY_PROMOTED && msg_history_has_snooze_text(m))

@@ -4,10 +4,12 @@
 #include "broker/admin/audit.h"
 #include "broker/admin/fence.h"
 #include "broker/backlog/scan_window.h"
+#include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
 #include "broker/tenant/access.h"
+#include "queue/message/message_history.h"
 #include "queue/tenant/tenant.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
@@ -188,6 +190,47 @@ START_TEST(two_queues_of_one_topic_can_share_a_dead_letter_queue)
     rpc_free(&execute(&n.w, api_request_new(API_RECEIVE, 1, slice_from_text("other"), 1))->rpc);
     news_advance(&n, 110);
     ck_assert_uint_eq(count_in("dead"), 2);
+}
+END_TEST
+
+/* Dead-letters a topic message to "demo" and returns it. Its earlier deliveries use up the first
+ * events of its history, which are never evicted. */
+static struct message *
+dead_letter_to_demo(void)
+{
+    struct uuid id;
+    create_queue(&n.w, "other");
+    news_set(&n, "other", SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "demo")->number);
+    news_set(&n, "other", SETTING_MAX_DELIVERIES, MSG_HISTORY_FIRST);
+    news_set(&n, "other", SETTING_LEASE_SECS, 1);
+    ck_assert_uint_eq(bind_queue("news", "other", NATIVE), 0);
+    news_publish_many(&n, 1);
+    for (int i = 0; i < MSG_HISTORY_FIRST; i++) {
+        struct api_request *reply =
+            execute(&n.w, api_request_new(API_RECEIVE, 1, slice_from_text("other"), 1));
+        ck_assert_uint_eq(reply->message_count, 1);
+        id = reply->messages[0].handle.id;
+        rpc_free(&reply->rpc);
+        news_advance(&n, 11);
+    }
+    struct message *m = queue_message(news_queue(&n, "demo"), &id);
+    ck_assert(m != NULL && m->fields.envelope_size > 0);
+    return m;
+}
+
+START_TEST(promotions_do_not_evict_the_reason_for_a_dead_letter)
+{
+    const struct uuid id = dead_letter_to_demo()->id;
+    for (int i = 0; i < MSG_HISTORY_MAX; i++) {
+        uint64_t at_ms;
+        ck_assert_uint_ne(receive(&n.w).lease, 0);
+        struct message *m = queue_message(news_queue(&n, "demo"), &id);
+        requeue_snoozed(n.w.b, m, HOUR_MS);
+        ck_assert_int_eq(broker_promote(n.w.b, m), ST_OK);
+        ck_assert_uint_eq(msg_history_dead_reason(m, &at_ms), DEAD_ATTEMPTS);
+        /* This event distinguishes the reason for a snooze from that for a failure. */
+        ck_assert(msg_history_has(m, MSG_HISTORY_SNOOZED));
+    }
 }
 END_TEST
 
@@ -513,6 +556,7 @@ suite_bindings(void)
     tcase_add_test(tc, copies_share_a_body_but_have_their_own_form_id_and_delay);
     tcase_add_test(tc, each_copy_keeps_its_capped_priority_in_a_snapshot);
     tcase_add_test(tc, two_queues_of_one_topic_can_share_a_dead_letter_queue);
+    tcase_add_test(tc, promotions_do_not_evict_the_reason_for_a_dead_letter);
     tcase_add_test(tc, the_log_lists_matching_filters_and_a_follower_compiles_none);
     tcase_add_test(tc, changing_a_subscription_keeps_its_id_and_position);
     tcase_add_test(tc, a_missing_queue_misses_messages_unless_there_is_a_fallback_queue);
