@@ -234,6 +234,25 @@ START_TEST(promotions_do_not_evict_the_reason_for_a_dead_letter)
 }
 END_TEST
 
+START_TEST(a_new_leader_repeats_a_receive_from_a_dead_letter_queue)
+{
+    uint64_t leases[2];
+    dead_letter_to_demo();
+    receive(&n.w); /* The attempt must replace the events of this delivery. */
+    news_advance(&n, 110);
+    for (int i = 0; i < 2; i++) {
+        struct api_request *request = demo_request(API_RECEIVE, 1, 1);
+        request->attempt = UINT64_C(1) << 32;
+        struct api_request *reply = execute(&n.w, request);
+        ck_assert_uint_eq(reply->message_count, 1);
+        leases[i] = reply->messages[0].handle.lease;
+        rpc_free(&reply->rpc);
+        world_fail_over(&n.w);
+    }
+    ck_assert_uint_eq(leases[1], leases[0]);
+}
+END_TEST
+
 /* Returns the number of records in the entry of one publish to "news". */
 static uint32_t
 count_publish_records(const char *kind)
@@ -557,6 +576,7 @@ suite_bindings(void)
     tcase_add_test(tc, each_copy_keeps_its_capped_priority_in_a_snapshot);
     tcase_add_test(tc, two_queues_of_one_topic_can_share_a_dead_letter_queue);
     tcase_add_test(tc, promotions_do_not_evict_the_reason_for_a_dead_letter);
+    tcase_add_test(tc, a_new_leader_repeats_a_receive_from_a_dead_letter_queue);
     tcase_add_test(tc, the_log_lists_matching_filters_and_a_follower_compiles_none);
     tcase_add_test(tc, changing_a_subscription_keeps_its_id_and_position);
     tcase_add_test(tc, a_missing_queue_misses_messages_unless_there_is_a_fallback_queue);
