@@ -528,12 +528,22 @@ consumer_save(struct broker *b, struct consumer *consumer, bool expires_at_once)
     sessions_schedule(b, consumer->lq);
 }
 
+/* A broken connection sends one request for each of its links, and the requests of other clients wait
+ * behind them. Its client expects no reply, so the timers can do most of that work. */
+static bool
+yields_to_requests(const struct broker *b, const struct consumer *consumer)
+{
+    return consumer->link_end == LINK_END_CLIENT_LOST &&
+           b->work.spent_steps[WORK_REQUESTS] >= b->work.limits[WORK_REQUESTS].class_steps / 2;
+}
+
 void
 session_end_link(struct broker *b, struct client *c)
 {
     struct consumer *consumer = c->consumer;
     consumer_leave(b, consumer);
-    bool has_turn = work_may_continue(b) || consumer->session->unacked_count == 0;
+    bool has_turn = (work_may_continue(b) && !yields_to_requests(b, consumer)) ||
+                    consumer->session->unacked_count == 0;
     if (has_turn && !(ends_in_parts(consumer) && return_part(b, consumer)))
         consumer_end(b, consumer, ENDING_LOST);
     else

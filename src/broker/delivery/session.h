@@ -64,10 +64,9 @@ void sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
 /* Ends the client's session and requeues its unacked messages. None of them is
  * dead-lettered or suspected of crashing the consumer (broker/delivery/isolation.h). */
 void session_logout(struct broker *b, struct client *c);
-/* Ends an AMQP link's session and requeues its unacked messages. A lost node can end
- * thousands of links in one turn (broker/work.h). If the turn has ended,
- * the session is saved as already expired, and
- * sessions_expire() ends it later. */
+/* Ends an AMQP link's session and requeues its unacked messages. A lost node or connection can end
+ * thousands of links at once. If the work budget is short (broker/work.h), the session is saved as
+ * already expired, and sessions_expire() ends it later. */
 void session_end_link(struct broker *b, struct client *c);
 /* Ends a connected or saved session at an operator's request, and requeues its unacked
  * messages. The caller must close the connection and call dispatch(). */

@@ -450,11 +450,11 @@ cluster_create(void)
     w->broker = broker_new(w->leader, &options);
     outcomes_set_budget(w->follower, options.messages_bytes);
     schedules_configure(w->broker, now_ms, ELECTION_MS);
-    /* Requests keep their budget, because a batch that exceeds it fails in part. */
+    /* Requests keep their turn, because a batch that exceeds it fails in part. */
     for (enum work_class class = 0; class < WORK_CLASSES; class ++) {
         struct work_limits *limits = &w->broker->work.limits[class];
         uint64_t divisor = class == WORK_REQUESTS ? 1 : work_divisor;
-        *limits = (struct work_limits){max_u64(limits->class_steps / divisor, 1),
+        *limits = (struct work_limits){max_u64(limits->class_steps / work_divisor, 1),
                                        max_u64(limits->turn_steps / divisor, 1)};
     }
     w->own_gateway = new_gateway(LEADER_NODE);

@@ -200,6 +200,39 @@ START_TEST(a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one)
 }
 END_TEST
 
+/* In the second run the client ends its links, and expects their messages back before the reply. */
+START_TEST(the_links_of_a_lost_connection_do_not_keep_later_requests_waiting)
+{
+    uint64_t links[QUEUES];
+    for (unsigned i = 0; i < QUEUES; i++) {
+        const struct queue *q = new_queue("busy", i);
+        publish(q, "busy", 1000, 0);
+        links[i] = attach(q, "busy", ROLE_SUBSCRIBER, NULL);
+        struct request *r = world_request(RPC_CAPACITY, links[i]);
+        r->credit.limit = 1000;
+        world_send(&w, r);
+    }
+    for (unsigned i = 0; count_in_flight() < QUEUES * 1000; i++) {
+        ck_assert_uint_lt(i, 1000);
+        iterate(i == 0 ? 1000 : 1);
+    }
+    iterate(1);
+    for (unsigned i = 0; i < QUEUES; i++) {
+        struct signal *closed = world_signal(RPC_CLOSED, links[i]);
+        closed->frames_sent = UINT32_MAX;
+        closed->is_orderly = _i == 1;
+        broker_handle(w.b, &closed->rpc);
+    }
+    ck_assert(_i == 1 ? count_in_flight() == 0 : work_may_start(w.b, WORK_REQUESTS));
+    for (unsigned i = 0; count_in_flight() > 0; i++) {
+        ck_assert_uint_lt(i, QUEUES);
+        iterate(1);
+    }
+    LIST_FOREACH (node, &w.state->queues)
+        ck_assert_uint_eq(CONTAINER_OF(node, struct queue, in_state)->counts.saved_sessions, 0);
+}
+END_TEST
+
 /* --- Idle queues --- */
 
 /* Leaves the leader with room for about one queue in each turn of a pass. */
@@ -452,6 +485,8 @@ suite_work(void)
     tcase_add_test(tc, a_waiting_search_does_not_delay_another_key_in_the_same_queue);
     tcase_add_test(tc, waiting_searches_neither_spin_nor_outlive_their_queue);
     tcase_add_loop_test(tc, a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one, 0, 2);
+    tcase_add_loop_test(tc, the_links_of_a_lost_connection_do_not_keep_later_requests_waiting, 0,
+                        2);
     tcase_add_loop_test(tc, an_idle_queue_has_no_expiry_step_until_something_can_expire, 0, 2);
     tcase_add_loop_test(tc, a_new_leader_starts_its_queues_in_steps_or_on_their_first_use, 0, 2);
     tcase_add_test(tc, a_long_poll_that_expires_messages_keeps_its_queue_active);
