@@ -5,6 +5,7 @@
  * delivery does no work for the pager. */
 #include "broker/backlog/pager.h"
 
+#include "broker/delivery/forward.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
@@ -263,6 +264,8 @@ broker_segments_repaired(struct broker *b)
             CONTAINER_OF(n, struct backlog_segment, in_segments)->leader.is_unreadable = false;
         lq->pager.has_had_unreadable = false;
     }
+    if (b->is_leading)
+        forward_after_repair(b);
 }
 
 uint64_t

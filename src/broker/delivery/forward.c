@@ -25,6 +25,8 @@
 /* Skipped dead letters are tried again after this time, plus RETRY_MESSAGE_MS for each. */
 #define RETRY_MS          60000
 #define RETRY_MESSAGE_MS  10
+/* Replaces RETRY_MS after a repair. A pass that is about to fail has ended by then. */
+#define REPAIRED_MS       1000
 #define UNCOMMITTED_BYTES (4u << 20)
 
 enum pass {
@@ -75,10 +77,16 @@ wake(struct broker *b, struct leader_queue *lq)
 }
 
 static void
-retry_later(struct broker *b, struct leader_queue *lq)
+retry_after(struct broker *b, struct leader_queue *lq, uint64_t wait_ms)
 {
     timer_advance(b, queue_timer(lq, TIMER_FORWARD_RETRY),
-                  b->clock.time_ms + RETRY_MS + RETRY_MESSAGE_MS * lq->queue->counts.dead);
+                  b->clock.time_ms + wait_ms + RETRY_MESSAGE_MS * lq->queue->counts.dead);
+}
+
+static void
+retry_later(struct broker *b, struct leader_queue *lq)
+{
+    retry_after(b, lq, RETRY_MS);
 }
 
 /* Replaces the list with a pass that includes all of its messages. */
@@ -136,6 +144,20 @@ forward_retry(struct broker *b, struct leader_queue *lq)
     lq->awaits_binding = false;
     f->pass = PASS_RETRY;
     f->main.seen = (struct uuid){{0}};
+}
+
+void
+forward_after_repair(struct broker *b)
+{
+    SUBSET_FOREACH (q, b->state, SUBSET_BACKLOGS) {
+        struct leader_queue *lq = leader_queue_peek(q);
+        if (lq == NULL || q->counts.paged_dead == 0)
+            continue;
+        /* A pass that waits for a read can still time out before it reads again. */
+        bool is_waiting = lq->forwarder != NULL && !forward_is_running(lq);
+        if (is_waiting || timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY)))
+            retry_after(b, lq, REPAIRED_MS);
+    }
 }
 
 void

@@ -28,6 +28,8 @@ void forward_soon(struct broker *b, const struct message *m);
 void forward_all(struct broker *b, struct leader_queue *lq);
 /* Works like forward_all() when TIMER_FORWARD_RETRY fires, but new dead letters go first. */
 void forward_retry(struct broker *b, struct leader_queue *lq);
+/* Advances the retry in each queue whose paged-out dead letters may have been unreadable. */
+void forward_after_repair(struct broker *b);
 /* Forwards for one turn when TIMER_FORWARD fires. */
 void forward_step(struct broker *b, struct leader_queue *lq);
 /* Forwards new dead letters in the rest of the current turn, so that the client's next request finds

@@ -1,11 +1,14 @@
 /* Tests the paging policy with in-memory segment files. Each message's body starts with its
  * serial number. */
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/support/declare_helpers.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/routed_requests.h"
 
 #include "broker/admin/operate.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/segment_recovery.h"
+#include "broker/delivery/forward.h"
 #include "broker/internal.h"
 #include "queue/message/bulk.h"
 
@@ -329,6 +332,34 @@ START_TEST(an_unreadable_segment_is_reported_until_it_can_be_read)
 }
 END_TEST
 
+static void
+set_files_unavailable(bool is_unavailable)
+{
+    for (size_t i = 0; i < w.file_count; i++)
+        w.files[i].is_unavailable = is_unavailable;
+}
+
+/* The repair ends between the reader's last attempt and its timeout, or long after that. */
+START_TEST(dead_letters_in_a_missing_segment_are_forwarded_soon_after_the_repair)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    declare(routed_queue("work", "", "late"));
+    set_in("work", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_in("work", SETTING_MAX_LENGTH, 1);
+    publish_many((struct publication){.queue = "work"}, 60);
+    run_for(1000, 10);
+    ck_assert_uint_gt(named("work")->counts.paged_dead, 0);
+    declare(routed_queue("late", "", "demo"));
+    set_files_unavailable(true);
+    forward_all(w.b, leader_queue_of(named("work")));
+    run_for(_i == 0 ? READER_UNAVAILABLE_MS - 10 : 3 * READER_UNAVAILABLE_MS, 10);
+    set_files_unavailable(false);
+    broker_segments_repaired(w.b);
+    run_for(3000, 10);
+    ck_assert_uint_eq(named("late")->counts.messages, 59);
+}
+END_TEST
+
 /* In iteration 0 the file is unavailable, and in iteration 1 its first header is corrupt. */
 START_TEST(a_recovery_deletes_only_what_cannot_be_read)
 {
@@ -502,6 +533,8 @@ suite_paging(void)
     tcase_add_loop_test(c, corruption_that_the_store_repairs_is_invisible, 0, 12);
     tcase_add_test(c, a_body_that_is_corrupt_everywhere_becomes_a_dead_letter);
     tcase_add_loop_test(c, an_unreadable_segment_is_reported_until_it_can_be_read, 0, 2);
+    tcase_add_loop_test(c, dead_letters_in_a_missing_segment_are_forwarded_soon_after_the_repair, 0,
+                        2);
     tcase_add_loop_test(c, a_recovery_deletes_only_what_cannot_be_read, 0, 2);
     tcase_add_test(c, a_recovery_ends_with_the_leadership);
     tcase_add_test(c, random_delays_are_punctual_and_compaction_frees_the_disk);
