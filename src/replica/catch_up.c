@@ -116,7 +116,6 @@ begin_sync(struct replica *r)
 {
     struct catch_up *c = &r->catch_up;
     c->step = CATCH_UP_SYNCING;
-    c->stalled_ms = 0;
     c->checked_ms = r->now_ms;
     storage_sync(&r->stores[STORE_BACKLOG]);
 }
@@ -164,6 +163,7 @@ try_install(struct replica *r)
     if (!is_synced)
         log_incomplete(r);
     r->catch_up.step = CATCH_UP_IDLE;
+    r->catch_up.stalled_ms = 0;
     rlog_install_held(r->rlog, r->now_ms);
 }
 
@@ -171,6 +171,9 @@ void
 catch_up_watch(struct replica *r)
 {
     struct catch_up *c = &r->catch_up;
+    /* The sync can also complete after the node has discarded the snapshot. */
+    if (storage_is_synced(&r->stores[STORE_BACKLOG]))
+        c->stalled_ms = 0;
     if (c->step == CATCH_UP_IDLE || !rlog_is_holding(r->rlog)) {
         c->step = CATCH_UP_IDLE;
         return;

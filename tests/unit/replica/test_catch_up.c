@@ -390,6 +390,39 @@ START_TEST(a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period)
 }
 END_TEST
 
+START_TEST(the_snapshot_of_a_new_leader_does_not_restart_the_grace_period)
+{
+    hold_a_snapshot();
+    uint64_t index = lagging->node->replica->catch_up.index;
+    three_run(&t, GRACE_MS / 2);
+    outrun_the_log();
+    ck_assert_int_eq(replica_transfer(leader->node->replica, other->node->id, t.now_ms), ST_OK);
+    three_run(&t, 3000);
+    ck_assert(is_holding());
+    ck_assert_uint_gt(lagging->node->replica->catch_up.index, index);
+    await_install(GRACE_MS / 2);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 1);
+}
+END_TEST
+
+/* The sync completes while the node holds no snapshot, and then the disk stalls again. */
+START_TEST(a_stall_that_has_ended_does_not_shorten_the_next_grace_period)
+{
+    hold_a_snapshot();
+    three_run(&t, GRACE_MS / 2);
+    leader->node->has_failed = other->node->has_failed = true;
+    three_run(&t, 100);
+    rlog_drop_incoming(replica_rlog(lagging->node->replica));
+    lagging->files.fails_writes = false;
+    three_run(&t, 3000);
+    lagging->is_stuck = true;
+    leader->node->has_failed = other->node->has_failed = false;
+    three_run(&t, GRACE_MS - 1000);
+    ck_assert(is_holding());
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+}
+END_TEST
+
 START_TEST(an_empty_node_installs_at_once_and_keeps_its_files)
 {
     change(1, BODY_BYTES);
@@ -646,6 +679,8 @@ catch_up_suite(void)
     tcase_add_test(tc, two_nodes_that_lag_in_turn_survive_the_loss_of_the_third);
     tcase_add_loop_test(tc, an_append_that_the_snapshot_does_not_list_is_not_applied, 1, 3);
     tcase_add_test(tc, a_disk_that_rejects_the_appends_is_awaited_for_the_grace_period);
+    tcase_add_test(tc, the_snapshot_of_a_new_leader_does_not_restart_the_grace_period);
+    tcase_add_test(tc, a_stall_that_has_ended_does_not_shorten_the_next_grace_period);
     tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
     tcase_add_test(tc, a_second_snapshot_in_a_row_is_installed_at_once);
     tcase_add_test(tc, the_log_for_peers_is_limited_by_free_space_and_memory);
