@@ -49,7 +49,7 @@ has(uint32_t set, uint32_t id)
     return (set & 1u << id) != 0;
 }
 
-/* FAULT_EIO ends at the next fsync of the log. A node that holds a snapshot does not reach that
+/* FAULT_EIO ends at the next fsync of the log. A node that holds a snapshot may never reach that
  * fsync, and every fsync of its backlog fails meanwhile. */
 static bool
 is_held_by_failing_disk(const struct sim *s, const struct sim_node *n)
