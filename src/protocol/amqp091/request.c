@@ -415,8 +415,10 @@ amqp091_client_log_out(struct amqp091_client *c)
 {
     struct stream *s = c->channel->connection->stream;
     /* If the connection is ending, src/net logs out once it knows which deliveries were sent. */
-    if (c->login != NULL && s->ending == ENDING_NONE)
+    if (c->login != NULL && s->ending == ENDING_NONE) {
+        c->login->account.is_orderly = true;
         s->ops->log_out(s, c->login);
+    }
     c->login = NULL;
 }
 

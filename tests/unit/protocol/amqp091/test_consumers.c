@@ -105,6 +105,20 @@ START_TEST(a_close_is_not_confirmed_if_its_acks_were_lost)
 }
 END_TEST
 
+START_TEST(a_busy_leader_requeues_the_messages_of_a_close_before_any_timer_runs)
+{
+    consume_both();
+    r->world.b->work.limits[WORK_REQUESTS].class_steps = 1;
+    if (_i == 0)
+        SEND(r, 1, CHANNEL_CLOSE);
+    else
+        SEND(r, 0, CONNECTION_CLOSE);
+    while (rig_step(r))
+        ;
+    ck_assert_uint_eq(world_queue(&r->world)->counts.in_flight, 0);
+}
+END_TEST
+
 /* In the second case, the ack is already on its way when the consumer ends. */
 START_TEST(an_ack_fails_after_an_operator_has_ended_its_consumer)
 {
@@ -566,6 +580,8 @@ suite_consumers(void)
                         2);
     tcase_add_test(tc, an_unlimited_prefetch_leaves_memory_for_publishes);
     tcase_add_loop_test(tc, waiting_deliveries_count_once_the_broker_has_released_them, 0, 2);
+    tcase_add_loop_test(tc, a_busy_leader_requeues_the_messages_of_a_close_before_any_timer_runs, 0,
+                        2);
     tcase_add_test(tc, parsing_returns_after_a_rollback);
     suite_add_tcase(suite, tc);
     return suite;
