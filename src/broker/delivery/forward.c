@@ -153,8 +153,10 @@ forward_after_repair(struct broker *b)
         struct leader_queue *lq = leader_queue_peek(q);
         if (lq == NULL || q->counts.paged_dead == 0)
             continue;
-        /* A pass that waits for a read can still time out before it reads again. */
-        bool is_waiting = lq->forwarder != NULL && !forward_is_running(lq);
+        /* A pass that waits for a read can still time out before it reads again. A route that waits
+         * for space needs no retry. */
+        bool is_waiting =
+            lq->forwarder != NULL && lq->forwarder->held_count == 0 && !forward_is_running(lq);
         if (is_waiting || timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY)))
             retry_after(b, lq, REPAIRED_MS);
     }
