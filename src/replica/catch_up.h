@@ -46,7 +46,7 @@ struct catch_up {
     uint64_t index; /* The log index of the held snapshot. */
     /* No entry after this index has an append that the snapshot lists. The search lowers it. */
     uint64_t needed_index;
-    /* The time spent in SYNCING with a leader since the last completed sync or installation. It
+    /* The time spent in SYNCING with a leader since a sync last completed or was given up. It
      * carries over when another snapshot replaces the held one. */
     uint64_t stalled_ms;
     uint64_t checked_ms;
