@@ -64,7 +64,8 @@ may_have_message(const struct queue *q, const struct uuid *id)
  * received, is no longer in flight to it. The reported cause is inferred from where the
  * message is now. If it still exists, it has either timed out or been dead-lettered,
  * and may have been redriven since. This function cannot read the disk, so it assumes
- * that the message exists if it may be paged out.
+ * that the message exists if it may be paged out. That guess alone must not report a timeout
+ * that ends the consumer, because the message may have had durability 0.
  *
  * Another consumer may have processed a message that no longer exists. A link is therefore never
  * told that it was deleted, which would let its transaction commit without the message. */
@@ -77,8 +78,9 @@ send_revocation(struct broker *b, struct client *c, const struct uuid *id)
         c->is_link || may_have_message(q, id) || (target != NULL && may_have_message(target, id));
     enum revocation_cause cause = is_moved ? REVOKED_MOVED : REVOKED_DELETED;
     const struct message *m = queue_message(q, id);
-    if (q->settings[SETTING_ACK_TIMEOUT_SECS] > 0 && may_have_message(q, id) &&
-        (m == NULL || m->state != MESSAGE_DEAD))
+    bool may_guess = !c->policy->ends_at_timeout || c->consumer->timed_out_ms != 0;
+    if (q->settings[SETTING_ACK_TIMEOUT_SECS] > 0 &&
+        (m != NULL ? m->state != MESSAGE_DEAD : may_guess && may_have_message(q, id)))
         cause = REVOKED_TIMED_OUT;
     admin_notify(b, c, id, cause, BATCH_NONE);
 }
