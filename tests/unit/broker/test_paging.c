@@ -360,6 +360,31 @@ START_TEST(dead_letters_in_a_missing_segment_are_forwarded_soon_after_the_repair
 }
 END_TEST
 
+START_TEST(a_repair_sets_no_retry_for_a_route_that_waits_for_space)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    declare(routed_queue("slow", NULL, NULL));
+    set_in("slow", SETTING_ON_OVERFLOW, ON_OVERFLOW_REJECT);
+    set_in("slow", SETTING_MAX_LENGTH, 1);
+    declare(routed_queue("work", "", "slow"));
+    set_in("work", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_in("work", SETTING_MAX_LENGTH, 1);
+    publish_many((struct publication){.queue = "work"}, 60);
+    run_for(2000, 10);
+    struct leader_queue *lq = leader_queue_of(named("work"));
+    ck_assert_uint_gt(named("work")->counts.paged_dead, 0);
+    ck_assert(lq->forwarder != NULL && !forward_is_running(lq));
+    broker_segments_repaired(w.b);
+    ck_assert(!timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY)));
+
+    set_in("slow", SETTING_MAX_LENGTH, 1000);
+    run_for(1000, 1);
+    ck_assert_uint_eq(named("slow")->counts.messages, 59);
+    forward_all(w.b, lq); /* Only a forwarder that has work counts as flowing. */
+    ck_assert(forward_is_flowing(named("work")));
+}
+END_TEST
+
 /* In iteration 0 the file is unavailable, and in iteration 1 its first header is corrupt. */
 START_TEST(a_recovery_deletes_only_what_cannot_be_read)
 {
@@ -535,6 +560,7 @@ suite_paging(void)
     tcase_add_loop_test(c, an_unreadable_segment_is_reported_until_it_can_be_read, 0, 2);
     tcase_add_loop_test(c, dead_letters_in_a_missing_segment_are_forwarded_soon_after_the_repair, 0,
                         2);
+    tcase_add_test(c, a_repair_sets_no_retry_for_a_route_that_waits_for_space);
     tcase_add_loop_test(c, a_recovery_deletes_only_what_cannot_be_read, 0, 2);
     tcase_add_test(c, a_recovery_ends_with_the_leadership);
     tcase_add_test(c, random_delays_are_punctual_and_compaction_frees_the_disk);
