@@ -2,6 +2,7 @@
  * links. The queue pages out after a few messages. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 
 #include "base/mem.h"
 #include "broker/admin/metadata.h"
@@ -21,6 +22,7 @@ static struct uuid ids[MESSAGES];
 static struct reattach_state states[8];
 static bool has_limit; /* From the last delivery. */
 static uint16_t policy_option;
+static unsigned timeouts; /* The number of revocations with REVOKED_TIMED_OUT. */
 
 static void
 describe(FILE *out, const struct rpc_msg *rpc)
@@ -41,6 +43,8 @@ describe(FILE *out, const struct rpc_msg *rpc)
         (void)fprintf(out, " left%u", (unsigned)drained->ready_count);
     } else if (rpc->kind == RPC_DRAINED || (rpc->kind <= RPC_REFUSED && r->reply.code != 0)) {
         (void)fprintf(out, " error%u", rpc->kind == RPC_DRAINED ? drained->code : r->reply.code);
+    } else if (rpc->kind == RPC_REVOCATION) {
+        timeouts += CONTAINER_OF(rpc, const struct revocation, rpc)->cause == REVOKED_TIMED_OUT;
     } else if (rpc->kind == RPC_LOGIN) {
         states[link].login_token = r->login->login_token;
         states[link].session = r->reply.id;
@@ -310,6 +314,30 @@ START_TEST(an_ack_timeout_ends_the_link)
 }
 END_TEST
 
+START_TEST(a_late_reattach_learns_of_the_timeout_of_a_paged_out_message)
+{
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 2);
+    attach(1, 0, 1);
+    ck_assert_str_eq(output(), "1:0");
+    world_fail_over(&w);
+    broker_await_gateways(w.b, true);
+    run_for(2500, 100);
+    ck_assert_uint_eq(demo()->counts.in_flight, 0);
+    segments_page_out(&w, demo(), MESSAGES, NULL);
+    ck_assert_ptr_null(queue_message(demo(), &ids[0]));
+
+    struct reattach *a = mem_calloc(1, sizeof *a + sizeof *a->sent);
+    a->rpc = (struct rpc_msg){.conn = rpc_client_id(9, 1), .kind = RPC_REATTACH};
+    a->state = states[1];
+    a->sent_count = 1;
+    a->sent[0] = (struct sent_message){ids[0], 1};
+    broker_reattach(w.b, a);
+    timeouts = 0;
+    (void)output();
+    ck_assert_uint_eq(timeouts, 1);
+}
+END_TEST
+
 START_TEST(an_ack_timeout_activates_the_next_link)
 {
     set_setting(&w, SETTING_DISPATCH, DISPATCH_SINGLE_ACTIVE);
@@ -396,6 +424,7 @@ suite_roles(void)
     tcase_add_test(tc, an_exclusive_consumer_that_reconnects_waits_for_its_old_session);
     tcase_add_test(tc, only_the_oldest_consumer_is_active_under_every_leader);
     tcase_add_test(tc, an_ack_timeout_ends_the_link);
+    tcase_add_test(tc, a_late_reattach_learns_of_the_timeout_of_a_paged_out_message);
     tcase_add_test(tc, an_ack_timeout_activates_the_next_link);
     tcase_add_loop_test(tc, a_hung_active_consumer_gives_way_to_an_inactive_one, 0, 2);
     tcase_add_loop_test(tc, a_hung_active_consumer_without_credit_gives_way, 0, 2);
