@@ -600,6 +600,18 @@ publish_note_duration(const struct script_message *m)
         *ms = model.now_ms - model.line_ms;
 }
 
+/* A consumer can take a job just before a publish would replace it. That publish stores nothing, so
+ * its repetition is not a duplicate. */
+static void
+forget_unstored_job(const struct script_message *m, struct object *target)
+{
+    if (m->job == 0 || !is_awaited[m->serial])
+        return;
+    model.was_stored[m->serial] = false;
+    if (m->dedup != 0)
+        target->dedup_ids[m->dedup % DEDUP_MAX].until_ms = 0;
+}
+
 /* One message can fail the others of its line, so a reason for any of them suffices. */
 void
 publish_end(const struct line *l)
@@ -609,6 +621,7 @@ publish_end(const struct line *l)
     for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
         const struct script_message *m = script_message(first + i);
         publish_note_duration(m);
+        forget_unstored_job(m, object_named(l->words[1]));
         has_reason = has_reason || may_be_rejected(m, object_named(l->words[1])) ||
                      (m->original != NULL && !model.was_stored[m->original->serial]);
         if (m->result == PUBLISH_REJECTED || m->result == PUBLISH_UNKNOWN)
