@@ -48,13 +48,16 @@ end_consumer(const struct observation *o)
         own->presettled = 0;
         own->presettled_end_ms = consumer->is_presettled ? model.now_ms : own->presettled_end_ms;
     }
+    /* An ack timeout closes the channel at once, and the client learns of it only after a commit. */
+    bool is_timeout = o->is_by_server && consumer->overdue_ms != 0 && is_closing(consumer);
+    uint64_t closed_ms = is_timeout ? consumer->overdue_ms : model.now_ms;
     EACH_OBJECT (q) {
         q->has_lost_owner |= q->exclusive_to == o->client && o->is_connection;
         EACH_COPY (c, q)
             if (c->holder == o->client &&
                 MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED) {
                 uint64_t end_ms = model.now_ms + (may_be_saved ? q->settings[SESSION_TIMEOUT] : 0);
-                c->held_until_ms = is_saved ? end_ms : model.now_ms;
+                c->held_until_ms = is_saved ? end_ms : closed_ms;
                 /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
                 c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : end_ms;
             }
