@@ -86,6 +86,12 @@ delays_expire(struct broker *b, struct leader_queue *lq)
     schedule(b, lq);
 }
 
+bool
+delays_are_behind(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->is_scanning_due || timer_is_due(b, queue_timer_peek(lq, TIMER_DELAY));
+}
+
 uint64_t
 delays_count(const struct broker *b, const struct leader_queue *lq)
 {

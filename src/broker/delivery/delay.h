@@ -18,6 +18,8 @@ void delay_message_leaves(struct leader_queue *lq, struct message *m);
 /* Unmarks the messages whose delays have ended, for one turn. The caller must call
  * dispatch(). */
 void delays_expire(struct broker *b, struct leader_queue *lq);
+/* Returns true if a message whose delay has ended may still be marked and counted as delayed. */
+bool delays_are_behind(const struct broker *b, const struct leader_queue *lq);
 /* Returns the number of delayed messages, including an estimate for those that are paged
  * out. O(segments). */
 uint64_t delays_count(const struct broker *b, const struct leader_queue *lq);

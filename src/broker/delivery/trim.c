@@ -62,8 +62,10 @@ ready_length(const struct broker *b,
 {
     const struct queue *q = lq->queue;
     struct queue_length length = waiting_length(q);
-    length.messages -= lq->delayed;
-    length.bytes -= lq->delayed_bytes;
+    if (bound == AT_LEAST || !delays_are_behind(b, lq)) {
+        length.messages -= lq->delayed;
+        length.bytes -= lq->delayed_bytes;
+    }
     SEGMENT_FOREACH (g, q) {
         if (g->stream.kind == BACKLOG_DEAD || counts_from_ms(g, bound) <= b->clock.time_ms)
             continue;
