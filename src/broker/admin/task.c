@@ -553,6 +553,17 @@ replay_step(struct broker *b, struct task_runner *task_runner, const struct queu
                   b->clock.time_ms + result.pause_ms + share_ms(&task, result.count));
 }
 
+/* Makes the count of ready messages exact for a promotion, if the turn suffices. Otherwise the
+ * capacity check counts all delayed messages as ready. */
+static void
+end_due_delays(struct broker *b, struct leader_queue *lq)
+{
+    if (!queue_drops_head(lq->queue) || !delays_are_behind(b, lq))
+        return;
+    delays_expire(b, lq);
+    dispatch_soon(b, lq);
+}
+
 /* Runs one step of a redrive or move, and then ends the task or schedules its next step.
  * Returns true if the task is still running and can run its next step at once. */
 static bool
@@ -565,6 +576,8 @@ move_step(struct broker *b, struct task_runner *task_runner)
     uint64_t left = task.moved < task.max ? task.max - task.moved : 0;
     if (task.max != 0 && left < step.max)
         step.max = (uint32_t)left;
+    if (task.kind == TASK_PROMOTE)
+        end_due_delays(b, task_runner->lq);
     bool is_done = walk(&step) || (task.max != 0 && step.moved == left);
     task_runner->unlogged += step.moved - step.logged;
     if (step.logged > 0)
@@ -862,6 +875,7 @@ broker_promote(struct broker *b, struct message *m)
     assert(b->is_leading && !queue_is_frozen(q));
     if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
         return ST_EXISTS;
+    end_due_delays(b, leader_queue_of(q));
     const struct addition added = {.size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)},
                                    .ignores_delayed = true};
     unsigned code = admission_check_limits(b, leader_queue_of(q), ADMIT_OPERATOR, &added);
