@@ -231,6 +231,20 @@ START_TEST(a_promotion_finds_the_exact_space_while_the_delay_timer_waits_for_its
 }
 END_TEST
 
+START_TEST(a_promotion_displaces_no_due_message_that_its_turn_could_not_count)
+{
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    (void)send_text(&w, "due", 5);
+    struct uuid id = send_text(&w, "later", 600);
+    w.b->work.limits[WORK_TIMERS].class_steps = w.b->work.limits[WORK_OTHER].turn_steps = 0;
+    world_tick(&w, 6000);
+    ck_assert_int_eq(broker_promote(w.b, queue_message(world_queue(&w), &id)), ST_RANGE);
+    ck_assert_uint_eq(leader_queue_of(world_queue(&w))->delayed, 2);
+    work_init(&w.b->work);
+}
+END_TEST
+
 START_TEST(a_promotion_by_id_is_independent_of_tasks)
 {
     struct uuid first = send_text(&w, "first", 600);
@@ -728,6 +742,7 @@ suite_retry(void)
     tcase_add_test(tc, a_promotion_keeps_the_used_attempts);
     tcase_add_test(tc, a_promotion_ends_each_delay_once_across_a_failover);
     tcase_add_test(tc, a_promotion_by_id_displaces_nothing);
+    tcase_add_test(tc, a_promotion_displaces_no_due_message_that_its_turn_could_not_count);
     tcase_add_test(tc, a_promotion_finds_the_exact_space_while_the_delay_timer_waits_for_its_turn);
     tcase_add_test(tc, a_promotion_by_id_is_independent_of_tasks);
     tcase_add_test(tc, requeue_and_unseen_use_up_no_attempts);
