@@ -227,6 +227,14 @@ may_await_own_space(const struct object *q, const struct copy *c)
               count_in(q, WAITING) >= q->settings[MAX_LENGTH])));
 }
 
+/* Returns true if the dead letter c has gained a destination, and may not have been tried since. */
+static bool
+may_await_retry(const struct copy *c)
+{
+    return c->is_forwarded && c->unroutable_ms != 0 &&
+           model.now_ms < c->unroutable_ms + FORWARD_RETRY_MS && must_forward(c);
+}
+
 /* Returns true if a queue that the dead letter c must reach has been full throughout this line. */
 static bool
 has_full_destination(const struct copy *c)
@@ -261,7 +269,7 @@ purge(const struct line *l, struct object *q)
     /* A dead letter that has a destination may stay if that is not full at this moment. */
     EACH_COPY (c, q)
         if (c->state == DEAD && q->exchange != NULL && may_forward(c) &&
-            (model.has_shortage || has_quotas() || may_await_own_space(q, c)))
+            (model.has_shortage || has_quotas() || may_await_own_space(q, c) || may_await_retry(c)))
             c->promises &= ~(unsigned)TO_DELETE;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||

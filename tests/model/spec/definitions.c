@@ -607,7 +607,7 @@ definitions_apply(const struct line *l)
 {
     EACH_OBJECT (q)
         EACH_COPY (c, q)
-            if (q->settings[X_EXPIRES] < UNLIMITED && !must_forward(c))
+            if ((c->state == DEAD || q->settings[X_EXPIRES] < UNLIMITED) && !must_forward(c))
                 c->unroutable_ms = model.now_ms;
     if (l->by == BY_OPERATOR) {
         apply_command(l);

@@ -4,8 +4,6 @@
 
 #include <string.h>
 
-/* A dead letter that had no destination is tried again after about a minute. */
-#define FORWARD_RETRY_MS      120000
 /* The memory that a message needs besides its body, and for its history if it is durable. */
 #define OVERHEAD_BYTES        512
 #define HISTORY_BYTES         1024

@@ -5,6 +5,9 @@
 
 #include "tests/model/spec/model.h"
 
+/* A dead letter that had no destination is tried again after about a minute. */
+#define FORWARD_RETRY_MS 120000
+
 #define OBJECT_MAX  32
 #define BINDING_MAX 128
 #define ARCHIVE_MAX 8192
@@ -155,7 +158,7 @@ struct copy {
     enum death death;  /* As a dead letter, the reason. */
     bool is_killed;    /* An operator has dead-lettered it. */
     bool is_operator_work;
-    /* With x-expires, the time of the last request before which it had no destination. */
+    /* If dead or with x-expires, the last request before which it had no destination, or 0. */
     uint64_t unroutable_ms;
 };
 
