@@ -797,16 +797,18 @@ count_deletion(const struct copy *c)
 }
 
 /* An ack timeout or the end of a blocked AMQP 0-9-1 connection can come before the server has read a
- * rejection. The message is then discarded only if it is exhausted. A cancel, which leaves the
- * channel open, is no such end. */
+ * rejection. So can the end of the channel, if the server refuses an earlier rejection of the line.
+ * The message is then discarded only if it is exhausted. A cancel, which leaves the channel open, is
+ * no such end. */
 static bool
 may_be_discarded(struct copy *c)
 {
     if (fate_of(c) == DELETED)
         return true;
     bool is_overdue = model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT];
-    bool has_closed = model.consumers[c->holder].by == BY_AMQP091 &&
-                      model.now_ms >= c->held_until_ms && c->held_at_most_ms != UNLIMITED;
+    bool is_refused = line_is(model.line, "reject") && has_failed_request(c);
+    bool has_ended = model.now_ms >= c->held_until_ms && c->held_at_most_ms != UNLIMITED;
+    bool has_closed = model.consumers[c->holder].by == BY_AMQP091 && (is_refused || has_ended);
     if (c->state != IN_FLIGHT || !HAS_SENT(c, SETTLE_REJECT) || !(is_overdue || has_closed))
         return false;
     c->settlements &= ~(1u << SETTLE_REJECT);
