@@ -387,9 +387,10 @@ static unsigned
 rank_of(const struct copy *owed, const struct observation *o)
 {
     bool is_source = owed->entry != NULL && is_source_of(owed->entry, o);
-    return 32u * (owed->first_id == o->first_id) + 16u * ((owed->state == DEAD) == o->is_dead) +
-           8u * is_source + 4u * !owed->is_optional +
-           2u * (is_source && owed->content.is_renewed == o->is_replayed) +
+    bool is_due_by_then = owed->due_ms <= MAX_OF(o->ready_ms, model.now_ms);
+    return 64u * (owed->first_id == o->first_id) + 32u * ((owed->state == DEAD) == o->is_dead) +
+           16u * is_source + 8u * !owed->is_optional +
+           4u * (is_source && owed->content.is_renewed == o->is_replayed) + 2u * is_due_by_then +
            (owed->due_ms == o->ready_ms);
 }
 
