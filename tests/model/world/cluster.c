@@ -324,13 +324,16 @@ run_round(uint64_t commit_ms)
     return has_moved || has_input || gateway_leader_has_requests(world->gateway_leader);
 }
 
-/* Returns true if anything has moved. */
+/* Returns true if anything has moved. Output that has reached the gateway also reaches its client,
+ * because the model may judge the line after any iteration. */
 static bool
 run_rounds(uint64_t commit_ms)
 {
     unsigned rounds = 0;
     while (run_round(commit_ms) && ++rounds < ROUNDS_MAX)
         ;
+    if (rounds == ROUNDS_MAX)
+        (void)run_gateway();
     return rounds > 0;
 }
 
