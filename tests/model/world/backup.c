@@ -435,6 +435,7 @@ finish_source(const struct migration *m, struct world *source)
     world_flush();
     observer_mute(false);
     world = target;
+    (void)world_run(world_now_ms(), NULL, NULL); /* The time has also passed for the target. */
 }
 
 /* Copies the closed queues. Returns to the source cluster if the target does not accept them. */
