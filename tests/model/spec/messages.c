@@ -412,6 +412,9 @@ see_settlement(struct copy *c, const struct observation *o)
     if (is_late)
         return;
     c->settlements |= 1u << o->settlement;
+    EACH_COPY (twin, c->queue)
+        if (o->settlement == SETTLE_ACK && twin->id == c->id)
+            twin->has_last_ack = twin == c;
     c->snooze_ms = o->delay_ms;
     if (o->settlement != SETTLE_EXTEND)
         return;
@@ -761,8 +764,8 @@ see_ack(struct copy *c, const struct observation *o)
 static void
 see_confirmed_ack(const struct copy *c, const struct observation *o)
 {
-    REQUIRE(c == NULL || !HAS_SENT(c, SETTLE_ACK), "Honest",
-            "message %u is in %s after a confirmed ack", o->serial, o->queue);
+    REQUIRE(c == NULL || !c->has_last_ack, "Honest", "message %u is in %s after a confirmed ack",
+            o->serial, o->queue);
     for (c = model.gone; c != NULL && (c->id != o->id || strcmp(c->queue->name, o->queue) != 0);)
         c = c->next;
     /* A late ack applies to a new delivery that is on its way to the same client. */

@@ -144,6 +144,7 @@ struct copy {
     uint64_t held_at_most_ms; /* A later end, if an extension may have failed. */
     uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
     unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
+    bool has_last_ack;        /* The last ack with its id was for this copy, and not for another. */
     bool was_taken_from[CLIENT_MAX]; /* The clients whose last delivery of it has ended. */
     struct observation late; /* The last WebSocket settlement of an overdue or ended delivery. */
     bool is_for_active;      /* It was assigned while the queue had dispatch=single-active. */
