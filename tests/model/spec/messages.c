@@ -241,9 +241,13 @@ see_arrival(struct object *q, const struct observation *o)
 static void
 see_reschedule(struct copy *c, const struct observation *o)
 {
-    uint64_t delay_ms = line_is(model.line, "job reschedule") && (c->marks & TO_RESCHEDULE)
-                            ? 1000 * line_number(model.line, "--delay", 0)
-                            : 0;
+    /* A running promotion can reach the job before the command that reschedules it does. */
+    bool is_promoted = c->queue->tasks[DO_PROMOTE].is_running && o->ready_ms <= model.now_ms &&
+                       ((c->promises & TO_RESCHEDULE) || model.result->status != RESULT_DONE);
+    uint64_t delay_ms =
+        line_is(model.line, "job reschedule") && (c->marks & TO_RESCHEDULE) && !is_promoted
+            ? 1000 * line_number(model.line, "--delay", 0)
+            : 0;
     REQUIRE((c->marks & TO_RESCHEDULE) || c->queue->tasks[DO_PROMOTE].is_running, "Faithful",
             "message %u of %s was rescheduled without a reason", SERIAL(c), c->queue->name);
     set_due_time(c, delay_ms > 0 ? model.line_ms + delay_ms : model.now_ms);
