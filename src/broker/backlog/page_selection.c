@@ -152,18 +152,16 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
         return false;
     if (c->stream.key_size > 0)
         return !m->is_read_ahead || s->lq->ready_selective == 0 || !keys_allow_overtaking(s->q);
-    /* A requeued message keeps its place in an `ordered` queue, so it would be read back at
-     * once. */
-    if (c->stream.kind == BACKLOG_ORDERED && m->deliveries != m->delivery.deliveries_before)
-        return false;
     /* Look-ahead in an `ordered` queue also reads messages that wait for its delay-secs. */
     if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) &&
         m->ready_ms > s->now_ms + PAGER_LEAD_MS)
         return true;
+    /* A requeued message keeps its place in an `ordered` queue, so consumers need it soon too. */
+    bool is_needed = m->is_read_ahead || (c->stream.kind == BACKLOG_ORDERED &&
+                                          m->deliveries != m->delivery.deliveries_before);
     /* A message that waits behind a segment must not keep the memory that the segment needs. It is
      * not read again before a message has left that segment (page_in.c). */
-    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq) ||
-           backlog_precedes(c->refused, m);
+    return !is_needed || !pager_has_consumers(s->b, s->lq) || backlog_precedes(c->refused, m);
 }
 
 /* Returns true if the backward walk must stop at m, because no candidate remains. */
