@@ -223,8 +223,8 @@ enum link_end {
     /* The link's node shut down, failed, or did not reattach the link after a failover. This is the
      * default, because a node that has failed reports nothing. */
     LINK_END_NODE_LOST,
-    LINK_END_CLIENT_LOST, /* The link ended with an error, or its connection broke. */
-    LINK_END_DETACHED,    /* The client ended the link (signal.is_orderly). */
+    LINK_END_CLIENT_LOST, /* Any other end, such as a broken connection or an ack timeout. */
+    LINK_END_DETACHED,    /* The link ended with signal.is_orderly. */
 };
 
 struct consumer {

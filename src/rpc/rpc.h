@@ -634,7 +634,7 @@ struct signal {
      * silent for consumer-timeout-secs. The client's session then cannot be resumed. */
     bool is_timed_out;
     /* For RPC_CLOSED, true if an AMQP client ended the link with a detach, end or close
-     * frame. */
+     * frame, or if an AMQP 0-9-1 link ended while its connection was open. */
     bool is_orderly;
     /* For RPC_CLOSED, true if the node ended an AMQP link for a reason that is not the
      * client's fault, such as a shutdown. */

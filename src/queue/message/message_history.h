@@ -6,7 +6,8 @@
  * events. When it is full, the first few events and the newest events are kept.
  *
  * For a topic message in a dead-letter queue, each delivery or requeue replaces the previous one,
- * because they would otherwise evict the event that says why it was dead-lettered.
+ * because they would otherwise evict the event that says why it was dead-lettered. For the same
+ * reason, its promotions are not recorded.
  *
  * The history is replicated and included in snapshots. Durability-0 messages have no
  * history. A history counts towards the same memory limits as its message. */
@@ -122,8 +123,8 @@ void msg_history_set_text(struct state *s, struct message *m, struct slice text)
 /* Returns true if the message's text is the reason for a snooze and not for a failure. The next
  * event other than a promotion removes such a text. */
 bool msg_history_has_snooze_text(const struct message *m);
-/* Appends an event, unless the message has durability 0. If a snapshot is in progress,
- * the caller must call snapshot_touch() first. */
+/* Appends an event, unless the message has durability 0 or the file comment excludes the event. If a
+ * snapshot is in progress, the caller must call snapshot_touch() first. */
 void msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event);
 /* Removes the message's newest history event, for a rollback. `lost` is the event that it
  * has replaced or evicted, which is restored. Its kind is 0 if there was none. */
