@@ -123,8 +123,8 @@ void msg_history_set_text(struct state *s, struct message *m, struct slice text)
 /* Returns true if the message's text is the reason for a snooze and not for a failure. The next
  * event other than a promotion removes such a text. */
 bool msg_history_has_snooze_text(const struct message *m);
-/* Appends an event, unless the message has durability 0 or the file comment excludes the event. If a
- * snapshot is in progress, the caller must call snapshot_touch() first. */
+/* Appends an event, unless the message has durability 0 or the file comment excludes the event.
+ * If a snapshot is in progress, the caller must call snapshot_touch() first. */
 void msg_history_add(struct state *s, struct message *m, const struct msg_history_event *event);
 /* Removes the message's newest history event, for a rollback. `lost` is the event that it
  * has replaced or evicted, which is restored. Its kind is 0 if there was none. */
