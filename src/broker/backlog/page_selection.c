@@ -136,10 +136,10 @@ is_in_front(const struct candidates *c, const struct message *m)
     return !sorts_after(m, c->front_end);
 }
 
-/* Returns true if m may be selected for page-out. While the queue has consumers, a
- * message that was read ahead for them may be paged out only to a segment of its own
- * message key, and not to a segment that all keys share. Not even that is allowed while a
- * selective consumer searches a `fair` queue, because the message would be read back at once. */
+/* Returns true if m may be selected for page-out. While the queue has consumers, a message that was
+ * read ahead or requeued for them may be paged out only to a segment of its own message key, and
+ * not to a segment that all keys share. A message that was read ahead stays even then while a
+ * selective consumer searches a `fair` queue, because it would be read back at once. */
 static bool
 is_candidate(const struct selector *s, const struct candidates *c, const struct message *m)
 {
@@ -152,12 +152,12 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
         return false;
     if (c->stream.key_size > 0)
         return !m->is_read_ahead || s->lq->ready_selective == 0 || !keys_allow_overtaking(s->q);
+    bool is_due_soon = m->ready_ms <= s->now_ms + PAGER_LEAD_MS;
     /* Look-ahead in an `ordered` queue also reads messages that wait for its delay-secs. */
-    if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) &&
-        m->ready_ms > s->now_ms + PAGER_LEAD_MS)
+    if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) && !is_due_soon)
         return true;
-    /* A requeued message keeps its place in an `ordered` queue, so consumers need it soon too. */
-    bool is_needed = m->is_read_ahead || (c->stream.kind == BACKLOG_ORDERED &&
+    /* A requeued message keeps its place in an `ordered` queue, so it is next once it is due. */
+    bool is_needed = m->is_read_ahead || (c->stream.kind == BACKLOG_ORDERED && is_due_soon &&
                                           m->deliveries != m->delivery.deliveries_before);
     /* A message that waits behind a segment must not keep the memory that the segment needs. It is
      * not read again before a message has left that segment (page_in.c). */
