@@ -198,7 +198,7 @@ struct state {
     /* For queue_may_have_moved(): a message with an id up to this one may have moved
      * between queues although no queue's max_moved_id shows it. This covers moves
      * before the snapshot was loaded, in another cluster, and out of queues that have been
-     * deleted. Not replicated. */
+     * deleted. A change of the id by a page-in counts as a move. Not replicated. */
     struct uuid max_untracked_id;
     struct tree handles; /* See queue/message/handle_index.h. */
     uint32_t snapshot_generation;

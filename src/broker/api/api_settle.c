@@ -36,32 +36,32 @@
 /* A copy whose lease number is further than this from a handle's counts as another copy. */
 #define LEASE_SPAN_MAX 4096
 
-/* Returns true if the handle was issued for m, which has been delivered or moved since. The caller
- * has found m, which may be NULL, under the handle's id. Copies of a message share that id, but
- * their lease numbers are far apart (see lease_number_first()). */
+/* Returns true if the handle was issued for m, which may be NULL. Copies of a message have matching
+ * ids, but their lease numbers are far apart (see lease_number_first()). */
 static bool
-is_outdated_handle(const struct message *m, const struct api_receipt_handle *handle)
+was_issued_for(const struct message *m, const struct api_receipt_handle *handle)
 {
-    return m != NULL && handle->lease > 0 && handle->lease < m->delivery.lease &&
+    return m != NULL && scan_ids_match(&m->id, &handle->id) && handle->lease > 0 &&
+           handle->lease <= m->delivery.lease &&
            m->delivery.lease - handle->lease <= LEASE_SPAN_MAX;
 }
 
-/* Returns true if the handle's message has moved from q to another queue and is
- * resident there. Clients often repeat a delete, so the usual case avoids searching other
- * queues: a message cannot have moved if it is newer than every message that has moved
- * out of q. Otherwise it is usually in the only queue to which q has moved messages.
- * A message with COPIES_MAX copies counts as moved. */
+/* Returns true if the handle's message is resident, although q has no resident message with its id.
+ * It has then moved to another queue, or a page-in has changed its id. Clients often repeat a
+ * delete, so the usual case avoids searching other queues: a message cannot have moved if it is
+ * newer than every message that has moved out of q. Otherwise it is usually in the only queue to
+ * which q has moved messages. A message with COPIES_MAX copies counts as moved. */
 static bool
-is_in_other_queue(const struct broker *b,
-                  const struct queue *q,
-                  const struct api_receipt_handle *handle)
+is_elsewhere(const struct broker *b, const struct queue *q, const struct api_receipt_handle *handle)
 {
     const struct state *s = b->state;
-    const struct queue *at = uuid_compare(&handle->id, &s->max_untracked_id) > 0 ? q : NULL;
+    const struct uuid low = scan_copy_bound(&handle->id, false);
+    const struct uuid high = scan_copy_bound(&handle->id, true);
+    const struct queue *at = uuid_compare(&low, &s->max_untracked_id) > 0 ? q : NULL;
     for (unsigned hops = 0; at != NULL && hops < MOVE_HOPS_MAX; hops++) {
-        if (is_outdated_handle(queue_message(at, &handle->id), handle))
+        if (was_issued_for(queue_message(at, &handle->id), handle))
             return true;
-        if (!queue_may_have_moved(s, at, &handle->id) || at->moved_to == q->number)
+        if (!queue_may_have_moved(s, at, &low) || at->moved_to == q->number)
             return false;
         at = at->moved_to == UINT64_MAX ? NULL : state_queue(s, at->moved_to);
     }
@@ -69,9 +69,9 @@ is_in_other_queue(const struct broker *b,
     unsigned count = 0;
     bool is_found = false;
     /* The order depends on addresses, so stopping at a match would make the charge vary. */
-    while (count < COPIES_MAX && (entry = handle_index_next(s, &handle->id, entry)) != NULL) {
+    while (count < COPIES_MAX && (entry = handle_index_next(s, &low, &high, entry)) != NULL) {
         const struct message *m = entry->message;
-        is_found |= is_outdated_handle(m, handle) && !m->queue->is_deleted;
+        is_found |= was_issued_for(m, handle) && !m->queue->is_deleted;
         count++;
     }
     work_charge(b, WORK_VISIT_STEPS * count);
@@ -92,7 +92,7 @@ is_earlier_handle(const struct message *m, const struct api_receipt_handle *hand
 {
     bool has_stayed = m->delivery.source_queue == 0 && m->delivery.renewed_secs == 0 &&
                       !msg_history_may_be_redriven(m);
-    return is_outdated_handle(m, handle) &&
+    return was_issued_for(m, handle) && handle->lease < m->delivery.lease &&
            (has_stayed || m->delivery.lease - handle->lease < message_own_deliveries(m));
 }
 
@@ -165,10 +165,8 @@ locate_cb(void *ctx, struct message *m)
     enum scan_action action = SCAN_CONTINUE;
     for (unsigned i = 0; i < request->entries; i++) {
         const struct api_receipt_handle *handle = &request->handles[i];
-        if (uuid_compare(&handle->id, &m->id) != 0)
-            continue;
-        if (m->queue != located->queue)
-            located->is_on_disk[i] |= is_outdated_handle(m, handle);
+        if (m->queue != located->queue || uuid_compare(&handle->id, &m->id) != 0)
+            located->is_on_disk[i] |= was_issued_for(m, handle);
         else if (m->state == MESSAGE_WAITING && !counts_as_gone(located->b, m, request) &&
                  accepts_handle(m, request, handle, located->b->clock.time_ms))
             action = SCAN_PAGE_IN;
@@ -198,7 +196,8 @@ locate(struct broker *b, struct located *located)
         if (queue_message(q, id) != NULL)
             continue;
         ids.ids[ids.count++] = *id;
-        if (queue_may_have_moved(b->state, q, id))
+        const struct uuid low = scan_copy_bound(id, false);
+        if (queue_may_have_moved(b->state, q, &low))
             ids.queue = NULL;
     }
     return ids.count == 0 ? ST_OK : scan_ids(b, &ids, locate_cb, located);
@@ -215,8 +214,8 @@ find(const struct located *located, unsigned i, struct message **ret_message)
     const struct api_receipt_handle *handle = &request->handles[i];
     struct message *m = queue_message(q, &handle->id);
     if (m == NULL)
-        return located->is_on_disk[i] || is_in_other_queue(b, q, handle) ? FAILURE_NO_LEASE
-                                                                         : FAILURE_GONE;
+        return located->is_on_disk[i] || is_elsewhere(b, q, handle) ? FAILURE_NO_LEASE
+                                                                    : FAILURE_GONE;
     if (counts_as_gone(b, m, request))
         return FAILURE_GONE;
     if (m->state == MESSAGE_DEAD || !accepts_handle(m, request, handle, b->clock.time_ms))

@@ -169,6 +169,14 @@ scan_copy_bound(const struct uuid *id, bool is_upper)
     return bound;
 }
 
+bool
+scan_ids_match(const struct uuid *a, const struct uuid *b)
+{
+    const size_t kept_at = SUBSCRIPTION_MASK_AT + sizeof(uint32_t);
+    return memcmp(a->b, b->b, SUBSCRIPTION_MASK_AT) == 0 &&
+           memcmp(a->b + kept_at, b->b + kept_at, UUID_SIZE - kept_at) == 0;
+}
+
 struct scan_range
 scan_range_of_all_dead(const struct state *s, const struct queue *q)
 {
@@ -408,6 +416,10 @@ visit_ids(struct visit *visit, struct scan_selection *s)
         if (uuid_compare(&s->ids[i], &s->high) > 0)
             s->high = s->ids[i];
     }
+    if (s->class == SCAN_FOR_HANDLES) {
+        s->low = scan_copy_bound(&s->low, false);
+        s->high = scan_copy_bound(&s->high, true);
+    }
     enum status status =
         scan_window_request(visit->b, s, (struct scan_narrowing){.min_ready_ms = 0}, &view);
     if (status != ST_OK || view.entries == NULL)
@@ -559,15 +571,13 @@ find_resident_copy(const struct queue *q, const struct queue *dlq, const struct 
     if (m != NULL && dead_letters_include(q, m))
         return m;
     const struct uuid low = scan_copy_bound(id, false);
-    const size_t kept_at = SUBSCRIPTION_MASK_AT + sizeof(uint32_t);
     /* bound: the copies of one topic message */
     for (struct tree_node *n = message_ids_lower(&dlq->messages, &low, false); n != NULL;
          n = tree_next(n)) {
         m = CONTAINER_OF(n, struct message, in_ids);
         if (memcmp(m->id.b, id->b, SUBSCRIPTION_MASK_AT) != 0)
             break;
-        if (m->fields.envelope_size > 0 && dead_letters_include(q, m) &&
-            memcmp(m->id.b + kept_at, id->b + kept_at, UUID_SIZE - kept_at) == 0)
+        if (m->fields.envelope_size > 0 && dead_letters_include(q, m) && scan_ids_match(&m->id, id))
             return m;
     }
     return NULL;

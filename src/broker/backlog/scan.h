@@ -28,7 +28,8 @@ struct broker;
 enum scan_class {
     SCAN_FOR_REQUEST,
     /* A search for the messages of receipt handles. It skips segments whose messages
-     * were all published in the current leader epoch and have never been leased. */
+     * were all published in the current leader epoch and have never been leased. It also finds
+     * a message whose id a page-in has changed (scan_ids_match()). */
     SCAN_FOR_HANDLES,
     SCAN_FOR_TASK, /* Background work, to which SCAN_MAX_BYTES does not apply. */
     SCAN_CLASSES
@@ -181,6 +182,8 @@ bool scan_step_id(struct uuid *id, bool is_backward);
  * true. A page-in changes the id of a topic message within these bounds if the queue has
  * another copy with the same id (backlog_page_in()). */
 struct uuid scan_copy_bound(const struct uuid *id, bool is_upper);
+/* Returns true if the ids are equal, or if a page-in can change one into the other. */
+bool scan_ids_match(const struct uuid *a, const struct uuid *b);
 
 /* Returns an upper bound on the ids of q's dead letters if is_dead is true, and
  * otherwise of its waiting and in-flight messages. Includes paged-out messages, but not

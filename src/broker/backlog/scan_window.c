@@ -112,12 +112,25 @@ is_between(const struct uuid *id, const struct uuid *min, const struct uuid *max
     return uuid_compare(id, min) >= 0 && uuid_compare(id, max) <= 0;
 }
 
+/* Returns true if a message between *min and *max can have this id, or have had it before a
+ * page-in. */
+static bool
+may_match_between(const struct uuid *id, const struct uuid *min, const struct uuid *max)
+{
+    if (uuid_compare(min, max) == 0)
+        return scan_ids_match(id, min);
+    const struct uuid low = scan_copy_bound(min, false);
+    const struct uuid high = scan_copy_bound(max, true);
+    return is_between(id, &low, &high);
+}
+
 /* Returns true if the selection includes an id between *min and *max. */
 static bool
 selects_ids(const struct scan_selection *s, const struct uuid *min, const struct uuid *max)
 {
     for (uint32_t i = 0; i < s->id_count; i++)
-        if (is_between(&s->ids[i], min, max))
+        if (s->class == SCAN_FOR_HANDLES ? may_match_between(&s->ids[i], min, max)
+                                         : is_between(&s->ids[i], min, max))
             return true;
     return s->id_count == 0 && uuid_compare(min, &s->high) <= 0 && uuid_compare(max, &s->low) >= 0;
 }

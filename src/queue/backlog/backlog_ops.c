@@ -580,6 +580,8 @@ claim_id(struct state *s, const struct queue *q, struct stored_message *entry)
         resident->delivery.source_queue == stored->delivery.source_queue &&
         !is_either_transferred(s, resident, entry))
         return false;
+    if (resident != NULL)
+        raise_max_id(&s->max_untracked_id, &stored->id);
     uint8_t *random_bits = stored->id.b + SUBSCRIPTION_MASK_AT;
     /* Try the next few ids first, and then advance by a step that differs for each message
      * (double hashing). With a fixed step, the work for messages with the same id would be

@@ -57,12 +57,15 @@ handle_index_remove(struct state *s, struct message *m)
 }
 
 const struct handle_entry *
-handle_index_next(const struct state *s, const struct uuid *id, const struct handle_entry *after)
+handle_index_next(const struct state *s,
+                  const struct uuid *low,
+                  const struct uuid *high,
+                  const struct handle_entry *after)
 {
     const struct tree_node *node = after != NULL
                                        ? tree_next(&after->in_state)
-                                       : tree_lower(&s->handles, id, false, compare_id_cb);
-    return node == NULL || compare_id_cb(id, node) != 0
+                                       : tree_lower(&s->handles, low, false, compare_id_cb);
+    return node == NULL || compare_id_cb(high, node) < 0
                ? NULL
                : CONTAINER_OF(node, struct handle_entry, in_state);
 }

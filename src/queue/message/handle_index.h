@@ -26,9 +26,12 @@ void handle_index_add(struct state *s, struct message *m);
 /* Removes m, which must be in the index. */
 void handle_index_remove(struct state *s, struct message *m);
 
-/* Returns the entry with this id that follows `after`, or the first if that is NULL. Returns NULL
- * at the end. The copies of a topic's message share an id. A message's queue may be deleted. */
-const struct handle_entry *
-handle_index_next(const struct state *s, const struct uuid *id, const struct handle_entry *after);
+/* Returns the entry with an id from *low to *high that follows `after`, or the first if that is
+ * NULL. Returns NULL at the end. The copies of a topic's message can share an id. A message's queue
+ * may be deleted. */
+const struct handle_entry *handle_index_next(const struct state *s,
+                                             const struct uuid *low,
+                                             const struct uuid *high,
+                                             const struct handle_entry *after);
 
 #endif

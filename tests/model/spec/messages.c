@@ -874,7 +874,7 @@ has_moved_on(const struct copy *old)
 {
     EACH_OBJECT (q)
         EACH_COPY (c, q)
-            if (c->id == old->id && has_moved_from(c, old))
+            if (c->first_id == old->first_id && has_moved_from(c, old))
                 return true;
     return false;
 }
