@@ -74,6 +74,8 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
         return "a session must be either saved or connected";
     if (consumer->client != NULL && consumer->client->consumer != consumer)
         return "a consumer's client points to another consumer";
+    if (consumer->client == NULL && consumer->stalls > 0)
+        return "a consumer without a client has stalled";
     if (tree_is_linked(&consumer->in_ready) !=
         (consumer_is_ready(consumer) && consumer->selective == NULL))
         return "ready_consumers does not match the consumers that are ready";

@@ -85,7 +85,7 @@ stall(struct broker *b, struct consumer *consumer, uint64_t *serving)
     consumer_unrestrict(b, consumer);
     consumer_set_stalls(consumer,
                         (uint8_t)min_u64(consumer->stalls + 1u, SUSPENSION_DOUBLINGS_MAX + 1));
-    if (consumer->client != NULL && *serving > 0)
+    if (*serving > 0)
         consumer_restrict(b, consumer, RESTRICTION_SUSPENDED,
                           b->clock.time_ms + (timeout_ms(consumer->lq) << (consumer->stalls - 1)));
 }
@@ -109,7 +109,7 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m, 
      * were in flight together, even if m is now its only message. */
     bool follows_timeout = consumer->timed_out_ms > m->delivered_ms;
     consumer->timed_out_ms = now_ms;
-    if (!is_working && (consumer->stalls == 0 || !follows_timeout))
+    if (!is_working && consumer->client != NULL && (consumer->stalls == 0 || !follows_timeout))
         stall(b, consumer, serving);
     consumer_message_leaves(consumer, m);
     if (m->is_unseen)
@@ -185,7 +185,7 @@ expire_consumer(struct broker *b, struct consumer *consumer, uint64_t *serving)
             return UINT64_MAX;
         }
         consumer_update(b, consumer);
-        if (consumer->stalls > 0 && consumer->client != NULL && roles_has_successor(b, consumer)) {
+        if (consumer->stalls > 0 && roles_has_successor(b, consumer)) {
             end_client(b, consumer->client, END_LOST);
             return UINT64_MAX;
         }
