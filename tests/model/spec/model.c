@@ -24,6 +24,15 @@ start_consumer(const struct line *l)
         c->resumed_by = 0;
 }
 
+/* Returns true if the node may have closed the connection instead of retrying a request that two
+ * failed leaders had (`client.retry_limit`). */
+static bool
+is_at_retry_limit(const struct observation *o)
+{
+    return o->is_by_server && line_is(model.line, "failover") &&
+           model.now_ms < model.disrupted_until_ms;
+}
+
 /* A WebSocket consumer that disappears keeps its messages while its session is saved. So can one that
  * a move has disconnected, if the move is aborted at once. */
 static void
@@ -60,6 +69,8 @@ end_consumer(const struct observation *o)
                 c->held_until_ms = is_saved ? end_ms : closed_ms;
                 /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
                 c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : end_ms;
+                if (is_at_retry_limit(o)) /* No leader has committed the rejection. */
+                    c->settlements &= ~(1u << SETTLE_REJECT);
             }
     }
     consumer->queue = NULL;
