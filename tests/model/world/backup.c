@@ -190,7 +190,7 @@ backup_run_restore(const struct line *l, struct result *ret_result)
         (void)node_command(NULL, (const char *[]){"task", "cancel", id, NULL}, &cancelled);
     }
     stream_fini(&s);
-    cluster_commit();
+    world_flush(); /* Time has passed, so deliveries of other queues may be on their way. */
     view_adopt_ledgers();
 }
 
