@@ -34,7 +34,7 @@ is_at_retry_limit(const struct observation *o)
 }
 
 /* A WebSocket consumer that disappears keeps its messages while its session is saved. So can one that
- * a move has disconnected, if the move is aborted at once. */
+ * the retry limit has disconnected, or a move that is aborted at once. */
 static void
 end_consumer(const struct observation *o)
 {
@@ -42,8 +42,8 @@ end_consumer(const struct observation *o)
     struct object *own = consumer->queue;
     bool has_session = consumer->by == BY_LIBRARY || consumer->by == BY_BASE;
     bool is_saved = has_session && (line_is(model.line, "drop") || line_is(model.line, "crash"));
-    bool may_be_saved = is_saved || (has_session && line_is(model.line, "fence") &&
-                                     strcmp(model.line->words[2], "0") == 0);
+    bool is_aborted_move = line_is(model.line, "fence") && strcmp(model.line->words[2], "0") == 0;
+    bool may_be_saved = is_saved || (has_session && (is_aborted_move || is_at_retry_limit(o)));
     if (own != NULL) {
         REQUIRE(!o->is_by_server || !own->exists || consumer->has_lost_queue ||
                     model.line->client == o->client || model.now_ms < model.disrupted_until_ms ||
