@@ -32,6 +32,8 @@ enum observation_type {
      * channel or consumer. Has is_connection and is_by_server. */
     SAW_CONSUMER_END,
     SAW_PURGE_END, /* The reply to a pending purge has come. Has `queue` and is_finished. */
+    /* --- From the gateway --- */
+    SAW_RETRY_LIMIT, /* It has logged `client.retry_limit`, and is about to close a connection. */
     OBSERVATION_TYPES
 };
 

@@ -25,12 +25,11 @@ start_consumer(const struct line *l)
 }
 
 /* Returns true if the node may have closed the connection instead of retrying a request that two
- * failed leaders had (`client.retry_limit`). */
+ * failed leaders had. The node's event alone is not enough, because it could come too early. */
 static bool
 is_at_retry_limit(const struct observation *o)
 {
-    return o->is_by_server && line_is(model.line, "failover") &&
-           model.now_ms < model.disrupted_until_ms;
+    return o->is_by_server && model.has_seen_retry_limit && model.is_repeated_failover;
 }
 
 /* A WebSocket consumer that disappears keeps its messages while its session is saved. So can one that
@@ -89,11 +88,16 @@ at_once(void)
 
 /* A node closes a connection if two leaders fail just as they receive its request. */
 static void
-change_leader(void)
+change_leader(const struct line *l)
 {
     if (model.leader_ms != 0 && model.now_ms < model.leader_ms + ROUNDING_MS)
         model.disrupted_until_ms = MAX_OF(model.disrupted_until_ms, model.now_ms + ROUNDING_MS);
     model.leader_ms = model.now_ms;
+    if (line_is(l, "failover")) {
+        model.is_repeated_failover =
+            model.failover_ms != 0 && model.now_ms < model.failover_ms + ROUNDING_MS;
+        model.failover_ms = model.now_ms;
+    }
 }
 
 static void
@@ -121,6 +125,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
     model.expired_count = model.overtaken = 0;
+    model.is_repeated_failover = model.has_seen_retry_limit = false;
     if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
         model.consumers[l->client].by = l->by;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
@@ -158,7 +163,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.has_full_disk = strcmp(l->words[1], "disk") == 0;
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {
-        change_leader();
+        change_leader(l);
     } else if (line_is(l, "consume")) {
         start_consumer(l);
     }
@@ -215,6 +220,10 @@ model_observe(const struct observation *o)
     model.now_ms = o->at_ms;
     if (o->type == SAW_DEFINITION) {
         definitions_unbind_key(o);
+        return;
+    }
+    if (o->type == SAW_RETRY_LIMIT) {
+        model.has_seen_retry_limit = true;
         return;
     }
     if (o->type == SAW_CONSUMER_END) {

@@ -320,6 +320,9 @@ extern struct model {
     uint64_t latency_ms;         /* The time that a commit takes. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
+    uint64_t failover_ms;        /* The time of the last line `failover`, or 0. */
+    bool is_repeated_failover;   /* True if the current line is a failover soon after another. */
+    bool has_seen_retry_limit;   /* True if the current line has had SAW_RETRY_LIMIT. */
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
     bool is_restored; /* A migration has made new copies, which earlier handles do not name. */
