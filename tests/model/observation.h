@@ -1,6 +1,7 @@
 /* Defines what the model learns about the server: the result of each line, and observations.
  *
- * The clients report what they send and receive. The observer (world/observer.c) reports each change
+ * The clients report what they send and receive, and the gateway reports its retry limit.
+ * The observer (world/observer.c) reports each change
  * that an operator could see by listing the messages of a queue. It reports a change exactly once,
  * only after its commit, and before the replies and deliveries that depend on it. If a message passes
  * from one queue to others, its departure comes before its arrivals. Paging, leader changes and a

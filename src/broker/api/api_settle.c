@@ -10,7 +10,7 @@
  *    wait for it. A delete would let the next of them be delivered while that consumer
  *    is still working.
  * 2. The message has been dead-lettered, redriven, moved or replayed since the handle
- *    was issued. Each of these invalidates all earlier handles.
+ *    was issued, or a page-in has changed its id. Each of these invalidates all earlier handles.
  *
  * FAILURE_GONE means that the message no longer exists, so a protocol may report it as
  * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE.

@@ -136,10 +136,10 @@ is_in_front(const struct candidates *c, const struct message *m)
     return !sorts_after(m, c->front_end);
 }
 
-/* Returns true if m may be selected for page-out. While the queue has consumers, a message that was
- * read ahead or requeued for them may be paged out only to a segment of its own message key, and
- * not to a segment that all keys share. A message that was read ahead stays even then while a
- * selective consumer searches a `fair` queue, because it would be read back at once. */
+/* Returns true if m may be selected for page-out. While the queue has consumers, a message that
+ * they need soon may be paged out only to a segment of its own message key, and not to a segment
+ * that all keys share. A message that was read ahead stays even then while a selective consumer
+ * searches a `fair` queue, because it would be read back at once. */
 static bool
 is_candidate(const struct selector *s, const struct candidates *c, const struct message *m)
 {

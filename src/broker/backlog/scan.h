@@ -119,9 +119,9 @@ struct scan_ids {
     struct uuid ids[SCAN_IDS_MAX];
 };
 
-/* Visits the paged-out messages and dead letters that have one of the ids. Does not
- * visit resident messages. Has the errors of scan_range(). After ST_NOMEM the callback may have
- * been called, but no message was paged in. */
+/* Visits the paged-out messages and dead letters that have one of the ids. SCAN_FOR_HANDLES also
+ * visits those whose id a page-in has changed. Does not visit resident messages. Has the errors of
+ * scan_range(). After ST_NOMEM the callback may have been called, but no message was paged in. */
 enum status
 scan_ids(struct broker *b, const struct scan_ids *ids, scan_visit_cb *visit_cb, void *ctx) MUST_USE;
 

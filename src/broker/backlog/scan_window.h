@@ -59,7 +59,7 @@ struct scan_selection {
     bool is_by_position; /* See scan_range.is_by_position. */
     struct uuid low;     /* Both bounds are inclusive. */
     struct uuid high;
-    /* If id_count is not 0, only these ids are selected. */
+    /* If id_count is not 0, only these ids are selected, as in scan_ids(). */
     uint32_t id_count;
     struct uuid ids[SCAN_IDS_MAX];
     /* If `segment` is not 0, the only selected message has this number in that segment. */

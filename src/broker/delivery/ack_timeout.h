@@ -10,7 +10,8 @@
  * further message time out too. Until it responds again, it is therefore served last and gets one
  * message at a time. If the queue has a working consumer, the stalled one is also suspended for a
  * time that doubles with each stall. If an inactive consumer waits for it
- * (broker/delivery/roles.h), it is disconnected instead.
+ * (broker/delivery/roles.h), it is disconnected instead. A consumer without a connection is not
+ * marked as stalled, but its delivery can still count as lost.
  *
  * None of this applies with consumer_policy.ends_at_timeout. The first timeout ends such a consumer. */
 #ifndef HF_BROKER_ACK_TIMEOUT_H

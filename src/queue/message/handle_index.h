@@ -1,5 +1,5 @@
-/* Finds by id the resident messages that may have a receipt handle of another queue, so that a
- * stale handle needs no search of all queues.
+/* Finds by id the resident messages that may have a receipt handle of another queue or of an
+ * earlier id, so that a stale handle needs no search of all queues.
  *
  * A message is in the index if it had a lease number when it entered its queue or was loaded. Most
  * messages never have an entry, so the entries are separate

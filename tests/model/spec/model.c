@@ -25,7 +25,8 @@ start_consumer(const struct line *l)
 }
 
 /* Returns true if the node may have closed the connection instead of retrying a request that two
- * failed leaders had. The node's event alone is not enough, because it could come too early. */
+ * failed leaders had. The `client.retry_limit` event alone is not enough, because a faulty node could
+ * log it after a single failover. */
 static bool
 is_at_retry_limit(const struct observation *o)
 {
