@@ -250,10 +250,14 @@ work(struct sim *s, struct sim_store *a)
 uint64_t
 sim_archive_work(struct sim *s, struct sim_node *n)
 {
-    apply_faults(s, &n->archive->stores[STORE_BACKLOG]);
+    struct sim_store *backlog = &n->archive->stores[STORE_BACKLOG];
+    apply_faults(s, backlog);
     apply_full(s, &n->archive->stores[STORE_ARCHIVE]);
     uint64_t archive_ms = work(s, &n->archive->stores[STORE_ARCHIVE]);
-    uint64_t backlog_ms = work(s, &n->archive->stores[STORE_BACKLOG]);
+    uint64_t failed_syncs = backlog->files.failed_syncs;
+    uint64_t backlog_ms = work(s, backlog);
+    if (backlog->files.failed_syncs != failed_syncs)
+        n->disk->backlog_failed_us = s->now_us;
     return archive_ms < backlog_ms ? archive_ms : backlog_ms;
 }
 

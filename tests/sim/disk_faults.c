@@ -58,7 +58,8 @@ sim_disk_fill(struct sim_disk *d, uint64_t until_us)
 bool
 sim_disk_was_full(const struct sim_disk *d)
 {
-    return d->full_until_us != 0 && d->sim->now_us < d->full_until_us + FULL_BELIEVED_US;
+    uint64_t last_us = max_u64(d->full_until_us, d->backlog_failed_us);
+    return last_us != 0 && d->sim->now_us < last_us + FULL_BELIEVED_US;
 }
 
 bool

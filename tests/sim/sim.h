@@ -513,7 +513,8 @@ void sim_disk_throttle(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms);
 /* Makes the disk full until until_us. */
 void sim_disk_fill(struct sim_disk *d, uint64_t until_us);
 
-/* Returns true if the disk is full or was full in the last few seconds. */
+/* Returns true if the disk is full or was full in the last few seconds. A failed fsync of the
+ * backlog counts, because the node then reports its disk as full (see space_is_full()). */
 bool sim_disk_was_full(const struct sim_disk *d);
 
 /* Returns true if the disk is stalled, slow or full. */

@@ -137,6 +137,7 @@ sync_file(struct store_location ctx, struct segment_name name)
     struct memfile *f = file_of(m, name);
     if (f->bytes.size == 0)
         return ST_NOTFOUND;
+    m->failed_syncs += m->fails_syncs;
     if (m->fails_syncs)
         return ST_IO;
     copy(&f->synced, &f->bytes);
@@ -148,6 +149,7 @@ static enum status
 sync_all(struct store_location ctx)
 {
     struct memfiles *m = ctx.base;
+    m->failed_syncs += m->fails_syncs;
     if (m->fails_syncs)
         return ST_IO;
     for (struct memfile *f = m->first; f != NULL; f = f->next)

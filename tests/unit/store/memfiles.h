@@ -25,6 +25,7 @@ struct memfiles {
     uint64_t other_bytes; /* The disk space that other data occupies. */
     bool fails_writes;
     bool fails_syncs;
+    uint64_t failed_syncs;
     uint64_t writes;
     uint64_t written_bytes;
     uint64_t read_bytes;
