@@ -157,7 +157,12 @@ struct listed {
     uint64_t account;
     uint32_t body_bytes;
     bool is_volatile;
+    bool is_merged; /* See observer_list_merged(). */
 };
+
+/* Appends a struct listed with is_merged for each message that an import into q has discarded as a
+ * second copy while the observer was last muted. */
+void observer_list_merged(const struct queue *q, struct bytes *out);
 
 /* Describes a resident message. */
 struct listed listed_of(const struct message *m);

@@ -39,6 +39,7 @@ WRAP(backlog_drop);
 WRAP(backlog_delete_message);
 
 static struct bytes changes; /* The changes that have not been reported. */
+static struct bytes merges;  /* The changes in which a muted import has discarded a message. */
 static bool is_muted, has_volatile;
 static struct bytes paged_in;    /* The messages that the current page-in has made resident. */
 static struct uuid published_id; /* The id of the last message that was published. */
@@ -84,6 +85,16 @@ void
 observer_mute(bool mutes)
 {
     is_muted = mutes;
+    if (mutes)
+        bytes_clear(&merges);
+}
+
+void
+observer_list_merged(const struct queue *q, struct bytes *out)
+{
+    EACH (struct change, c, &merges)
+        if (c->queue == q->number)
+            APPEND(out, &c->before);
 }
 
 /* --- Recording --- */
@@ -313,6 +324,12 @@ __wrap_import_message(struct state *s, struct queue *q, const struct record_impo
     add_arrival(q, &copy, stored.message.fields.is_replayed);
     if (m == NULL)
         add_departure(q, &copy, &counted, NULL);
+    if (m == NULL && is_muted) {
+        struct change merge = change_of(SAW_DEPARTURE, q, &copy, NULL);
+        merge.before.order = fields->order;
+        merge.before.is_merged = true;
+        APPEND(&merges, &merge);
+    }
     return m;
 }
 

@@ -188,17 +188,26 @@ migrate_queue(const struct queue *q, struct bytes *old)
     struct bytes *now = &view_of(q->number)->messages;
     struct listed before;
     list_queue(q, now);
+    observer_list_merged(q, now);
     if (now->size > 0)
         qsort(now->data, LENGTH(struct listed, now), sizeof(struct listed), compare_orders);
     EACH (struct listed, m, now)
-        m->copy = take(old, m, true, &before) ? before.copy : 0;
+        m->copy = !m->is_merged && take(old, m, true, &before) ? before.copy : 0;
     EACH (struct listed, m, now) {
         if (m->copy != 0)
             continue;
         bool is_known = take(old, m, false, &before);
         m->copy = is_known ? before.copy : ++copy_count;
-        report(q, is_known ? &before : NULL, m);
+        if (!is_known || !m->is_merged)
+            report(q, is_known ? &before : NULL, m);
+        if (m->is_merged) /* Unless it is known, it was an unread message of a topic. */
+            report(q, is_known ? &before : m, NULL);
     }
+    size_t count = 0;
+    EACH (struct listed, m, now)
+        if (!m->is_merged)
+            ITEMS(struct listed, now)[count++] = *m;
+    now->size = count * sizeof(struct listed);
     EACH (struct listed, m, old)
         report(q, m, NULL);
     bytes_fini(old);
