@@ -357,6 +357,14 @@ watch_change(const struct copy *c, const struct observation *o)
                    "a search delays the end of a lease");
     /* A short fence can end before or after it has ended the sessions of the queues that move. */
     permit_if(c->state == IN_FLIGHT && line_is(model.line, "fence"));
+    /* The connections of a deleted key can return their messages before or after its routes are
+     * removed. An archive can hide the difference until a later slot. */
+    compare_end_if(
+        line_is(model.line, "key delete") && line_has(model.line, "--unbind") &&
+            o->at_ms < slot_ms + REQUEST_MS &&
+            (q->exchange != NULL || q->dead_letter_queue != NULL) &&
+            (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal == LEFT_MOVED)),
+        "a dead letter competes with the removal of a route");
     /* The jitter of holdfast-retries(7) depends on the ids, which differ between the runs. */
     compare_end_if(o->type == SAW_RETURN && o->ready_ms > o->at_ms &&
                        !line_has(model.line, "delay") &&
