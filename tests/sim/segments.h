@@ -42,6 +42,7 @@ struct model_segment {
     uint8_t corrupted; /* One bit for each node whose file awaits a repair. */
     uint8_t refused;   /* One bit for each node whose full disk has refused a write to the file. */
     bool was_excused;  /* True if `excused` has ever been set. */
+    uint8_t missed;    /* One bit for each node that has had to fetch it after a snapshot. */
     /* Each node's file, or NULL. Valid only within checker_segments.c. */
     struct memfile *files[SIM_NODES_MAX + 1];
 };

@@ -15,9 +15,10 @@
  *                  if the disk is too fast for a leadership transfer, or once that has begun.
  *   live-repair    A request waits for a repair until its deadline, and at least GRACE_MS. If the
  *                  majority can rebuild the segment, the request may then fail only if a fault had
- *                  hit that segment and the repair had less than BYPASS_MS. Long fsyncs do not
- *                  count, because a store neither fetches nor serves during an fsync. If the leader's
- *                  full disk has refused a write to the segment, BYPASS_MS starts when it has space.
+ *                  hit that segment, or the leader had missed it by catching up from a snapshot,
+ *                  and the repair had less than BYPASS_MS. Long fsyncs do not count, because a
+ *                  store neither fetches nor serves during an fsync. If the leader's full disk has
+ *                  refused a write to the segment, BYPASS_MS starts when it has space.
  *   live-snapshot  A snapshot suspends the leader's requests and timers for at most WAIT_ROUNDS
  *                  consecutive commits, however slow the disks are.
  *
@@ -263,6 +264,16 @@ lacked_space(const struct sim *s,
     return false;
 }
 
+/* Returns true if b's node has caught up from a snapshot, and had to fetch g afterwards. */
+static bool
+has_missed(const struct sim *s, const struct broker *b, const struct model_segment *g)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        if (has(g->missed, i) && s->nodes[i].is_alive && replica_broker(s->nodes[i].replica) == b)
+            return true;
+    return false;
+}
+
 WRAPPED(backlog_reader_fails_at);
 
 /* Applies live-repair. A request may have spent most of its two seconds on other files or behind other
@@ -278,7 +289,7 @@ __wrap_backlog_reader_fails_at(struct broker *b,
     if (reader->failed_ms < max_u64(deadline_ms, reader->failing_ms + GRACE_MS))
         sim_violation(s, "live-repair: a request fails without a read after its deadline");
     const struct model_segment *g = segment_model_find(s, reader->segment);
-    if (g != NULL && g->was_excused &&
+    if (g != NULL && (g->was_excused || has_missed(s, b, g)) &&
         unstalled_ms(s->segments, reader->failing_ms, reader->failed_ms) < BYPASS_MS)
         s->segments->unavailable_us = s->now_us;
     if (g != NULL && lacked_space(s, b, g, reader->failed_ms))

@@ -274,6 +274,8 @@ update_node(struct sim *s, struct model_segment *g, const struct sim_node *n, bo
                           "keeps-copy: node %u no longer has message %u of segment "
                           "%" PRIu64 ", which entry %" PRIu64 " paged out",
                           n->id, i, g->id, m->out.index);
+        if ((m->holders & bit) == 0 && !has_taken_out(s, m, n) && snapshot.index >= m->out.index)
+            g->missed |= bit;
         holds_all = holds_all && (m->holders & bit) != 0;
     }
     if (is_injected || n->is_empty || n->is_joining || may_have_lost_append(s, g, n))
