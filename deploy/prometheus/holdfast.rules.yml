@@ -97,8 +97,8 @@ groups:
         expr: holdfast_disk_full == 1
         labels: {severity: critical}
         annotations:
-          summary: The disk of {{ $labels.instance }} has no space for the log
-          description: If the disks of a majority are full, publishes fail with code 502. Acknowledgements continue by using reserved space. Free disk space, and the node recovers automatically.
+          summary: The disk of {{ $labels.instance }} is full or cannot be written
+          description: While no quorum has free space, durable publishes fail with code 502. Acknowledgements continue by using reserved space. Free disk space, or search the node's log for backlog.failed.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-disk-is-full
 
       # Adjust this to the time that you need to restart consumers or enlarge a disk.
@@ -117,7 +117,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.instance }} will be full in about {{ $value | humanizeDuration }}
-          description: '{{ range query "topk(3, max by (queue) (deriv(holdfast_queue_disk_bytes[10m])) > 0)" }}{{ .Labels.queue }} grows by {{ .Value | humanize1024 }}B/s. {{ end }}When the disks of a majority are full, all queues reject durable publishes. See holdfastctl problems.'
+          description: '{{ range query "topk(3, max by (queue) (deriv(holdfast_queue_disk_bytes[10m])) > 0)" }}{{ .Labels.queue }} grows by {{ .Value | humanize1024 }}B/s. {{ end }}While no quorum has free space, all queues reject durable publishes. See holdfastctl problems.'
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#the-disk-is-filling-up
 
       - alert: HoldfastBacklogUnreadable
