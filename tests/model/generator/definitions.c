@@ -69,7 +69,7 @@ ttl_ms(void)
     return pick("ttl", 5) == 0 ? 0 : 1000 * duration(30 * DAY_SECS);
 }
 
-/* The model ignores these settings, so it checks that they do no harm. */
+/* The model ignores nearly all of these settings, so it checks that they do no harm. */
 static void
 add_other_setting(const char *name)
 {

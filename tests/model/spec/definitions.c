@@ -36,6 +36,7 @@ static const struct {
     [LEASE] = {"lease-secs", "VisibilityTimeout", 1000, 30000, false},
     [ACK_TIMEOUT] = {"ack-timeout-secs", NULL, 1000, UNLIMITED, true},
     [SESSION_TIMEOUT] = {"saved-session-timeout-secs", NULL, 1000, 10000, false},
+    [MAX_CAPACITY] = {"max-subscriber-capacity", NULL, 1, UNLIMITED, false},
     [DISPATCH] = {"dispatch", NULL, 1, AUTO, false},
     [KEY_MODE] = {"key-mode", NULL, 1, OTHER_WORD, false},
     [KEY_LIMIT] = {"key-limit", NULL, 1, 1, false},

@@ -81,8 +81,9 @@ static bool
 is_idle(const struct consumer *consumer)
 {
     const struct object *q = consumer->queue;
-    unsigned held = consumer->by == BY_AMQP10 ? consumer->unsettled : 0,
-             limit = model.has_memory_limit || model.has_shortage ? 1 : consumer->prefetch;
+    uint64_t prefetch = MIN_OF(consumer->prefetch, q->settings[MAX_CAPACITY]),
+             held = consumer->by == BY_AMQP10 ? consumer->unsettled : 0,
+             limit = model.has_memory_limit || model.has_shortage ? 1 : prefetch;
     EACH_COPY (c, q) {
         /* An AMQP 1.0 receiver grants new credit only when it settles, even if it has lost the message. */
         held += c->state == IN_FLIGHT &&

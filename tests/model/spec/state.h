@@ -40,6 +40,7 @@ enum setting {
     LEASE,
     ACK_TIMEOUT,
     SESSION_TIMEOUT,
+    MAX_CAPACITY,
     DISPATCH,
     KEY_MODE,
     KEY_LIMIT,
