@@ -170,7 +170,8 @@ report(const struct queue *q, const struct listed *before, const struct listed *
                                                 : change_type(before, after),
                                 q, before, after);
     c.observation.removal = LEFT_LOST;
-    if (c.observation.type == SAW_DEPARTURE && queue_message(q, &before->uuid) != NULL)
+    if (c.observation.type == SAW_DEPARTURE &&
+        (before->is_merged || queue_message(q, &before->uuid) != NULL))
         c.observation.removal = LEFT_MERGED;
     observe(&c.observation);
 }
@@ -198,6 +199,7 @@ migrate_queue(const struct queue *q, struct bytes *old)
             continue;
         bool is_known = take(old, m, false, &before);
         m->copy = is_known ? before.copy : ++copy_count;
+        before.is_merged = m->is_merged;
         if (!is_known || !m->is_merged)
             report(q, is_known ? &before : NULL, m);
         if (m->is_merged) /* Unless it is known, it was an unread message of a topic. */
