@@ -4,6 +4,7 @@
 #include "broker/admin/task.h"
 #include "broker/internal.h"
 #include "broker/topic/topics.h"
+#include "queue/topic/topic.h"
 
 #include <assert.h>
 
@@ -85,7 +86,11 @@ replay(struct sim *s, struct broker *b, const struct queue *q)
     else if (spec.from_ms <= offset->stepped_to_ms)
         news->from_ms -= offset->stepped_ms;
     spec.from_ms += offset->ms;
-    (void)!broker_start_task(b, q, &spec);
+    /* If the requested time is within the archive, the correction for the offset stops at the start
+     * of the archive (topic_start_ms()). An earlier time must be rejected. */
+    uint64_t since_ms = news_queue(b->state, NEWS_PUBLISHER)->topic->since_ms;
+    if (broker_start_task(b, q, &spec) == 0 && news->from_ms < since_ms && since_ms <= spec.from_ms)
+        news->from_ms = since_ms;
 }
 
 static void
