@@ -9,6 +9,8 @@
 #define HISTORY_BYTES         1024
 /* An upper bound for the memory that an empty queue or topic needs. */
 #define OBJECT_BYTES          16384
+/* The space that a binding or subscription with a short filter needs in the next snapshot. */
+#define BINDING_BYTES         1536
 /* The memory that a segment of a backlog and of an archive needs. */
 #define SEGMENT_BYTES         768
 #define ARCHIVE_SEGMENT_BYTES 256
@@ -250,17 +252,21 @@ has_quotas(void)
 }
 
 /* Returns true if the stored messages may have taken the key to twice its quota or disk share.
- * Every key has such a share, and so has the operator, for whom k is NULL. */
+ * Every key has such a share, and so has the operator, for whom k is NULL. The shares shrink as the
+ * next snapshot grows, which also contains the bindings. */
 static bool
 may_be_overdrawn(const struct key *k)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = 0, binding_bytes = 0;
     EACH_OBJECT (q)
         EACH_COPY (c, q)
             bytes += c->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES;
     EACH_ARCHIVED (a)
         bytes += a->topic != NULL ? a->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES : 0;
-    return bytes > model.disk_bytes / 2 || (k != NULL && bytes / 2 > k->max_stored_bytes);
+    EACH_IN (b, model.bindings)
+        binding_bytes += b->from != NULL ? BINDING_BYTES : 0;
+    return bytes + binding_bytes > model.disk_bytes / 2 ||
+           (k != NULL && bytes / 2 > k->max_stored_bytes);
 }
 
 /* Returns true if a quota may stop a dead letter of q that has several of these
