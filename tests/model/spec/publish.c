@@ -394,6 +394,22 @@ rank_of(const struct copy *owed, const struct observation *o)
            (owed->due_ms == o->ready_ms);
 }
 
+/* Returns the earliest expiry of a restored copy, or 0 if the arrival expires before that. */
+static uint64_t
+fitting_expiry_of(const struct copy *owed, const struct observation *o)
+{
+    uint64_t expiry_ms = owed->cause == RESTORED ? MIN_OF(expiry_of(owed), UNLIMITED) : 0;
+    return expiry_ms <= o->expires_ms ? expiry_ms : 0;
+}
+
+/* Between equal ranks, the closest expiry decides, because the server may have rounded it up. */
+static bool
+is_more_likely(const struct copy *a, const struct copy *b, const struct observation *o)
+{
+    return rank_of(a, o) != rank_of(b, o) ? rank_of(a, o) > rank_of(b, o)
+                                          : fitting_expiry_of(a, o) > fitting_expiry_of(b, o);
+}
+
 static struct copy *
 take_owed(const struct object *q, const struct observation *o)
 {
@@ -401,7 +417,7 @@ take_owed(const struct object *q, const struct observation *o)
     for (struct copy **at = &model.owed; *at != NULL; at = &(*at)->next)
         if ((*at)->queue == q && (*at)->content.m->serial == o->serial &&
             !(*at)->content.forwarding == !o->forwarding &&
-            (found == NULL || rank_of(*at, o) > rank_of(*found, o)))
+            (found == NULL || is_more_likely(*at, *found, o)))
             found = at;
     struct copy *c = found != NULL ? *found : NULL;
     if (c != NULL)
