@@ -6,6 +6,8 @@
 
 /* An upper bound for what an archive stores with a message besides its body. */
 #define ARCHIVED_EXTRA_BYTES 1024
+/* The encoding around a body that the client sends as an AMQP 1.0 sequence. */
+#define SEQUENCE_EXTRA_BYTES 17
 
 /* By serial number, true if the message may have been published and has not reached any queue. */
 static bool is_awaited[SERIAL_MAX];
@@ -194,7 +196,8 @@ bool
 must_forward(const struct copy *c)
 {
     uint32_t queues = forward_destinations(c);
-    uint64_t size = c->content.m->size + ARCHIVED_EXTRA_BYTES;
+    /* Only the body of a successor counts towards these limits. */
+    uint64_t size = c->content.m->size + (c->content.m->is_sequence ? SEQUENCE_EXTRA_BYTES : 0);
     EACH_OBJECT (q)
         if ((queues & q->bit) &&
             ((q->settings[ON_OVERFLOW] != DROP_HEAD && size > q->settings[MAX_LENGTH_BYTES]) ||
