@@ -9,7 +9,7 @@
 #define HISTORY_BYTES         1024
 /* An upper bound for the memory that an empty queue or topic needs. */
 #define OBJECT_BYTES          16384
-/* The space that a binding or subscription with a short filter needs in the next snapshot. */
+/* The snapshot space that the server reserves for a binding or subscription with a short filter. */
 #define BINDING_BYTES         1536
 /* The memory that a segment of a backlog and of an archive needs. */
 #define SEGMENT_BYTES         768
