@@ -947,8 +947,11 @@ messages_observe(struct object *q, const struct observation *o)
         see_confirmed_ack(c, o);
     else if (o->type != SAW_SETTLEMENT)
         REQUIRE(c != NULL, "Faithful", "%s does not have message %u", q->name, o->serial);
-    if (o->type == SAW_RETURN || o->type == SAW_DEATH || o->type == SAW_DEPARTURE)
+    if (o->type == SAW_RETURN || o->type == SAW_DEATH || o->type == SAW_DEPARTURE) {
         apply_late_settlement(c);
+        if (c->state == IN_FLIGHT && !c->is_polled)
+            model.consumers[c->holder].freed_ms = model.now_ms;
+    }
     /* If a rejected message returns or is exhausted, its delivery needs another reason to end. */
     if (o->type == SAW_RETURN || (o->death == DIED_EXHAUSTED && c != NULL))
         c->settlements &= ~(1u << SETTLE_REJECT);

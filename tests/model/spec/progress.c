@@ -146,7 +146,8 @@ has_ready_consumer(const struct copy *c, uint64_t since_ms)
         model.now_ms < model.disrupted_until_ms)
         return false;
     EACH_IN (consumer, model.consumers)
-        if (consumer->queue == c->queue && consumer->settled_ms < since_ms && is_idle(consumer) &&
+        if (consumer->queue == c->queue &&
+            MAX_OF(consumer->settled_ms, consumer->freed_ms) < since_ms && is_idle(consumer) &&
             can_take(consumer, c) && !may_have_closed(consumer) && !is_getting_ready(consumer))
             return true;
     return false;

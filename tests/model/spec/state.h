@@ -265,6 +265,7 @@ struct consumer {
      * were of deliveries that it has received since then as the single active consumer. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
+    uint64_t freed_ms; /* The time at which the server has last ended one of its deliveries. */
     /* The time by which the server has the first settlement after a timeout, which ends a stall. */
     uint64_t recovery_ms;
     /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. That
@@ -470,8 +471,8 @@ void commands_see_task_end(struct object *q, const struct observation *o);
 
 /* --- progress.c --- */
 
-/* Returns true if a consumer is certain to be able to take the message now, and has settled nothing
- * since since_ms. */
+/* Returns true if a consumer is certain to be able to take the message now, and none of its
+ * deliveries was settled or has ended since since_ms. */
 bool has_ready_consumer(const struct copy *c, uint64_t since_ms);
 /* Returns true if the node has a memory limit, or if any access key has a quota. */
 bool has_quotas(void);
