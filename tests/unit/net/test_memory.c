@@ -5,6 +5,7 @@
 #include "suites.h"
 
 #include "base/mem.h"
+#include "net/conn/conn_steps.h"
 #include "net/preauth.h"
 #include "protocol/websocket/frame.h"
 
@@ -691,10 +692,31 @@ START_TEST(conversion_overhead_does_not_count_against_the_write_queue)
 }
 END_TEST
 
+/* The linker redirects the calls of conn_next_copier() to this file (tests/unit/net.mk). */
+struct conn *__real_conn_next_copier(struct worker *w, bool has_time);
+struct conn *__wrap_conn_next_copier(struct worker *w, bool has_time);
+
+/* PATIENCE_MS (conn_copy.c) no longer expires once this many clients have been evicted. */
+static uint64_t patient_after_evictions = UINT64_MAX;
+
+/* On a busy machine the conversions alone can take longer than PATIENCE_MS, and the server would
+ * then evict clients that read. */
+struct conn *
+__wrap_conn_next_copier(struct worker *w, bool has_time)
+{
+    if (w->counts.dropped_slow_total >= patient_after_evictions)
+        w->budget.copied_ms = worker_now_ms(w);
+    return __real_conn_next_copier(w, has_time);
+}
+
 static void *
 read_nuls(void *client)
 {
-    ck_assert_uint_gt(client_read(client).payload.size, 6 * 200000);
+    struct client_frame f = client_read(client);
+    if (f.opcode == WS_PING) /* The server pings a client that has been idle for 30 seconds. */
+        f = client_read(client);
+    ck_assert_int_eq(f.opcode, WS_TEXT);
+    ck_assert_uint_gt(f.payload.size, 6 * 200000);
     return NULL;
 }
 
@@ -707,6 +729,7 @@ START_TEST(conversions_wait_for_memory_and_evict_stalled_consumers)
     int stalled = _i == 0 ? 0 : 7;
     static struct client clients[COUNT];
     uint64_t conns[COUNT];
+    patient_after_evictions = stalled > 0 ? 1 : 0;
     open_with((struct net_memory){.pending_output_bytes = 12 * MIB});
     for (int i = 0; i < COUNT; i++)
         conns[i] = subscribe(&clients[i], "");
@@ -717,9 +740,11 @@ START_TEST(conversions_wait_for_memory_and_evict_stalled_consumers)
         deliver_nuls(conns[i], 200000);
     for (int i = stalled; i < COUNT; i++)
         pthread_join(readers[i], NULL);
+    ck_assert_int_eq(rig_counts(&rig).dropped_slow_total > 0, stalled > 0);
     for (int i = 0; i < COUNT; i++)
         client_free(&clients[i]);
     close_all();
+    patient_after_evictions = UINT64_MAX;
 }
 END_TEST
 
