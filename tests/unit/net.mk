@@ -21,5 +21,5 @@ tests_unit_test_net_SOURCES = \
 	tests/unit/net/test_tickets.c \
 	tests/unit/net/test_proxy.c \
 	tests/unit/net/test_waiting.c
-tests_unit_test_net_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=conn_next_copier
+tests_unit_test_net_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=conn_next_copier,--wrap=conn_evict
 tests_unit_test_net_LDADD = $(NET_LIBS) $(UNIT_LIBS)

@@ -380,7 +380,21 @@ static struct {
     struct budget_tenant large_tenant;
     struct conn small;
     struct conn large;
+    unsigned evictions;
 } copies;
+
+/* The linker redirects the calls of conn_evict() to this file (tests/unit/net.mk). */
+void __real_conn_evict(struct worker *w, uint64_t max_bytes);
+void __wrap_conn_evict(struct worker *w, uint64_t max_bytes);
+
+void
+__wrap_conn_evict(struct worker *w, uint64_t max_bytes)
+{
+    if (w == &copies.worker)
+        copies.evictions++;
+    else
+        __real_conn_evict(w, max_bytes);
+}
 
 static void
 set_output(uint64_t large_tenant_mib, uint64_t total_mib)
@@ -445,6 +459,18 @@ START_TEST(a_waiting_small_tenant_overtakes_when_it_has_read_its_output)
     ck_assert_ptr_eq(conn_next_copier(w, true), &copies.small);
     ck_assert(conn_may_copy(&copies.small));
     ck_assert_ptr_null(conn_next_copier(w, true));
+}
+END_TEST
+
+START_TEST(waiting_conversions_evict_only_after_five_seconds)
+{
+    struct worker *w = &copies.worker;
+    w->tick.now_ms += 4999;
+    ck_assert_ptr_null(conn_next_copier(w, true));
+    ck_assert_uint_eq(copies.evictions, 0);
+    w->tick.now_ms++;
+    ck_assert_ptr_null(conn_next_copier(w, true));
+    ck_assert_uint_eq(copies.evictions, 1);
 }
 END_TEST
 
@@ -523,6 +549,7 @@ suite_limits(void)
     tcase_add_test(t, a_small_tenant_converts_a_message_while_a_large_one_waits);
     tcase_add_test(t, a_small_tenant_waits_if_its_copy_could_cause_an_eviction);
     tcase_add_test(t, a_waiting_small_tenant_overtakes_when_it_has_read_its_output);
+    tcase_add_test(t, waiting_conversions_evict_only_after_five_seconds);
     tcase_add_test(t, only_progress_of_the_large_tenant_postpones_its_eviction);
     suite_add_tcase(s, t);
     t = tcase_create("ids");
