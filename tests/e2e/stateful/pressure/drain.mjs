@@ -14,7 +14,8 @@ const list = (nodes, noun) =>
 /** Ends the connections and leases of the greedy tenants. */
 async function release(nodes, tenants) {
   for (const tenant of tenants) tenant.disconnect();
-  for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0))) {
+  // The newest leases come first, because a purge may have ended the older ones.
+  for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0).reverse())) {
     let last;
     await nodes.poll(
       () => `the end of a lease. The last error was ${last.message}`,
