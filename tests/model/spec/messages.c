@@ -606,8 +606,9 @@ check_expiry(struct copy *c, uint64_t end_ms)
             q->name);
     if (c->state == IN_FLIGHT && model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
         end_delivery(c);
+    /* A release gives the attempt back, but does not restart the wait. */
     if (c->state == WAITING && q->settings[MESSAGE_TTL] == 0 && model.now_ms == c->since_ms &&
-        c->attempts_max == 0 && c->due_ms == model.now_ms &&
+        c->attempts_max == 0 && c->due_ms == model.now_ms && c->delivered_ms < c->due_ms &&
         model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
         check_trim(c, c->since_ms);
     REQUIRE(c->state != WAITING || c->cause != MOVED || !c->is_operator_work ||
