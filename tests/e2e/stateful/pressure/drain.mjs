@@ -5,6 +5,7 @@ import { EXIT_NOT_FOUND, Failure, HANG_MS } from "../nodes.mjs";
 import { attempt, receive } from "./tenant.mjs";
 
 const CREDIT = 20;
+const RELEASE_MS_MAX = 10 * HANG_MS;
 // Each concurrent admin request needs a TLS connection. Opening hundreds at once blocks this process until they time out.
 const REQUESTS_MAX = 8;
 
@@ -14,8 +15,10 @@ const list = (nodes, noun) =>
 /** Ends the connections and leases of the greedy tenants. */
 async function release(nodes, tenants) {
   for (const tenant of tenants) tenant.disconnect();
+  const deadline = Date.now() + RELEASE_MS_MAX;
   // The newest leases come first, because a purge may have ended the older ones.
   for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0).reverse())) {
+    if (Date.now() > deadline) throw new Failure(`The leases have not ended within ${RELEASE_MS_MAX} ms.`);
     let last;
     await nodes.poll(
       () => `the end of a lease. The last error was ${last.message}`,
