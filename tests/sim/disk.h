@@ -62,7 +62,7 @@ struct sim_disk {
     uint64_t slow_sync_ends_us;
     uint64_t full_until_us;
     uint64_t backlog_failed_us; /* When an fsync of the backlog last failed, or 0. */
-    uint64_t reserve_left; /* The number of records that a full disk still accepts. */
+    uint64_t reserve_left;      /* The number of records that a full disk still accepts. */
     uint64_t sync_began_us;
     uint64_t claimed; /* The last index that sim_disk_claim() has verified. */
     /* The end of the record stream at the last snapshot install, which discarded all
