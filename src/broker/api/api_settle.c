@@ -12,8 +12,9 @@
  * 2. The message has been dead-lettered, redriven, moved or replayed since the handle
  *    was issued, or a page-in has changed its id. Each of these invalidates all earlier handles.
  *
- * FAILURE_GONE means that the message no longer exists, so a protocol may report it as
- * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE.
+ * For a DELETE, FAILURE_GONE means that the message no longer exists, so a protocol may report it
+ * as a success. Every other rejected handle gets FAILURE_NO_LEASE. An EXTEND fails in both cases,
+ * so it reads no segments of other queues to tell them apart.
  *
  * A message that is paged out still exists. Before a request has any effect, it therefore
  * searches the segments for the messages that are not resident (locate()). */
@@ -184,20 +185,20 @@ static enum status
 locate(struct broker *b, struct located *located)
 {
     const struct queue *q = located->queue;
+    bool is_delete = located->request->operation == API_DELETE;
     if (b->state->backlog_segments == 0)
         return ST_OK;
     struct scan_ids ids = {.class = SCAN_FOR_HANDLES,
                            .queue = q,
                            .requester = q,
-                           .need = located->request->operation == API_DELETE ? MEMORY_DELETE
-                                                                             : MEMORY_STORE};
+                           .need = is_delete ? MEMORY_DELETE : MEMORY_STORE};
     for (unsigned i = 0; i < located->request->entries; i++) {
         const struct uuid *id = &located->request->handles[i].id;
         if (queue_message(q, id) != NULL)
             continue;
         ids.ids[ids.count++] = *id;
         const struct uuid low = scan_copy_bound(id, false);
-        if (queue_may_have_moved(b->state, q, &low))
+        if (is_delete && queue_may_have_moved(b->state, q, &low))
             ids.queue = NULL;
     }
     return ids.count == 0 ? ST_OK : scan_ids(b, &ids, locate_cb, located);

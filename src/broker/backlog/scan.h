@@ -27,9 +27,9 @@ struct broker;
  * another. */
 enum scan_class {
     SCAN_FOR_REQUEST,
-    /* A search for the messages of receipt handles. It skips segments whose messages
-     * were all published in the current leader epoch and have never been leased. It also finds
-     * a message whose id a page-in has changed (scan_ids_match()). */
+    /* A search for the messages of receipt handles. It skips segments whose messages have never
+     * been leased, unless they belong to the requester and predate the current leader epoch. It
+     * also finds a message whose id a page-in has changed (scan_ids_match()). */
     SCAN_FOR_HANDLES,
     SCAN_FOR_TASK, /* Background work, to which SCAN_MAX_BYTES does not apply. */
     SCAN_CLASSES

@@ -144,15 +144,17 @@ selects_stream(const struct scan_selection *s, uint64_t queue, const struct back
            (stream->kind == BACKLOG_DEAD ? s->has_dead : s->has_live);
 }
 
-/* Returns true if a client may have a receipt handle for a message in g. A machine crash
- * can undo a lease that a client has received. The count of leased messages is therefore
- * reliable only if all messages in g were published in the current leader epoch. */
+/* Returns true if a receipt handle of the requester may refer to a message in g. A machine crash
+ * can undo a lease that a client has received. In the requester, the count of leased messages is
+ * therefore reliable only if all messages in g were published in the current leader epoch. In
+ * another queue, a handle matches only a message that has a lease number. */
 static bool
-may_have_handle(const struct state *state, const struct backlog_segment *g)
+may_have_handle(const struct state *state, uint64_t requester, const struct backlog_segment *g)
 {
     /* The time in an id exceeds the timestamp of its log entry by less than this. */
     const uint64_t ahead_ms = 2 * LIMIT_ID_AHEAD_MS;
-    return g->left.with_handle > 0 || uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms;
+    return g->left.with_handle > 0 ||
+           (g->queue == requester && uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms);
 }
 
 /* Returns one zone (a byte range with bounds on its ids) that covers all messages that
@@ -185,7 +187,7 @@ selects_segment(const struct state *state,
 {
     const struct zone zone = zone_of(s, g);
     return selects_stream(s, g->queue, &g->stream) &&
-           (s->class != SCAN_FOR_HANDLES || may_have_handle(state, g)) &&
+           (s->class != SCAN_FOR_HANDLES || may_have_handle(state, s->requester, g)) &&
            selects_ids(s, &zone.min_id, &zone.max_id);
 }
 
@@ -235,7 +237,7 @@ serves(const struct scan_window *w, const struct scan_selection *s)
     if (own->queue != s->queue || own->source != s->source || own->has_live != s->has_live ||
         own->has_dead != s->has_dead || own->is_backward != s->is_backward ||
         own->is_by_position != s->is_by_position || own->id_count != s->id_count ||
-        own->segment != s->segment || own->number != s->number)
+        own->segment != s->segment || own->number != s->number || own->requester != s->requester)
         return false;
     if (s->id_count > 0)
         return memcmp(own->ids, s->ids, s->id_count * sizeof s->ids[0]) == 0;

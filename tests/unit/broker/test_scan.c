@@ -554,6 +554,51 @@ START_TEST(a_handle_causes_a_read_only_if_a_lease_may_have_existed)
 }
 END_TEST
 
+/* The other queue's segment spans the handle's id. Only a delete needs to know whether the message
+ * has moved, and it cannot match a message that was never leased. */
+START_TEST(a_stale_handle_does_not_read_other_queues_needlessly)
+{
+    create_queue(&w, "other");
+    if (_i == 0)
+        publish_many(3, 10);
+    else
+        (void)expire_three_leases();
+    segments_page_out(&w, world_queue(&w), 10, NULL);
+    world_fail_over(&w);
+    w.state->max_untracked_id = ids[2]; /* Loading a snapshot has this effect. */
+    w.read_bytes = 0;
+    struct api_request *request =
+        api_request_new(_i == 0 ? API_DELETE : API_EXTEND, 3, slice_from_text("other"), 1);
+    request->handles[0] = (struct api_receipt_handle){ids[1], 1};
+    request->handle_secs[0] = 0;
+    ck_assert_uint_eq(call(request)->results[0].code, FAILURE_GONE);
+    ck_assert_uint_eq(w.read_bytes, 0);
+    rpc_free(&request->rpc);
+}
+END_TEST
+
+/* The first search skips the segment in which the second one must find a message. */
+START_TEST(a_search_for_handles_serves_only_its_own_queue)
+{
+    static const char *const names[] = {"other", "demo"};
+    create_queue(&w, "other");
+    publish_many(1, 10);
+    (void)receive(&w);
+    world_tick(&w, 60000);
+    publish_many(1, 10);
+    segments_page_out(&w, world_queue(&w), 1, NULL);
+    world_fail_over(&w);
+    w.state->max_untracked_id = ids[1];
+    for (unsigned k = 0; k < 2; k++) {
+        struct api_request *request = api_request_new(API_DELETE, 3, slice_from_text(names[k]), 2);
+        for (unsigned i = 0; i < 2; i++)
+            request->handles[i] = (struct api_receipt_handle){ids[i], 1};
+        ck_assert_uint_eq(call(request)->results[1].code, k == 0 ? FAILURE_GONE : FAILURE_NO_LEASE);
+        rpc_free(&request->rpc);
+    }
+}
+END_TEST
+
 START_TEST(forged_handles_are_bounded_and_do_not_delay_an_admin)
 {
     const uint32_t count = PARKED_PER_QUEUE + 10;
@@ -900,6 +945,8 @@ suite_scan(void)
     tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
     tcase_add_loop_test(tc, a_late_delete_of_a_paged_out_dead_letter_fails, 0, 2);
     tcase_add_test(tc, a_handle_causes_a_read_only_if_a_lease_may_have_existed);
+    tcase_add_loop_test(tc, a_stale_handle_does_not_read_other_queues_needlessly, 0, 2);
+    tcase_add_test(tc, a_search_for_handles_serves_only_its_own_queue);
     tcase_add_test(tc, forged_handles_are_bounded_and_do_not_delay_an_admin);
     tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
     tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);

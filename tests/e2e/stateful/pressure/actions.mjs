@@ -260,19 +260,17 @@ export const ACTIONS = {
     );
   },
 
-  async "consumer old-handles"({ tenant, nodes, queue, count, fill, repeat }) {
+  async "consumer old-handles"({ tenant, queue, count, fill, repeat }) {
     await fill();
     const received = await repeat(
       count,
       async () => (await tenant.sqs("ReceiveMessage", queue, { VisibilityTimeout: 0 })).Messages?.[0]?.ReceiptHandle,
     );
     const handles = received.filter(Boolean);
-    // After a restart, the handle of a purged message makes the leader search the backlogs of all queues for seconds.
-    const hasLeases = async () => (await nodes.command(["queue", "show", queue], EXIT_NOT_FOUND))?.leased > 0;
     return repeat(handles.length, (i) => {
       const change = (VisibilityTimeout) =>
         tenant.sqs("ChangeMessageVisibility", queue, { ReceiptHandle: handles[i], VisibilityTimeout });
-      tenant.leases.push(async () => !(await hasLeases()) || change(0));
+      tenant.leases.push(() => change(0));
       return change(3600);
     });
   },

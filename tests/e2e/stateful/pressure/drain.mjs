@@ -16,8 +16,7 @@ const list = (nodes, noun) =>
 async function release(nodes, tenants) {
   for (const tenant of tenants) tenant.disconnect();
   const deadline = Date.now() + RELEASE_MS_MAX;
-  // The newest leases come first, because a purge may have ended the older ones.
-  for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0).reverse())) {
+  for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0))) {
     if (Date.now() > deadline) throw new Failure(`The leases have not ended within ${RELEASE_MS_MAX} ms.`);
     let last;
     await nodes.poll(
