@@ -561,15 +561,15 @@ START_TEST(a_stale_handle_does_not_read_other_queues_needlessly)
     create_queue(&w, "other");
     if (_i == 0)
         publish_many(3, 10);
-    else
-        (void)expire_three_leases();
+    struct api_receipt_handle handle =
+        _i == 0 ? (struct api_receipt_handle){ids[1], 1} : expire_three_leases();
     segments_page_out(&w, world_queue(&w), 10, NULL);
     world_fail_over(&w);
     w.state->max_untracked_id = ids[2]; /* Loading a snapshot has this effect. */
     w.read_bytes = 0;
     struct api_request *request =
         api_request_new(_i == 0 ? API_DELETE : API_EXTEND, 3, slice_from_text("other"), 1);
-    request->handles[0] = (struct api_receipt_handle){ids[1], 1};
+    request->handles[0] = handle;
     request->handle_secs[0] = 0;
     ck_assert_uint_eq(call(request)->results[0].code, FAILURE_GONE);
     ck_assert_uint_eq(w.read_bytes, 0);
