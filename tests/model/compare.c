@@ -168,7 +168,7 @@ static void
 watch_entry(const struct object *q, const struct object *source, const struct observation *o)
 {
     uint64_t at_ms = MAX_OF(o->ready_ms, o->at_ms);
-    unsigned priority = script_message(o->serial)->priority;
+    unsigned priority = observer_level_of(o->copy);
     struct entry *own = NULL;
     for (struct entry *e = entries; e < entries + entry_count; e++) {
         if (e->queue != q || at_ms + RACE_MS < e->first_ms || at_ms > e->last_ms + RACE_MS)
@@ -254,8 +254,8 @@ is_unsorted(const struct object *q)
     EACH_COPY (c, q) {
         if (c->state != WAITING)
             continue;
-        if (last != NULL &&
-            (last->ready_ms > c->ready_ms || last->content.m->priority != c->content.m->priority))
+        if (last != NULL && (last->ready_ms > c->ready_ms ||
+                             observer_level_of(last->number) != observer_level_of(c->number)))
             return true;
         last = c;
     }

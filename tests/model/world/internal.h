@@ -156,6 +156,7 @@ struct listed {
     struct message_clocks clocks;
     uint64_t account;
     uint32_t body_bytes;
+    uint8_t level; /* See observer_level_of(). */
     bool is_volatile;
     bool is_merged; /* See observer_list_merged(). */
 };

@@ -69,6 +69,7 @@ listed_of(const struct message *m)
         .clocks = message_clocks(m),
         .account = m->fields.account,
         .body_bytes = m->fields.body_size,
+        .level = m->fields.priority,
         .is_volatile = m->fields.durability == 0,
     };
 }

@@ -17,6 +17,10 @@ typedef void observer_list_cb(void *ctx,
 /* Calls `cb` for each of the leader's messages, in the order of queue names and serial numbers. */
 void observer_list(observer_list_cb *cb, void *ctx);
 
+/* Returns the priority level with which a copy (see observation.copy) has arrived in its queue. It
+ * depends on max-priority at the time and place of the publish. */
+unsigned observer_level_of(unsigned copy);
+
 /* Returns true if the queue exists, and its key-mode is not `none`. */
 bool observer_uses_keys(const char *queue);
 

@@ -3,6 +3,7 @@
 #include "base/topic_name.h"
 #include "queue/message/ledger.h"
 #include "tests/model/world/internal.h"
+#include "tests/model/world/observer.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +16,8 @@ struct queue_view {
     uint64_t departures[REMOVALS];
 };
 
-static struct bytes views; /* Indexed by the number of the queue. */
-static unsigned copy_count;
+static struct bytes views;  /* Indexed by the number of the queue. */
+static struct bytes levels; /* A uint8_t for each copy, from copy 1. */
 
 static struct queue_view *
 view_of(uint64_t queue)
@@ -25,6 +26,14 @@ view_of(uint64_t queue)
     while (LENGTH(struct queue_view, &views) <= queue)
         APPEND(&views, &empty);
     return &ITEMS(struct queue_view, &views)[queue];
+}
+
+/* Records the level of a new copy, and returns its number. */
+static unsigned
+add_copy(const struct listed *m)
+{
+    APPEND(&levels, &m->level);
+    return (unsigned)LENGTH(uint8_t, &levels);
 }
 
 static unsigned
@@ -132,7 +141,7 @@ view_apply(struct change *c)
     struct listed taken = {0};
     if (c->before.id != 0 && !take(&v->messages, &c->before, true, &taken))
         fail_run("Observed", "message %u of %s has changed unobserved", o->serial, o->queue);
-    o->copy = c->after.copy = o->type == SAW_ARRIVAL ? ++copy_count : taken.copy;
+    o->copy = c->after.copy = o->type == SAW_ARRIVAL ? add_copy(&c->after) : taken.copy;
     if (c->after.id != 0)
         APPEND(&v->messages, &c->after);
     if (o->type == SAW_DEPARTURE)
@@ -143,6 +152,14 @@ view_apply(struct change *c)
     /* The model does not know the temporary queues, which must stay empty. */
     if (o->queue[0] != '_' || o->type != SAW_DELETION)
         observe(o);
+}
+
+unsigned
+observer_level_of(unsigned copy)
+{
+    if (copy == 0 || copy > LENGTH(uint8_t, &levels))
+        fail_run("Observed", "copy %u has never arrived", copy);
+    return ITEMS(uint8_t, &levels)[copy - 1];
 }
 
 static void
@@ -198,7 +215,7 @@ migrate_queue(const struct queue *q, struct bytes *old)
         if (m->copy != 0)
             continue;
         bool is_known = take(old, m, false, &before);
-        m->copy = is_known ? before.copy : ++copy_count;
+        m->copy = is_known ? before.copy : add_copy(m);
         before.is_merged = m->is_merged;
         if (!is_known || !m->is_merged)
             report(q, is_known ? &before : NULL, m);
