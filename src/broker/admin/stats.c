@@ -310,6 +310,9 @@ broker_queue_live(const struct broker *b, const struct queue *q, struct queue_li
     const struct leader_queue *lq = b->is_leading ? leader_queue_read(q) : &empty;
     leader_queue_live(b, lq, ret_live->columns);
     ret_live->retrying = delays_count_retrying(b, lq);
+    /* The clock does not advance on a follower, where all newer segments would seem delayed. */
+    if (!b->is_leading)
+        ret_live->columns[STATS_DELAYED] = ret_live->retrying = 0;
     ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->tasks;

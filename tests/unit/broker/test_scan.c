@@ -807,6 +807,10 @@ START_TEST(counters_and_ages_include_paged_out_messages)
     ck_assert(live.columns[STATS_DELAYED] == 3 && live.columns[STATS_DEAD] == 1);
     ck_assert_uint_eq(backlog_first_ready_ms(q), first_ms);
     ck_assert_uint_le(backlog_first_received_ms(q) - first_ms, LIMIT_ID_AHEAD_MS);
+    world_stop(&w);
+    broker_queue_live(w.b, q, &live);
+    ck_assert_msg(live.columns[STATS_DELAYED] == 0, "a follower has no clock to count delays");
+    world_lead(&w);
 }
 END_TEST
 
