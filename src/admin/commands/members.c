@@ -184,6 +184,9 @@ print_change(struct command *command,
     else
         bytes_printf(&command->text, "node %llu: %s", (unsigned long long)change->id,
                      rlog_change_name(state));
+    if (state == RLOG_CHANGE_DONE && change->target != RLOG_TARGET_REMOVED &&
+        !is_up(command->node, change->id))
+        bytes_put_text(&command->text, ", but it is not connected: see its log");
     if (state == RLOG_CHANGE_NEEDED)
         print_lack(&command->text, lack);
     command_done(command);

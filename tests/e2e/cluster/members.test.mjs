@@ -236,6 +236,17 @@ async function grownCluster(t) {
   return { c, first, children, address, config: join(first.dir, "holdfast.conf"), data: join(first.dir, "data") };
 }
 
+test("adding a voter again reports that it is not connected", async (t) => {
+  const c = await Cluster.up({ nodes: 3 });
+  t.after(() => c.down());
+  c.run("kill", "3");
+  await c.waitLeader(3);
+  const { socket } = c.info.nodes[0];
+  const add = (id) => spawnSync(ctl, ["--socket", socket, "cluster", "add", id], { encoding: "utf8" }).stdout;
+  await until(() => /^node 3 is a voter, but it is not connected/.test(add("3")));
+  for (const id of ["1", "2"]) await until(() => add(id) === `node ${id} is a voter\n`);
+});
+
 test("data init and restore refuse to recreate a first node that a later member contacts", async (t) => {
   const { c, config, data } = await grownCluster(t);
   const backup = join(cluster.dir, "foreign.backup");
