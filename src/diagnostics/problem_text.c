@@ -211,10 +211,9 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
     case NODE_WAIT_QUORUM:
         bytes_put_text(out, "The cluster exists, but the voters that still have data are "
                             "not a quorum, so confirmed messages may be lost.");
-        return "Run 'holdfastctl cluster recover' on the node with the most recent "
-               "log, "
-               "and then 'holdfastctl cluster add' for each other node. See "
-               "holdfast-cluster(7).";
+        return "Stop the nodes that have data, and use 'holdfastctl cluster recover' as described "
+               "under RECOVERING FROM QUORUM LOSS in holdfast-cluster(7). Then run 'holdfastctl "
+               "cluster add' for each waiting node.";
     default:
         bytes_put_text(out, "No member has data, so the node is about to create a new "
                             "cluster.");
