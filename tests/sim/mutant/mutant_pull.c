@@ -131,11 +131,13 @@ WRAPPED(expiry_next_ready);
 struct message *
 __wrap_expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
 {
+    /* The search below is charged to the turn, so only the mutant may run it. */
+    if (!mutant_breaks(BROKEN_EXHAUST))
+        return __real_expiry_next_ready(b, lq, last);
     struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
     bool is_exhausted =
         m != NULL && message_is_exhausted(m) && !message_is_expired(m, b->clock.time_ms);
-    return is_exhausted && mutant_breaks(BROKEN_EXHAUST) ? m
-                                                         : __real_expiry_next_ready(b, lq, last);
+    return is_exhausted ? m : __real_expiry_next_ready(b, lq, last);
 }
 
 WRAPPED(content_dedup_set_id);
