@@ -233,6 +233,21 @@ meets_other_key(const struct copy *c)
     return false;
 }
 
+/* Returns true if a redrive or move has yet to reach another message with the job id of c. It skips
+ * that message only while c is "a pending job" (holdfastctl(8)), so the size of a step decides. */
+static bool
+blocks_other_job(const struct copy *c)
+{
+    if (pending_job(c->queue, c->content.job) != c)
+        return false;
+    EACH_OBJECT (q)
+        EACH_COPY (other, q)
+            if (other != c && other->content.job == c->content.job &&
+                (other->marks & (TO_REDRIVE | TO_MOVE)) != 0)
+                return true;
+    return false;
+}
+
 /* Returns true if the dying message may be older than a dead letter of its queue. */
 static bool
 dies_out_of_order(const struct copy *c)
@@ -317,6 +332,7 @@ watch_change(const struct copy *c, const struct observation *o)
     if ((o->type == SAW_ASSIGNMENT || o->type == SAW_DEPARTURE) && meets_other_key(c))
         events.chose_key |= q->bit;
     permit_if(o->type == SAW_ASSIGNMENT && precedes_earlier_lag(c));
+    permit_if(o->type == SAW_DEPARTURE && o->removal == LEFT_ACKED && blocks_other_job(c));
     if (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED))
         events.removed |= q->bit;
     if (o->type == SAW_DEATH ? o->death == DIED_EXPIRED
