@@ -145,12 +145,13 @@ has_reading_consumer(const struct broker *b, const struct leader_queue *lq)
 
 /* Returns true if a consumer or receive request waits for a message that the queue has. The message
  * may be paged out, or a removal may just have unblocked it. A selective consumer counts until it
- * has examined all messages. */
+ * has examined all messages, including those whose delays have just ended. */
 static bool
 has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
 {
     bool may_page_in = page_in_is_expected(b, lq) || page_in_may_look_further(b, lq);
-    if (lq->ready_selective > 0 && (may_page_in || !selective_is_starved(lq)))
+    if (lq->ready_selective > 0 &&
+        (may_page_in || !selective_is_starved(lq) || delays_are_behind(b, lq)))
         return true;
     return (leader_queue_accepts_any(lq) || !list_is_empty(&lq->pager.polls)) &&
            (may_page_in || waiting_ready(lq->queue, b->clock.time_ms) != NULL);
