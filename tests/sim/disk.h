@@ -62,6 +62,7 @@ struct sim_disk {
     uint64_t slow_sync_ends_us;
     uint64_t full_until_us;
     uint64_t backlog_failed_us; /* When an fsync of the backlog last failed, or 0. */
+    uint64_t full_resumed_us;   /* When the last pause after a full disk ends, or 0. */
     uint64_t reserve_left;      /* The number of records that a full disk still accepts. */
     uint64_t sync_began_us;
     uint64_t claimed; /* The last index that sim_disk_claim() has verified. */
@@ -88,6 +89,8 @@ void sim_disk_discard(struct sim_disk *d, uint64_t first);
 /* Returns the time until which FAULT_FREEZE or FAULT_THROTTLE blocks a thread that starts
  * `operations` consecutive operations now. The time is not in the future without these faults. */
 uint64_t sim_disk_blocked_until_us(const struct sim_disk *d, uint32_t operations);
+/* Records that the node is suspended from now until until_us, and cannot notice free space. */
+void sim_disk_note_pause(struct sim_disk *d, uint64_t until_us);
 
 /* disk_snapshot.c: operations of struct rlog_disk_ops. */
 void sim_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta);

@@ -7,6 +7,9 @@
 /* A node that was paused can consider its disk full for this long after space is
  * available again. */
 #define FULL_BELIEVED_US 6000000
+/* After a longer pause, the node needs this long to send the rejections that it has held, to poll
+ * its store (replica/storage.c) and to update the broker's free space (replica/space.c). */
+#define FULL_RESUMED_US  1000000
 /* The number of records that a disk still accepts after it has become full. */
 #define RESERVE          120
 
@@ -55,9 +58,19 @@ sim_disk_fill(struct sim_disk *d, uint64_t until_us)
     d->reserve_left = RESERVE;
 }
 
+void
+sim_disk_note_pause(struct sim_disk *d, uint64_t until_us)
+{
+    if (sim_disk_was_full(d))
+        d->full_resumed_us = until_us;
+}
+
 bool
 sim_disk_was_full(const struct sim_disk *d)
 {
+    if (d->full_resumed_us != 0 && d->sim->now_us >= d->full_resumed_us &&
+        d->sim->now_us < d->full_resumed_us + FULL_RESUMED_US)
+        return true;
     uint64_t last_us = max_u64(d->full_until_us, d->backlog_failed_us);
     return last_us != 0 && d->sim->now_us < last_us + FULL_BELIEVED_US;
 }

@@ -11,6 +11,7 @@
 #include "base/minmax.h"
 #include "broker/backlog/parked.h"
 #include "raft/rlog.h"
+#include "tests/sim/disk.h"
 #include "tests/sim/segments.h"
 
 #include <string.h>
@@ -190,6 +191,7 @@ pause_node(struct sim *s, const struct injection *d)
     if (n == NULL || !n->is_alive || s->now_us < n->backlog_us || s->now_us < n->paused_until_us)
         return false;
     n->paused_until_us = s->now_us + length_us;
+    sim_disk_note_pause(n->disk, n->paused_until_us);
     return true;
 }
 
