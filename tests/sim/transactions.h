@@ -43,6 +43,7 @@ enum ledger_outcome {
 /* A transaction that a client has sent. Its index is its context. A message body starts with the
  * number of its item and the index of the transaction that sent it. */
 struct ledger_transaction {
+    uint64_t sent_us;
     bool is_move;
     bool is_invalid; /* True if the broker must reject the last send. */
     bool is_synced;  /* True if a send has durability 2. */

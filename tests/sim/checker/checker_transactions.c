@@ -31,9 +31,11 @@ ledger_replied(struct sim *s, struct ledger_client *k, const struct request *r)
     if (known->is_chained && k->has_failed && code != FAILURE_CHAIN_BROKEN)
         sim_violation(s, "transaction-chain: t%u overtakes a failed transaction", index);
     k->has_failed = code != 0;
+    /* A cut link can delay a reply for longer than sim_lacked_memory() allows. */
+    bool is_delayed_shortage = code == FAILURE_NO_MEMORY && s->memory_short_us >= known->sent_us;
     bool is_allowed = (known->is_chained && code == FAILURE_CHAIN_BROKEN) ||
                       code == FAILURE_NO_DISK_SPACE || sim_lacked_memory(s, code) ||
-                      sim_lacked_queues(s, code) ||
+                      is_delayed_shortage || sim_lacked_queues(s, code) ||
                       (known->is_move && code == FAILURE_DELIVERY_ENDED) ||
                       code == (known->is_invalid ? FAILURE_BODY_SIZE : 0);
     if (!is_allowed)

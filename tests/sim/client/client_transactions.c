@@ -86,6 +86,7 @@ commit(struct sim *s, struct sim_client *c)
     known->is_invalid = sim_chance(s, 60);
     if (known->is_invalid)
         t->sends[t->send_count - 1].publish.counted_bytes = UINT32_MAX;
+    known->sent_us = s->now_us;
     s->ledger->count++;
     struct request *r = transaction_request_new(t, c->conn->number, slice_of(&index, sizeof index));
     r->rpc.is_chained = known->is_chained = index % 3 == 0;
