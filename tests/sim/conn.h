@@ -43,6 +43,7 @@ struct sim_conn {
     uint64_t timed_request;     /* The value of `requests` after the timed request. */
     uint64_t timed_us;          /* When the timed request was sent. */
     uint64_t poll_us;           /* The time for which the timed request may wait for messages. */
+    uint64_t search_end_us;     /* When a leader's time to search for it ends, or 0. */
     /* The remaining fields are for checker_outputs.c and checker_failover.c. */
     /* The outputs (replies and deliveries) in transit that the leader may also store in
      * the Raft log, so that they survive a failover. */

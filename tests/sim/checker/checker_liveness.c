@@ -161,6 +161,7 @@ sim_liveness_sent(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
     c->timed_request = c->requests;
     c->timed_us = s->now_us;
     c->poll_us = 0;
+    c->search_end_us = 0;
     /* Cluster time runs at half speed while it is ahead of the clocks. */
     if (rpc->kind == RPC_API_REQUEST)
         c->poll_us =
@@ -189,7 +190,10 @@ check_replies(struct sim *s, const struct sim_client *client)
     if (leader != NULL && s->now_us < leader->disk->throttled_until_us &&
         (leader->disk->throttled_ms < IO_WATCH_READ_MS || replica_is_transferring(leader->replica)))
         c->timed_us = s->now_us;
-    if (leader != NULL && s->now_us < s->epochs[leader->epoch].began_us + SEARCH_US)
+    /* The limit outlasts the search, because the reply still waits for a commit. */
+    if (leader != NULL)
+        c->search_end_us = s->epochs[leader->epoch].began_us + SEARCH_US;
+    if (s->now_us < c->search_end_us)
         return;
     if (is_overdue(s, &s->nodes[c->node], c->timed_us, c->poll_us))
         sim_violation(s,
