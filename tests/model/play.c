@@ -323,8 +323,12 @@ play_line(const char *text)
     REQUIRE(l.count < LINE_WORDS - 1, "Script", "a line has too many words: %s", text);
     if (line_is(&l, "node") != (start_ms == 0))
         fail_run("Script", "it must have one line `node`, which is the first");
-    if ((line_is(&l, "publish") || line_has(&l, "--body")) && !script_add_messages(&l))
-        fail_run("Script", "invalid messages in: %s", text);
+    if ((line_is(&l, "publish") || line_has(&l, "--body")) && !script_add_messages(&l)) {
+        /* After a permitted difference, a line can repeat a message that only the first run rejected. */
+        REQUIRE(compare_is_plain() && compare_has_ended(), "Script", "invalid messages in: %s",
+                text);
+        return;
+    }
     if (line_is(&l, "node")) {
         world_start(&l);
         judge(&l, &DONE, start_ms = world_now_ms());
