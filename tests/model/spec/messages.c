@@ -7,6 +7,7 @@
 #define HAS_SENT(c, which) (((c)->settlements >> (which)) & 1)
 #define AUTO_FAILURES      20
 #define AUTO_LOSSES        3
+#define DOUBLINGS_MAX      4   /* The suspension of a stalled consumer doubles this often. */
 #define EXTRA_BYTES        256 /* A job or an AMQP 1.0 message counts with more than its body. */
 
 /* --- Counts and limits --- */
@@ -473,6 +474,17 @@ closes_channel(const struct copy *c, bool is_settled)
     return is_closing(consumer);
 }
 
+/* A stall suspends a consumer of q if q has another one, even if that one leaves afterwards. */
+static void
+allow_suspension(struct consumer *consumer, const struct object *q)
+{
+    uint64_t suspension_ms = q->settings[ACK_TIMEOUT]
+                             << MIN_OF(consumer->timeouts - 1, DOUBLINGS_MAX);
+    if (consumer_count(q) > 1 || q->has_had_passive_link || model.now_ms < q->takeover_ms)
+        consumer->recovery_ms =
+            MAX_OF(consumer->recovery_ms, model.now_ms + suspension_ms + GRACE_MS);
+}
+
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
 static void
 end_delivery(struct copy *c)
@@ -501,6 +513,7 @@ end_delivery(struct copy *c)
         c->attempts_min++;
     if (is_timeout && !is_settled && !c->is_polled && consumer->timeout_ms != model.now_ms) {
         consumer->timeouts++;
+        allow_suspension(consumer, q);
         /* With a small work budget, one timeout returns its messages in several steps. */
         if (c->is_for_active && consumer->queue == q && c->since_ms >= consumer->stalled_ms &&
             c->since_ms >= MAX_OF(consumer->started_ms, consumer->settled_ms)) {

@@ -174,6 +174,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         object_named(l->words[1])->used_ms = now_ms;
         object_named(l->words[1])->has_had_sqs_receive |= l->by == BY_SQS;
     }
+    if (l->by == BY_AMQP091 && (line_is(l, "receive") || line_is(l, "cancel")))
+        object_named(l->words[1])->has_had_passive_link = true;
     if (l->by == BY_OPERATOR || line_is(l, "restore") || line_is(l, "migrate") ||
         (l->by != BY_CLUSTER && l->count > 1 && l->words[1][0] > '9'))
         definitions_apply(l);
@@ -189,6 +191,17 @@ is_in_failed_commit(const struct observation *o)
     const struct line *l = model.line;
     return line_number(l, "ack", 0) == o->serial && line_has(l, "transaction") &&
            script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_REJECTED;
+}
+
+/* Returns true if an AMQP 1.0 receiver settles a message that is no longer in flight to it. The
+ * server ignores that outcome, so it does not end a stall. */
+static bool
+is_late_outcome(const struct object *q, const struct observation *o)
+{
+    EACH_COPY (c, q)
+        if (c->id == o->id && c->state == IN_FLIGHT && c->holder == o->client)
+            return false;
+    return model.consumers[o->client].by == BY_AMQP10;
 }
 
 /* Only the first delivery to a receive must be prompt, because a repeated attempt may find its
@@ -242,9 +255,11 @@ model_observe(const struct observation *o)
     if (o->type == SAW_SETTLEMENT && !is_undone) {
         consumer->unsettled -= consumer->unsettled > 0;
         if (consumer->by != BY_AMQP10 || !is_in_failed_commit(o)) {
-            if (consumer->timeouts > 0)
+            if (consumer->timeouts > 0 && !is_late_outcome(q, o)) {
                 consumer->recovery_ms = o->at_ms + model.latency_ms + 1;
-            consumer->timeouts = consumer->stalls = 0;
+                consumer->timeouts = 0;
+            }
+            consumer->stalls = 0;
         }
         consumer->is_ready &=
             !line_has(model.line, "elsewhere"); /* It now refuses some messages. */

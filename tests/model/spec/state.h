@@ -205,6 +205,8 @@ struct object {
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
     bool is_quorum, is_auto_delete, has_been_used;
     bool has_had_ack;
+    /* It has had a basic.get or a basic.cancel, whose link can suspend a stalled consumer. */
+    bool has_had_passive_link;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool has_lost_owner;   /* That connection has ended. */
     bool may_end;          /* A request deletes it. */
@@ -261,12 +263,14 @@ struct consumer {
     bool is_ready, is_presettled;
     bool has_lost_queue; /* Another queue may have taken the name since. */
     unsigned unsettled;  /* Its deliveries, including those whose message it has lost since. */
-    /* How often it has reached the ack timeout since it last settled, and how many of those timeouts
-     * were of deliveries that it has received since then as the single active consumer. */
+    /* How often it has reached the ack timeout since a settlement last ended its stall, which a late
+     * AMQP 1.0 outcome does not. `stalls` counts only the timeouts of deliveries that it has received
+     * as the single active consumer since its last settlement, late or not. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
     uint64_t freed_ms; /* The time at which the server has last ended one of its deliveries. */
-    /* The time by which the server has the first settlement after a timeout, which ends a stall. */
+    /* While `timeouts` is not 0, the time by which any suspension has ended. Afterwards, the time by
+     * which the server has the settlement that ends the stall. */
     uint64_t recovery_ms;
     /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. That
      * is NULL if a settlement may have come before the timeout. */
