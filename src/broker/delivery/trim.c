@@ -116,8 +116,8 @@ trim_length_with(const struct broker *b,
     all = (struct queue_length){all.messages + added.messages, all.bytes + added.bytes};
     if (counts_delayed || (!queue_drops_head(q) && !exceeds_limit(q, all)))
         return all;
-    /* With drop-head, an addition that exceeds the limit would displace messages. */
-    enum bound bound = queue_drops_head(q) && added.messages > 0 ? AT_MOST : AT_LEAST;
+    /* With drop-head, a length that is too low would let the limit displace messages. */
+    enum bound bound = queue_drops_head(q) ? AT_MOST : AT_LEAST;
     struct queue_length ready = ready_length(b, lq, bound, &(uint64_t){0});
     work_charge(b, WORK_VISIT_STEPS * q->segments.count);
     return (struct queue_length){ready.messages + added.messages, ready.bytes + added.bytes};
