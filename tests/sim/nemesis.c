@@ -462,6 +462,25 @@ inject(struct sim *s, const struct injection *d)
     return false;
 }
 
+/* If so many disks hang for another PARKED_MAX_MS that no quorum can commit, returns when the first
+ * of them continues. Otherwise returns 0. */
+static uint64_t
+quorum_stall_end_us(const struct sim *s)
+{
+    uint32_t members = 0;
+    uint32_t stalled = 0;
+    uint64_t end_us = UINT64_MAX;
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        members += n->is_member;
+        if (n->is_member && n->disk->stall_until_us >= s->now_us + UINT64_C(1000) * PARKED_MAX_MS) {
+            stalled++;
+            end_us = min_u64(end_us, n->disk->stall_until_us);
+        }
+    }
+    return stalled > 0 && members - stalled <= members / 2 ? end_us : 0;
+}
+
 static void
 attempt(struct sim *s, struct injection d)
 {
@@ -481,6 +500,8 @@ attempt(struct sim *s, struct injection d)
     if (d.fault->length_ms >= PARKED_MAX_MS && d.who != NULL && d.who->is_serving &&
         (kind == FAULT_PAUSE || kind == FAULT_FREEZE || kind == FAULT_STALL))
         s->outage_end_us = max_u64(s->outage_end_us, s->now_us + 1000 * d.fault->length_ms);
+    if (kind == FAULT_FREEZE || kind == FAULT_STALL)
+        s->outage_end_us = max_u64(s->outage_end_us, quorum_stall_end_us(s));
     s->counts.faults[d.fault->kind]++;
     s->counts.triggered += d.fault->trigger != TRIGGER_NONE;
 }

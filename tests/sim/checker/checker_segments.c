@@ -420,7 +420,8 @@ bool
 segments_were_unavailable(const struct sim *s, unsigned code, uint64_t sent_us)
 {
     const uint64_t reply_late_us = 3000000;
-    /* The time limit of a search also passes while its leader is suspended or its disk hangs. */
+    /* The time limit of a search also passes while its leader is suspended or its disk hangs,
+     * and while the disks of other members hang so that a page-out cannot commit. */
     if (code == FAILURE_BACKLOG_SEARCH)
         return s->outage_end_us > sent_us && s->now_us >= sent_us + UINT64_C(1000) * PARKED_MAX_MS;
     return code == FAILURE_BACKLOG_READ && s->segments->unavailable_us != 0 &&
