@@ -14,6 +14,7 @@
 #include <string.h>
 
 #define RECOVERY_MS 10000
+#define RESUME_MS   1000 /* The time for a recovery to use memory that has become free. */
 #define BLOB_MAX    (BODY_MAX + 4096) /* A body with its attributes. */
 #define WORD_BYTES  160
 
@@ -259,7 +260,7 @@ lacks_memory(const struct recovery_progress *p)
 }
 
 /* Does what `backlog drop` does, with a segment that is intact. The command fails and deletes nothing
- * if it has had too little memory until its deadline. */
+ * if it has had too little memory until shortly before its deadline. */
 static void
 recover(const struct queue *q, struct result *ret_result)
 {
@@ -268,9 +269,12 @@ recover(const struct queue *q, struct result *ret_result)
         return;
     uint64_t number = q->number;
     broker_recovery_start(world->broker, number, g->id);
-    bool has_ended = world_run(world_now_ms() + RECOVERY_MS, is_recovered_cb, NULL);
+    uint64_t deadline_ms = world_now_ms() + RECOVERY_MS;
+    bool has_ended = world_run(deadline_ms - RESUME_MS, is_recovered_cb, NULL);
+    bool has_lacked_memory = !has_ended && lacks_memory(broker_recovery_progress(world->broker));
+    has_ended = world_run(deadline_ms, is_recovered_cb, NULL);
     const struct recovery_progress *p = broker_recovery_progress(world->broker);
-    if (!has_ended && !lacks_memory(p))
+    if (!has_ended && !has_lacked_memory && !lacks_memory(p))
         fail_run("Live", "the recovery of a segment does not end");
     if (has_ended && (p == NULL || p->stage != RECOVERY_DONE))
         fail_run("Owed", "the recovery of an intact segment has failed");
