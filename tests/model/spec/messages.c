@@ -726,6 +726,7 @@ pass_on(struct copy *c, const struct observation *o)
             commands_count_moved(q, is_move ? DO_MOVE : DO_RETURN, 1);
         struct copy *moved = owe(target, &c->content, MOVED);
         moved->moved_from = c;
+        moved->first_id = c->first_id;
         moved->due_ms = target == c->source || target == origin_of_copy(c) ? 0 : c->ready_ms;
     } else {
         REQUIRE(q->dead_letter_queue != NULL &&
@@ -736,6 +737,7 @@ pass_on(struct copy *c, const struct observation *o)
         bool keeps_retention = q->settings[EXHAUST_ON] == ON_DELIVERY &&
                                q->settings[KEY_MODE] != ORDERED && q->name[0] != 's';
         dead->moved_from = c;
+        dead->first_id = c->first_id;
         dead->source = q;
         dead->marks = commands_mark_dead_letter(q);
         dead->retention_from_ms =
