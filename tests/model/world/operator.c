@@ -14,7 +14,7 @@
 #include <string.h>
 
 #define RECOVERY_MS 10000
-#define RESUME_MS   1000 /* The time for a recovery to use memory that has become free. */
+#define RESUME_MS   300 /* The time for a recovery to use memory that has become free. */
 #define BLOB_MAX    (BODY_MAX + 4096) /* A body with its attributes. */
 #define WORD_BYTES  160
 
