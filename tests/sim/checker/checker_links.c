@@ -75,9 +75,11 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     bool is_kept = m->consumer_epoch == conn->epoch ||
                    (m->has_passed && !commits_may_be_undone(s) && consumer != NULL &&
                     consumer->heard_epoch == conn->epoch);
-    /* The checker sees a leader's close only while the connection is open at both ends. */
-    bool has_given_way = consumer != NULL && consumer->has_hung &&
-                         (consumer->closed_epoch == conn->epoch || !sim_conn_is_open(consumer));
+    /* The checker sees a leader's close only while the connection is open at both ends. A
+     * close is never logged, so a delivery that is recovered from the log comes without it. */
+    bool has_given_way =
+        consumer != NULL && consumer->has_hung &&
+        (consumer->closed_epoch == conn->epoch || !sim_conn_is_open(consumer) || conn->is_from_log);
     if (consumer != NULL && consumer->is_server_open && consumer->learned_us == 0 &&
         consumer->epoch == conn->epoch && !has_given_way && is_kept && !m->has_duplicate)
         sim_violation(s, "one-link: l%llu is already in flight for client %u", number,
