@@ -97,7 +97,6 @@ static const struct key KEYS[] = {
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0, true},
     TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
     NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
-    NUMBER_KEY("amqp-transaction-secs", amqp_transaction_secs, 1, 86400, false),
     {"auto-init", KEY_SWITCH, offsetof(struct config, is_auto_init), 0, 0, false},
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
     {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0, false},
@@ -676,7 +675,6 @@ config_new(const char *name)
     c->drain_secs = 5;
     c->resident_bytes = 64u << 20;
     c->amqp_idle_secs = 60;
-    c->amqp_transaction_secs = 300;
     c->auto_create = true;
     c->log_level = LOG_INFO;
     return c;

@@ -83,7 +83,6 @@ struct config {
     struct config_listen listen[LISTENER_COUNT];
     char *amqp_client_ca; /* If NULL, no client certificate is requested. */
     uint64_t amqp_idle_secs;
-    uint64_t amqp_transaction_secs;
     bool auto_create;
     bool is_auto_init;
     bool allow_plaintext;

@@ -125,7 +125,6 @@ configure_amqp(struct node *n, struct listener *l)
         .needs_login = l->id != LISTENER_AMQP_ANONYMOUS,
         .may_create = n->config->auto_create,
         .idle_ms = (uint32_t)(1000 * n->config->amqp_idle_secs),
-        .transaction_ms = (uint32_t)(1000 * n->config->amqp_transaction_secs),
         .cluster_name = n->config->cluster_name,
         .older_version = amqp091_protocol(),
         .wall_ms_cb = wall_ms_cb,

@@ -113,7 +113,7 @@ act_on_server(struct rig *r, enum action action, unsigned argument)
     else if (action == ACTION_TURN)
         (void)rig_step(r);
     else if (action == ACTION_WAIT)
-        rig_wait(r, RIG_TRANSACTION_MS / 2);
+        rig_wait(r, 10000);
     else if (argument == 0)
         (void)!broker_delete_queue(r->world.b, slice_from_text("demo"), &batch);
 }
@@ -189,7 +189,7 @@ check_end(struct client_model *c)
     }
     if (c->rig.sockets.stream.ending != ENDING_NONE)
         return;
-    require(a->transactions.count == 0 && a->links.count == 0 && list_is_empty(&a->expiring));
+    require(a->transactions.count == 0 && a->links.count == 0);
     require(a->transaction_bytes == 0 && a->accounted_bytes == 0 && a->logins == 0);
 }
 

@@ -55,8 +55,7 @@ set_due(struct amqp *a)
     if (a->is_due) {
         s->due_ms = s->tick->now_ms;
     } else if (a->phase == AMQP_PHASE_OPEN) {
-        s->due_ms = min_u64(min_u64(idle_deadline_ms(a), heartbeat_deadline_ms(a)),
-                            amqp_transactions_deadline_ms(a));
+        s->due_ms = min_u64(idle_deadline_ms(a), heartbeat_deadline_ms(a));
         if (a->credit_due_ms != 0)
             s->due_ms = min_u64(s->due_ms, a->credit_due_ms);
     }
@@ -118,7 +117,6 @@ static void
 tick(struct stream *s)
 {
     struct amqp *a = s->state;
-    amqp_transactions_expire(a);
     amqp_resume_credit(a);
     send_due(a);
     keep_alive(a);
@@ -448,7 +446,6 @@ open_state(struct stream *s)
     amqp_index_init(&a->links);
     list_init(&a->due);
     amqp_index_init(&a->transactions);
-    list_init(&a->expiring);
     amqp_session_init(&a->held);
     return a;
 }

@@ -13,8 +13,6 @@ struct amqp_options {
     bool needs_login;
     bool may_create;  /* If true, attaching to a missing queue creates it. */
     uint32_t idle_ms; /* The idle-time-out that is sent to clients. Must not be 0. */
-    /* A transaction is rolled back this long after its first send or outcome. Must not be 0. */
-    uint32_t transaction_ms;
     const char *cluster_name; /* Borrowed. AMQP 0-9-1 reports it unless it is NULL. */
     /* All network threads call these callbacks. */
     uint64_t (*wall_ms_cb)(void *context);

@@ -25,9 +25,7 @@ refuse(struct amqp *a, struct amqp_link *link, uint32_t id, struct amqp_error er
 static struct amqp_error
 commit_error(struct amqp_error cause)
 {
-    return strcmp(cause.condition, "amqp:transaction:timeout") == 0
-               ? cause
-               : AMQP_ERROR_OF("transaction:rollback", cause.text);
+    return AMQP_ERROR_OF("transaction:rollback", cause.text);
 }
 
 static void

@@ -270,7 +270,6 @@ struct amqp {
     struct amqp_link *partial;
     size_t parts_bytes; /* The total size of all incomplete messages. */
     struct tree transactions;
-    struct list expiring; /* The transactions whose timeout is running, by deadline. */
     uint32_t last_transaction;
     size_t transaction_bytes; /* The total size of the parts of all open transactions. */
     /* An internal session, invisible to the client. If the client detaches a consumer

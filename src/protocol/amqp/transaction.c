@@ -1,8 +1,9 @@
-/* Keeps a connection's transactions: their parts, their deliveries, their memory and their
- * timeouts (sections 4.4.1, 4.4.2 and 4.4.4).
+/* Keeps a connection's transactions: their parts, their deliveries and their memory (sections 4.4.1,
+ * 4.4.2 and 4.4.4).
  *
- * The timeout starts with the first send or outcome and not with the declare, because a JMS
- * session always has a declared transaction, even while it is idle. */
+ * A transaction has no timeout. A JMS session adds the outcome of a message before it calls the
+ * handler, so the transaction lasts as long as the job. The queue's ack timeout covers its deliveries,
+ * and AMQP_MAX_TRANSACTION_BYTES bounds its memory. */
 #include "protocol/amqp/transaction.h"
 
 #include "base/mem.h"
@@ -81,16 +82,10 @@ amqp_transaction_fail(struct amqp *a, struct amqp_transaction *t, struct amqp_er
     transaction_free(take_parts(a, t));
 }
 
-/* Starts the timeout unless it is running, and allocates t->parts if necessary. Returns false if
- * the transaction has failed. */
+/* Allocates t->parts if necessary. Returns false if the transaction has failed. */
 static bool
-prepare_to_add(struct amqp *a, struct amqp_transaction *t)
+prepare_to_add(struct amqp_transaction *t)
 {
-    if (!list_is_linked(&t->in_expiring)) {
-        /* All transactions have the same timeout, so the list stays sorted by deadline. */
-        t->deadline_ms = a->stream->tick->now_ms + a->context->options.transaction_ms;
-        list_push_back(&a->expiring, &t->in_expiring);
-    }
     if (t->error.condition == NULL && t->parts == NULL && (t->parts = transaction_new()) == NULL)
         t->error = amqp_error_of(FAILURE_NO_MEMORY);
     return t->error.condition == NULL;
@@ -118,7 +113,7 @@ amqp_transaction_send(struct amqp *a,
                       const struct transaction_target *target,
                       const struct publish_fields *publish)
 {
-    if (prepare_to_add(a, t)) {
+    if (prepare_to_add(t)) {
         size_t old_bytes = t->parts->size_bytes;
         account_part(a, t, old_bytes, transaction_add_send(t->parts, target, publish));
     } else {
@@ -137,7 +132,7 @@ amqp_transaction_settle(struct amqp *a,
     tree_remove(&session->unsettled, &u->in_session.node);
     tree_insert(&session->enlisted, &u->in_session.node);
     list_push_back(&t->deliveries, &u->in_transaction);
-    if (prepare_to_add(a, t)) {
+    if (prepare_to_add(t)) {
         size_t old_bytes = t->parts->size_bytes;
         uint32_t client = (uint32_t)u->link->in_connection.number;
         account_part(a, t, old_bytes, transaction_add_settlement(t->parts, client, settle));
@@ -147,13 +142,6 @@ amqp_transaction_settle(struct amqp *a,
 }
 
 /* --- Commit and rollback --- */
-
-static void
-stop_timeout(struct amqp_transaction *t)
-{
-    if (list_is_linked(&t->in_expiring))
-        list_remove(&t->in_expiring);
-}
 
 void
 amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transaction *parts)
@@ -175,7 +163,6 @@ amqp_transaction_submit(struct amqp *a, struct amqp_link *link, struct transacti
 void
 amqp_transaction_commit(struct amqp *a, struct amqp_transaction *t, struct amqp_link *link)
 {
-    stop_timeout(t);
     t->is_committing = true;
     t->coordinator = link;
     link->transfer.transaction = (uint32_t)t->in_connection.number;
@@ -226,7 +213,6 @@ amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_committ
         confirm_deliveries(a, t);
     else
         return_deliveries(a, t);
-    stop_timeout(t);
     transaction_free(take_parts(a, t));
     tree_remove(&a->transactions, &t->in_connection.node);
     a->accounted_bytes -= sizeof *t;
@@ -255,31 +241,4 @@ amqp_transactions_free(struct amqp *a)
     while ((node = tree_first(&a->transactions)) != NULL)
         amqp_transaction_end(a, CONTAINER_OF(node, struct amqp_transaction, in_connection.node),
                              false);
-}
-
-/* --- Timeouts --- */
-
-uint64_t
-amqp_transactions_deadline_ms(const struct amqp *a)
-{
-    const struct list_node *node = list_first(&a->expiring);
-    return node == NULL
-               ? UINT64_MAX
-               : CONTAINER_OF(node, const struct amqp_transaction, in_expiring)->deadline_ms;
-}
-
-void
-amqp_transactions_expire(struct amqp *a)
-{
-    while (amqp_transactions_deadline_ms(a) <= a->stream->tick->now_ms) {
-        struct amqp_transaction *t =
-            CONTAINER_OF(list_first(&a->expiring), struct amqp_transaction, in_expiring);
-        stop_timeout(t);
-        amqp_transaction_fail(
-            a, t,
-            AMQP_ERROR_OF("transaction:timeout",
-                          "The transaction was rolled back, because it was not committed "
-                          "within amqp-transaction-secs of its first send or outcome."));
-        return_deliveries(a, t);
-    }
 }

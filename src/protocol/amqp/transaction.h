@@ -47,11 +47,6 @@
 
 struct amqp_transaction {
     struct amqp_entry in_connection; /* Keyed by the transaction id. */
-    /* The node in the list amqp.expiring. It is linked from the transaction's first
-     * send or outcome until the client commits or rolls back, or the transaction times
-     * out. */
-    struct list_node in_expiring;
-    uint64_t deadline_ms;
     /* The link on which the transaction was declared, or on which it is being committed. */
     struct amqp_link *coordinator;
     /* The sends and outcomes, or NULL if the transaction is empty, has failed or is being
@@ -125,12 +120,6 @@ void amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_co
  * links of `session`, or for the whole connection if session is NULL too. */
 void
 amqp_roll_back(struct amqp *a, const struct amqp_session *session, const struct amqp_link *link);
-
-/* Returns the monotonic time at which the next transaction times out, or UINT64_MAX. */
-uint64_t amqp_transactions_deadline_ms(const struct amqp *a);
-
-/* Makes the transactions that have timed out fail, and requeues their deliveries. */
-void amqp_transactions_expire(struct amqp *a);
 
 /* Frees all transactions of a connection whose links have already been freed. */
 void amqp_transactions_free(struct amqp *a);

@@ -69,19 +69,6 @@ test("the relay checks the access key for each message", async () => {
   assert.match(await connection.ended(), /^amqp:unauthorized-access/);
 });
 
-test("a transaction times out", async (t) => {
-  const single = await Cluster.up({ nodes: 1, set: { "amqp-transaction-secs": 1 } });
-  t.after(() => single.down());
-  const connection = await Connection.open(single.info.nodes[0].amqp);
-  t.after(() => connection.end());
-  await (await connection.senderTo("slow")).send({ body: "order" });
-  const receiver = await connection.receiver("slow", { source: "slow" });
-  const transaction = await (await connection.coordinator()).declare();
-  transaction.accept(await receiver.receive());
-  assert.equal((await receiver.receive()).delivery_count, 1);
-  await assert.rejects(transaction.commit(), /^Error: amqp:transaction:timeout/);
-});
-
 test("open transactions, pending commits and relayed messages survive a failover", async () => {
   const [pending, later] = [await beginStep("pending"), await beginStep("later")];
   const relay = await pending.connection.relay();

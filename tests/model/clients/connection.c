@@ -22,7 +22,6 @@
 
 #define LOGIN_REPLY_BYTES 128
 #define REPORT_FRACTION   8
-#define TRANSACTION_MS    300000
 /* The largest idle timeout of AMQP 1.0, which cannot be disabled. */
 #define IDLE_MS           UINT32_MAX
 #define AMQP10_HEARTBEAT  "\0\0\0\10\2\0\0\0"
@@ -185,7 +184,6 @@ endpoints_init(void)
                                       .keys_cb = keys_cb};
     struct amqp_options amqp = {.needs_login = true,
                                 .idle_ms = IDLE_MS,
-                                .transaction_ms = TRANSACTION_MS,
                                 .wall_ms_cb = wall_ms_cb,
                                 .keys_cb = keys_cb,
                                 .older_version = amqp091_protocol()};

@@ -71,7 +71,7 @@ void
 rig_init(struct rig *r, bool needs_login)
 {
     const struct amqp_options options = {
-        needs_login, true, RIG_IDLE_MS, RIG_TRANSACTION_MS, NULL, wall_ms_cb, keys_cb, r, NULL};
+        needs_login, true, RIG_IDLE_MS, NULL, wall_ms_cb, keys_cb, r, NULL};
     struct queue_spec spec;
     memset(r, 0, sizeof *r);
     list_init(&r->logins);

@@ -8,7 +8,6 @@
 #include "tests/unit/protocol/sockets.h"
 
 #define RIG_IDLE_MS        60000
-#define RIG_TRANSACTION_MS 20000
 
 struct rig {
     struct sockets sockets;

@@ -265,18 +265,18 @@ START_TEST(number_and_total_size_of_transactions_are_limited)
 }
 END_TEST
 
-START_TEST(timeout_starts_with_the_first_part)
+START_TEST(transaction_lasts_as_long_as_a_job_of_an_hour)
 {
     receive_two();
-    declare(2);
-    rig_wait(&rig, RIG_TRANSACTION_MS);
-    send_frames("DISPOSITION(yes 0 _ yes " ACK(1) "); DISPOSITION(yes 1 _ yes " ACK(2) ")");
-    rig_wait(&rig, RIG_TRANSACTION_MS - 1);
+    send_frames("DISPOSITION(yes 0 1 yes " ACK(1) ")");
+    for (unsigned ms = 0; ms < 3600000; ms += RIG_IDLE_MS) {
+        rig_wait(&rig, RIG_IDLE_MS);
+        send_frames("FLOW(0 100000 0 0)");
+    }
     EXPECT("");
-    rig_wait(&rig, 1);
-    EXPECT(AGAIN("a") "; " AGAIN("b"));
-    send_frames(COMMIT(1) ";" ROLLBACK(2));
-    EXPECT(REFUSED("transaction:timeout") "; " DISCHARGED);
+    send_frames(COMMIT(1));
+    EXPECT(DISCHARGED);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
 }
 END_TEST
 
@@ -375,7 +375,7 @@ suite_transactions(void)
                         sizeof bad_commands / sizeof bad_commands[0]);
     tcase_add_test(tc, oversized_transaction_fails_but_keeps_its_deliveries_until_the_discharge);
     tcase_add_test(tc, number_and_total_size_of_transactions_are_limited);
-    tcase_add_test(tc, timeout_starts_with_the_first_part);
+    tcase_add_test(tc, transaction_lasts_as_long_as_a_job_of_an_hour);
     tcase_add_loop_test(tc, delivery_that_has_timed_out_prevents_the_commit, 0, 2);
     tcase_add_loop_test(tc, links_can_be_closed_before_the_discharge, 0, 2);
     tcase_add_test(tc, transaction_outlives_the_session_of_its_links);
