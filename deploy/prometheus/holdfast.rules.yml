@@ -335,13 +335,21 @@ groups:
           description: A client has outdated credentials, or somebody is guessing them. The log event auth.failed has the address, and the key id if that key exists.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clients-fail-to-authenticate
 
+      - alert: HoldfastConsumersCutOff
+        expr: sum(holdfast_problems{kind="consumers-cut-off"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The consumers of a queue are cut off again and again, so their jobs run twice
+          description: holdfastctl problems names the queue and the reason, and the log event client.cut_off names the client.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clients-are-cut-off
+
       - alert: HoldfastSlowClients
-        expr: sum(increase(holdfast_slow_clients_dropped_total[15m])) > 10
+        expr: sum(increase(holdfast_clients_cut_off_total{reason=~"slow_reader|memory"}[15m])) > 10
         labels: {severity: info}
         annotations:
           summary: Clients are being disconnected because they read too slowly
-          description: Their sessions are saved and can be resumed. Check those clients or raise max-write-queue-bytes.
-          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clients-read-too-slowly
+          description: The log event client.cut_off names the clients. Lower their prefetch or raise max-write-queue-bytes.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clients-are-cut-off
 
   - name: holdfast-notifications
     rules:

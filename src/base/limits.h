@@ -96,6 +96,7 @@
 #define LIMIT_MESSAGE_FRAGMENTS   65536
 /* How long a new connection waits for a leader. */
 #define LIMIT_LEADER_WAIT_MS      5000
+/* How long a client that is blocked in a write may leave its output unread. */
 #define LIMIT_STUCK_WRITE_MS      30000
 /* How long a client has to respond to a liveness probe. */
 #define LIMIT_PROBE_MS            1000

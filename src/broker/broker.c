@@ -378,10 +378,12 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
     if (c != NULL) {
         struct leader_queue *lq = c->lq;
         c->is_timed_out = signal->is_timed_out;
-        if (c->consumer != NULL)
+        if (c->consumer != NULL) {
             c->consumer->link_end = signal->is_orderly     ? LINK_END_DETACHED
                                     : signal->is_node_loss ? LINK_END_NODE_LOST
                                                            : LINK_END_CLIENT_LOST;
+            cutoffs_add(c->consumer, signal->cutoff, b->clock.time_ms);
+        }
         /* Links often end together. Their messages keep their order only if all have returned. */
         bool keeps_order = c->policy->on_close == CLOSE_RESTORES;
         client_gone(b, c, signal->frames_sent);

@@ -71,6 +71,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/ack_timeout.c src/broker/delivery/ack_timeout.h \
 	src/broker/delivery/browser.c src/broker/delivery/browser.h \
 	src/broker/delivery/consumer_policy.c src/broker/delivery/consumer_policy.h \
+	src/broker/delivery/cutoffs.c src/broker/delivery/cutoffs.h \
 	src/broker/delivery/dead_letters.c src/broker/delivery/dead_letters.h \
 	src/broker/delivery/delay.c src/broker/delivery/delay.h \
 	src/broker/delivery/dispatch.c src/broker/delivery/dispatch.h \

@@ -36,6 +36,7 @@
 #include "broker/client/connection.h"
 #include "broker/clock.h"
 #include "broker/delivery/consumer_policy.h"
+#include "broker/delivery/cutoffs.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/failures.h"
 #include "broker/delivery/selective.h"
@@ -106,6 +107,7 @@ struct leader_queue {
     uint64_t used_ms;   /* When the queue last had a client, request or message. */
     uint64_t acked_ms;  /* The time of the last ack or leader change, or 0. */
     uint64_t polled_ms; /* When the queue last had a receive request, or 0. */
+    struct cutoffs cutoffs;
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */
     struct tree saved;

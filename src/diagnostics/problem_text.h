@@ -5,6 +5,7 @@
 #ifndef HF_DIAGNOSTICS_PROBLEM_TEXT_H
 #define HF_DIAGNOSTICS_PROBLEM_TEXT_H
 
+#include "broker/delivery/cutoffs.h"
 #include "diagnostics/problems.h"
 
 #define PROBLEM_GROWING_QUEUES 3
@@ -24,6 +25,7 @@ struct problem_subject {
     /* The affected queue if the caller may read its message keys and dead-letter
      * reasons, and NULL otherwise. */
     const struct queue *readable;
+    struct cutoffs cutoffs;            /* The result of cutoffs_current() for the queue. */
     const struct oversized *oversized; /* The result of broker_oversized() for the queue. */
     /* If the problem concerns a node's disk, this array lists the queues whose files
      * grow fastest. In unused elements, `name` is NULL. */

@@ -501,6 +501,38 @@ unresponsive(struct problem_text *s, const struct problem_subject *of)
            "run 'holdfastctl consumer end --queue NAME ID'.");
 }
 
+static const char *
+cutoff_advice(enum cutoff reason)
+{
+    static const char *const advice[CUTOFF_COUNT] = {
+        [CUTOFF_UNREACHABLE] = "Check the network, and any firewall that drops idle connections.",
+        [CUTOFF_HEARTBEAT] = "Run long jobs outside the connection's thread, or give the worker a "
+                             "heartbeat timeout above its longest job.",
+        [CUTOFF_ACK_TIMEOUT] = "Lower the prefetch, or allow more time with 'holdfastctl queue set "
+                               "NAME ack-timeout-secs=SECONDS'.",
+        [CUTOFF_SLOW_READER] = "Lower the prefetch, or make the worker read while it works.",
+        [CUTOFF_MEMORY] = "Lower the prefetch, or give the nodes more memory.",
+    };
+    return advice[reason] != NULL ? advice[reason] : "Read the error in the worker's log.";
+}
+
+static void
+cut_off(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct cutoffs *c = &of->cutoffs;
+    if (c->rounds == 0) { /* The series has ended since the last scan. */
+        bytes_put_text(&s->text, "Consumers were cut off repeatedly until an hour ago.");
+        return;
+    }
+    bytes_printf(&s->text, "Consumers were cut off %s in a row, most recently %s ago.",
+                 phrase_counted(c->rounds, "time").text,
+                 phrase_duration(sample_age_ms(c->last_ms, of->now_ms)).text);
+    bytes_printf(&s->cause,
+                 "%s Unacknowledged jobs then run again. The log event client.%s has the address.",
+                 cutoff_text(c->reason), c->reason == CUTOFF_REFUSED ? "rejected" : "cut_off");
+    advise(s, of, cutoff_advice(c->reason));
+}
+
 static void
 stuck_consumer(struct problem_text *s, const struct problem_subject *of)
 {
@@ -625,6 +657,7 @@ problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct 
         [PROBLEM_MOVE_STALLED] = move_stalled,
         [PROBLEM_IMPORT_STALLED] = import_stalled,
         [PROBLEM_FAILING] = failing,
+        [PROBLEM_CUT_OFF] = cut_off,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,
         [PROBLEM_QUEUE_MISSING] = queue_missing,

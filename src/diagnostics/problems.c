@@ -301,6 +301,7 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
         f->advanced_ms);
     check_failing(p, f, now_ms);
     set(p, PROBLEM_UNRESPONSIVE, warn_if(f->consumers_unresponsive > 0), now_ms);
+    set(p, PROBLEM_CUT_OFF, warn_if(f->is_cut_off), now_ms);
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
         critical_if(percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,

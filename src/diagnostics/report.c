@@ -102,6 +102,7 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
         p = &sq.problems;
         of.queue = &sq.sample;
         of.oversized = broker_oversized(r->broker, q);
+        of.cutoffs = cutoffs_current(q, of.now_ms);
         of.slowest = queue_session_by_number(q, sq.sample.slowest_session);
         of.name = q->name;
         of.readable = r->can_read_cb(r->ctx, q) ? q : NULL;

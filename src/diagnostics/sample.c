@@ -4,6 +4,7 @@
 
 #include "base/minmax.h"
 #include "broker/backlog/pager_status.h"
+#include "broker/delivery/cutoffs.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/forwarded.h"
@@ -149,6 +150,7 @@ sample_read_queue(struct queue_sample *f,
     f->has_oversized = oversized != NULL && sample_age_ms(oversized->at_ms, now_ms) < HOUR_MS;
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
+    f->is_cut_off = cutoffs_current(q, now_ms).rounds >= CUTOFFS_MANY;
     read_tasks(f, q, now_ms);
     read_move_and_import(f, q);
     read_backlog(f, b, q);

@@ -44,6 +44,7 @@ struct queue_sample {
     bool is_subscription;     /* True for a dedicated queue (queue/topic/subscription.h). */
     bool is_subscription_dlq; /* True for a subscription's dead-letter queue. */
     bool is_delivery_paused;  /* True after `queue pause`. */
+    bool is_cut_off;          /* True if its consumers were cut off in CUTOFFS_MANY rounds. */
     bool has_oversized; /* True if it has rejected a message for its size within the last hour. */
     /* An enum consumer_limit: the limit that one of the last checked sessions was at. The health
      * monitor sets it. */

@@ -246,7 +246,8 @@ gateway_client_put_closed(struct gateway *g, const struct gateway_client *client
                               client->is_timed_out,
                               client->is_orderly,
                               client->is_node_loss,
-                              false};
+                              false,
+                              CUTOFF_NONE};
     channel_put(&g->channel, &signal->rpc);
 }
 

@@ -188,6 +188,15 @@ put_certificates(struct prom *p, const struct metrics *m)
 /* --- clients --- */
 
 static void
+put_cutoffs(struct prom *p, const struct net_counts *net)
+{
+    prom_family(p, "holdfast_clients_cut_off_total", PROM_COUNTER,
+                "Connections, channels and links that the node has ended, by reason.");
+    for (enum cutoff cutoff = CUTOFF_NONE + 1; cutoff < CUTOFF_COUNT; cutoff++)
+        put_sample(p, "reason", cutoff_name(cutoff), net->cutoffs_total[cutoff]);
+}
+
+static void
 put_closes(struct prom *p, const struct net_counts *net)
 {
     static const char *const codes[] = {"1000", "1002", "1007", "1008",
@@ -352,8 +361,7 @@ put_net(struct prom *p, const struct metrics *m)
                 "Bytes read from client sockets.", net->received_bytes_total);
     prom_single(p, "holdfast_network_transmit_bytes_total", PROM_COUNTER,
                 "Bytes written to client sockets.", net->sent_bytes_total);
-    prom_single(p, "holdfast_slow_clients_dropped_total", PROM_COUNTER,
-                "Connections closed because the client read too slowly.", net->dropped_slow_total);
+    put_cutoffs(p, net);
     put_gateway(p, m);
     put_closes(p, net);
     put_auth_failures(p, net);

@@ -96,7 +96,7 @@ deliver(struct conn *c, struct rpc_msg *rpc)
          * blocked. */
         if (is_reply || converted > 0)
             c->worker->budget.converted_bytes += converted + output_end(&c->stream.out) - start;
-        if (is_reply && c->is_stalled && conn_is_drained(c))
+        if (is_reply && c->stream.is_stalled && conn_is_drained(c))
             conn_mark_ready(c);
     }
 }
@@ -238,7 +238,7 @@ push_backlog(struct conn *c, struct rpc_msg *rpc)
          * if the socket is congested. */
         deliver_backlog(c);
     if (is_too_much(c))
-        conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
+        conn_drop_overflowing(c);
     else
         /* Recompute the deadline, because the timeout for a stuck client
          * (CONN_DUE_STUCK) applies once the output reaches half of its limit. */

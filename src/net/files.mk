@@ -23,6 +23,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/worker.c src/net/worker.h \
 	src/net/conn/conn.c src/net/conn/conn.h \
 	src/net/conn/conn_copy.c \
+	src/net/conn/conn_cutoff.c \
 	src/net/conn/conn_flow.c \
 	src/net/conn/conn_handshake.c \
 	src/net/conn/conn_input_limit.c \

@@ -177,7 +177,8 @@ struct net_counts {
     uint64_t accepted_total;
     uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */
     uint64_t sent_bytes_total;
-    uint64_t dropped_slow_total;
+    /* The connections, channels and links that the node has ended, indexed by enum cutoff. */
+    uint64_t cutoffs_total[CUTOFF_COUNT];
     /* Failed authentications by protocol. Failed WebSocket logins to queues are not
      * included, because the leader's core thread counts those. */
     uint64_t auth_failures_total[AUTH_PROTOCOLS];

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #define LOGIN_SECS_DEFAULT 10 /* The login timeout if there are no queues. */
@@ -195,6 +196,15 @@ queue_cache_list(struct queue_cache *d, struct bytes *numbers)
         bytes_put_u64(numbers, CONTAINER_OF(node, struct cached_queue, in_cache)->number);
     LIST_FOREACH (node, &d->quiet)
         bytes_put_u64(numbers, CONTAINER_OF(node, struct cached_queue, in_cache)->number);
+    (void)pthread_mutex_unlock(&d->lock);
+}
+
+void
+queue_cache_get_name(struct queue_cache *d, uint64_t number, char ret_name[STORED_NAME_BYTES + 1])
+{
+    (void)pthread_mutex_lock(&d->lock);
+    const struct cached_queue *q = by_number(d, number);
+    (void)snprintf(ret_name, STORED_NAME_BYTES + 1, "%s", q == NULL ? "" : q->name);
     (void)pthread_mutex_unlock(&d->lock);
 }
 

@@ -67,6 +67,10 @@ void queue_cache_remove(struct queue_cache *d, uint64_t number);
  * the topic with this plain name, or NULL. Any thread. */
 struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
 
+/* Stores the stored name of the queue or topic with this id, or an empty string. Any thread. */
+void
+queue_cache_get_name(struct queue_cache *d, uint64_t number, char ret_name[STORED_NAME_BYTES + 1]);
+
 void queue_cache_put(struct cached_queue *q); /* Releases a reference. Accepts NULL. */
 
 /* Adds socket bytes to a queue's traffic. Any thread. */

@@ -1,29 +1,34 @@
 /* Implements the socket helpers.
  *
- * TCP detects an unreachable client in two ways. Unacknowledged data ends the
- * connection after USER_TIMEOUT_MS, and an idle connection sends keepalives after
- * KEEPALIVE_IDLE_SECS. The WebSocket protocol also pings a client after 30 s of
- * inactivity, so such a client is normally disconnected after about 90 s. These long
- * timeouts tolerate a poor network. If a client reconnects sooner, its old connection
- * is probed. */
+ * A host that has vanished sends no reset, so only its silence reveals it. The kernel of a live host
+ * acknowledges our data, keepalives and window probes, even while its application is busy. A client is
+ * therefore unreachable if none of its packets has arrived for too long.
+ *
+ * TCP_USER_TIMEOUT cannot be used for this. Linux also applies it to a live peer whose receive window
+ * is closed, which is the normal state of a worker that runs a job while it has prefetched messages. */
 #include "net/socket.h"
 
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/now.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/tcp.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #define BACKLOG              4096
-#define KEEPALIVE_IDLE_SECS  60
+/* Keepalives make an idle client's host answer. Their count is so high that the kernel never ends a
+ * connection before socket_reach_left_ms() does, which would leave the end without a reason. */
+#define KEEPALIVE_IDLE_SECS  30
 #define KEEPALIVE_EVERY_SECS 10
-#define KEEPALIVE_COUNT      6
-#define USER_TIMEOUT_MS      60000
+#define KEEPALIVE_COUNT      30
+/* The kernel probes a closed window as rarely as every 120 s. This limit allows one lost probe. */
+#define CLOSED_REACH_MS      270000
 /* The limit on unsent data in a socket's kernel buffer. Further output waits in the
  * process. The kernel would otherwise buffer megabytes for a client that does not
  * read. */
@@ -44,7 +49,6 @@ socket_tune(int fd)
     set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_SECS);
     set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_SECS);
     set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_COUNT);
-    set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, USER_TIMEOUT_MS);
     set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_MAX_BYTES);
 }
 
@@ -150,16 +154,38 @@ socket_listen(const char *text, int *ret_fd)
     return ST_OK;
 }
 
-uint64_t
-socket_last_received_ms(int fd)
+/* Returns the kernel's state of a connection. The fields that the kernel does not provide are 0. */
+static struct tcp_info
+info_of(int fd)
 {
     struct tcp_info info = {0};
     socklen_t size = sizeof(info);
-    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0)
-        info.tcpi_last_data_recv = 0;
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info : (struct tcp_info){0};
+}
+
+uint64_t
+socket_last_received_ms(int fd)
+{
+    uint32_t silent_ms = info_of(fd).tcpi_last_data_recv;
     /* Read the clock after getsockopt(). A delay between the two then makes the client
      * appear more recently active, never less. */
-    return now_monotonic_ms() - info.tcpi_last_data_recv;
+    return now_monotonic_ms() - silent_ms;
+}
+
+uint64_t
+socket_reach_left_ms(int fd)
+{
+    struct tcp_info info = info_of(fd);
+    /* Before Linux 5.4, the window is not reported, and the longer limit always applies. */
+    return excess_u64(info.tcpi_snd_wnd == 0 ? CLOSED_REACH_MS : SOCKET_REACH_MS,
+                      min_u64(info.tcpi_last_ack_recv, info.tcpi_last_data_recv));
+}
+
+size_t
+socket_unread_bytes(int fd)
+{
+    int size = 0;
+    return ioctl(fd, FIONREAD, &size) == 0 ? (size_t)size : 0;
 }
 
 struct ip_address

@@ -10,6 +10,10 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
+/* A client is unreachable if its host has sent no packet for this long although its receive window
+ * is open. */
+#define SOCKET_REACH_MS 60000
+
 struct socket_address {
     struct sockaddr_storage storage;
     socklen_t size;
@@ -31,8 +35,7 @@ enum status socket_resolve(const char *host,
  * and stores it in *ret_fd. A failure is logged. Returns ST_EXISTS if the port is in
  * use, ST_INVALID if `text` is malformed, and ST_IO for any other failure. */
 enum status socket_listen(const char *text, int *ret_fd) MUST_USE;
-/* Sets the TCP options of a client socket: no delay, keepalive, user timeout and a
- * limit on unsent data. */
+/* Sets the TCP options of a client socket: no delay, keepalive and a limit on unsent data. */
 void socket_tune(int fd);
 
 /* Sets TCP_CORK. A corked socket holds back a partial TCP segment until it is uncorked. */
@@ -40,6 +43,11 @@ void socket_cork(int fd, bool is_corked);
 /* Returns the monotonic time in ms at which the socket last received data, or the
  * current time if that is unknown. */
 uint64_t socket_last_received_ms(int fd);
+/* Returns how many more ms of silence make the peer of a tuned socket unreachable, or 0 if it is
+ * unreachable now. The result can fall to SOCKET_REACH_MS at any time, when a closed window opens. */
+uint64_t socket_reach_left_ms(int fd);
+/* Returns the number of received bytes that wait in the kernel, or 0 if that is unknown. */
+size_t socket_unread_bytes(int fd);
 /* Returns the IP address and port of a socket address. */
 struct ip_address socket_ip(const struct sockaddr_storage *address);
 /* Returns the local port of a socket, or 0 if it is not bound. */

@@ -38,7 +38,7 @@ close_everything(struct worker *w)
 {
     /* With this flag set, connections that arrive later are rejected. */
     w->is_draining = true;
-    conn_drop_all(w, "the node is stopping");
+    conn_drop_all(w, "The node is stopping.");
     conn_cancel_pauses(w);
     route_close_waiting(w);
 }

@@ -59,6 +59,6 @@ watchdog_start(struct worker *w)
 void
 watchdog_disconnect(struct worker *w)
 {
-    conn_drop_all(w, "the core thread is blocked");
+    conn_drop_all(w, "The node's core thread is blocked.");
     route_close_waiting(w);
 }

@@ -26,6 +26,8 @@ struct login {
     struct list_node in_conn;
     /* The value of account.bytes_sent at the last report to the broker. */
     uint64_t reported_bytes;
+    /* The id of the queue of an AMQP link, for the log. It is 0 until the login has succeeded. */
+    uint32_t queue;
     /* If true, every sent delivery is reported to the broker. Otherwise a report is
      * sent only after many bytes have accumulated. */
     bool reports_all;

@@ -9,6 +9,7 @@
 #include "base/text/ip.h"
 #include "protocol/output.h"
 #include "rpc/auth_failure.h"
+#include "rpc/cutoff.h"
 #include "rpc/transaction.h"
 
 #include <assert.h>
@@ -89,6 +90,12 @@ struct stream_ops {
     /* Logs a rate-limited warning about the client's use of a queue or topic, which `queue` names
      * by its stored name. */
     void (*warn)(struct stream *s, const char *event, struct slice queue, const char *reason);
+    /* Counts and logs that the server ends a channel or link while its connection stays open. login
+     * names the queue, and may be NULL. detail is borrowed, and may be NULL. */
+    void (*cut_off)(struct stream *s,
+                    const struct login *login,
+                    enum cutoff cutoff,
+                    const char *detail);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */
@@ -103,6 +110,9 @@ struct stream {
     const struct protocol *protocol;
     void *state;
     enum ending ending;
+    /* Why the server ends the connection. It may stay CUTOFF_NONE if `ending` or is_revoked implies
+     * the reason, or if the protocol ends the connection in response to RPC_CLOSE or end(). */
+    enum cutoff cutoff;
     /* A static text for the log that explains the ending, or NULL. */
     const char *close_detail;
     /* If true, the end of stream follows the last output only when the client closes or writes. */
@@ -175,6 +185,7 @@ struct stream {
     struct stream_tick *tick;
     void *thread_context; /* The result of protocol.thread_new(). */
     bool is_plaintext;    /* True if the connection does not use TLS. */
+    bool is_stalled;      /* True while reading is paused for back-pressure. */
     /* True until the node has a leader for this new connection. See protocol.reports_readiness. */
     bool awaits_leader;
     /* The origin of the connection: the client in its PROXY header, or else the socket's peer. */

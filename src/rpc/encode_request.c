@@ -459,6 +459,7 @@ code_signal(struct codec *c, struct signal *signal)
     CODE(c, signal->is_orderly);
     CODE(c, signal->is_node_loss);
     CODE(c, signal->is_unresponsive);
+    CODE_UP_TO(c, signal->cutoff, CUTOFF_COUNT - 1);
 }
 
 /* --- Dispatch by kind. Fields that determine the allocation size come first --- */

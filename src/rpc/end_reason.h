@@ -9,6 +9,8 @@
 #ifndef HF_RPC_END_REASON_H
 #define HF_RPC_END_REASON_H
 
+#include "rpc/cutoff.h"
+
 enum end_reason {
     /* The cluster no longer has the client's state, or something that its connection owns, or does
      * not know the outcome of its requests. This is also the reason in any case of doubt. */
@@ -21,5 +23,14 @@ enum end_reason {
     END_TIMED_OUT,  /* A delivery has reached its ack timeout, and all messages were requeued. */
     END_REASON_COUNT
 };
+
+/* Returns the reason under which a node reports such an end. */
+static inline enum cutoff
+cutoff_of_end(enum end_reason reason)
+{
+    return reason == END_LOST        ? CUTOFF_NODE
+           : reason == END_TIMED_OUT ? CUTOFF_ACK_TIMEOUT
+                                     : CUTOFF_ADMIN;
+}
 
 #endif

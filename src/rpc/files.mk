@@ -9,6 +9,7 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/client_batch.c src/rpc/client_batch.h \
 	src/rpc/codec.c src/rpc/codec.h \
 	src/rpc/connection_id.h \
+	src/rpc/cutoff.h \
 	src/rpc/declaration.c src/rpc/declaration.h \
 	src/rpc/encode_request.c \
 	src/rpc/encode_response.c \

@@ -641,6 +641,7 @@ struct signal {
     bool is_node_loss;
     /* For RPC_PROGRESS, true while the client misses its heartbeats (net/conn/conn_silence.c). */
     bool is_unresponsive;
+    uint8_t cutoff; /* For RPC_CLOSED, the enum cutoff for which the node ended the connection. */
 };
 
 #define DELIVERY_EXTRA_BYTES 128

@@ -140,9 +140,10 @@ time_out(struct broker *b, struct consumer *consumer, struct message *m, uint64_
 }
 
 static void
-end_client(struct broker *b, struct client *c, enum end_reason reason)
+end_client(struct broker *b, struct client *c)
 {
-    outbox_close(b, c, reason, batch_barrier(b));
+    cutoffs_add(c->consumer, CUTOFF_ACK_TIMEOUT, b->clock.time_ms);
+    outbox_close(b, c, END_TIMED_OUT, batch_barrier(b));
     c->is_timed_out = true; /* The session must not wait for a resume. */
     client_gone(b, c, c->delivered);
 }
@@ -162,7 +163,7 @@ expire_silent(struct broker *b, struct consumer *consumer)
         return deadline_ms;
     if (consumer_is_ready(consumer) || !roles_has_successor(b, consumer))
         return b->clock.time_ms + timeout_ms(lq);
-    end_client(b, consumer->client, END_LOST);
+    end_client(b, consumer->client);
     return UINT64_MAX;
 }
 
@@ -181,12 +182,12 @@ expire_consumer(struct broker *b, struct consumer *consumer, uint64_t *serving)
         if (consumer->policy->ends_at_timeout && consumer->client != NULL) {
             consumer->link_end = LINK_END_CLIENT_LOST;
             consumer->is_ending = true;
-            end_client(b, consumer->client, END_TIMED_OUT);
+            end_client(b, consumer->client);
             return UINT64_MAX;
         }
         consumer_update(b, consumer);
         if (consumer->stalls > 0 && roles_has_successor(b, consumer)) {
-            end_client(b, consumer->client, END_LOST);
+            end_client(b, consumer->client);
             return UINT64_MAX;
         }
     }

@@ -12,11 +12,15 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
+#include "net/socket.h"
 
 #include <assert.h>
 #include <unistd.h>
 
-#define CLOCK_STEP_MS 10 /* The resolution of the kernel's socket timestamps. */
+#define CLOCK_STEP_MS    10 /* The resolution of the kernel's socket timestamps. */
+/* A client is not blocked in a write while less of its input waits in the socket. */
+#define FULL_INPUT_BYTES (16u << 10)
 
 static void
 advance(struct conn *c)
@@ -56,7 +60,7 @@ on_writable(evutil_socket_t fd, short what, void *ctx)
     bool read_waited = c->read_wants_write;
     c->read_wants_write = false;
     conn_flush(c);
-    if (read_waited && conn_is_reading(c) && !c->is_stalled)
+    if (read_waited && conn_is_reading(c) && !c->stream.is_stalled)
         conn_read(c);
 }
 
@@ -73,7 +77,26 @@ yield_slot(struct conn *c)
 {
     log_limited(LOG_WARN, "client.refused", "reason=%s",
                 log_quote("too many TLS handshakes: closing those that stall before the login"));
-    conn_drop(c, "evicted before login to free a handshake slot");
+    conn_cut_off(c, CUTOFF_LOGIN, "Another connection needed the handshake slot.");
+}
+
+static void
+check_reach(struct conn *c, uint64_t now_ms)
+{
+    uint64_t left_ms = socket_reach_left_ms(c->fd);
+    c->reach_check_ms = now_ms + min_u64(left_ms, SOCKET_REACH_MS);
+    if (left_ms == 0)
+        conn_cut_off(c, CUTOFF_UNREACHABLE, NULL);
+}
+
+/* Ends a deadlock, in which the client is blocked in a write and the node waits for it to read. A
+ * client that is only busy gets another period. */
+static void
+check_deadlock(struct conn *c, uint64_t now_ms)
+{
+    c->last_write_ms = now_ms;
+    if (socket_unread_bytes(c->fd) >= FULL_INPUT_BYTES)
+        conn_cut_off(c, CUTOFF_SLOW_READER, "The client keeps sending without reading its output.");
 }
 
 static void
@@ -88,7 +111,10 @@ on_timer(struct timer *timer)
         conn_drop(c, "close timed out");
         break;
     case CONN_DUE_LOGIN:
-        conn_drop(c, "login timed out");
+        if (c->stream.awaits_leader)
+            conn_cut_off(c, CUTOFF_NODE, "The node has no leader.");
+        else
+            conn_cut_off(c, CUTOFF_LOGIN, NULL);
         break;
     case CONN_DUE_HANDSHAKE:
         if (conn_check_handshake(c))
@@ -97,12 +123,16 @@ on_timer(struct timer *timer)
     case CONN_DUE_MESSAGE:
         conn_send_close(c, CLOSE_REASON_TOO_SLOW);
         break;
+    case CONN_DUE_REACH:
+        check_reach(c, now);
+        break;
     case CONN_DUE_STUCK:
-        conn_drop_slow(c, "\"the client stopped reading, closing\"");
+        check_deadlock(c, now);
         break;
     case CONN_DUE_PROBE:
         if (is_silent(c))
-            conn_drop(c, "no response to the liveness probe");
+            conn_cut_off(c, CUTOFF_HEARTBEAT,
+                         "The client has reconnected, and its old connection is silent.");
         c->probed_ms = 0;
         break;
     case CONN_DUE_SILENCE:
@@ -126,7 +156,7 @@ on_timer(struct timer *timer)
 static void
 on_evicted(void *ctx)
 {
-    conn_drop(ctx, "evicted before login to admit a new connection");
+    conn_cut_off(ctx, CUTOFF_LOGIN, "The node was at its limit of connections.");
 }
 
 static void
@@ -154,6 +184,7 @@ create_conn(struct arrival *a)
     c->fd = a->fd;
     c->accepted_ms = a->accepted_ms;
     c->last_write_ms = worker_now_ms(w);
+    c->reach_check_ms = worker_now_ms(w) + SOCKET_REACH_MS;
     c->window_bytes = LIMIT_PENDING_BYTES;
     list_init(&c->logins);
     init_stream(c);
@@ -224,7 +255,7 @@ void
 conn_drop_all(struct worker *w, const char *cause)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {
-        conn_drop(CONTAINER_OF(node, struct conn, in_conns), cause);
+        conn_cut_off(CONTAINER_OF(node, struct conn, in_conns), CUTOFF_NODE, cause);
     }
 }
 

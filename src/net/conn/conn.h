@@ -7,6 +7,7 @@
  *   conn_protocol.c      calls into the protocol, and its callbacks
  *   conn_write.c         output, delivery progress and shutdown
  *   conn_copy.c          memory limit for converted messages
+ *   conn_cutoff.c        the reasons for which the node ends a connection
  *   conn_flow.c          requests that wait for the window of their flow
  *   conn_input_limit.c   memory limit for requests
  *   conn_output_limit.c  memory limit for pending output
@@ -42,7 +43,7 @@ enum conn_state {
 
 /* The reason why a connection's timer expired. If several apply, the first one is handled first. */
 enum conn_due {
-    CONN_DUE_CLOSE,     /* The FLUSH or LINGER state has timed out. */
+    CONN_DUE_CLOSE,     /* The time in ends_ms has arrived. */
     CONN_DUE_LOGIN,     /* The client did not log in within no-reply-timeout-secs. */
     CONN_DUE_HANDSHAKE, /* It is time for conn_check_handshake(). */
     /* The client did not complete a message within message-timeout-secs. */
@@ -53,8 +54,9 @@ enum conn_due {
     CONN_DUE_SILENCE,
     CONN_DUE_HEARTBEAT,
     CONN_DUE_THROTTLE, /* The pause after an exceeded rate quota has ended. */
-    /* The pending output has reached half of its limit, and the socket has accepted
-     * nothing for LIMIT_STUCK_WRITE_MS. */
+    CONN_DUE_REACH,    /* It is time to check whether the client's host has vanished. */
+    /* Reading is paused because of unsent output, and the socket has accepted nothing for
+     * LIMIT_STUCK_WRITE_MS. */
     CONN_DUE_STUCK,
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
     CONN_DUE_NOTHING,
@@ -86,7 +88,6 @@ struct conn {
     enum conn_state state : 8;
     bool wants_read : 1;  /* True if read_event is registered. */
     bool wants_write : 1; /* True if write_event is registered. */
-    bool is_stalled : 1;  /* True while reading is paused for back-pressure. */
     bool is_blocked : 1;  /* True if the socket did not accept all output. */
     /* True if a write to the socket has failed. The client's remaining input is still
      * processed until the time in ends_ms. */
@@ -111,7 +112,8 @@ struct conn {
     uint64_t progress_bytes;
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
-    uint64_t stalled_ms; /* The time at which is_stalled was set. */
+    uint64_t stalled_ms;     /* The time at which stream.is_stalled was set. */
+    uint64_t reach_check_ms; /* The time of CONN_DUE_REACH, or 0 if there is none. */
     /* The time at which the first login request arrived, or 0 if none has. */
     uint64_t login_ms;
     /* The deadline in CONN_FLUSH, in CONN_LINGER or if is_broken is set. */
@@ -197,7 +199,7 @@ void conn_set_all_deadlines(struct worker *w);
 /* Makes every connection that has started its protocol check whether its credential is
  * still valid (protocol.check_access()). */
 void conn_check_all_access(struct worker *w);
-/* Closes all connections immediately, without sending anything. cause is logged. */
+/* Closes all connections immediately, without sending anything. cause is a sentence for the log. */
 void conn_drop_all(struct worker *w, const char *cause);
 void conn_free(struct conn *c); /* Frees a connection in CONN_DEAD. */
 

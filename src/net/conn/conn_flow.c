@@ -182,7 +182,7 @@ take_turn(struct conn *c, struct request_flow *f)
     c->held.last = NULL;
     assert(c->held_bytes == 0);
     (void)conn_is_over_limit(c); /* Restores the limits that the protocol sees. */
-    if (c->is_stalled)
+    if (c->stream.is_stalled)
         conn_mark_ready(c);
 }
 

@@ -104,7 +104,7 @@ begin_tls(struct conn *c)
 {
     c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->listener);
     if (c->ssl == NULL)
-        conn_drop(c, "out of memory");
+        conn_cut_off(c, CUTOFF_MEMORY, NULL);
     else
         conn_set_state(c, CONN_TLS);
 }
@@ -170,7 +170,7 @@ conn_sniff(struct conn *c)
     if (!is_tls && !c->listener->is_plain)
         refuse_plain(c, (uint8_t)first);
     else if (!may_admit(c))
-        conn_drop(c, "memory pressure");
+        conn_cut_off(c, CUTOFF_MEMORY, NULL);
     else if (is_upgrade)
         upgrade(c, header);
     else if (c->listener->is_plain)
@@ -204,7 +204,7 @@ shake_hands(struct conn *c)
     bool may_be_large = !c->has_small_hello || c->socket_written > 0;
     if (!conn_charge_preauth(c, may_be_large && tls_is_within_hello(c->ssl) ? TLS_HELLO_BUFFER_BYTES
                                                                             : 0)) {
-        conn_drop(c, "no memory for an incomplete ClientHello");
+        conn_cut_off(c, CUTOFF_MEMORY, NULL);
         return;
     }
     if (result == 1) {
@@ -252,7 +252,7 @@ static bool
 is_delayed_by_node(const struct conn *c)
 {
     return c->state == CONN_PREAUTH && (c->stream.awaits_leader || c->stream.pending_requests > 0 ||
-                                        (c->is_stalled && !c->is_blocked));
+                                        (c->stream.is_stalled && !c->is_blocked));
 }
 
 bool

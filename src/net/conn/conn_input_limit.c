@@ -110,7 +110,7 @@ is_too_slow(const struct conn *c, uint64_t now_ms)
     uint64_t enough_ms = SILENT_MAX_MS + buffered_bytes(c) / SLOWEST_RATE;
     /* While the server has paused reading, the client is at fault only if it caused the
      * pause by not reading its output. */
-    if (c->is_stalled)
+    if (c->stream.is_stalled)
         return c->is_blocked && c->stream.pending_requests == 0 && !conn_is_drained(c) &&
                now_ms >= c->stalled_ms + SILENT_MAX_MS;
     return now_ms >= c->stream.active_ms + SILENT_MAX_MS ||

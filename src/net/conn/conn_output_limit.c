@@ -15,7 +15,6 @@
  * therefore have an additional allowance, and are measured periodically while they may exceed it. */
 #include "net/conn/conn_steps.h"
 
-#include "base/log.h"
 #include "base/minmax.h"
 
 /* The memory that OpenSSL retains for a record that the socket has not accepted. */
@@ -111,15 +110,19 @@ conn_update_output_bytes(struct conn *c)
     update_body_bytes(c);
 }
 
-void
-conn_drop_slow(struct conn *c, const char *reason)
+static void
+drop_with_output(struct conn *c, enum cutoff cutoff, const char *detail)
 {
-    c->worker->counts.dropped_slow_total++;
-    log_limited(LOG_INFO, "client.slow", "conn=%llu unsent=%zu reason=%s",
-                (unsigned long long)c->stream.number, conn_pending_output_bytes(c), reason);
-    conn_drop(c, "reads too slowly");
+    conn_cut_off(c, cutoff, detail);
     /* The budget no longer counts the buffer, so it must not remain until the iteration ends. */
     output_discard(&c->stream.out);
+}
+
+void
+conn_drop_overflowing(struct conn *c)
+{
+    drop_with_output(c, CUTOFF_SLOW_READER,
+                     c->queue != NULL ? "The unread output exceeded max-write-queue-bytes." : NULL);
 }
 
 /* Selects the connections that may be evicted. */
@@ -168,8 +171,8 @@ drop_largest(struct worker *w, uint64_t max_bytes, size_t min, const struct vict
         if (w->budget.pending_output_bytes <= max_bytes)
             return;
         if (c->output_bytes >= min && is_victim(c, v))
-            conn_drop_slow(c,
-                           "\"the output budget is exhausted, closing the largest connections\"");
+            drop_with_output(c, CUTOFF_MEMORY,
+                             "The unread output of all clients exceeded its budget.");
     }
 }
 

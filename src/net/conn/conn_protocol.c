@@ -55,7 +55,7 @@ act_on(struct conn *c, uint64_t start)
     }
     if (s->is_input_closed)
         conn_want_read(c, false);
-    else if (c->is_stalled && conn_is_drained(c))
+    else if (c->stream.is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
     if (s->due_ms <= s->tick->now_ms)
         conn_mark_dirty(c);
@@ -68,7 +68,7 @@ conn_open_protocol(struct conn *c)
 {
     c->stream.state = c->stream.protocol->open(stream_of(c));
     if (c->stream.state == NULL)
-        conn_drop(c, "out of memory");
+        conn_cut_off(c, CUTOFF_MEMORY, NULL);
     return c->stream.state != NULL;
 }
 
@@ -102,7 +102,10 @@ conn_deliver(struct conn *c, struct rpc_msg *rpc)
     size_t charge = rpc->kind == RPC_DELIVERY
                         ? CONTAINER_OF(rpc, struct delivery, rpc)->charge_bytes
                         : SIZE_MAX;
+    enum cutoff cutoff = rpc->kind == RPC_CLOSE ? cutoff_of_end(rpc->end_reason) : CUTOFF_NONE;
     c->stream.protocol->deliver(s, rpc);
+    if (cutoff != CUTOFF_NONE && s->ending != ENDING_NONE)
+        s->cutoff = cutoff;
     if (output_end(&s->out) - start > charge)
         c->grown_bytes = output_end(&s->out) - start - charge;
     act_on(c, start);
@@ -136,7 +139,14 @@ conn_check_all_access(struct worker *w)
 void
 conn_send_close(struct conn *c, enum close_reason reason)
 {
+    static const enum cutoff cutoffs[] = {
+        [CLOSE_REASON_STOPPING] = CUTOFF_NODE,
+        [CLOSE_REASON_TOO_SLOW] = CUTOFF_SLOW_WRITER,
+        [CLOSE_REASON_NO_MEMORY] = CUTOFF_MEMORY,
+        [CLOSE_REASON_NO_TLS] = CUTOFF_REFUSED,
+    };
     c->stream.protocol->end(stream_of(c), reason);
+    c->stream.cutoff = cutoffs[reason];
     enum ending ending = c->stream.ending;
     conn_finish(c, ending == ENDING_NONE ? ENDING_SILENT : ending);
 }
@@ -315,11 +325,17 @@ warn(struct stream *s, const char *event, struct slice queue, const char *reason
                 log_quote(reason));
 }
 
+static void
+cut_off(struct stream *s, const struct login *login, enum cutoff cutoff, const char *detail)
+{
+    conn_report_cutoff(CONTAINER_OF(s, struct conn, stream), login, cutoff, detail);
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
         find_queue,  log_in,     log_out,  peer_name, may_copy,   admit, tenant_pending_bytes,
-        auth_failed, set_client, is_ready, describe,  may_retain, warn};
+        auth_failed, set_client, is_ready, describe,  may_retain, warn,  cut_off};
     return &calls;
 }

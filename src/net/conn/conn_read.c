@@ -35,7 +35,7 @@
 static void
 stall(struct conn *c)
 {
-    c->is_stalled = true;
+    c->stream.is_stalled = true;
     c->stalled_ms = worker_now_ms(c->worker);
     conn_want_read(c, false);
     if (c->is_blocked)
@@ -45,7 +45,7 @@ stall(struct conn *c)
 static void
 end_stall(struct conn *c)
 {
-    c->is_stalled = false;
+    c->stream.is_stalled = false;
     /* The stall does not count towards the message timeout. */
     if (c->stream.partial.since_ms != 0)
         c->stream.partial.since_ms += worker_now_ms(c->worker) - c->stalled_ms;
@@ -155,13 +155,13 @@ read_record(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
     int got = SSL_read(c->ssl, out, (int)capacity);
     if (tls_is_within_hello(c->ssl)) {
         /* OpenSSL declines a renegotiation only after it has buffered the whole ClientHello. */
-        conn_drop(c, "TLS renegotiation");
+        conn_cut_off(c, CUTOFF_REFUSED, "The client began a TLS renegotiation.");
         return 0;
     }
     if (SSL_get_state(c->ssl) == TLS_ST_SR_KEY_UPDATE) {
         /* OpenSSL would hold the buffers of a handshake until the message's last byte arrives. No
          * client needs to split these five bytes across records. */
-        conn_drop(c, "incomplete TLS key update");
+        conn_cut_off(c, CUTOFF_REFUSED, "A TLS key update was incomplete.");
         return 0;
     }
     if (got > 0)
@@ -241,9 +241,9 @@ static void
 end_of_input(struct conn *c, const char *cause)
 {
     if (c->state >= CONN_FLUSH || c->stream.is_input_closed || list_is_linked(&c->in_turn) ||
-        ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
+        ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->stream.is_stalled))
         return;
-    if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
+    if (c->stream.is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
         /* Stay open to parse the input in c->rest. The next read after that reports the
          * end of the stream again. */
         return;
@@ -265,7 +265,7 @@ conn_read(struct conn *c)
     if (c->stream.wants_heartbeats)
         conn_schedule_heartbeat(c);
     for (unsigned i = 0; i < READS_A_TICK && !is_empty; i++) {
-        if (!conn_is_reading(c) || c->is_stalled)
+        if (!conn_is_reading(c) || c->stream.is_stalled)
             return;
         if (!conn_reserve_input(c)) {
             stall(c);
@@ -301,7 +301,7 @@ conn_read(struct conn *c)
         if (must_read_little(c))
             break;
     }
-    if (!is_empty && conn_is_reading(c) && !c->is_stalled)
+    if (!is_empty && conn_is_reading(c) && !c->stream.is_stalled)
         /* More input may be available. Read it after the other connections have been
          * served. */
         conn_mark_ready(c);
@@ -322,7 +322,7 @@ conn_continue(struct conn *c)
     end_stall(c);
     if (conn_is_reading(c) && c->rest.size > 0)
         conn_parse_rest(c);
-    if (conn_is_reading(c) && !c->is_stalled)
+    if (conn_is_reading(c) && !c->stream.is_stalled)
         conn_read(c);
 }
 
@@ -331,7 +331,7 @@ conn_resume(struct conn *c)
 {
     if (!conn_is_reading(c) || list_is_linked(&c->in_turn))
         return;
-    if (!c->is_stalled)
+    if (!c->stream.is_stalled)
         conn_read(c);
     else if (conn_is_drained(c))
         conn_continue(c);

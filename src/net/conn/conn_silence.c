@@ -15,9 +15,10 @@
  * sends heartbeats by itself. */
 #include "net/conn/conn_steps.h"
 
-#include "base/log.h"
 #include "base/minmax.h"
 #include "net/socket.h"
+
+#include <stdio.h>
 
 /* If the node's process is suspended, only the lateness of the next check reveals that.
  * Up to one interval between checks can therefore wrongly count as the client's
@@ -69,7 +70,7 @@ conn_watch_silence(struct conn *c)
 static bool
 is_paused_by_node(const struct conn *c)
 {
-    return c->stream.is_input_closed || (c->is_stalled && !c->is_blocked) ||
+    return c->stream.is_input_closed || (c->stream.is_stalled && !c->is_blocked) ||
            (c->stream.is_busy && c->stream.pending_bytes > 0);
 }
 
@@ -79,13 +80,12 @@ is_paused_by_node(const struct conn *c)
 static void
 time_out(struct conn *c)
 {
-    log_limited(LOG_WARN, "consumer.timed_out", "conn=%llu address=%s queue=%s timeout_secs=%u",
-                (unsigned long long)c->stream.number, c->stream.peer_address,
-                log_quote(c->queue == NULL ? "" : c->queue->name),
-                (unsigned)c->stream.consumer_timeout_secs);
+    char detail[64];
+    (void)snprintf(detail, sizeof detail, "The client sent nothing for %u seconds.",
+                   (unsigned)c->stream.consumer_timeout_secs);
     LIST_FOREACH (node, &c->logins)
         CONTAINER_OF(node, struct login, in_conn)->account.is_timed_out = true;
-    conn_drop(c, "silent for consumer-timeout-secs");
+    conn_cut_off(c, CUTOFF_HEARTBEAT, detail);
 }
 
 bool
@@ -120,7 +120,7 @@ bool
 conn_take_heartbeat(struct conn *c)
 {
     uint64_t now_ms = worker_now_ms(c->worker);
-    bool is_needed = c->is_stalled || c->stream.is_input_closed ||
+    bool is_needed = c->stream.is_stalled || c->stream.is_input_closed ||
                      c->stream.partial.since_ms != 0 || c->last_read_ms > c->last_write_ms;
     bool is_due = now_ms >= c->last_write_ms + HEARTBEAT_MS;
     c->heartbeat_ms = is_needed ? (is_due ? now_ms : c->last_write_ms) + HEARTBEAT_MS : 0;

@@ -38,16 +38,21 @@
 #include <openssl/err.h>
 #include <unistd.h>
 
-#define FLUSH_MS         10000 /* The time allowed for sending the remaining output. */
+/* The time allowed for sending the remaining output. For an authenticated client, it begins again
+ * whenever the socket accepts some. */
+#define FLUSH_MS           10000
+/* A client whose queue is unknown gets a second more to authenticate for each multiple of this that it
+ * has sent, because an HTTP request's signature covers its body. */
+#define LOGIN_SECOND_BYTES (16u << 10)
 /* If a client's credential is revoked, its connection may spend at most this long in
  * CONN_FLUSH and CONN_LINGER together. */
-#define REVOKED_MS       500
-#define MS_A_SECOND      1000u
+#define REVOKED_MS         500
+#define MS_A_SECOND        1000u
 /* A connection that paused reading at a limit resumes when its usage has fallen to that
  * limit divided by this number. */
-#define DRAINED_FRACTION 2
+#define DRAINED_FRACTION   2
 /* The limit on unread_bytes() while budget_has_much_output() is true. */
-#define UNREAD_MAX_BYTES (64u << 10)
+#define UNREAD_MAX_BYTES   (64u << 10)
 
 #define BIT(state) (1u << (state))
 static const unsigned allowed_from[CONN_STATE_COUNT] = {
@@ -100,7 +105,7 @@ conn_want_read(struct conn *c, bool wants)
     int result = wants ? event_add(&c->read_event, NULL) : event_del(&c->read_event);
     c->wants_read = wants && result == 0;
     if (result != 0)
-        conn_drop(c, "no memory to watch the socket");
+        conn_cut_off(c, CUTOFF_MEMORY, NULL);
 }
 
 void
@@ -111,7 +116,7 @@ conn_want_write(struct conn *c, bool wants)
     int result = wants ? event_add(&c->write_event, NULL) : event_del(&c->write_event);
     c->wants_write = wants && result == 0;
     if (result != 0)
-        conn_drop(c, "no memory to watch the socket");
+        conn_cut_off(c, CUTOFF_MEMORY, NULL);
 }
 
 void
@@ -146,6 +151,8 @@ login_deadline(const struct conn *c)
     uint64_t secs =
         limit_load(c->queue == NULL ? &d->longest_login_secs : &c->queue->login_timeout_secs);
     uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
+    if (c->queue == NULL)
+        at += min_u64(c->socket_read / LOGIN_SECOND_BYTES * MS_A_SECOND, LIMIT_HTTP_REQUEST_MS);
     /* A login that arrived in time gets its reply, even if verification is slow. */
     uint64_t reply = c->login_ms + LIMIT_LOGIN_REPLY_MS;
     return c->login_ms != 0 && at < reply ? reply : at;
@@ -157,14 +164,15 @@ is_half_full(const struct conn *c)
     return conn_pending_output_bytes(c) > conn_max_unsent_bytes(c) / 2;
 }
 
+/* Only the WebSocket protocol gives a message a deadline here. An AMQP client may pause within a
+ * message for as long as its heartbeats allow, unless others need the memory (conn_input_limit.c). */
 static uint64_t
 message_deadline(const struct conn *c)
 {
-    if (c->stream.partial.since_ms == 0 || c->is_stalled)
+    if (c->stream.partial.since_ms == 0 || c->stream.is_stalled || c->queue == NULL)
         return UINT64_MAX;
-    uint64_t secs =
-        c->queue == NULL ? CONN_NO_QUEUE_SECS : limit_load(&c->queue->message_timeout_secs);
-    return c->stream.partial.since_ms + secs * MS_A_SECOND;
+    return c->stream.partial.since_ms +
+           (uint64_t)limit_load(&c->queue->message_timeout_secs) * MS_A_SECOND;
 }
 
 /* Returns the size of the encoded and the expected replies. It excludes deliveries, which must not
@@ -185,14 +193,18 @@ is_behind(const struct conn *c)
 static uint64_t
 stuck_deadline(const struct conn *c)
 {
-    if (c->is_broken)
-        return c->ends_ms;
-    if (c->is_blocked && is_half_full(c))
-        return c->last_write_ms + LIMIT_STUCK_WRITE_MS;
     /* Neither side reads, and each may be waiting for the other. */
-    if (c->is_blocked && c->is_stalled && is_behind(c))
+    if (c->is_blocked && c->stream.is_stalled && (is_half_full(c) || is_behind(c)))
         return max_u64(c->last_write_ms, c->stalled_ms) + LIMIT_STUCK_WRITE_MS;
     return UINT64_MAX;
+}
+
+static uint64_t
+close_deadline(const struct conn *c)
+{
+    if (c->state == CONN_FLUSH && c->stream.is_authenticated && !c->stream.is_revoked)
+        return max_u64(c->ends_ms, c->last_write_ms + FLUSH_MS);
+    return c->state >= CONN_FLUSH || c->is_broken ? c->ends_ms : UINT64_MAX;
 }
 
 /* Converts a time that is 0 while it is unset into a deadline. */
@@ -209,16 +221,16 @@ get_deadlines(const struct conn *c, uint64_t ret_at_ms[CONN_DUE_NOTHING])
     for (enum conn_due due = 0; due < CONN_DUE_NOTHING; due++)
         ret_at_ms[due] = UINT64_MAX;
     ret_at_ms[CONN_DUE_HANDSHAKE] = if_set(c->handshake_check_ms);
-    if (c->state == CONN_FLUSH || c->state == CONN_LINGER) {
-        ret_at_ms[CONN_DUE_CLOSE] = c->ends_ms;
+    ret_at_ms[CONN_DUE_CLOSE] = close_deadline(c);
+    if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
         return;
-    }
     ret_at_ms[CONN_DUE_LOGIN] = login_deadline(c);
     ret_at_ms[CONN_DUE_MESSAGE] = message_deadline(c);
     ret_at_ms[CONN_DUE_PROBE] = c->probed_ms != 0 ? c->probed_ms + LIMIT_PROBE_MS : UINT64_MAX;
     ret_at_ms[CONN_DUE_SILENCE] = if_set(c->silence_check_ms);
     ret_at_ms[CONN_DUE_HEARTBEAT] = if_set(c->heartbeat_ms);
     ret_at_ms[CONN_DUE_THROTTLE] = if_set(c->throttled_until_ms);
+    ret_at_ms[CONN_DUE_REACH] = if_set(c->reach_check_ms);
     ret_at_ms[CONN_DUE_STUCK] = stuck_deadline(c);
     ret_at_ms[CONN_DUE_PROTOCOL] = c->stream.due_ms;
 }
@@ -458,19 +470,24 @@ close_protocol(struct conn *c)
     c->stream.state = NULL;
 }
 
+static enum cutoff
+cutoff_of(const struct stream *s, enum ending ending)
+{
+    static const enum cutoff by_ending[ENDING_NO_MEMORY + 1] = {
+        [ENDING_MALFORMED] = CUTOFF_REFUSED, [ENDING_NOT_TEXT] = CUTOFF_REFUSED,
+        [ENDING_REFUSED] = CUTOFF_REFUSED,   [ENDING_TOO_LONG] = CUTOFF_REFUSED,
+        [ENDING_FAILED] = CUTOFF_MEMORY,     [ENDING_NO_MEMORY] = CUTOFF_MEMORY,
+    };
+    return s->cutoff != CUTOFF_NONE ? s->cutoff : s->is_revoked ? CUTOFF_ADMIN : by_ending[ending];
+}
+
 void
 conn_finish(struct conn *c, enum ending ending)
 {
     assert(c->state < CONN_FLUSH);
-    if (ending == ENDING_NO_MEMORY) {
-        log_limited(LOG_ERROR, "client.memory", "conn=%llu reason=%s",
-                    (unsigned long long)c->stream.number, "\"no memory for a request, closing\"");
+    conn_record_cutoff(c, cutoff_of(&c->stream, ending), c->stream.close_detail);
+    if (ending == ENDING_NO_MEMORY)
         ending = ENDING_SILENT;
-    }
-    if (c->stream.close_detail != NULL)
-        log_limited(LOG_INFO, "client.rejected", "conn=%llu protocol=%s reason=%s",
-                    (unsigned long long)c->stream.number, log_quote(c->listener->name),
-                    log_quote(c->stream.close_detail));
     close_protocol(c);
     forget_backlog(c);
     forget_input(c);
@@ -536,4 +553,11 @@ conn_drop(struct conn *c, const char *cause)
     c->output_bytes = 0;
     w->budget.unsent_body_bytes -= c->unsent_body_bytes;
     c->unsent_body_bytes = 0;
+}
+
+void
+conn_cut_off(struct conn *c, enum cutoff cutoff, const char *detail)
+{
+    conn_record_cutoff(c, cutoff, detail);
+    conn_drop(c, cutoff_name(cutoff));
 }

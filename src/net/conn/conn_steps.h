@@ -9,9 +9,6 @@
 /* The limit on a connection's unsent output until its queue, and thus the queue's
  * max-write-queue-bytes, is known. */
 #define CONN_NO_QUEUE_BYTES (1u << 20)
-/* The time allowed for receiving one message until the connection's queue, and thus the
- * queue's message-timeout-secs, is known. */
-#define CONN_NO_QUEUE_SECS  30
 
 /* --- conn_proxy.c --- */
 
@@ -162,6 +159,8 @@ void conn_check_login(struct conn *c, struct request *r);
 
 /* Returns true if id names an access key, which may have expired. */
 bool conn_is_key_id(const struct conn *c, struct slice id);
+/* Stores the id of the access key with which c has authenticated, or an empty string. */
+void conn_get_key_id(const struct conn *c, char ret_id[LIMIT_ACCESS_ID_BYTES + 1]);
 /* Implements stream_ops.admit(). */
 bool conn_admit(struct conn *c, uint64_t tenant);
 /* Checks max-connections before the login r is sent to the leader. If the connection is
@@ -180,10 +179,19 @@ void conn_update_output_bytes(struct conn *c);
 /* Drops the largest connections of the tenants with the most pending output until the thread's
  * total is at most max_bytes. */
 void conn_evict(struct worker *w, uint64_t max_bytes);
-/* Closes the connection of a client that reads too slowly, and counts and logs the
- * event. `reason` is written to the log as it is, so it must include its own double
- * quotes. */
-void conn_drop_slow(struct conn *c, const char *reason);
+/* Drops a connection whose output exceeds its limit. */
+void conn_drop_overflowing(struct conn *c);
+
+/* --- conn_cutoff.c --- */
+
+/* Implements stream_ops.cut_off(). */
+void conn_report_cutoff(struct conn *c,
+                        const struct login *login,
+                        enum cutoff cutoff,
+                        const char *detail);
+/* Counts and logs why the node is about to end c, and stores the reason for the broker. detail is a
+ * sentence for the log, or NULL. Does nothing for CUTOFF_NONE, or if c is already closing. */
+void conn_record_cutoff(struct conn *c, enum cutoff cutoff, const char *detail);
 
 /* --- conn_reserve.c --- */
 
@@ -240,9 +248,11 @@ bool conn_charge_preauth(struct conn *c, size_t size);
 /* Closes the protocol and enters CONN_FLUSH, which sends the remaining output and then
  * the end of stream. */
 void conn_finish(struct conn *c, enum ending ending);
-/* Closes the socket immediately and enters CONN_DEAD. cause is logged. Does nothing if
- * c is already dead. */
+/* Closes the socket immediately and enters CONN_DEAD. cause is logged at the debug level. Does
+ * nothing if c is already dead. */
 void conn_drop(struct conn *c, const char *cause);
+/* Calls conn_record_cutoff() and drops the connection. */
+void conn_cut_off(struct conn *c, enum cutoff cutoff, const char *detail);
 /* Sends RPC_CLOSED to the core for each login of c. Further calls do nothing. */
 void conn_report_closed(struct conn *c);
 

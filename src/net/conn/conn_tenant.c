@@ -15,6 +15,8 @@
  * slot, its connection retains the descriptor that it was accepted with. */
 #include "net/conn/conn_steps.h"
 
+#include <stdio.h>
+
 /* Returns a reference to the current access keys, or NULL if the node has no key source. */
 static struct access_keys *
 get_keys(const struct conn *c)
@@ -32,6 +34,15 @@ conn_is_key_id(const struct conn *c, struct slice id)
                          (keys->expired != NULL && access_key_find(keys->expired, id) != NULL));
     access_keys_put(keys);
     return is_key;
+}
+
+void
+conn_get_key_id(const struct conn *c, char ret_id[LIMIT_ACCESS_ID_BYTES + 1])
+{
+    struct access_keys *keys = c->used_key != KEY_NONE ? get_keys(c) : NULL;
+    const struct access_key *key = keys == NULL ? NULL : access_key_by_number(keys, c->used_key);
+    (void)snprintf(ret_id, LIMIT_ACCESS_ID_BYTES + 1, "%s", key == NULL ? "" : key->id);
+    access_keys_put(keys);
 }
 
 /* Returns the tenant's quotas. If the tenant is not a known access key, every quota is

@@ -213,7 +213,7 @@ conn_flush(struct conn *c)
         if (was_blocked)
             conn_set_deadline(c);
     }
-    if (c->is_stalled && conn_is_drained(c))
+    if (c->stream.is_stalled && conn_is_drained(c))
         conn_mark_ready(c);
     conn_request_reservation(c);
     if ((c->backlog.rpcs.first != NULL || c->stream.wants_output_space) && !conn_is_congested(c))
@@ -244,5 +244,5 @@ conn_after_append(struct conn *c, uint64_t start)
         return;
     if (conn_charged_bytes(c) <= conn_max_unsent_bytes(c))
         return;
-    conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
+    conn_drop_overflowing(c);
 }

@@ -67,11 +67,12 @@ keep_alive(struct amqp *a)
     struct stream *s = a->stream;
     uint64_t now_ms = s->tick->now_ms;
     bool was_suspended = now_ms > idle_deadline_ms(a) + LATE_TICK_MS;
-    if (was_suspended || !stream_may_request(s) || s->partial.max_bytes > 0)
+    if (was_suspended || !stream_may_request(s) || s->is_stalled)
         /* The server may not have read the client's frames. src/net has its own timeouts for a
          * pause in reading. */
         a->received_ms = now_ms;
     if (now_ms >= idle_deadline_ms(a)) {
+        s->cutoff = CUTOFF_HEARTBEAT;
         amqp_close(a, ENDING_REFUSED,
                    AMQP_ERROR_OF("resource-limit-exceeded",
                                  "No frame arrived for twice the idle-time-out. Send heartbeats."));
@@ -283,6 +284,8 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
     link->session->pending_requests--;
     if (r->rpc.kind == RPC_LOGIN)
         link->queue = (uint32_t)r->login->login_token.queue;
+    if (r->rpc.kind == RPC_LOGIN && link->login != NULL)
+        link->login->queue = link->queue;
     if (r->rpc.kind == RPC_TRANSACTION && link->is_coordinator)
         amqp_commit_replied(a, link, r);
     else if (r->rpc.kind == RPC_PUBLISH || r->rpc.kind == RPC_TRANSACTION)
@@ -321,9 +324,11 @@ end_link(struct amqp *a, struct amqp_link *link, enum end_reason reason)
     struct amqp_error error = AMQP_NO_ERROR;
     switch (reason) {
     case END_LOST:
-    case END_TIMED_OUT:
     case END_REASON_COUNT:
         amqp_drop(a, AMQP_LOST_TEXT);
+        return;
+    case END_TIMED_OUT:
+        amqp_drop(a, NULL);
         return;
     case END_MOVING:
         amqp_close_for_node(a, failure_text(FAILURE_MOVING));
@@ -342,7 +347,7 @@ end_link(struct amqp *a, struct amqp_link *link, enum end_reason reason)
         break;
     }
     if (!amqp_link_has_failed(link))
-        amqp_link_fail(a, link, error);
+        amqp_link_cut_off(a, link, cutoff_of_end(reason), error);
     amqp_account(a);
 }
 

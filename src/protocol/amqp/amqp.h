@@ -11,8 +11,8 @@ struct amqp_options {
     /* If true, clients must authenticate. If false, anonymous clients may use every
      * queue. */
     bool needs_login;
-    bool may_create;  /* If true, attaching to a missing queue creates it. */
-    uint32_t idle_ms; /* The idle-time-out that is sent to clients. Must not be 0. */
+    bool may_create;          /* If true, attaching to a missing queue creates it. */
+    uint32_t idle_ms;         /* The idle-time-out that is sent to clients. Must not be 0. */
     const char *cluster_name; /* Borrowed. AMQP 0-9-1 reports it unless it is NULL. */
     /* All network threads call these callbacks. */
     uint64_t (*wall_ms_cb)(void *context);

@@ -269,6 +269,7 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
 static void
 blame_node(struct amqp *a)
 {
+    a->stream->cutoff = CUTOFF_NODE;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
         struct login *login = CONTAINER_OF(n, struct amqp_link, in_connection.node)->login;
         if (login != NULL)

@@ -224,7 +224,17 @@ leave_broker(struct amqp *a, struct amqp_link *link)
 void
 amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error)
 {
+    amqp_link_cut_off(a, link, CUTOFF_REFUSED, error);
+}
+
+void
+amqp_link_cut_off(struct amqp *a,
+                  struct amqp_link *link,
+                  enum cutoff cutoff,
+                  struct amqp_error error)
+{
     if (!amqp_link_has_failed(link)) {
+        a->stream->ops->cut_off(a->stream, link->login, cutoff, error.text);
         link->error = error;
         stop(a, link);
     }

@@ -26,6 +26,11 @@ struct request *amqp_link_request(
 /* Stops the link, and detaches it with an error once the broker has replied to all its
  * requests. If the link has already failed, the first error is used. */
 void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);
+/* Works like amqp_link_fail(), but reports another reason than CUTOFF_REFUSED to the operator. */
+void amqp_link_cut_off(struct amqp *a,
+                       struct amqp_link *link,
+                       enum cutoff cutoff,
+                       struct amqp_error error);
 /* Stops the transfers of a link that the client has ended, and sets is_leaving. */
 void amqp_link_leave(struct amqp *a, struct amqp_link *link);
 /* Returns true if one of the link's deliveries is in a transaction. */

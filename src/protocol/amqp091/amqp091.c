@@ -262,6 +262,8 @@ on_link_rpc(struct amqp091_client *c, struct rpc_msg *rpc)
     }
     if (r != NULL && rpc->kind == RPC_LOGIN)
         c->queue = (uint32_t)r->login->login_token.queue;
+    if (r != NULL && rpc->kind == RPC_LOGIN && c->login != NULL)
+        c->login->queue = c->queue;
     if (r != NULL) {
         c->pending_requests--;
         amqp091_count_replies(c->channel, 1);

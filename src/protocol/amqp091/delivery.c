@@ -6,11 +6,8 @@
 #include "protocol/amqp091/consumer.h"
 
 #include "base/minmax.h"
-#include "base/text/virtual_host.h"
 #include "protocol/amqp091/message.h"
 #include "rpc/client_batch.h"
-
-#define TIMEOUT_NAMES "ack-timeout-secs (x-consumer-timeout)"
 
 /* --- To the client --- */
 
@@ -210,6 +207,8 @@ end_link(struct amqp091_link *link, enum end_reason reason)
     if (reason == END_REVOKED && (link->phase != AMQP091_LINK_IDLE || link->unsettled > 0)) {
         amqp091_refuse(ch, FAILURE_DENIED, "queue", link->queue);
     } else if (link->phase == AMQP091_LINK_CONSUMING) {
+        struct stream *s = ch->connection->stream;
+        s->ops->cut_off(s, link->client.login, cutoff_of_end(reason), NULL);
         link->phase = AMQP091_LINK_DROPPED;
     } else if (link->phase == AMQP091_LINK_GETTING && !list_is_empty(&link->waiting)) {
         on_drained(link, &(struct drained){.ready_count = 0});
@@ -222,17 +221,10 @@ static void
 time_out(const struct amqp091_link *link)
 {
     struct amqp091_channel *ch = link->client.channel;
-    struct stream *s = ch->connection->stream;
-    char buffer[STORED_NAME_BYTES + 1];
-    s->ops->warn(
-        s, "consumer.timed_out",
-        virtual_host_store_target(slice_from_text(ch->connection->host), link->queue, buffer),
-        "a delivery exceeded " TIMEOUT_NAMES);
-    ch->method_id = AMQP091_NO_METHOD;
-    amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
-                 "delivery acknowledgement on channel %u timed out: it exceeded " TIMEOUT_NAMES
-                 " of queue '%.*s' in vhost '%s'",
-                 ch->number, AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
+    amqp091_cut_off(&link->client, CUTOFF_ACK_TIMEOUT,
+                    "delivery acknowledgement on channel %u timed out: it exceeded "
+                    "ack-timeout-secs (x-consumer-timeout) of queue '%.*s' in vhost '%s'",
+                    ch->number, AMQP091_TEXT(link->queue), amqp091_host_text(ch->connection));
 }
 
 /* Maps the reason for which the cluster has ended a link. Even a closing channel must not confirm its

@@ -231,6 +231,9 @@ void amqp091_send_ok(struct amqp091_channel *ch,
  * pending requests, and nothing is freed during this call. */
 void amqp091_fail(struct amqp091_channel *ch, enum amqp091_code code, const char *format, ...)
     PRINTF_LIKE(3, 4);
+/* Closes the channel of a link with PRECONDITION_FAILED, although none of its methods has failed. */
+void amqp091_cut_off(const struct amqp091_client *c, enum cutoff cutoff, const char *format, ...)
+    PRINTF_LIKE(3, 4);
 /* Calls amqp091_fail() for an error from rpc/error.h. `kind` is "queue" or "exchange", and `name`
  * is the original name of the object concerned. */
 void

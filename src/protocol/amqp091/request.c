@@ -70,24 +70,34 @@ code_name(enum amqp091_code code)
     return "";
 }
 
-/* Appends connection.close if channel is 0, and otherwise channel.close. The text is made valid
- * UTF-8, because clients fail to decode the frame otherwise. */
-static PRINTF_LIKE(5, 0) void put_close(struct bytes *out,
-                                        uint16_t channel,
-                                        enum amqp091_method_id method,
-                                        enum amqp091_code code,
-                                        const char *format,
-                                        va_list arguments)
+struct error_text {
+    char text[AMQP091_SHORT_BYTES + 1];
+};
+
+/* The text is made valid UTF-8, because clients fail to decode the frame otherwise. */
+static PRINTF_LIKE(2, 0) struct error_text
+    format_error(enum amqp091_code code, const char *format, va_list arguments)
 {
     char text[2 * AMQP091_SHORT_BYTES];
-    char shown[AMQP091_SHORT_BYTES + 1];
+    struct error_text shown;
     size_t size = (size_t)snprintf(text, sizeof text, "%s - ", code_name(code));
     (void)vsnprintf(text + size, sizeof text - size, format, arguments);
-    IDENTITY_SET(shown, slice_from_text(text));
+    IDENTITY_SET(shown.text, slice_from_text(text));
+    return shown;
+}
+
+/* Appends connection.close if channel is 0, and otherwise channel.close. */
+static void
+put_close(struct bytes *out,
+          uint16_t channel,
+          enum amqp091_method_id method,
+          enum amqp091_code code,
+          const char *text)
+{
     const struct amqp091_method m = {
         .id = channel == 0 ? AMQP091_CONNECTION_CLOSE : AMQP091_CHANNEL_CLOSE,
         .reply_code = (uint16_t)code,
-        .reply_text = slice_from_text(shown),
+        .reply_text = slice_from_text(text),
         .failed_class = amqp091_method_info(method)->class_id,
         .failed_method = amqp091_method_info(method)->method_id,
     };
@@ -104,7 +114,8 @@ static PRINTF_LIKE(4, 0) void close_connection(struct amqp091 *a,
     struct stream *s = a->stream;
     if (s->ending != ENDING_NONE)
         return;
-    put_close(output_begin(&s->out), 0, method, code, format, arguments);
+    struct error_text error = format_error(code, format, arguments);
+    put_close(output_begin(&s->out), 0, method, code, error.text);
     s->ending = code >= AMQP091_FRAME_ERROR && code <= AMQP091_UNEXPECTED_FRAME ? ENDING_MALFORMED
                                                                                 : ENDING_REFUSED;
     s->close_detail = strchr(format, '%') == NULL ? format : code_name(code);
@@ -132,6 +143,7 @@ amqp091_drop(struct amqp091 *a, const char *reason)
             login->account.is_node_loss = true;
     }
     a->stream->ending = ENDING_SILENT;
+    a->stream->cutoff = CUTOFF_NODE;
     a->stream->close_detail = reason;
 }
 
@@ -142,19 +154,45 @@ amqp091_close_for_node(struct amqp091 *a, const char *text)
     amqp091_drop(a, NULL);
 }
 
+static PRINTF_LIKE(5, 0) void close_channel(struct amqp091_channel *ch,
+                                            const struct login *login,
+                                            enum cutoff cutoff,
+                                            enum amqp091_code code,
+                                            const char *format,
+                                            va_list arguments)
+{
+    struct stream *s = ch->connection->stream;
+    if (ch->has_failed)
+        return;
+    struct error_text error = format_error(code, format, arguments);
+    put_close(&ch->close_frame, ch->number, ch->method_id, code, error.text);
+    ch->phase = AMQP091_CHANNEL_CLOSING;
+    ch->has_failed = true;
+    amqp091_schedule(ch);
+    /* Frameworks provoke this error to learn whether a queue exists. */
+    if (code != AMQP091_NOT_FOUND || ch->method_id == AMQP091_BASIC_PUBLISH)
+        s->ops->cut_off(s, login, cutoff, error.text);
+}
+
 void
 amqp091_fail(struct amqp091_channel *ch, enum amqp091_code code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    if (code / 100 != 4) {
+    if (code / 100 != 4)
         close_connection(ch->connection, ch->method_id, code, format, arguments);
-    } else if (!ch->has_failed) {
-        put_close(&ch->close_frame, ch->number, ch->method_id, code, format, arguments);
-        ch->phase = AMQP091_CHANNEL_CLOSING;
-        ch->has_failed = true;
-        amqp091_schedule(ch);
-    }
+    else
+        close_channel(ch, NULL, CUTOFF_REFUSED, code, format, arguments);
+    va_end(arguments);
+}
+
+void
+amqp091_cut_off(const struct amqp091_client *c, enum cutoff cutoff, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    c->channel->method_id = AMQP091_NO_METHOD;
+    close_channel(c->channel, c->login, cutoff, AMQP091_PRECONDITION_FAILED, format, arguments);
     va_end(arguments);
 }
 

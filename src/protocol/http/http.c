@@ -226,7 +226,11 @@ tick(struct stream *s)
 {
     struct access_keys *keys;
     struct http_io io = begin(s, &keys);
-    http_conn_tick(s->state, output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES, &io);
+    bool is_receiving = s->partial.max_bytes > 0;
+    bool is_drained = output_unsent_bytes(&s->out) <= LIMIT_HTTP_UNSENT_BYTES;
+    http_conn_tick(s->state, is_drained, &io);
+    if (http_conn_has_ended(s->state) && (is_receiving || !is_drained))
+        s->cutoff = is_receiving ? CUTOFF_SLOW_WRITER : CUTOFF_SLOW_READER;
     finish(s, keys, false);
 }
 

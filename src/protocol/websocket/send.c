@@ -132,6 +132,10 @@ after_reply(struct stream *s, const struct request *r)
         break;
     case AFTER_CLOSE:
         s->ending = ENDING_SILENT;
+        if (r->reply.code != 0 && s->is_authenticated) {
+            s->cutoff = CUTOFF_REFUSED;
+            s->close_detail = failure_text(r->reply.code);
+        }
         break;
     case AFTER_LOGOUT:
         websocket_close(s, WS_CODE_LOGOUT, ENDING_LOGOUT);

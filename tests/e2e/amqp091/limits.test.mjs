@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, until } from "../lib/harness.mjs";
-import { readLog } from "../lib/monitoring.mjs";
+import { readLog, scrape, value } from "../lib/monitoring.mjs";
 import { closeAll, connect, consume, failure, get, openChannel, publish } from "./support.mjs";
 
 const CAPACITY = 65535;
@@ -47,10 +47,27 @@ test("x-consumer-timeout closes the channel, and a declaration need not repeat i
   const channel = await openChannel(connection);
   const { messages } = await consume(channel, "slow");
   assert.match((await failure(channel)).message, /406.*timed out.*x-consumer-timeout.* queue 'slow'/);
-  const line = await until(() => readLog(node).find(({ event }) => event === "consumer.timed_out"));
-  assert.deepEqual([line.queue, line.reason], ["slow", "a delivery exceeded ack-timeout-secs (x-consumer-timeout)"]);
+  const line = await until(() => readLog(node).find(({ event }) => event === "client.cut_off"));
+  assert.deepEqual([line.queue, line.reason], ["slow", "ack_timeout"]);
   assert.equal(messages.length, 1);
   assert.equal((await get(main, "slow")).fields.redelivered, true);
+});
+
+test("a worker that keeps missing its heartbeats is logged, counted and reported", async () => {
+  const key = cluster.info.access_key;
+  await main.assertQueue("frozen");
+  const lines = () => readLog(node).filter(({ event, queue }) => event === "client.cut_off" && queue === "frozen");
+  for (let round = 1; round <= 3; round++) {
+    const worker = await connect(node.amqp_login, { key, query: { heartbeat: 1 } });
+    const socket = worker.connection.stream;
+    const address = `127.0.0.1:${socket.localPort}`;
+    await consume(await openChannel(worker), "frozen");
+    worker.connection.heartbeater.clear();
+    const line = await until(() => lines()[round - 1]);
+    assert.deepEqual([line.reason, line.address, line.key], ["heartbeat", address, key.id]);
+  }
+  assert.match((await problem("frozen", "consumers-cut-off")).text, /cut off 3 times/);
+  assert.equal(value(await scrape(node), "holdfast_clients_cut_off_total", { reason: "heartbeat" }), 3);
 });
 
 test("a follower logs a quorum declaration of an operator's queue without a delivery limit", async () => {

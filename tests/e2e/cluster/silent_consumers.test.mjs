@@ -7,7 +7,7 @@ import { Cluster, printed, until } from "../lib/harness.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
 const FOLLOWER = 3;
-const IDLE_SECS = 7;
+const IDLE_SECS = 12; // A link is unresponsive for half of this time before it is closed.
 let cluster;
 
 const ask = (command) => Object.assign(new Topics(), { cluster, node: FOLLOWER - 1 }).ask(command);
@@ -22,16 +22,6 @@ async function expectStates(queue, expected) {
   return true;
 }
 
-/** Stops sending within a long frame that has no effect. Between frames, the idle timeout would soon close the socket. */
-function corkWithinFrame(socket) {
-  const frame = Buffer.alloc(20000);
-  frame.writeUInt32BE(frame.length);
-  frame.write("02000000005315c003024243", 4, "hex"); // A sender's disposition.
-  socket.write(frame.subarray(0, 8));
-  socket.cork();
-  socket.write(frame.subarray(8));
-}
-
 async function silenceLink(t, queue) {
   await ask(`queue create ${queue}`);
   const key = cluster.ctl(FOLLOWER, "key", "create", queue, "--allow", `${queue}:publish,consume`);
@@ -42,7 +32,7 @@ async function silenceLink(t, queue) {
   await silent.sender(queue); // The credit has been sent by now.
   await healthy.receiver(queue);
   const sender = await healthy.sender(queue);
-  corkWithinFrame(silent.socket);
+  silent.socket.cork();
   await until(() => expectStates(queue, ["unresponsive 0", "connected 0"]));
   await sender.send({ body: "job" });
   await expectStates(queue, ["unresponsive 0", "connected 0"]);

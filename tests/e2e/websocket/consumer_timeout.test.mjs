@@ -51,7 +51,7 @@ async function startWorker(concurrency) {
 const timeoutEvents = () =>
   readFileSync(join(follower.dir, "log"), "utf8")
     .split("\n")
-    .filter((line) => line.includes("consumer.timed_out"));
+    .filter((line) => line.includes("client.cut_off"));
 
 before(async () => {
   cluster = await Cluster.up();
@@ -112,6 +112,6 @@ test("a stopped worker loses its 8 jobs to an idle one, and a healthy worker kee
   assert.equal(timeoutEvents().length, 1);
   assert.match(
     timeoutEvents()[0],
-    new RegExp(`address=127\\.0\\.0\\.1:\\d+ queue="?demo"? timeout_secs=${TIMEOUT_SECS}`),
+    new RegExp(`address=127\\.0\\.0\\.1:\\d+ .*queue="?demo"? reason=heartbeat .* ${TIMEOUT_SECS} seconds`),
   );
 });

@@ -106,6 +106,15 @@ warn(struct stream *s, const char *event, struct slice queue, const char *reason
     (void)reason;
 }
 
+static void
+cut_off(struct stream *s, const struct login *login, enum cutoff cutoff, const char *detail)
+{
+    (void)s;
+    (void)login;
+    (void)cutoff;
+    (void)detail;
+}
+
 static bool
 always(struct stream *s)
 {
@@ -354,7 +363,8 @@ connection_open(struct connection *c, const struct connection_handler *handler)
                                           .is_ready = always,
                                           .describe = describe,
                                           .may_retain = always,
-                                          .warn = warn};
+                                          .warn = warn,
+                                          .cut_off = cut_off};
     assert(!c->is_open);
     refresh();
     bytes_fini(&c->input);

@@ -176,6 +176,8 @@ is_requested(const struct sim *s, const struct sim_conn *c, enum end_reason reas
     bool is_link = client->kind == CLIENT_LEDGER_LINK || client->kind == CLIENT_LINK;
     if (reason == END_OPERATOR)
         return c->was_ended;
+    if (reason == END_TIMED_OUT)
+        return c->has_hung;
     if (reason == END_REVOKED)
         return !is_link && s->revoked_us[c->role] >= c->opened_us;
     return reason == END_TAKEN_OVER && client->producer.is_used &&

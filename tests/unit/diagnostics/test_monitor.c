@@ -456,6 +456,34 @@ START_TEST(failures_are_weighed_only_against_recent_acks)
 }
 END_TEST
 
+static void
+cut_off(uint64_t conn, enum cutoff reason)
+{
+    struct signal *closed = world_signal(RPC_CLOSED, conn);
+    closed->cutoff = (uint8_t)reason;
+    broker_handle(w.b, &closed->rpc);
+    pass(1000);
+}
+
+START_TEST(consumers_that_are_cut_off_after_reconnecting_are_a_problem_for_an_hour)
+{
+    const uint32_t *count = &monitor.queue_problems[PROBLEM_CUT_OFF][SEVERITY_WARN];
+    for (uint64_t conn = 5; conn < 10; conn++)
+        subscribe(&w, conn);
+    for (uint64_t conn = 5; conn < 10; conn++)
+        cut_off(conn, CUTOFF_UNREACHABLE);
+    const enum cutoff later[] = {CUTOFF_NODE, CUTOFF_NONE, CUTOFF_HEARTBEAT, CUTOFF_HEARTBEAT};
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert_uint_eq(*count, 0);
+        subscribe(&w, 10 + i);
+        cut_off(10 + i, later[i]);
+    }
+    ck_assert_uint_eq(*count, 1);
+    pass(HOUR_MS + 10 * MINUTE_MS);
+    ck_assert_uint_eq(*count, 0);
+}
+END_TEST
+
 START_TEST(an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves)
 {
     const uint32_t *count = &monitor.queue_problems[PROBLEM_UNRESPONSIVE][SEVERITY_WARN];
@@ -653,7 +681,7 @@ START_TEST(the_histories_of_an_idle_queue_do_not_grow)
         pass(MINUTE_MS);
     ck_assert_uint_eq(monitor.depths.change_count, 1);
     ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
-    ck_assert_uint_le(sizeof(struct monitored_queue), 832);
+    ck_assert_uint_le(sizeof(struct monitored_queue), 848);
 }
 END_TEST
 
@@ -763,6 +791,7 @@ suite_monitor(void)
     tcase_add_loop_test(tc, a_short_run_of_acks_does_not_hide_many_failures, 0, 3);
     tcase_add_test(tc, expired_leases_count_until_their_jobs_succeed);
     tcase_add_loop_test(tc, failures_are_weighed_only_against_recent_acks, 0, 2);
+    tcase_add_test(tc, consumers_that_are_cut_off_after_reconnecting_are_a_problem_for_an_hour);
     tcase_add_loop_test(tc, an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves,
                         RPC_CLOSED, RPC_PROGRESS + 1);
     tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);

@@ -448,10 +448,16 @@ END_TEST
 
 START_TEST(a_signal_round_trips)
 {
-    struct signal signal = {
-        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true, true, true, true};
+    struct signal signal = {{.conn = CONN, .kind = (enum rpc_kind)_i},
+                            1,
+                            UINT64_MAX,
+                            true,
+                            true,
+                            true,
+                            true,
+                            CUTOFF_NODE};
     struct signal *decoded = round_trip(&signal.rpc);
-    ck_assert(decoded->is_unresponsive);
+    ck_assert(decoded->is_unresponsive && decoded->cutoff == CUTOFF_NODE);
     ck_assert(decoded->frames_sent == 1 && decoded->bytes_sent == UINT64_MAX);
     ck_assert(decoded->is_timed_out && decoded->is_orderly && decoded->is_node_loss);
     rpc_free(&decoded->rpc);

@@ -254,17 +254,17 @@ START_TEST(only_delays_of_the_client_use_up_the_grace_period)
     ck_assert(admission_begin_handshake(&admission, e[0]));
     ck_assert(!admission_begin_handshake(&admission, e[1]));
     atomic_store(&shared.queue_cache.longest_login_secs, 3600);
-    struct conn c = {.worker = &w,
-                     .state = _i == 0 ? CONN_TLS : CONN_PREAUTH,
-                     .pool = &admission,
-                     .admission = e[0],
-                     .accepted_ms = 1000,
-                     .handshake_check_ms = 1100,
-                     .is_stalled = _i == 1,
-                     .stream = {.awaits_leader = _i == 2, .pending_requests = _i == 3}};
+    struct conn c = {
+        .worker = &w,
+        .state = _i == 0 ? CONN_TLS : CONN_PREAUTH,
+        .pool = &admission,
+        .admission = e[0],
+        .accepted_ms = 1000,
+        .handshake_check_ms = 1100,
+        .stream = {.is_stalled = _i == 1, .awaits_leader = _i == 2, .pending_requests = _i == 3}};
     c.timer.node.position = 1; /* The timer appears to be set, so w.timers is not used. */
     ck_assert(!yields_within(&c, 2 * ADMISSION_HANDSHAKE_GRACE_MS, _i == 0));
-    c.is_stalled = false;
+    c.stream.is_stalled = false;
     c.stream = (struct stream){0};
     if (_i == 1)
         c.state = CONN_LINGER;

@@ -190,7 +190,7 @@ START_TEST(client_with_unread_replies_is_paused_and_not_dropped)
     send_burst(&sender);
     join_sender(&sender);
     expect_burst(); /* The small receive buffer makes the client a slow reader. */
-    ck_assert_uint_eq(rig_counts(&rig).dropped_slow_total, 0);
+    ck_assert_uint_eq(rig_counts(&rig).cutoffs_total[CUTOFF_SLOW_READER], 0);
     close_all();
 }
 END_TEST
@@ -215,12 +215,12 @@ START_TEST(slow_consumer_is_dropped_with_exact_sent_counts)
     client_send_login(&client, "subscriber", "good");
     client_expect_begin(&client, "{\"status\":\"Success.\"");
     uint64_t conn = rig_last_conn(&rig);
-    for (int i = 0; i < 1000 && rig_counts(&rig).dropped_slow_total == 0; i++) {
+    for (int i = 0; i < 1000 && rig_counts(&rig).cutoffs_total[CUTOFF_SLOW_READER] == 0; i++) {
         rig_deliver(&rig, conn, 10, 10000);
         test_nap();
     }
     rig_await_closed(&rig, 1);
-    ck_assert_uint_eq(rig_counts(&rig).dropped_slow_total, 1);
+    ck_assert_uint_eq(rig_counts(&rig).cutoffs_total[CUTOFF_SLOW_READER], 1);
     struct rig_closed closed = rig_closed_of(&rig, conn);
     ck_assert_uint_gt(closed.frames_sent, 0);
     ck_assert_uint_eq(closed.bytes_sent, closed.frames_sent * 10128);

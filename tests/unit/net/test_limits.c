@@ -499,7 +499,7 @@ START_TEST(unread_replies_pause_and_drop_a_client_but_deliveries_do_not)
     c.tenant = &worker.budget.unauthenticated;
     c.tenant->output_bytes = worker.budget.pending_output_bytes = 1u << 20;
     c.state = CONN_OPEN;
-    c.is_blocked = c.is_stalled = true;
+    c.is_blocked = c.stream.is_stalled = true;
     c.stalled_ms = 1000;
     c.stream.due_ms = UINT64_MAX;
     c.stream.out.spare = &spare;

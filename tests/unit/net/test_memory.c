@@ -198,9 +198,9 @@ START_TEST(largest_backlog_is_evicted_at_the_output_budget)
     AWAIT(rig_counts(&rig).pending_output_bytes > 0);
     for (int i = 0; i < 40; i++)
         rig_deliver_body(&rig, &small_conn, 1, 40000, false);
-    for (int i = 0; i < 1000 && rig_counts(&rig).dropped_slow_total == 0; i++)
+    for (int i = 0; i < 1000 && rig_counts(&rig).cutoffs_total[CUTOFF_MEMORY] == 0; i++)
         rig_deliver(&rig, large_conn, 100, 10);
-    AWAIT(rig_counts(&rig).dropped_slow_total == 1);
+    AWAIT(rig_counts(&rig).cutoffs_total[CUTOFF_MEMORY] == 1);
     rig_await_closed(&rig, 1);
     (void)rig_closed_of(&rig, large_conn);
     for (int i = 0; i < 40; i++)
@@ -227,10 +227,10 @@ START_TEST(unsent_bodies_are_limited_and_a_shared_body_counts_once)
     for (int i = 0; i < 14; i++)
         rig_deliver_body(&rig, conns, 1, MIB, _i == 0);
     net_set_memory(rig.net, _i == 0);
-    AWAIT(rig_counts(&rig).dropped_slow_total > 0);
+    AWAIT(rig_counts(&rig).cutoffs_total[CUTOFF_MEMORY] > 0);
     rig_await_closed(&rig, 1);
     (void)rig_closed_of(&rig, conns[0]);
-    ck_assert_uint_eq(rig_counts(&rig).dropped_slow_total, 1);
+    ck_assert_uint_eq(rig_counts(&rig).cutoffs_total[CUTOFF_MEMORY], 1);
     for (int i = 0; i < COUNT; i++)
         client_free(&clients[i]);
     close_all();
@@ -255,7 +255,7 @@ START_TEST(eviction_spares_the_large_connection_of_a_small_tenant)
             rig_deliver_body(&rig, &other, 1, MIB, false);
         rig_deliver(&rig, other, 40 * MESSAGES, 10);
     }
-    AWAIT(rig_counts(&rig).dropped_slow_total > 0);
+    AWAIT(rig_counts(&rig).cutoffs_total[CUTOFF_MEMORY] > 0);
     for (int i = 0; i < 8 + 100 * MESSAGES; i++)
         ck_assert_int_eq(client_read(&bystander).opcode, 1);
     client_free(&bystander);
@@ -704,7 +704,7 @@ static uint64_t patient_after_evictions = UINT64_MAX;
 struct conn *
 __wrap_conn_next_copier(struct worker *w, bool has_time)
 {
-    if (w->counts.dropped_slow_total >= patient_after_evictions)
+    if (w->counts.cutoffs_total[CUTOFF_MEMORY] >= patient_after_evictions)
         w->budget.copied_ms = worker_now_ms(w);
     return __real_conn_next_copier(w, has_time);
 }
@@ -740,7 +740,7 @@ START_TEST(conversions_wait_for_memory_and_evict_stalled_consumers)
         deliver_nuls(conns[i], 200000);
     for (int i = stalled; i < COUNT; i++)
         pthread_join(readers[i], NULL);
-    ck_assert_int_eq(rig_counts(&rig).dropped_slow_total > 0, stalled > 0);
+    ck_assert_int_eq(rig_counts(&rig).cutoffs_total[CUTOFF_MEMORY] > 0, stalled > 0);
     for (int i = 0; i < COUNT; i++)
         client_free(&clients[i]);
     close_all();

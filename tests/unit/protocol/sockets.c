@@ -85,6 +85,15 @@ warn(struct stream *s, const char *event, struct slice queue, const char *reason
     (void)reason;
 }
 
+static void
+cut_off(struct stream *s, const struct login *login, enum cutoff cutoff, const char *detail)
+{
+    (void)s;
+    (void)login;
+    (void)cutoff;
+    (void)detail;
+}
+
 static bool
 may_retain(struct stream *s)
 {
@@ -96,7 +105,7 @@ sockets_open(struct sockets *s, const struct protocol *protocol, const void *opt
 {
     static const struct stream_ops ops = {
         find_queue,  log_in, log_out, peer_name, may_copy,   admit, tenant_pending_bytes,
-        auth_failed, NULL,   NULL,    describe,  may_retain, warn};
+        auth_failed, NULL,   NULL,    describe,  may_retain, warn,  cut_off};
     memset(s, 0, sizeof(*s));
     s->protocol = s->stream.protocol = protocol;
     s->tick.now_ms = 1000;

@@ -70,8 +70,8 @@ rig_set_key(struct rig *r, const char *secret, const char *old, const char *rule
 void
 rig_init(struct rig *r, bool needs_login)
 {
-    const struct amqp_options options = {
-        needs_login, true, RIG_IDLE_MS, NULL, wall_ms_cb, keys_cb, r, NULL};
+    const struct amqp_options options = {needs_login, true,    RIG_IDLE_MS, NULL,
+                                         wall_ms_cb,  keys_cb, r,           NULL};
     struct queue_spec spec;
     memset(r, 0, sizeof *r);
     list_init(&r->logins);

@@ -7,7 +7,7 @@
 #include "tests/unit/broker/support/world.h"
 #include "tests/unit/protocol/sockets.h"
 
-#define RIG_IDLE_MS        60000
+#define RIG_IDLE_MS 60000
 
 struct rig {
     struct sockets sockets;
