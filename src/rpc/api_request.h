@@ -89,8 +89,8 @@ enum api_flag {
     /* For DELETE. If set, the receipt handle of an expired lease or of an earlier
      * delivery also deletes the message. broker/api/api_settle.c lists the exceptions. */
     API_ACCEPTS_OLD_HANDLE = 1 << 5,
-    /* For PURGE. In-flight messages stay, the dead letters that cannot be forwarded are deleted too,
-     * and the purge can be repeated at once. */
+    /* For PURGE. In-flight messages stay, dead letters are deleted too if their forwarding has
+     * stalled, and the purge can be repeated at once. */
     API_SPARES_IN_FLIGHT = 1 << 6,
     /* For DECLARE: */
     API_IS_PASSIVE = 1 << 7, /* Nothing is created or compared. */

@@ -5,8 +5,8 @@
  * the record, because it must also update its count of delayed messages and its
  * consumer state for each message.
  *
- * The record cannot express some conditions: a request may select messages by their contents,
- * by the failure reason that a consumer gave or only unforwarded ones, and a redrive skips messages with a corrupt
+ * The record cannot express some conditions: a request may select messages by their contents or
+ * by the failure reason that a consumer gave, and a redrive skips messages with a corrupt
  * body or a job id that is taken. Each consecutive range of matching messages then gets its own
  * record, and all of these records are in one log entry.
  *
@@ -22,7 +22,6 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
-#include "broker/delivery/forward.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
@@ -52,7 +51,6 @@ struct found {
     /* The filter on the consumer's failure reason, as in struct bulk. */
     const struct slice *text;
     const struct message_match *match;
-    bool is_unforwarded; /* As in struct bulk. */
     bool is_sync;
 };
 
@@ -63,7 +61,6 @@ static bool
 leader_selects(struct broker *b, const struct found *found, const struct message *m)
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
-           (!found->is_unforwarded || forward_is_stuck(b, m)) &&
            (found->source == NULL || dead_letters_include(found->source, m)) &&
            msg_history_has_text(m, found->text) && match_message(b, found->match, m);
 }
@@ -94,10 +91,6 @@ add_match_cb(void *ctx, struct message *m)
     if (found->fields.is_redrive && !search->is_dry && found->count > 0 &&
         uuid_compare(&m->id, &found->fields.last) == 0)
         return SCAN_PAGE_IN;
-    /* The cost of routing depends on the bindings, and not only on the message. */
-    if (search->has_budget && found->is_unforwarded && search->examined > 0 &&
-        uuid_compare(&m->id, &search->budget.last) != 0 && !work_may_continue(search->b))
-        return SCAN_STOP;
     if ((search->is_dry ? search->examined : search->result->count) == LIMIT_BULK_MESSAGES ||
         search->result->count == search->max ||
         (search->has_budget && !match_budget_admits(&search->budget, m)))
@@ -152,8 +145,7 @@ find_matches(struct broker *b,
                             bulk->max == 0 ? UINT64_MAX : bulk->max,
                             .is_dry = is_dry,
                             .b = b,
-                            .has_budget =
-                                message_match_is_set(&bulk->match) || bulk->is_unforwarded,
+                            .has_budget = message_match_is_set(&bulk->match),
                             .bulk = bulk};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
@@ -203,7 +195,7 @@ find_matches(struct broker *b,
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_unforwarded && !bulk->is_forwarded &&
+    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_forwarded &&
            bulk->only == NULL && bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
            bulk->key.size == 0 && bulk->text == NULL && !message_match_is_set(&bulk->match);
 }
@@ -352,10 +344,8 @@ apply_found(struct broker *b,
         decide(b, found->lq, found, !bulk->is_expiry);
     else if (dropped > 0)
         batch_begin(b, true); /* A page-in may have closed the batch that dropped the segments. */
-    /* Of several matches with one job id, only the first was redriven. A dead letter may no longer be
-     * stuck when its turn comes. */
-    uint64_t changed =
-        bulk->is_redrive || bulk->is_unforwarded ? dead - q->counts.dead : found->count;
+    /* Of several matches with one job id, only the first was redriven. */
+    uint64_t changed = bulk->is_redrive ? dead - q->counts.dead : found->count;
     uint64_t count = changed + dropped;
     result->count = result->count - found->count + count;
     result->taken += bulk->is_redrive ? found->count - changed : 0;
@@ -389,8 +379,7 @@ run_step(struct broker *b,
                     .before_ms = bulk->before_ms,
                     .key = bulk->key},
          .text = bulk->text,
-         .match = &bulk->match,
-         .is_unforwarded = bulk->is_unforwarded}};
+         .match = &bulk->match}};
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_of(range->queue);
@@ -457,7 +446,7 @@ bulk_execute(struct broker *b,
     assert(!bulk->is_forwarded || is_dry);
     struct scan_range range = {.queue = lq->queue, .is_dead = bulk->states == BULK_STATE_DEAD};
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
-    if (range.is_dead && !bulk->is_expiry && !bulk->is_unforwarded && (is_dry || !bulk->is_redrive))
+    if (range.is_dead && !bulk->is_expiry && !bulk->spares_dlq && (is_dry || !bulk->is_redrive))
         range = scan_range_of_all_dead(b->state, lq->queue);
     if ((queue_is_frozen(lq->queue) || queue_is_frozen(range.queue)) && !is_dry)
         return ST_CLOSED;

@@ -23,9 +23,7 @@ struct bulk {
     /* True for automatic expiry, which is not audited and selects only resident
      * messages. */
     bool is_expiry;
-    /* If set, a purge of dead letters selects only those that wait in the queue itself for its
-     * dead-letter exchange (broker/delivery/forward.h). */
-    bool is_unforwarded;
+    bool spares_dlq; /* If set, only the dead letters in the queue itself are selected. */
     /* If set, only forwarded dead letters match (queue/message/origin.h), and only those of `origin`
      * unless that is empty. broker_bulk() supports this only in a dry run, which counts the messages
      * that a redrive with `credential` would return. */

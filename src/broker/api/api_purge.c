@@ -1,7 +1,8 @@
 /* Handles purge requests. A purge deletes the messages and deduplication ids that the queue had when
  * the request arrived, except dead letters. API_SPARES_IN_FLIGHT also keeps the in-flight messages
- * and all ids, but then deletes the dead letters that the queue is unable to forward. It first waits
- * for those that can leave, because they belong to their destinations.
+ * and all ids. In a queue with a dead-letter exchange, it then waits while dead letters are leaving,
+ * because they belong to their destinations. Unless forwarding is still flowing after that wait, it
+ * deletes all dead letters that remain in the queue.
  *
  * It runs in steps, so that a large queue does not block other clients. After a
  * failover, the new leader restarts an unfinished purge when the request is retried. */
@@ -31,8 +32,8 @@ struct purge {
     struct uuid seen; /* The last message id that the purge has processed. */
     bool has_seen;
     uint64_t batch; /* The batch of the previous step, or 0. */
-    /* Once the purge has reached the dead letters, the end of its wait for forwarding. */
-    uint64_t dead_until_ms;
+    enum { PURGE_LIVE, PURGE_WAITING, PURGE_DEAD } phase;
+    uint64_t wait_until_ms; /* The end of PURGE_WAITING, the wait for forwarding. */
 };
 
 /* Returns the newest id among the queue's messages and deduplication entries. */
@@ -68,15 +69,23 @@ bulk(struct broker *b, struct leader_queue *lq)
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
         return;
     }
-    bool is_dead = purge->dead_until_ms != 0;
-    if (b->clock.time_ms < purge->dead_until_ms && forward_is_running(lq)) {
-        timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
-        return;
+    if (purge->phase == PURGE_WAITING) {
+        if (b->clock.time_ms < purge->wait_until_ms && forward_is_running(lq)) {
+            timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
+            return;
+        }
+        if (forward_is_flowing(lq->queue)) {
+            uint64_t batch = purge->batch;
+            api_reply(b, end(lq), batch);
+            return;
+        }
+        purge->phase = PURGE_DEAD;
     }
+    bool is_dead = purge->phase == PURGE_DEAD;
     struct bulk bulk = {
         .states = is_dead ? BULK_STATE_DEAD
                           : BULK_STATE_WAITING | (is_partial ? 0 : BULK_STATE_IN_FLIGHT),
-        .is_unforwarded = is_dead,
+        .spares_dlq = true,
         .has_after = purge->has_seen,
         .after = purge->seen,
         .has_last = true,
@@ -110,7 +119,8 @@ bulk(struct broker *b, struct leader_queue *lq)
                        queue_forwards(lq->queue);
     if (begins_dead) {
         purge->last = scan_max_id(lq->queue, true);
-        purge->dead_until_ms = b->clock.time_ms + FORWARD_WAIT_MS;
+        purge->phase = PURGE_WAITING;
+        purge->wait_until_ms = b->clock.time_ms + FORWARD_WAIT_MS;
         forward_try_again(b, lq);
     }
     if (result.has_more || begins_dead)

@@ -213,14 +213,6 @@ forward_try_again(struct broker *b, struct leader_queue *lq)
 }
 
 bool
-forward_is_stuck(struct broker *b, const struct message *m)
-{
-    struct successor s;
-    enum successor_verdict verdict = successor_admit(b, m, NULL, NULL, &s);
-    return verdict == SUCCESSOR_UNROUTABLE || verdict == SUCCESSOR_FULL;
-}
-
-bool
 forward_is_flowing(const struct queue *q)
 {
     const struct leader_queue *lq = leader_queue_peek(q);
@@ -269,16 +261,9 @@ hold(struct attempt *a)
 }
 
 static bool
-route_must_wait(const struct attempt *a)
-{
-    return a->verdict == SUCCESSOR_FULL || a->verdict == SUCCESSOR_SHORT ||
-           a->verdict == SUCCESSOR_HELD;
-}
-
-static bool
 must_wait(const struct attempt *a)
 {
-    return a->verdict == SUCCESSOR_WAITS || route_must_wait(a);
+    return a->verdict == SUCCESSOR_WAITS || a->verdict == SUCCESSOR_FULL;
 }
 
 static void
@@ -286,7 +271,7 @@ examine(struct attempt *a, const struct message *m)
 {
     a->id = m->id;
     a->verdict = successor_admit(a->b, m, is_held_cb, a, &a->successor);
-    if (route_must_wait(a) && hold(a))
+    if (a->verdict == SUCCESSOR_FULL && hold(a))
         a->verdict = SUCCESSOR_NONE;
     a->lq->awaits_binding |= a->verdict == SUCCESSOR_PAUSED;
     if (a->verdict == SUCCESSOR_UNROUTABLE || a->verdict == SUCCESSOR_PAUSED)
@@ -355,7 +340,7 @@ search_pass(struct attempt *a)
 static void
 back_off(struct attempt *a)
 {
-    bool is_shared = route_must_wait(a) && a->lq->queue->counts.paged_dead > 0;
+    bool is_shared = a->verdict == SUCCESSOR_FULL && a->lq->queue->counts.paged_dead > 0;
     uint64_t max_ms = PAUSE_MAX_MS * (is_shared ? max_u64(a->lq->forwarder->held_count, 1) : 1);
     a->cursor->pause_ms = clamp_u64(2 * a->cursor->pause_ms, 1, max_ms);
     a->cursor->due_ms = a->b->clock.time_ms + a->cursor->pause_ms;

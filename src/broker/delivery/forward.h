@@ -44,9 +44,6 @@ void forward_drop(struct leader_queue *lq);
 bool forward_is_running(const struct leader_queue *lq);
 /* Ends the pauses of the queue's waiting dead letters. */
 void forward_try_again(struct broker *b, struct leader_queue *lq);
-/* Returns true if the dead letter m has no destination, or one at its own limit. Routes m to find
- * that out, and charges the work. m may be a copy of a paged-out message. */
-bool forward_is_stuck(struct broker *b, const struct message *m);
 /* Returns true if the queue's dead letters are about to leave, so that they are no problem. */
 bool forward_is_flowing(const struct queue *q);
 

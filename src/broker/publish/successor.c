@@ -163,13 +163,12 @@ admit(struct broker *b, struct successor *s, struct survey *v)
     const struct admission_result ordinary = route(s, v, ADMIT_FORWARD);
     const struct admission_result r = ordinary.code != 0 ? route(s, v, ADMIT_PROGRESS) : ordinary;
     s->route = v->route;
-    /* The memory comes last, so that it cannot hide a missing or full destination from a purge. */
     if (r.result == SEND_STORED && ordinary.code != 0 && !fits_reserve(b, s))
         return SUCCESSOR_WAITS;
     if (r.result == SEND_STORED && (ordinary.code == 0 || may_overdraw(s, v, ordinary.code)))
         return SUCCESSOR_ADMITTED;
     if (r.result == SEND_STORED)
-        return SUCCESSOR_SHORT;
+        return SUCCESSOR_FULL;
     if (v->may_match_later)
         return SUCCESSOR_PAUSED;
     if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||
@@ -247,7 +246,7 @@ successor_admit(struct broker *b,
     if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, is_by_names, ret))
         return SUCCESSOR_UNROUTABLE;
     if (queue_is_frozen(ret->to->queue) ||
-        (is_repeated && is_held_cb != NULL &&
+        (is_repeated &&
          (is_early_retry(b, m) || publish_rate_wait_ms(b, ret->tenant) > OVERDRAFT_MS)))
         return SUCCESSOR_WAITS;
     work_charge(b, 2 * WORK_DECISION_STEPS + forwarding_cost_bytes(&forwarding) / WORK_STEP_BYTES +
@@ -257,8 +256,8 @@ successor_admit(struct broker *b,
     enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)
                                      : status == ST_NOMEM ? SUCCESSOR_WAITS
                                                           : SUCCESSOR_UNROUTABLE;
-    if (verdict == SUCCESSOR_ADMITTED && (is_held_cb == NULL || is_held_cb(ctx, ret->route)))
-        verdict = SUCCESSOR_HELD;
+    if (verdict == SUCCESSOR_ADMITTED && is_held_cb(ctx, ret->route))
+        verdict = SUCCESSOR_FULL;
     uint64_t bodies = is_by_names ? route_latest(b)->copies : 1;
     if (verdict == SUCCESSOR_ADMITTED && is_repeated &&
         publish_rate_admit(b, ret->tenant, 1, bodies * ret->publish.body->size, true) != 0)

@@ -16,9 +16,7 @@ struct message;
 
 enum successor_verdict {
     SUCCESSOR_ADMITTED,
-    SUCCESSOR_FULL,       /* A destination is at one of its own limits. */
-    SUCCESSOR_SHORT,      /* Memory, disk space or a quota is too short for these destinations. */
-    SUCCESSOR_HELD,       /* Earlier dead letters with the same destinations are waiting. */
+    SUCCESSOR_FULL,       /* A destination has no space, or earlier dead letters wait for it. */
     SUCCESSOR_WAITS,      /* A destination is moving, or the tenant or node is at a limit. */
     SUCCESSOR_PAUSED,     /* A destination is behind a throttled filter. */
     SUCCESSOR_UNROUTABLE, /* The message has no destination that can ever accept it. */
@@ -32,14 +30,13 @@ struct successor {
     struct slice host;
     struct tenant *tenant;
     bool keeps_account; /* If set, the original's account is charged instead of `tenant`. */
-    uint64_t route;     /* A hash of the destinations, for SUCCESSOR_FULL, SHORT and HELD. */
+    uint64_t route;     /* A hash of the destinations, for SUCCESSOR_FULL. */
     struct publish_fields publish;
 };
 
 /* Builds and routes the successor of m, which may be a copy of a paged-out dead letter. Adds no
  * record. After SUCCESSOR_ADMITTED, the caller owns ret->publish.body. is_held_cb() returns true if
- * earlier dead letters with that route are waiting. If it is NULL, m is only routed, even if it must
- * wait for the disk or a rate quota, and SUCCESSOR_HELD replaces SUCCESSOR_ADMITTED. */
+ * earlier dead letters with that route are waiting. */
 enum successor_verdict successor_admit(struct broker *b,
                                        const struct message *m,
                                        bool (*is_held_cb)(void *ctx, uint64_t route),

@@ -196,9 +196,6 @@ subscription_admit(const struct broker *b,
     unsigned code = check_limits(b, q, mode, (struct addition){0}, length_bytes);
     if (code == 0 && capacity_of(b, sub, 4) > leader_queue_of(q)->admitted.memory_bytes)
         return 0;
-    /* For a dead letter, a queue at any of its own limits is full, whatever else is short. */
-    if (code != 0 && mode == ADMIT_PROGRESS)
-        return FAILURE_QUEUE_FULL;
     if (lacks_disk_space(b, q))
         return FAILURE_NO_DISK_SPACE;
     return code == FAILURE_QUEUE_MEMORY || (code == 0 && !has_full_dlq(b, q)) ? FAILURE_QUEUE_MEMORY

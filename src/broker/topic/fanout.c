@@ -358,17 +358,11 @@ fanout_check(const struct broker *b,
         code = check_copies(b, lq, publish, how);
     if (code == 0 && is_exchange)
         return route_result(b);
-    bool must_fit = code == 0 && lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] == 0;
-    for (uint32_t i = 0; must_fit && i < t->reader_count; i++) {
+    bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
+    for (uint32_t i = 0; code == 0 && !has_archive && i < t->reader_count; i++) {
         const struct subscription *sub = t->readers[i];
-        if (!subscription_is_selected(t, i, lq->matches) || sub->queue == NULL || can_catch_up(sub))
-            continue;
-        unsigned own = subscription_admit(b, sub, how->mode, publish_length_bytes(publish));
-        if (code == 0 || own == FAILURE_QUEUE_FULL)
-            code = own;
-        /* One subscription's shortage must not hide another's full queue from a purge. */
-        if (code != 0 && how->mode != ADMIT_PROGRESS)
-            break;
+        if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL && !can_catch_up(sub))
+            code = subscription_admit(b, sub, how->mode, publish_length_bytes(publish));
     }
     if (code == FAILURE_QUEUE_FULL && how->allows_partial && !is_exchange)
         return (struct admission_result){SEND_OVERFLOWED, code};

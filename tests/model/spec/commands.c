@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define PURGE_WAIT_MS 5000
+
 static struct object *
 queue_of(const struct line *l)
 {
@@ -158,6 +160,15 @@ may_be_purging(const struct object *q)
     return q->purges > 0 && MIN_OF(model.now_ms, model.request_ms) < q->purged_ms + GRACE_MS;
 }
 
+/* Returns true if the dead letter c may still be in its queue when an AMQP 0-9-1 purge has waited for
+ * the forwarding. One that has gained a destination may not have been tried since. */
+static bool
+may_outlast_wait(const struct copy *c)
+{
+    return may_be_stuck(c) || model.has_shortage || has_quotas() ||
+           (c->unroutable_ms != 0 && model.now_ms < c->unroutable_ms + FORWARD_RETRY_MS);
+}
+
 bool
 commands_delete(const struct copy *c)
 {
@@ -167,8 +178,7 @@ commands_delete(const struct copy *c)
     if (line_is(l, "dlq purge") || line_is(l, "dlq delete"))
         return is_dead_letter_of(c, queue_of(l)) && is_selected(l, c);
     if (line_is(l, "purge") && l->by == BY_AMQP091 && c->state == DEAD)
-        return c->queue == queue_of(l) && c->queue->exchange != NULL && !c->is_killed &&
-               may_be_stuck(c);
+        return c->queue == queue_of(l) && c->queue->exchange != NULL && may_outlast_wait(c);
     return (line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "msg delete") ||
             line_is(l, "job cancel")) &&
            c->queue == queue_of(l) && (c->state == WAITING || (c->state == IN_FLIGHT && is_all)) &&
@@ -215,62 +225,11 @@ commands_skip_lags(void)
                 a->owed &= a->topic == b->from ? ~b->to->bit : UINT32_MAX;
 }
 
-/* Returns true if q may be too full for its own dead letter c. A purge then makes space for it. */
-static bool
-may_await_own_space(const struct object *q, const struct copy *c)
-{
-    unsigned count = count_in(q, WAITING) + count_in(q, IN_FLIGHT) + count_in(q, DEAD);
-    return (forward_destinations(c) & q->bit) &&
-           (count / 2 >= q->settings[MAX_MESSAGES] ||
-            (q->settings[ON_OVERFLOW] != DROP_HEAD &&
-             (q->settings[MAX_LENGTH_BYTES] < UNLIMITED ||
-              count_in(q, WAITING) >= q->settings[MAX_LENGTH])));
-}
-
-/* Returns true if the dead letter c has gained a destination, and may not have been tried since. */
-static bool
-may_await_retry(const struct copy *c)
-{
-    return c->is_forwarded && c->unroutable_ms != 0 &&
-           model.now_ms < c->unroutable_ms + FORWARD_RETRY_MS && must_forward(c);
-}
-
-/* Returns true if a queue that the dead letter c must reach has been full throughout this line. */
-static bool
-has_full_destination(const struct copy *c)
-{
-    uint32_t queues = c->queue->exchange->name[0] == 't' ? 0 : forward_destinations(c);
-    EACH_OBJECT (to)
-        if ((queues & to->bit) && to->changed_ms < model.line_ms && count_in(to, DEAD) == 0 &&
-            (count_in(to, WAITING) + count_in(to, IN_FLIGHT) >= to->settings[MAX_MESSAGES] ||
-             (to->settings[ON_OVERFLOW] != DROP_HEAD && !to->has_had_delays &&
-              to->settings[MESSAGE_TTL] == UNLIMITED &&
-              count_in(to, WAITING) >= to->settings[MAX_LENGTH])))
-            return true;
-    return false;
-}
-
-/* No lack of memory, disk space or rate quota excuses a dead letter with a full destination. */
-static void
-end_amqp091_purge(const struct object *q)
-{
-    EACH_COPY (c, q)
-        REQUIRE(c->state != DEAD || c->since_ms >= model.line_ms || !commands_delete(c) ||
-                    !c->is_forwarded || !has_full_destination(c),
-                "Honest", "a purge has left message %u of %s, although its destination is full",
-                c->content.m->serial, q->name);
-}
-
 static void
 purge(const struct line *l, struct object *q)
 {
     if (l->by == BY_SQS)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
-    /* A dead letter that has a destination may stay if that is not full at this moment. */
-    EACH_COPY (c, q)
-        if (c->state == DEAD && q->exchange != NULL && may_forward(c) &&
-            (model.has_shortage || has_quotas() || may_await_own_space(q, c) || may_await_retry(c)))
-            c->promises &= ~(unsigned)TO_DELETE;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||
                     model.result->lag >= lag_of(q, b->from),
@@ -445,8 +404,10 @@ commands_end(const struct line *l)
     else if (is_purge && count != NEVER)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
-    if (line_is(l, "purge") && l->by == BY_AMQP091 && model.result->status == RESULT_DONE)
-        end_amqp091_purge(queue_of(l));
+    /* Only a purge that has waited in full can have found the forwarding still flowing. */
+    if (line_is(l, "purge") && model.now_ms >= model.line_ms + PURGE_WAIT_MS)
+        EACH_COPY (c, queue_of(l))
+            c->promises &= c->state == DEAD ? ~(unsigned)TO_DELETE : UINT32_MAX;
     if (line_is(l, "dlq redrive") && line_has(l, "--count") && count == 0 &&
         model.result->status == RESULT_DONE && !line_has(l, "--filter") &&
         model.result->holder[0] == '\0')

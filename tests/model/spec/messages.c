@@ -668,7 +668,6 @@ see_death(struct copy *c, const struct observation *o)
                       (o->death != DIED_BY_OPERATOR && !(c->content.died_in & q->bit));
     c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
     c->death = o->death;
-    c->is_killed = o->death == DIED_BY_OPERATOR;
     c->marks = commands_mark_dead_letter(q);
     set_state(c, DEAD);
 }

@@ -158,7 +158,6 @@ struct copy {
     unsigned promises; /* The marks that a command must act on or report. */
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
     enum death death;  /* As a dead letter, the reason. */
-    bool is_killed;    /* An operator has dead-lettered it. */
     bool is_operator_work;
     /* If dead or with x-expires, the last request before which it had no destination, or 0. */
     uint64_t unroutable_ms;

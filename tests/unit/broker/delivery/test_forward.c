@@ -111,7 +111,7 @@ purge_of(const char *name)
 enum { TARGET_MISSING, TARGET_FULL, TARGET_FREE };
 
 /* The purge arrives before the dead letters have been tried. */
-START_TEST(a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded)
+START_TEST(a_purge_deletes_the_dead_letters_that_remain_after_its_wait)
 {
     const unsigned count = 60, target = (unsigned)_i / 2;
     begin(_i & 1 ? TINY_BUDGET : BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
@@ -131,16 +131,15 @@ START_TEST(a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded)
     struct api_request *r = await_reply(&w, purge_of("work"));
     uint64_t forwarded = target == TARGET_MISSING ? 0 : target == TARGET_FULL ? 10 : count - 1;
     ck_assert_uint_eq(r->code, 0);
-    ck_assert_uint_eq(r->ready_count, count - forwarded);
+    ck_assert_uint_eq(r->ready_count, count + 1 - forwarded);
     ck_assert_uint_eq(demo()->counts.messages, forwarded);
-    ck_assert(named("work")->counts.messages == 1 &&
-              named("work")->counts.dead_for[DEAD_MOVED] == 1);
+    ck_assert_uint_eq(named("work")->counts.messages, 0);
     rpc_free(&r->rpc);
 }
 END_TEST
 
-/* The full destination has a slow consumer. If it moves instead, it may have space afterwards. */
-START_TEST(a_purge_deletes_stuck_dead_letters_while_forwarding_continues)
+/* The destination is full and has a slow consumer, or is moving. */
+START_TEST(a_purge_deletes_the_dead_letters_that_wait_for_a_destination)
 {
     const bool is_moving = _i & 2;
     begin(_i & 1 ? TINY_BUDGET : BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
@@ -165,8 +164,28 @@ START_TEST(a_purge_deletes_stuck_dead_letters_while_forwarding_continues)
     }
     demo()->fence.phase = FENCE_NONE;
     uint64_t deleted = ledger_removed(named("work"), REMOVED_DELETED);
-    ck_assert_uint_eq(named("work")->counts.messages, is_moving ? 91 : 0);
-    ck_assert(is_moving ? deleted == 0 : deleted >= 20);
+    ck_assert_uint_eq(named("work")->counts.messages, 0);
+    ck_assert_uint_ge(deleted, is_moving ? 91 : 20);
+}
+END_TEST
+
+/* The dead letters need several commits, and the clock passes the end of the wait before the last. */
+START_TEST(a_purge_spares_dead_letters_while_forwarding_flows)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    set_key("root", "*:publish,consume,manage");
+    declare(routed_queue("work", "", "demo"));
+    publish_many((struct publication){.queue = "work", .size_bytes = 60000}, 300);
+    while (waiting_first(named("work")) != NULL)
+        dead_letter(waiting_first(named("work")), DEAD_NACK);
+    struct leader_queue *lq = leader_queue_of(named("work"));
+    forward_all(w.b, lq);
+    broker_handle(w.b, &purge_of("work")->rpc);
+    ck_assert_ptr_nonnull(lq->purge);
+    tick(6000);
+    ck_assert(lq->purge == NULL && named("work")->counts.dead > 0);
+    run_for(1000, 10);
+    ck_assert_uint_eq(demo()->counts.messages, 300);
 }
 END_TEST
 
@@ -349,26 +368,6 @@ remove_archive(const char *topic)
     uint64_t batch;
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(topic), &set, &batch), ST_OK);
 }
-
-START_TEST(a_purge_deletes_a_dead_letter_for_a_subscription_at_its_memory_limit)
-{
-    begin(0, 0, KEY_MODE_NONE);
-    set_key("root", "*:publish,consume,manage");
-    create_ordinary("x");
-    remove_archive("topics/x");
-    declare(expiring("work", "x", NULL, 0));
-    bind_fanout("x", "demo");
-    publish_many((struct publication){.size_bytes = 60000}, 20);
-    set_in("demo", SETTING_MAX_MESSAGES_MEMORY, 1 << 20);
-    send_to("", "work", 1);
-    run_for(1000, 10);
-    ck_assert_uint_eq(named("work")->counts.dead, 1);
-    struct api_request *r = await_reply(&w, purge_of("work"));
-    ck_assert_uint_eq(r->ready_count, 1);
-    ck_assert_uint_eq(named("work")->counts.messages, 0);
-    rpc_free(&r->rpc);
-}
-END_TEST
 
 /* Each round adds a copy: in a second retry queue, a spool or an archive. */
 START_TEST(a_retry_loop_that_multiplies_stops_at_twice_the_quota)
@@ -954,8 +953,9 @@ suite_forward(void)
     Suite *s = suite_create("forward");
     TCase *c = tcase_create("forward");
     tcase_add_checked_fixture(c, NULL, teardown);
-    tcase_add_loop_test(c, a_purge_deletes_only_the_dead_letters_that_cannot_be_forwarded, 0, 6);
-    tcase_add_loop_test(c, a_purge_deletes_stuck_dead_letters_while_forwarding_continues, 0, 4);
+    tcase_add_loop_test(c, a_purge_deletes_the_dead_letters_that_remain_after_its_wait, 0, 6);
+    tcase_add_loop_test(c, a_purge_deletes_the_dead_letters_that_wait_for_a_destination, 0, 4);
+    tcase_add_test(c, a_purge_spares_dead_letters_while_forwarding_flows);
     tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
     tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
     tcase_add_loop_test(c, a_full_destination_holds_back_only_its_own_messages, 0, 8);
@@ -968,7 +968,6 @@ suite_forward(void)
     tcase_add_loop_test(c, a_key_beyond_its_quota_cannot_charge_further_copies_to_a_sender, 0, 2);
     tcase_add_loop_test(c, a_short_retention_behind_a_binding_blocks_no_dead_letter, 0, 3);
     tcase_add_loop_test(c, a_delay_queue_at_its_quota_forwards_to_any_destination, 0, 2);
-    tcase_add_test(c, a_purge_deletes_a_dead_letter_for_a_subscription_at_its_memory_limit);
     tcase_add_test(c, a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it);
     tcase_add_loop_test(c, a_message_stays_only_if_it_would_lose_an_attribute, 0, 3);
     tcase_add_test(c, a_cycle_ends_and_a_publishers_x_death_does_not_count);
