@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "base/text/mask.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/forwarded.h"
 #include "diagnostics/walk.h"
 #include "queue/message/message_history.h"
 #include "queue/message/origin.h"
@@ -119,7 +120,7 @@ reasons_of_forwarded(const struct queue *q, uint32_t max)
     const struct message *m;
     reasons->total = q->counts.messages - q->counts.dead;
     for (uint32_t i = 0; i < max && (m = walk_next(&walk)) != NULL; i++)
-        if (origin_of(m).name.size > 0)
+        if (forwarded_is_failure(m))
             reasons_add(reasons, m);
         else
             reasons->total--;

@@ -595,8 +595,6 @@ report_queue(struct report *r, const struct queue *q)
     reasons_put(&r->w, reasons, GROUPS_MAX);
     json_object_end(&r->w);
     mem_free(reasons);
-    if (!forwarded_is_holder(r->state, q))
-        return;
     reasons = reasons_of_forwarded(q, GROUPED_MESSAGES);
     if (reasons->scanned > 0) {
         json_object_begin(&r->w, "forwarded");

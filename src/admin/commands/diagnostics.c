@@ -372,7 +372,7 @@ handle_queue_inspect(struct command *command)
     put_source(&r);
     report_queue(&r, q);
     dead_route_report(&r.w, NULL, q);
-    command_put_holders(command, &r.w, NULL, q);
+    command_put_holder(command, &r.w, NULL, q);
     command_put_metadata(&r.w, q);
     rank_tasks(&tasks, q, 0);
     put_tasks(command, &r.w, &tasks);

@@ -239,7 +239,7 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
         command_show_topic(command, &w, q);
     } else {
         describe_counts(command, q);
-        command_put_holders(command, &w, &command->text, q);
+        command_put_holder(command, &w, &command->text, q);
         dead_route_report(&w, &command->text, q);
     }
     if (queue_is_topic_controlled(q) || q->subscription_count > 0)

@@ -10,8 +10,6 @@
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/text/plural.h"
-#include "broker/delivery/dead_letters.h"
-#include "queue/senders.h"
 
 #include <string.h>
 
@@ -93,23 +91,6 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
     json_put_u64(w, "remaining", sum);
 }
 
-/* Names the dead letters that a finished redrive has not covered. */
-static void
-put_redrive_note(struct command *command,
-                 struct json_writer *w,
-                 const struct queue *q,
-                 const struct queue_task *task)
-{
-    const struct state *s = command_state(command);
-    if (task_returns_forwarded(task) || dead_letters_report_left(s, q, w, "; ", &command->text))
-        return;
-    if (task->total == 0 && q->counts.messages > 0 && senders_have_dead_letters_for(s, q))
-        bytes_put_text(&command->text,
-                       "; '--filter origin=*' also returns messages that have passed through a "
-                       "delay queue. A header x-death that a publisher wrote is ignored: move such "
-                       "messages with 'msg move --to'");
-}
-
 void
 command_put_task(struct command *command,
                  struct json_writer *w,
@@ -161,7 +142,10 @@ command_put_task(struct command *command,
     if (!task_has_cursor(task->kind))
         put_outcome(text, w, task);
     if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED && task == task_by_age(q, 0))
-        put_redrive_note(command, w, q, task);
+        command_put_redrive_note(command, w, q, task_returns_forwarded(task),
+                                 task->moved + task->remaining[REMAINING_DEAD] +
+                                         task->remaining[REMAINING_IN_FLIGHT] ==
+                                     0);
     const char *waits_for = broker_task_waits_for(command_broker(command), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);

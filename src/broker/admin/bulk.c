@@ -98,9 +98,9 @@ add_match_cb(void *ctx, struct message *m)
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
     if (is_match && search->bulk->is_forwarded) {
         bool is_selected = origin_matches(m, search->bulk->origin);
-        is_match =
-            is_selected && !m->is_damaged &&
-            forwarded_may_return(search->b, search->bulk->credential, search->bulk->reasons, m);
+        is_match = is_selected && !m->is_damaged &&
+                   forwarded_may_return(search->b, search->bulk->credential,
+                                        search->bulk->origin.size > 0, m);
         /* These dead letters stay too. The reply states a different reason for them. */
         search->result->taken += is_selected && !is_match;
     }
@@ -195,9 +195,9 @@ find_matches(struct broker *b,
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_forwarded &&
-           bulk->only == NULL && bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
-           bulk->key.size == 0 && bulk->text == NULL && !message_match_is_set(&bulk->match);
+    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_forwarded && bulk->only == NULL &&
+           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 &&
+           bulk->text == NULL && !message_match_is_set(&bulk->match);
 }
 
 /* Returns the number of messages that are in the given BULK_STATE states. */

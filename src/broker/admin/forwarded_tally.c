@@ -1,14 +1,12 @@
-/* Counts the resident messages of a destination by origin. */
+/* Counts the resident messages of a holder by origin. */
 #include "broker/admin/forwarded_tally.h"
 
 #include "base/mem.h"
-#include "broker/delivery/forward.h"
 #include "broker/delivery/forwarded.h"
-#include "queue/message/ledger.h"
 #include "queue/message/origin.h"
 #include "queue/work_steps.h"
 
-#define EXAMINED_MAX 5000 /* The limit for one destination. */
+#define EXAMINED_MAX 5000 /* The limit for one holder. */
 
 /* With `origin` NULL, the entry counts the examined messages of the holder. */
 struct count {
@@ -75,65 +73,14 @@ examine(struct forwarded_tally *t, const struct queue *q)
     return examined->messages == q->counts.messages - q->counts.dead;
 }
 
-static struct forwarded_holders
-find_holders(struct forwarded_tally *t, const struct queue *q)
-{
-    struct forwarded_destinations destinations;
-    struct forwarded_holders found = {.count = 0};
-    struct forwarded_holders possible = {.count = 0};
-    forwarded_find_destinations(t->state, q, &destinations);
-    for (uint32_t i = 0; i < destinations.count; i++) {
-        const struct queue *to = destinations.all[i];
-        bool is_exact = examine(t, to);
-        uint64_t count = count_of(t, to, q)->messages;
-        if (count == 0 && (is_exact || (forward_is_delay_queue(q) && forwarded_is_work_queue(to))))
-            continue;
-        struct forwarded_holders *list = count > 0 ? &found : &possible;
-        if (list->count < FORWARDED_HOLDERS_MAX)
-            list->all[list->count++] = (struct forwarded_holder){to, count, is_exact};
-    }
-    for (unsigned i = 0; i < possible.count && found.count < FORWARDED_HOLDERS_MAX; i++)
-        found.all[found.count++] = possible.all[i];
-    return found;
-}
-
-struct forwarded_holders
-forwarded_find_holders(const struct state *s, const struct queue *q)
-{
-    struct forwarded_tally tally;
-    forwarded_tally_init(&tally, s, WORK_TURN_STEPS);
-    const struct forwarded_holders holders = find_holders(&tally, q);
-    forwarded_tally_fini(&tally);
-    return holders;
-}
-
 struct forwarded_holder
 forwarded_tally_count(struct forwarded_tally *t, const struct queue *q)
 {
-    bool may_exist = queue_forwards(q) && ledger_removed(q, REMOVED_MOVED) > 0;
-    if (!may_exist || t->state->work_steps >= t->end_step)
-        return (struct forwarded_holder){.is_exact = !may_exist};
-    struct forwarded_holder sum = {.is_exact = true};
-    const struct forwarded_holders holders = find_holders(t, q);
-    for (const struct forwarded_holder *h = holders.all; h < holders.all + holders.count; h++) {
-        if (forwarded_is_retry_queue(h->queue))
-            continue;
-        sum.is_exact = sum.is_exact && h->is_exact && sum.count == 0;
-        sum.count = max_u64(sum.count, h->count);
-    }
-    return sum;
-}
-
-bool
-forwarded_is_holder(const struct state *s, const struct queue *q)
-{
-    const struct tree_node *n = tree_last(&q->messages);
-    for (uint32_t i = 0; n != NULL && i < EXAMINED_MAX; n = tree_prev(n), i++) {
-        q->state->work_steps += WORK_VISIT_STEPS;
-        if (forwarded_is_failure(CONTAINER_OF(n, struct message, in_ids)))
-            return true;
-    }
-    /* The messages on disk are unknown, so the bindings decide. */
-    return q->counts.paged > q->counts.paged_dead && !forwarded_is_work_queue(q) &&
-           forwarded_is_last_stop(s, q);
+    if (t->state->work_steps >= t->end_step)
+        return (struct forwarded_holder){.is_exact = !queue_forwards(q)};
+    const struct queue *holder = forwarded_find_holder(q);
+    if (holder == NULL)
+        return (struct forwarded_holder){.is_exact = true};
+    bool is_exact = examine(t, holder);
+    return (struct forwarded_holder){holder, count_of(t, holder, q)->messages, is_exact};
 }

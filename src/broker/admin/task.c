@@ -320,7 +320,7 @@ destination_of(const struct step *step, const struct message *m)
     if (step->task->kind == TASK_PROMOTE && m->ready_ms <= step->b->clock.time_ms)
         return NULL;
     if (task_returns_forwarded(step->task) &&
-        !forwarded_may_return(step->b, step->task->credential, step->task->reasons, m))
+        !forwarded_may_return(step->b, step->task->credential, step->task->target != q->number, m))
         return NULL;
     struct queue *to = task_destination(step->b->state, step->task, m);
     if (to == NULL)

@@ -2,9 +2,9 @@
 #include "broker/delivery/dead_letters.h"
 
 #include "base/json/json.h"
-#include "broker/admin/forwarded_tally.h"
 #include "broker/admin/metadata.h"
 #include "broker/backlog/scan.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/internal.h"
 #include "queue/backlog/backlog.h"
 
@@ -135,23 +135,23 @@ dead_letters_leave(struct broker *b, const struct queue *q, const struct queue *
     bytes_fini(&list);
 }
 
-/* Appends a note if an exchange has forwarded dead letters from q or to q. The note names no other
- * queue, because its reader may have no permission for that. */
+/* Appends a note if an exchange can have forwarded dead letters from q or to q. The note names no
+ * other queue, because its reader may have no permission for that. */
 static void
-put_forwarded_note(struct bytes *note, const struct state *s, const struct queue *q)
+put_forwarded_note(struct bytes *note, const struct queue *q)
 {
-    const struct forwarded_holders holders = forwarded_find_holders(s, q);
-    if (holders.count > 0 && holders.all[0].count > 0)
+    if (queue_forwards(q))
         bytes_printf(note,
-                     "a dead-letter exchange has forwarded dead letters of '%s' to another "
-                     "queue, where they are ordinary messages. 'queue show %s' names that queue",
+                     "the dead letters that '%s' has forwarded are ordinary messages of another "
+                     "queue, and are not included. 'queue show %s' says where they go. 'dlq "
+                     "redrive' looks for them once the queue has no dead letters of its own",
                      q->name, q->name);
-    else if (forwarded_is_holder(s, q))
-        bytes_printf(
-            note,
-            "the dead letters that an exchange has forwarded to '%s' are ordinary "
-            "messages. 'msg search %s' lists them, and 'dlq redrive %s --all%s' returns them",
-            q->name, q->name, q->name, queue_dead_letters(s, q) > 0 ? " --filter origin=*" : "");
+    else if (q->counts.messages > q->counts.dead && forwarded_is_last_stop(q))
+        bytes_printf(note,
+                     "the dead letters that an exchange has forwarded to '%s' are ordinary "
+                     "messages. 'msg search %s' lists them, and 'dlq redrive %s --all --filter "
+                     "origin=*' returns them",
+                     q->name, q->name, q->name);
 }
 
 /* Writes the note to w and `text`, which may be NULL, and frees it. */
@@ -176,9 +176,9 @@ dead_letters_report_left(const struct state *s,
     struct leftover left;
     struct bytes note = {0};
     const char *name = next_leftover(s, q, &list, &left) ? left.dlq->name : NULL;
-    if (name == NULL)
-        put_forwarded_note(&note, s, q);
-    else
+    if (name == NULL && w != NULL)
+        put_forwarded_note(&note, q);
+    else if (name != NULL)
         bytes_printf(
             &note,
             "the queue '%s' may hold dead letters from before '%s' changed its "

@@ -37,8 +37,8 @@ void dead_letters_leave(struct broker *b, const struct queue *q, const struct qu
 
 /* If q may have left dead letters in another queue, writes the members "left_in" and "note" to the
  * open object of w, appends `prefix` and the note to `text`, and returns true. w and `text` may be
- * NULL. Reads nothing from disk, so it also reports a queue that is too large to check. Forwarded
- * dead letters (broker/delivery/forwarded.h) get a note without "left_in". */
+ * NULL. Reads nothing from disk, so it also reports a queue that is too large to check. If w is
+ * given, forwarded dead letters (broker/delivery/forwarded.h) get a note without "left_in". */
 bool dead_letters_report_left(const struct state *s,
                               const struct queue *q,
                               struct json_writer *w,

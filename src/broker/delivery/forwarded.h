@@ -2,47 +2,50 @@
  * of them a redrive returns. They are ordinary messages of another queue, their holder, and name
  * their origin (queue/message/origin.h).
  *
- * The results depend on the configuration, the ledger and the message itself, and never on paging.
- * Leader only, core thread only. */
+ * In the ordinary case, the dead-letter exchange of the origin leads to one queue, which forwards
+ * nowhere. Only there does a redrive work without the names of both queues. Elsewhere, the holder can
+ * have a copy of a message that is being retried, or that has succeeded since.
+ *
+ * The results depend only on the configuration and on the message itself. Leader only, core thread
+ * only. */
 #ifndef HF_BROKER_FORWARDED_H
 #define HF_BROKER_FORWARDED_H
 
 #include "queue/state.h"
 
-#define FORWARDED_REACH_MAX 256
+#define FORWARDED_REACH_MAX 32
+/* The reasons for which a forwarded message counts as dead, as a mask for struct bulk. A message that
+ * has expired or was dropped can instead be due work, which a delay queue has passed on. */
+#define FORWARDED_FAILURES  (1u << DEAD_NACK | 1u << DEAD_ATTEMPTS)
 
 struct broker;
 
 struct forwarded_destinations {
-    bool is_partial; /* True if there were too many queues, topics or bindings to follow. */
+    /* True if there can be further queues, because each message's routing key names one, or because
+     * there were too many queues, topics or bindings to follow. */
+    bool is_partial;
     uint32_t count;
     const struct queue *all[FORWARDED_REACH_MAX];
 };
 
-/* Finds the other queues to which the dead-letter exchange of q can lead. Omits empty queues. */
-void forwarded_find_destinations(const struct state *s,
-                                 const struct queue *q,
-                                 struct forwarded_destinations *ret);
+/* Returns the queues to which the dead-letter exchange of q can lead, which may include q. */
+struct forwarded_destinations forwarded_find_destinations(const struct queue *q);
+
+/* Returns the holder of q's forwarded dead letters in the ordinary case, and otherwise NULL. */
+const struct queue *forwarded_find_holder(const struct queue *q);
 
 /* Returns true if dead-letter exchanges lead to q and end there, and no queue has q as its
  * dead-letter-queue. */
-bool forwarded_is_last_stop(const struct state *s, const struct queue *q);
+bool forwarded_is_last_stop(const struct queue *q);
 
-/* Returns true if q forwards all its messages after a time to live, as in a retry loop. */
-bool forwarded_is_retry_queue(const struct queue *q);
-
-/* Returns true if q has had an ack or has a dead-letter exchange, unlike a plain dead-letter queue. */
-bool forwarded_is_work_queue(const struct queue *q);
-
-/* Returns true if m is a forwarded dead letter. A message that has expired into a work queue is
- * instead due work, which a delay queue has passed on. */
+/* Returns true if m was forwarded for one of FORWARDED_FAILURES, to a queue that forwards nowhere. */
 bool forwarded_is_failure(const struct message *m);
 
-/* Returns true if m's origin exists, and the credential may manage it or publish to it. Due work
- * returns only if the mask `reasons` (see struct bulk) also includes DEAD_EXPIRED. */
+/* Returns true if m's origin exists, and the credential may manage it or publish to it. Unless the
+ * command has named the origin, m must also be in the holder of the ordinary case. */
 bool forwarded_may_return(struct broker *b,
                           struct credential credential,
-                          uint8_t reasons,
+                          bool names_origin,
                           const struct message *m);
 
 #endif

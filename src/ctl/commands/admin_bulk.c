@@ -133,7 +133,7 @@ static enum ctl_exit
 run_bulk(struct bulk *b)
 {
     enum ctl_exit code = count_bulk(b);
-    /* Only the node's search can tell whether there are forwarded dead letters. */
+    /* Only the node knows about forwarded dead letters, and about other places to look. */
     if (code == CTL_DONE && b->target == NULL && b->count == 0)
         return pass_to_node(b->o);
     if (code == CTL_DONE)

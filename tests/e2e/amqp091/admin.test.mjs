@@ -769,7 +769,7 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
   assert.equal(ctl("dlq", "redrive", "dead", "--all", "--dry-run").redriven, 6);
   assert.match(ok("dlq", "redrive", "dead", "--all", "--dry-run"), /remaining: 1 dead \(their origin.*msg move --to/);
   assert.equal(ctl("dlq", "redrive", "w", "--all", "--dry-run").remaining, undefined);
-  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "reason=expired").redriven, 0);
+  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "reason=attempts").redriven, 0);
   assert.equal(run("dlq", "purge", "dead", "--filter", "origin=w", "--yes").status, 2);
 
   const { messages } = ctl("msg", "search", "dead", "--filter", "origin=w,reason=nack");
@@ -816,106 +816,75 @@ test("a forged x-death, another virtual host or a narrow key returns no message 
   assert.match(redriveWith("owner", "home.w:manage", "home.w", "--all").stderr, /needs the same permission/);
   assert.match(redriveWith("host", "home.*:manage", "home.dead", "--all").stdout, /1 of 1 .*remaining: 1 dead/);
   assert.equal(addressOf(await get(home, "w")), "rejected jobs w.run");
-  ok("dlq", "redrive", "home.dead", "--all");
+  const named = ["home.dead", "--all", "--filter", "origin=other.w"];
+  assert.notEqual(redriveWith("guest", "home.*:manage", ...named).status, 0);
+  ok("dlq", "redrive", "home.dead", "--all", "--filter", "origin=other.w");
   assert.deepEqual(["home.w", "home.victim", "other.w", "home.dead"].map(lengthOf), [0, 0, 1, 1]);
   await Promise.all([home.purgeQueue("dead"), other.purgeQueue("w")]);
 });
 
-/** Checks that a redrive returns nothing, and fails because of one expired message. */
-function assertLeavesExpired(queue) {
-  const { status, stderr } = run("dlq", "redrive", queue, "--all");
-  assert.equal(status, 1);
-  assert.match(stderr, /0 of 0 .*remaining: 1 dead .*reason=expired/);
-}
-
-test("a redrive does not choose among copies, and leaves the messages that a delay queue has passed on", async () => {
+test("a redrive does not choose among several destinations, even if all but one are empty", async () => {
   const ch = await declareOrigins("/", "w");
+  await ch.purgeQueue("dead");
   await ch.assertQueue("copies");
   await ch.bindQueue("copies", "dlx", "failed");
   await fail(ch, "w", "a");
-  assert.match(run("dlq", "redrive", "w", "--all").stderr, /leads to several queues.*(dead, copies|copies, dead)/);
-
-  await ch.assertQueue("later", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "w" });
-  for (const queue of ["dead", "copies"]) await ch.purgeQueue(queue);
-  await publish(ch, "", "later", "due");
-  await until(() => lengthOf("w") === 1);
-  assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 0);
-  assertLeavesExpired("later");
-  assert.equal(ctl("dlq", "redrive", "w", "--all", "--filter", "origin=later").redriven, 1);
-  assert.equal(addressOf(await get(ch, "w")), "due  w");
-});
-
-test("expired messages return from a dead-letter queue, but not from a queue that has had an ack", async () => {
-  const ch = await declareOrigins("/");
-  await ch.assertQueue("timed", { messageTtl: 600000, deadLetterExchange: "dlx", deadLetterRoutingKey: "failed" });
-  await ch.bindQueue("timed", "jobs", "timed.#");
-  await ch.deleteQueue("dead"); // Earlier tests may have acked its messages.
-  await declareOrigins("/");
-  const expire = async () => {
-    const length = lengthOf("dead") + 1;
-    await publish(ch, "jobs", "timed.run", "expired", { expiration: "1" });
-    await until(() => lengthOf("dead") === length);
-  };
-  for (const queue of ["timed", "dead"]) {
-    await fail(ch, "timed", "rejected");
-    await expire();
-    const { redriven, remaining } = ctl("dlq", "redrive", queue, "--all");
-    assert.deepEqual([redriven, remaining], [2, 0]);
-    for (const body of ["rejected", "expired"])
-      assert.equal(addressOf(await get(ch, "timed")), `${body} jobs timed.run`);
+  await ch.purgeQueue("copies");
+  for (const words of [
+    ["redrive", "w", "--all"],
+    ["redrive", "w", "--count", "1", "--dry-run"],
+    ["groups", "w"],
+  ]) {
+    const { stderr } = run("dlq", ...words);
+    for (const holder of ["dead", "copies"])
+      assert.match(stderr, RegExp(`'dlq redrive ${holder} --all --filter origin=w'`));
   }
-
-  for (let i = 0; i < 2; i++) await expire();
-  ch.ack(await get(ch, "dead", { noAck: false }));
-  await until(() => lengthOf("dead") === 1);
-  for (const queue of ["timed", "dead"]) assertLeavesExpired(queue);
-  for (const queue of ["timed", "dead"]) await ch.deleteQueue(queue);
+  const { stderr } = run("dlq", "redrive", "w", "--all", ...using("narrow", "w:manage"));
+  assert.match(stderr, /origin: 'dlq redrive QUEUE --all --filter origin=w'/);
+  assert.equal(ctl("queue", "show", "w").dead_letters_in, undefined);
+  assert.match(run("dlq", "redrive", "dead", "--all").stderr, /0 of 0 .*remaining: 1 dead .*origin=ORIGIN/);
+  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "origin=w").redriven, 1);
+  await ch.deleteQueue("copies");
+  await ch.purgeQueue("w");
 });
 
-/** Adds more messages to a queue than a report or one step of a search examines. */
+test("an expired message is no dead letter, and returns only if the operator names its holder and origin", async () => {
+  const ch = await declareOrigins("/");
+  await ch.assertQueue("timed", { deadLetterExchange: "dlx", deadLetterRoutingKey: "failed" });
+  await ch.bindQueue("timed", "jobs", "timed.#");
+  await publish(ch, "jobs", "timed.run", "expired", { expiration: "1" });
+  await until(() => lengthOf("dead") === 1);
+  assert.equal((await new Api(cluster, 1).ok("queue/inspect", { name: "dead" })).forwarded, undefined);
+  assert.equal(ctl("queue", "show", "timed").dead_letters_in[0].count, 0);
+  for (const queue of ["timed", "dead"]) {
+    assert.equal(ctl("dlq", "groups", queue).total, 0);
+    assert.match(ok("dlq", "redrive", queue, "--all"), /0 of 0 .*'msg search dead --filter origin=\*'.*due work/);
+    assert.match(run("dlq", "redrive", queue, "--all", "--filter", "reason=expired").stderr, /'dlq redrive dead /);
+    await fail(ch, "timed", "rejected");
+    assert.equal(ctl("dlq", "redrive", queue, "--all").redriven, 1);
+    assert.equal(addressOf(await get(ch, "timed")), "rejected jobs timed.run");
+  }
+  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "origin=*").redriven, 0);
+  assert.equal(ctl("dlq", "redrive", "dead", "--all", "--filter", "origin=timed").redriven, 1);
+  await ch.deleteQueue("timed");
+});
+
+test("a redrive that finds nothing says where to look", async () => {
+  const ch = await declareOrigins("/", "w");
+  await ch.assertQueue("plain");
+  const overWebSocket = using("seeker", "*:manage", cluster.info.nodes[0].url);
+  for (const queue of ["plain", "w"])
+    for (const words of [["--all"], ["--count", "1"], ["--all", "--dry-run"], ["--all", ...overWebSocket]])
+      assert.match(ok("dlq", "redrive", queue, ...words), /no dead letter matched.*'queue show'.*'queue list'/);
+  await ch.deleteQueue("plain");
+});
+
+/** Adds more messages to a queue than a report examines. */
 async function bury(ch, queue) {
   const length = lengthOf(queue) + 5000;
   for (let i = 0; i < 5000; i++) ch.sendToQueue(queue, Buffer.from("x"));
   await until(() => lengthOf(queue) === length);
 }
-
-test("work that has passed through a delay queue is no dead letter, in a long queue or after a deletion", async () => {
-  const ch = await declareOrigins("/", "w");
-  await ch.assertQueue("later", { messageTtl: 0, deadLetterExchange: "", deadLetterRoutingKey: "w" });
-  await publish(ch, "", "later", "due");
-  await until(() => lengthOf("w") === 1);
-  assertLeavesExpired("later");
-  assert.equal((await new Api(cluster, 1).ok("queue/inspect", { name: "w" })).forwarded, undefined);
-
-  await ch.deleteQueue("later");
-  assert.equal(ctl("dlq", "groups", "w").total, 0);
-
-  await ch.assertQueue("later", { messageTtl: 60000, deadLetterExchange: "", deadLetterRoutingKey: "w" });
-  await bury(ch, "w");
-  assert.equal(ctl("queue", "show", "later").dead_letters_in, undefined);
-  assertLeavesExpired("later");
-  assert.equal(lengthOf("later"), 0);
-  assert.equal(ctl("dlq", "redrive", "later", "--all", "--filter", "reason=expired").redriven, 1);
-  for (const queue of ["w", "later"]) await ch.purgeQueue(queue);
-});
-
-test("a redrive searches a long destination, and ignores it only if it has nothing of the origin", async () => {
-  const ch = await declareOrigins("/", "w");
-  await ch.assertQueue("long");
-  await ch.bindQueue("long", "dlx", "failed");
-  await fail(ch, "w", "a");
-  await bury(ch, "long");
-  assert.match(run("dlq", "redrive", "w", "--all").stderr, /leads to several queues.*dead, long/);
-  await ch.purgeQueue("dead");
-  assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 1);
-  await ch.purgeQueue("w");
-
-  await ch.unbindQueue("long", "dlx", "failed");
-  await fail(ch, "w", "b");
-  await ch.bindQueue("long", "dlx", "failed");
-  assert.equal(ctl("dlq", "redrive", "w", "--all").redriven, 1);
-  for (const queue of ["w", "long"]) await ch.purgeQueue(queue);
-});
 
 test("a redrive over WebSocket finds a dead letter that no report counts", async () => {
   const ch = await declareOrigins("/", "w");
@@ -927,29 +896,6 @@ test("a redrive over WebSocket finds a dead letter that no report counts", async
     await ch.purgeQueue("w");
     await ch.purgeQueue("dead");
   }
-});
-
-test("a redrive finds the dead letters that a queue holds, however long that queue or its destination is", async () => {
-  const ch = await declareOrigins("/");
-  await ch.assertQueue("long");
-  await ch.assertQueue("held", { deadLetterExchange: "", deadLetterRoutingKey: "long" });
-  await ch.assertQueue("w", { deadLetterExchange: "", deadLetterRoutingKey: "held" });
-  const reject = async () => {
-    const length = lengthOf("held") + 1;
-    await publish(ch, "", "w", "a");
-    ch.reject(await get(ch, "w", { noAck: false }), false);
-    await until(() => lengthOf("held") === length);
-  };
-  await reject();
-  await bury(ch, "held");
-  assert.equal(ctl("dlq", "redrive", "held", "--all").redriven, 1);
-
-  await reject();
-  for (let i = 0; i < 21; i++) await bury(ch, "long");
-  // A slow machine can reach the command's deadline.
-  const { status, stdout, stderr } = run("dlq", "redrive", "held", "--all");
-  assert.match(stdout + stderr, status === 0 ? /1 of 1 / : /took too long.*--filter origin=held/);
-  for (const queue of ["w", "held", "long"]) await ch.deleteQueue(queue);
 });
 
 test("lists count forwarded dead letters at their origin, except those that wait for a retry", async (t) => {
@@ -967,9 +913,11 @@ test("lists count forwarded dead letters at their origin, except those that wait
   const api = new Api(cluster, 1);
   assert.deepEqual(counts(await api.ok("queue/list")), [2, undefined, undefined]);
   await until(async () => (assert.deepEqual(counts(await api.ok("overview/show")), [2, undefined, undefined]), true));
-  assert.equal((await api.ok("queue/show", { name: "loop" })).dead_letters_in[0].delay_queue, true);
-  for (const queue of ["loop", "retry"])
-    assert.match(run("dlq", "redrive", queue, "--all").stderr, /wait in retry, which forwards them/);
+  assert.equal((await api.ok("queue/show", { name: "loop" })).dead_letters_in, undefined);
+  assert.match(
+    run("dlq", "redrive", "loop", "--all").stderr,
+    /forwards them again.*redrive retry --all --filter origin=loop/,
+  );
   assert.match(ok("queue", "list"), /^w +0 +0 +0 +2 /m);
   await bury(ch, "dead");
   assert.match(ok("queue", "list"), /^w +0 +0 +0 +0\+ /m);

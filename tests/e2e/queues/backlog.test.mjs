@@ -149,12 +149,8 @@ test("without an intact copy, a problem names the queue, other queues go on, and
   );
 
   const search = new Api(t.cluster, 1).status("msg/search", { queue: "broken" });
-  const redrive = t.ctl("dlq redrive broken --all"); // The file could hold dead letters of other queues.
   await fill("healthy");
   assert.equal(await search, 503);
-  const { code, err } = await redrive;
-  assert.notEqual(code, 0);
-  assert.match(err, /cannot find the dead letters of broken.*--filter origin=broken/);
   assert.deepEqual(numbers(await t.consume("healthy", COUNT)), range(0, COUNT));
   assert.equal(received.length, 150);
 

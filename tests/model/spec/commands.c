@@ -129,12 +129,14 @@ commands_may_return(const struct copy *c)
 {
     const struct task *task = &c->queue->tasks[DO_RETURN];
     const struct object *origin = origin_of_copy(c);
-    bool is_due_work = origin != NULL && c->content.last_step->death == DIED_EXPIRED &&
-                       (c->queue->has_had_ack || c->queue->exchange != NULL);
-    return task->is_running && origin != NULL && (task->other == NULL || task->other == origin) &&
-           filter_selects(task->filter, c) &&
-           (!is_due_work || task->serial != 0 || task->filter[0] == 'o') &&
-           (task->serial == 0 || task->serial == c->content.m->serial) &&
+    if (!task->is_running || origin == NULL)
+        return false;
+    enum death death = c->content.last_step->death;
+    bool is_named = task->serial != 0 || (task->filter[0] == 'o' && !strchr(task->filter, '*'));
+    bool is_dead = (death == DIED_REJECTED || death == DIED_EXHAUSTED) &&
+                   (task->other != NULL || ordinary_holder_of(origin) == c->queue);
+    return (task->other == NULL || task->other == origin) && filter_selects(task->filter, c) &&
+           (is_named || is_dead) && (task->serial == 0 || task->serial == c->content.m->serial) &&
            ((task->permitted & origin->bit) || accepts_returns(origin, task->caller));
 }
 
@@ -144,6 +146,9 @@ start_return(const struct line *l, struct object *holder)
 {
     struct task *task = &holder->tasks[DO_RETURN];
     require_permission(holder, MAY_MANAGE);
+    REQUIRE(queue_of(l) == holder || ordinary_holder_of(queue_of(l)) == holder, "Excused",
+            "a redrive of %s has chosen %s, which the operator must name", queue_of(l)->name,
+            holder->name);
     start_task(holder, DO_RETURN, queue_of(l) != holder ? queue_of(l)->name : NULL);
     task->serial = l->words[2][0] == '#' ? (unsigned)strtoul(l->words[2] + 1, NULL, 10) : 0;
     task->caller = key_named(l->key);
@@ -161,11 +166,13 @@ may_be_purging(const struct object *q)
 }
 
 /* Returns true if the dead letter c may still be in its queue when an AMQP 0-9-1 purge has waited for
- * the forwarding. One that has gained a destination may not have been tried since. */
+ * the forwarding. One that has gained a destination may not have been tried since. The dead letters
+ * for an ordinary topic all wait for each other. */
 static bool
 may_outlast_wait(const struct copy *c)
 {
-    return may_be_stuck(c) || model.has_shortage || has_quotas() ||
+    return may_be_stuck(c) || c->queue->exchange->name[0] == 't' || model.has_shortage ||
+           has_quotas() ||
            (c->unroutable_ms != 0 && model.now_ms < c->unroutable_ms + FORWARD_RETRY_MS);
 }
 

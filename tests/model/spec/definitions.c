@@ -562,7 +562,6 @@ restore_copy(struct object *q, const struct object *original)
     q->is_declared = original->is_declared;
     q->has_delivery_limit = original->has_delivery_limit;
     q->is_quorum = original->is_quorum;
-    q->has_had_ack = original->has_had_ack;
     if (original->has_lost_destination || original->exchange != NULL ||
         original->dead_letter_queue != NULL)
         keep_failures(q);

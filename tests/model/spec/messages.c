@@ -749,7 +749,6 @@ static void
 see_ack(struct copy *c, const struct observation *o)
 {
     const struct line *l = model.line;
-    c->queue->has_had_ack |= !c->content.is_volatile; /* A failover can forget other acks. */
     /* The server learns of a consumer's end later than its client reports it. */
     bool has_ended = c->queue->presettled_end_ms >= model.line_ms, is_presettled = has_ended;
     EACH_IN (consumer, model.consumers) {

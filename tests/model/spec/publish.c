@@ -16,6 +16,15 @@ static bool is_awaited[SERIAL_MAX];
 
 /* Scripts use only the wildcard patterns "#" and "*". */
 static bool
+selects_route(const struct binding *b, const char *route)
+{
+    bool is_word = route[0] != '\0' && strchr(route, '.') == NULL;
+    return strcmp(b->route, route) == 0 ||
+           (strcmp(b->from->type, "topic") == 0 &&
+            (b->route[0] == '#' || (b->route[0] == '*' && is_word)));
+}
+
+static bool
 selects_key(const struct binding *b, const struct content *c, const char *route)
 {
     bool has_color = b->color[0] == '\0' || strcmp(b->color, c->m->color) == 0;
@@ -23,11 +32,7 @@ selects_key(const struct binding *b, const struct content *c, const char *route)
         return has_color && strncmp(route, b->route, strlen(b->route)) == 0;
     if (strcmp(b->from->type, "headers") == 0)
         return has_color;
-    if (strcmp(b->from->type, "topic") == 0 &&
-        (b->route[0] == '#' ||
-         (b->route[0] == '*' && route[0] != '\0' && strchr(route, '.') == NULL)))
-        return true;
-    return strcmp(b->from->type, "fanout") == 0 || strcmp(b->route, route) == 0;
+    return strcmp(b->from->type, "fanout") == 0 || selects_route(b, route);
 }
 
 /* Visits the further routing keys of a message, from the headers CC and BCC. */
@@ -175,6 +180,38 @@ forward_destinations(const struct copy *c)
     if (exchange->name[0] == 't' && exchange->exists)
         return queues | (exchange->settings[ARCHIVE_MAX_BYTES] > 0 ? exchange->bit : 0);
     return queues & ~cycle_of(died_in);
+}
+
+/* Returns the queues that any message can reach from o. `key` is its routing key, or NULL for any. */
+static uint32_t
+reach(const struct object *o, const char *key, uint32_t *visited)
+{
+    if (!o->exists || (*visited & o->bit))
+        return 0;
+    *visited |= o->bit;
+    if (!script_is_topic(o->name))
+        return o->bit;
+    bool is_keyed = key != NULL && (!strcmp(o->type, "direct") || !strcmp(o->type, "topic"));
+    uint32_t queues = o->exchange != NULL ? reach(o->exchange, key, visited) : 0;
+    EACH_IN (b, model.bindings)
+        if (b->from == o && (!is_keyed || selects_route(b, key)))
+            queues |= reach(b->to, key, visited);
+    return queues;
+}
+
+const struct object *
+ordinary_holder_of(const struct object *q)
+{
+    const char *key = q->dead_letter_key[0] != '\0' ? q->dead_letter_key : NULL;
+    if (q->exchange == NULL || (q->exchange->name[0] == '\0' && key == NULL))
+        return NULL;
+    uint32_t visited = 0;
+    uint32_t queues =
+        reach(q->exchange->name[0] == '\0' ? object_named(key) : q->exchange, key, &visited);
+    EACH_OBJECT (holder)
+        if (queues == holder->bit && holder->exchange == NULL)
+            return holder;
+    return NULL;
 }
 
 /* A topic keeps messages for a paused subscription, even if its queue does not exist yet. A resumed

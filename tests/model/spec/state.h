@@ -203,7 +203,6 @@ struct object {
 
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
     bool is_quorum, is_auto_delete, has_been_used;
-    bool has_had_ack;
     /* It has had a basic.get or a basic.cancel, whose link can suspend a stalled consumer. */
     bool has_had_passive_link;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
@@ -400,6 +399,8 @@ void definitions_see_deletion(struct object *o);
 bool binding_selects(const struct binding *b, const struct content *c, const char *route);
 /* Returns the set of queues to which a dead letter would be forwarded now. */
 uint32_t forward_destinations(const struct copy *c);
+/* Returns the only queue to which q's dead-letter exchange can lead, if that forwards nowhere. */
+const struct object *ordinary_holder_of(const struct object *q);
 /* Returns true if a queue or a topic would keep the successor of a dead letter. */
 bool may_forward(const struct copy *c);
 /* Returns true if a dead letter has destinations, and all are certain to accept it when they are empty. */

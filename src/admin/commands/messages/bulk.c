@@ -13,6 +13,7 @@
 #include "base/text/quantity.h"
 #include "broker/admin/operate.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/forwarded.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -160,8 +161,8 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
 static void
 reply(struct command *command, const struct bulk_context *context)
 {
-    const char *verb =
-        context->bulk.is_redrive || context->bulk.is_forwarded ? "redriven" : "purged";
+    bool is_redrive = context->bulk.is_redrive || context->bulk.is_forwarded;
+    const char *verb = is_redrive ? "redriven" : "purged";
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", context->queue);
     json_put_u64(&w, verb, context->done);
@@ -190,7 +191,10 @@ reply(struct command *command, const struct bulk_context *context)
     }
     const struct state *s = command_state(command);
     const struct queue *q = state_queue_by_name(s, slice_from_text(context->queue));
-    if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
+    if (q != NULL && is_redrive)
+        command_put_redrive_note(command, &w, q, context->bulk.is_forwarded,
+                                 context->done + context->taken == 0);
+    else if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
     json_object_end(&w);
     command_done(command);
@@ -265,7 +269,6 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
 {
     const struct options *o = &command->options;
     struct bulk_context *context = mem_calloc(1, sizeof *context);
-    mem_free(command->context);
     command->context = context; /* The command frees the context. */
     context->bulk = bulk;
     if (bulk.origin.size > 0)
@@ -276,9 +279,18 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     (void)snprintf(context->queue, sizeof context->queue, "%s", q->name);
     if (!command_read_bulk_filter(command, &context->bulk, &context->storage))
         return NULL;
-    /* An operator who names the origin also means due work (forwarded_may_return()). */
-    if (bulk.is_forwarded && context->bulk.reasons == 0 && command_filters_origin(command))
-        context->bulk.reasons = (1u << DEAD_REASONS) - (1u << DEAD_NACK);
+    if (!bulk.is_forwarded || (command_filters_origin(command) && context->bulk.origin.size > 0))
+        return context;
+    if ((context->bulk.reasons & ~FORWARDED_FAILURES) != 0) {
+        command_fail(
+            command, EXIT_REFUSED,
+            "a forwarded message with this reason can be due work. Name the queue that "
+            "holds it and its origin: 'dlq redrive %s --all --filter origin=%s,reason=REASON'",
+            q->name, bulk.origin.size > 0 ? context->origin : "ORIGIN");
+        return NULL;
+    }
+    if (context->bulk.reasons == 0)
+        context->bulk.reasons = FORWARDED_FAILURES;
     return context;
 }
 

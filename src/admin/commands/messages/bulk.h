@@ -31,7 +31,8 @@ void command_bulk(struct command *command, bool is_redrive, uint8_t states);
  * --rate and --to. Takes ownership of the command and replies with the new task. */
 void command_bulk_task(struct command *command, enum task_kind kind);
 /* Starts or, with --dry-run, counts a redrive of forwarded dead letters. Takes ownership of the
- * command. `origin` is empty for all origins, and the filter origin= replaces it. */
+ * command. `origin` is empty for all origins, and the filter origin= replaces it. Unless that filter
+ * names a queue, only FORWARDED_FAILURES return. */
 void
 command_bulk_forwarded(struct command *command, const struct queue *holder, const char *origin);
 

@@ -146,12 +146,6 @@ redrive_many(struct command *command, const struct queue *q)
                      "--count must be at most %d for dead letters in another queue: use --all "
                      "for more",
                      TASK_STEP_MESSAGES);
-    else if (scope.holder != NULL && forwarded_is_retry_queue(scope.holder) &&
-             !command_filters_origin(command))
-        command_fail(command, EXIT_REFUSED,
-                     "the messages wait in %s, which forwards them when their time to live ends. "
-                     "To return them now, use 'dlq redrive %s --all --filter origin=%s'",
-                     scope.holder->name, scope.holder->name, scope.holder != q ? q->name : "*");
     else if (scope.holder != NULL)
         command_bulk_forwarded(command, scope.holder, scope.origin);
     else if (!admit(command, q, ACCESS_MANAGE))
@@ -222,7 +216,8 @@ add_to_group_cb(void *ctx, struct message *m)
     if (context->examined == context->step_end)
         return SCAN_STOP;
     context->examined++;
-    if (!context->is_forwarded || origin_matches(m, slice_from_text(context->origin)))
+    if (!context->is_forwarded ||
+        (forwarded_is_failure(m) && origin_matches(m, slice_from_text(context->origin))))
         reasons_add(&context->reasons, m);
     else if (context->reasons.total > 0)
         context->reasons.total--;
@@ -341,7 +336,6 @@ handle_dlq_groups(struct command *command)
         (scope.holder == NULL && !admit(command, q, ACCESS_TO_READ)) || !command_begin_op(command))
         return;
     struct groups_context *context = mem_calloc(1, sizeof *context);
-    mem_free(command->context);
     command->context = context; /* The command frees the context. */
     context->is_forwarded = scope.holder != NULL;
     (void)snprintf(context->origin, sizeof context->origin, "%s", scope.origin);

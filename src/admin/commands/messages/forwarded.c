@@ -1,14 +1,9 @@
-/* Finds the queue in which a command must look for forwarded dead letters.
- *
- * The search reads the destinations of the dead-letter exchange, in memory and on disk, until it
- * meets a message with the right origin in each. If there is none, it reads the command's queue.
- * The command fails if the search cannot finish before its deadline. */
+/* Chooses the queue in which a command looks for forwarded dead letters. */
 #include "admin/commands/messages/forwarded.h"
 
 #include "admin/authz.h"
 #include "admin/commands/messages/bulk.h"
 #include "base/json/json.h"
-#include "base/mem.h"
 #include "broker/admin/forwarded_tally.h"
 #include "broker/backlog/scan.h"
 #include "broker/delivery/dead_letters.h"
@@ -16,161 +11,35 @@
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "queue/message/origin.h"
-#include "queue/senders.h"
+#include "queue/work_steps.h"
 
-/* The search leaves this much of the command's time for the command itself. */
-#define SEARCH_MARGIN_MS      2000
-/* The limit for the command's own queue if no dead-letter exchange leads to it. */
-#define UNLIKELY_MESSAGES_MAX 1000
-#define STEP_MESSAGES         5000
-
-struct search {
-    const struct queue *q; /* The command's queue. Each step sets it again. */
-    uint32_t step_left;    /* The messages that the current step may still examine. */
-    bool is_partial;       /* See struct forwarded_destinations. */
-    /* The numbers of the destinations and then of q. The first `found` entries are overwritten with
-     * the holders. */
-    uint64_t queues[FORWARDED_REACH_MAX + 1];
-    uint32_t count, next, found;
-    /* The progress in queues[next]. */
-    uint64_t examined;
-    bool has_seen, has_match;
-    struct uuid seen;
-};
-
-static struct search *
-search_new(const struct state *s, const struct queue *q)
-{
-    struct search *search = mem_calloc(1, sizeof *search);
-    struct forwarded_destinations destinations;
-    forwarded_find_destinations(s, q, &destinations);
-    for (uint32_t i = 0; i < destinations.count; i++)
-        search->queues[search->count++] = destinations.all[i]->number;
-    search->queues[search->count++] = q->number;
-    search->is_partial = destinations.is_partial;
-    return search;
-}
-
-static enum scan_action
-examine_cb(void *ctx, struct message *m)
-{
-    struct search *search = ctx;
-    const struct queue *q = search->q;
-    if (search->step_left == 0)
-        return SCAN_STOP;
-    search->step_left--;
-    search->examined++;
-    /* A queue with a dead-letter exchange is a work queue, to which expired messages come when due. */
-    search->has_match = m->queue != q
-                            ? origin_matches(m, slice_from_text(q->name))
-                            : origin_of(m).name.size > 0 &&
-                                  (origin_of(m).reason != DEAD_EXPIRED || !queue_forwards(q));
-    return search->has_match ? SCAN_STOP : SCAN_CONTINUE;
-}
-
-/* Continues the search in `in`, newest message first. Returns ST_OK when search->has_match is
- * decided, ST_AGAIN if a read is pending or the step is used up, or an error of scan_range(). */
-static enum status
-search_queue(struct broker *b, struct search *search, const struct queue *in)
-{
-    /* If the command's queue is a dead-letter-queue and has no match, the command fails anyway. */
-    bool is_likely = in != search->q || (!queue_is_dead_target(in->state, in) &&
-                                         senders_have_dead_letters_for(in->state, in));
-    uint64_t max = is_likely ? UINT64_MAX : UNLIKELY_MESSAGES_MAX;
-    struct scan_range range = scan_range_of(in->state, in, false);
-    range.is_backward = true;
-    while (search->examined < max) {
-        struct scan_progress progress;
-        range.after = search->has_seen ? &search->seen : NULL;
-        search->step_left = (uint32_t)min_u64(search->step_left, max - search->examined);
-        enum status st = search->step_left == 0
-                             ? ST_AGAIN
-                             : scan_range(b, &range, examine_cb, search, &progress);
-        if (st != ST_OK || search->has_match || progress.is_end)
-            return st;
-        search->seen = progress.seen;
-        search->has_seen = true;
-    }
-    return ST_OK;
-}
-
-/* Sends the reply for an error of search_queue(), and frees the command. */
+/* Sends the error reply that lists a command for each destination, and frees the command. */
 static void
-fail_search(struct command *command, const struct queue *q, enum status st)
+refuse_choice(struct command *command,
+              const struct queue *q,
+              const struct forwarded_destinations *to)
 {
-    unsigned code = scan_failure(st);
-    command_refuse(command, code,
-                   "cannot find the dead letters of %s. %s To skip the search, name the queue "
-                   "that holds them: 'dlq redrive QUEUE --all --filter origin=%s', or origin=* "
-                   "for those of all queues",
-                   q->name, failure_text(code), q->name);
-}
-
-/* Returns true if the search is complete. Otherwise takes ownership of the command. */
-static bool
-search_step(struct command *command, struct search *search, const struct queue *q)
-{
-    struct broker *b = command_broker(command);
-    search->q = q;
-    search->step_left = STEP_MESSAGES;
-    for (; search->next < search->count; search->next++) {
-        const struct queue *in = state_queue(q->state, search->queues[search->next]);
-        if (in == NULL || (in == q && (search->found > 0 || search->is_partial)))
-            continue;
-        enum status st = search_queue(b, search, in);
-        if (st != ST_OK) {
-            if (st != ST_AGAIN || node_now_ms() + SEARCH_MARGIN_MS >= command->deadline_ms) {
-                fail_search(command, q, st);
-                return false;
-            }
-            if (search->step_left > 0)
-                return command_has_scanned(command, st, command_run);
-            if (!command_begin_op(command))
-                return false;
-            command->then_cb = command_run;
-            command_wait_batch(command, broker_barrier(b));
-            return false;
-        }
-        if (search->has_match)
-            search->queues[search->found++] = in->number;
-        search->examined = 0;
-        search->has_seen = search->has_match = false;
+    struct bytes list = {0};
+    bool has_others = to->is_partial;
+    for (uint32_t i = 0; i < to->count; i++) {
+        if (!caller_has(command, ACCESS_TO_SEE, to->all[i]->name))
+            has_others = true;
+        else if (to->all[i] != q)
+            bytes_printf(&list, "%s'dlq redrive %s --all --filter origin=%s'",
+                         list.size > 0 ? " or " : "", to->all[i]->name, q->name);
     }
-    return true;
-}
-
-/* Chooses the only holder on which the caller has one of the permissions. Several holders can have
- * copies of the same message, so only the operator can choose among them. On failure, sends an error
- * reply, frees the command and returns NULL. */
-static const struct queue *
-choose_holder(struct command *command, const struct search *search, uint8_t permissions)
-{
-    const struct queue *q = search->q, *chosen = NULL;
-    struct bytes names = {0};
-    unsigned count = 0;
-    for (uint32_t i = 0; i < search->found; i++) {
-        const struct queue *holder = state_queue(q->state, search->queues[i]);
-        if (holder == NULL || !caller_has(command, permissions, holder->name))
-            continue;
-        chosen = holder;
-        if (count++ < FORWARDED_HOLDERS_MAX)
-            bytes_printf(&names, "%s%s", count > 1 ? ", " : " with one of ", holder->name);
-    }
-    bool is_ambiguous = count > 1 || search->is_partial;
-    if (is_ambiguous)
-        command_fail(
-            command, EXIT_REFUSED,
-            "the dead-letter exchange of %s leads to several queues, which can hold copies "
-            "of the same message: use 'dlq groups QUEUE' or 'dlq redrive QUEUE --filter "
-            "origin=%s'%.*s",
-            q->name, q->name, (int)names.size, count > 0 ? (const char *)names.data : "");
-    else if (count == 0)
-        command_refuse(command, FAILURE_DENIED,
-                       "the dead letters of %s are in a destination of its dead-letter exchange: "
-                       "the command needs the same permission on that queue",
-                       q->name);
-    bytes_fini(&names);
-    return is_ambiguous ? NULL : chosen;
+    if (has_others)
+        bytes_printf(&list, "%s'dlq redrive QUEUE --all --filter origin=%s'",
+                     list.size > 0 ? " or " : "", q->name);
+    command_fail(command, EXIT_REFUSED,
+                 "the dead-letter exchange of %s %s, so its messages there can be copies, retries "
+                 "or due work. Check them with 'msg search', and name the queue that holds them "
+                 "and their origin: %.*s",
+                 q->name,
+                 to->count > 1 || to->is_partial ? "can lead to several queues"
+                                                 : "leads to a queue that forwards them again",
+                 (int)list.size, (const char *)list.data);
+    bytes_fini(&list);
 }
 
 bool
@@ -179,23 +48,25 @@ command_find_forwarded(struct command *command,
                        uint8_t permissions,
                        struct forwarded_scope *ret)
 {
-    const struct state *s = command_state(command);
-    command->then_cb = NULL; /* An earlier step of the search may have set it. */
-    *ret = (struct forwarded_scope){command_filters_origin(command) ? q : NULL, ""};
-    if (ret->holder != NULL || (queue_dead_letters(s, q) > 0 && !forward_is_flowing(q)))
+    bool has_own = queue_dead_letters(q->state, q) > 0 && !forward_is_flowing(q);
+    bool is_holder = command_filters_origin(command) || (!has_own && forwarded_is_last_stop(q));
+    *ret = (struct forwarded_scope){is_holder ? q : NULL, ""};
+    if (is_holder || has_own)
         return true;
-    if (command->context == NULL)
-        command->context = search_new(s, q);
-    struct search *search = command->context;
-    if (!search_step(command, search, q))
-        return false;
-    if (search->found == 0 && !search->is_partial)
+    const struct forwarded_destinations to = forwarded_find_destinations(q);
+    if (!to.is_partial && (to.count == 0 || (to.count == 1 && to.all[0] == q)))
         return true;
-    const struct queue *holder = choose_holder(command, search, permissions);
-    if (holder == NULL)
-        return false;
-    *ret = (struct forwarded_scope){holder, holder != q ? q->name : ""};
-    return caller_require(command, permissions, holder->name);
+    *ret = (struct forwarded_scope){forwarded_find_holder(q), q->name};
+    if (ret->holder == NULL)
+        refuse_choice(command, q, &to);
+    else if (!caller_has(command, permissions, ret->holder->name))
+        command_refuse(command, FAILURE_DENIED,
+                       "the dead letters of %s are in the destination of its dead-letter exchange: "
+                       "the command needs the same permission on that queue",
+                       q->name);
+    else
+        return caller_require(command, permissions, ret->holder->name);
+    return false;
 }
 
 static enum status
@@ -225,12 +96,10 @@ find_message(const struct command *command,
              struct message **ret_message)
 {
     struct broker *b = command_broker(command);
-    struct forwarded_destinations to;
-    forwarded_find_destinations(q->state, q, &to);
+    const struct queue *holder = forwarded_find_holder(q);
     enum status st = find_in(b, (struct forwarded_scope){q, ""}, id, flags, ret_message);
-    for (uint32_t i = 0; i < to.count && st == ST_NOTFOUND; i++)
-        if (caller_has(command, ACCESS_MANAGE, to.all[i]->name))
-            st = find_in(b, (struct forwarded_scope){to.all[i], q->name}, id, flags, ret_message);
+    if (st == ST_NOTFOUND && holder != NULL && caller_has(command, ACCESS_MANAGE, holder->name))
+        st = find_in(b, (struct forwarded_scope){holder, q->name}, id, flags, ret_message);
     return st;
 }
 
@@ -246,7 +115,7 @@ admit_return(struct command *command, struct message *m)
                            : m->state != MESSAGE_WAITING ? "it is in flight"
                                                          : NULL;
     unsigned code = obstacle != NULL ? 0
-                    : !forwarded_may_return(b, command->grant.credential, 1u << DEAD_EXPIRED, m)
+                    : !forwarded_may_return(b, command->grant.credential, true, m)
                         ? FAILURE_DENIED
                         : trim_check_keeps(origin->settings, origin);
     if (obstacle == NULL && code == 0)
@@ -290,7 +159,11 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
     if (st == ST_NOTFOUND && dead_letters_are_foreign(q->state, q))
         command_fail_code(command, FAILURE_IS_DLQ);
     else if (st != ST_OK)
-        command_fail_status(command, st, "there is no such message in the DLQ");
+        command_fail_status(command, st,
+                            queue_forwards(q)
+                                ? "there is no such message in the DLQ: if it was forwarded, "
+                                  "specify the queue that holds it"
+                                : "there is no such message in the DLQ");
     if (st != ST_OK || !admit_return(command, m))
         return;
     const struct queue *holder = m->queue;
@@ -311,32 +184,54 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
 }
 
 void
-command_put_holders(const struct command *command,
-                    struct json_writer *w,
-                    struct bytes *text,
-                    const struct queue *q)
+command_put_holder(const struct command *command,
+                   struct json_writer *w,
+                   struct bytes *text,
+                   const struct queue *q)
 {
-    const struct forwarded_holders all = forwarded_find_holders(q->state, q);
-    struct forwarded_holders holders = {.count = 0};
-    for (unsigned i = 0; i < all.count; i++)
-        if (caller_has(command, ACCESS_TO_SEE, all.all[i].queue->name))
-            holders.all[holders.count++] = all.all[i];
-    if (holders.count == 0)
+    struct forwarded_tally tally;
+    forwarded_tally_init(&tally, q->state, WORK_TURN_STEPS);
+    const struct forwarded_holder h = forwarded_tally_count(&tally, q);
+    forwarded_tally_fini(&tally);
+    if (h.queue == NULL || !caller_has(command, ACCESS_TO_SEE, h.queue->name))
         return;
     json_array_begin(w, "dead_letters_in");
-    for (const struct forwarded_holder *h = holders.all; h < holders.all + holders.count; h++) {
-        json_object_begin(w, NULL);
-        json_put_string(w, "queue", h->queue->name);
-        json_put_u64(w, "count", h->count);
-        json_put_bool(w, "exact", h->is_exact);
-        if (forwarded_is_retry_queue(h->queue))
-            json_put_bool(w, "delay_queue", true);
-        json_object_end(w);
-        if (text != NULL)
-            bytes_printf(text, "\ndead letters in the queue %s: %s%llu; see 'dlq groups %s'",
-                         h->queue->name, h->is_exact ? "" : "at least ",
-                         (unsigned long long)h->count,
-                         holders.count == 1 ? q->name : h->queue->name);
-    }
+    json_object_begin(w, NULL);
+    json_put_string(w, "queue", h.queue->name);
+    json_put_u64(w, "count", h.count);
+    json_put_bool(w, "exact", h.is_exact);
+    json_object_end(w);
     json_array_end(w);
+    if (text != NULL && (h.count > 0 || !h.is_exact))
+        bytes_printf(text, "\ndead letters in the queue %s: %s%llu; see 'dlq groups %s'",
+                     h.queue->name, h.is_exact ? "" : "at least ", (unsigned long long)h.count,
+                     q->name);
+}
+
+void
+command_put_redrive_note(struct command *command,
+                         struct json_writer *w,
+                         const struct queue *q,
+                         bool is_forwarded,
+                         bool has_found_nothing)
+{
+    if ((!is_forwarded && dead_letters_report_left(q->state, q, w, "; ", &command->text)) ||
+        !has_found_nothing)
+        return;
+    struct bytes note = {0};
+    bytes_printf(&note, "no dead letter matched. 'dlq groups %s' counts those in that queue, ",
+                 q->name);
+    if (is_forwarded && q->counts.messages > 0)
+        bytes_printf(&note,
+                     "and 'msg search %s --filter origin=*' lists all forwarded messages. Expired "
+                     "ones can be due work, and return only with '--filter origin=ORIGIN' on that "
+                     "queue. A header x-death that a publisher wrote is ignored: move such "
+                     "messages with 'msg move --to'",
+                     q->name);
+    else
+        bytes_put_text(&note, "'queue show' says where a queue's failed messages go, and 'queue "
+                              "list' shows which queues have dead letters");
+    json_put_text(w, "note", slice_of(note.data, note.size));
+    bytes_printf(&command->text, "; %.*s", (int)note.size, (const char *)note.data);
+    bytes_fini(&note);
 }

@@ -8,8 +8,8 @@
 /* Follows the number of forwarded dead letters that a redrive cannot return. */
 #define UNRETURNED_TEXT                                                                            \
     "(their origin is gone, the key may not publish to it, or they are corrupt: create the "       \
-    "origin again, or use 'msg move --to QUEUE'. In a work queue, expired ones can be due "        \
-    "work from a delay queue, and return only with '--filter reason=expired')"
+    "origin again, or use 'msg move --to QUEUE'. If the origin's exchange does not lead to this "  \
+    "queue alone, they can be copies, and return only with '--filter origin=ORIGIN')"
 
 /* The forwarded dead letters that a command means. */
 struct forwarded_scope {
@@ -18,12 +18,11 @@ struct forwarded_scope {
 };
 
 /* Decides which dead letters a dlq command on q means, and checks the permissions on their holder.
- * Without the filter origin=, the first of these that exists is chosen: those in q's own list or
- * dead-letter queue, those that q has forwarded, and those that q holds for other queues.
+ * The filter origin= means those that q holds for other queues. Without it, q's own dead letters come
+ * first, and the configuration decides where to look after them.
  *
- * Returns false if it has taken ownership of the command. It has then either sent an error reply,
- * or waits and runs the command again. The search is kept in command->context, which the caller
- * must free if it replaces it. */
+ * If the operator must name the holder, or lacks the permissions, sends an error reply, frees the
+ * command and returns false. */
 bool command_find_forwarded(struct command *command,
                             const struct queue *q,
                             uint8_t permissions,
@@ -34,11 +33,19 @@ bool command_find_forwarded(struct command *command,
 void
 command_redrive_forwarded(struct command *command, const struct queue *q, const struct uuid *id);
 
-/* Writes the member "dead_letters_in", with the visible queues that hold dead letters of q. Also
- * appends a line for each to `text`, unless that is NULL. */
-void command_put_holders(const struct command *command,
-                         struct json_writer *w,
-                         struct bytes *text,
-                         const struct queue *q);
+/* Writes the member "dead_letters_in" if q has a visible holder in the ordinary case. Also appends a
+ * line to `text`, unless that is NULL or the holder has no dead letters of q. */
+void command_put_holder(const struct command *command,
+                        struct json_writer *w,
+                        struct bytes *text,
+                        const struct queue *q);
+
+/* Adds the member "note" and its text to the reply of a completed redrive, if there are other places
+ * to look. q is the queue that it has read, and is_forwarded is true if q was a holder. */
+void command_put_redrive_note(struct command *command,
+                              struct json_writer *w,
+                              const struct queue *q,
+                              bool is_forwarded,
+                              bool has_found_nothing);
 
 #endif
