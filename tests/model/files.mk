@@ -31,6 +31,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/world/check.c \
 	tests/model/world/cluster.c \
 	tests/model/world/coverage.c tests/model/world/coverage.h \
+	tests/model/world/durability.c \
 	tests/model/world/files.c \
 	tests/model/world/internal.h \
 	tests/model/world/leader.c \

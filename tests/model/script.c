@@ -132,7 +132,8 @@ script_add_messages(const struct line *l)
             .ttl_ms = milliseconds(l, "ttl"),
             .expiration_ms = line_number(l, "expiration", NEVER),
             .priority = (unsigned)line_number(l, "priority", 0),
-            .durability = (unsigned)line_number(l, "durability", 2),
+            .durability =
+                line_has(l, "mixed") && i % 2 == 1 ? 1 : (unsigned)line_number(l, "durability", 2),
             .job = line_has(l, "job") ? (unsigned)line_number(l, "job", 0) + i : 0,
             .dedup = line_has(l, "dedup") ? (unsigned)line_number(l, "dedup", 0) + i : 0,
             .has_priority = line_has(l, "priority"),

@@ -122,6 +122,8 @@ on_method(struct amqp091_client *a, uint16_t channel, const struct amqp091_metho
         a->is_open[channel] |=
             m->id == AMQP091_CHANNEL_OPEN_OK || m->id == AMQP091_CONNECTION_OPEN_OK;
         c->consumer.is_active |= m->id == AMQP091_BASIC_CONSUME_OK;
+        if (m->id == AMQP091_CONNECTION_CLOSE_OK)
+            world_confirms_close(a->connection.stream.number);
         if (m->id == AMQP091_QUEUE_PURGE_OK)
             c->result->count = m->message_count;
     }
@@ -566,7 +568,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish",
      " first count size route color x-delay expiration priority durability transaction ack"
-     " rollback unconfirmed cc bcc x-death ",
+     " mixed rollback unconfirmed cc bcc x-death ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack transaction ", consume},
     {"credit", " prefetch ", change_prefetch},

@@ -312,6 +312,8 @@ on_performative(struct amqp10_client *a, const struct amqp_value *p, struct slic
         (void)client_report(&a->client, RESULT_FAILED, slice_from_text("the login has failed"));
     } else if (p->descriptor == AMQP_CLOSE && a->client.is_closing) {
         a->connection.awaited = 0;
+        if (amqp_next(&f).type == AMQP_NULL)
+            world_confirms_close(a->connection.stream.number);
     } else if (p->descriptor == AMQP_CLOSE) {
         const struct amqp_value error = amqp_next(&f);
         report_error(a, a->has_session ? RESULT_UNKNOWN : RESULT_FAILED, &error);
@@ -552,6 +554,7 @@ encode_message(const struct script_message *m)
 }
 
 /* An outcome is sent unsettled, so that the server confirms it. */
+/* An automatic outcome is sent settled, so only a close confirms it. */
 static void
 settle(struct client *c, const struct settling *s)
 {
@@ -561,7 +564,8 @@ settle(struct client *c, const struct settling *s)
                                            [SETTLE_RELEASE] = "RELEASED()"};
     struct amqp10_client *a = amqp10_of(c);
     for (size_t i = 0; i < s->count; i++)
-        SEND(a, "DISPOSITION(yes %" PRIu64 " _ no %s)", s->deliveries[i].tag,
+        SEND(a, "DISPOSITION(yes %" PRIu64 " _ %s %s)", s->deliveries[i].tag,
+             s->is_automatic ? "yes" : "no",
              s->is_for_others ? "MODIFIED(yes yes)" : outcomes[s->settlement]);
     renew_credit(a);
     if (!s->is_automatic)
@@ -740,7 +744,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish",
      " first count size key route color delay ttl priority durability dedup transaction ack "
-     "rollback sequence ",
+     "mixed rollback sequence ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack color from durable ", consume},
     {"credit", " prefetch ", change_credit},

@@ -42,6 +42,8 @@ serials_set_result(struct serials serials, enum publish_result result)
         if (script_message(serial)->result <= PUBLISH_UNKNOWN) {
             script_message(serial)->result = result;
             script_message(serial)->result_ms = world_now_ms();
+            if (result == PUBLISH_CONFIRMED)
+                world_confirms_publish(serial);
         }
 }
 
@@ -234,6 +236,7 @@ void
 client_confirm_ack(const struct client *c, const struct held *delivery)
 {
     const struct observation o = observation_of(c, SAW_CONFIRMED_ACK, delivery);
+    world_confirms_ack(delivery->queue, delivery->id);
     observe(&o);
 }
 

@@ -695,7 +695,7 @@ disconnect(struct client *c, bool is_orderly)
 }
 
 #define PUBLISH_OPTIONS                                                                            \
-    " first count size key route color delay ttl priority durability job replace dedup "
+    " first count size key route color delay ttl priority durability mixed job replace dedup "
 
 static const struct operation library_operations[] = {
     {"publish", PUBLISH_OPTIONS "batch transaction ack retry ", publish},

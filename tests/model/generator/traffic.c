@@ -159,6 +159,8 @@ add_identity(enum actor_type by, const char *target, bool is_transaction)
         add("dedup=%u", 1 + below(16));
     if (is_websocket && !is_job && !has_id && !is_transaction && chance(VOLATILITY, 35))
         add("durability=%u", below(3) / 2);
+    else if (by != BY_SQS && below(4) == 0)
+        add("durability=2 mixed");
     else if (by == BY_BASE || (is_websocket && (has_id || is_transaction) && below(2) == 0))
         add("durability=2");
 }

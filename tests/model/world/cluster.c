@@ -118,6 +118,7 @@ commit_first(void)
                    record_type_name(record.type), (unsigned long long)record.queue);
         files_archive(&record);
         coverage_count_record(&record);
+        durability_note_record(&record, e.is_sync);
         is_futile = is_futile && !is_periodic(record.type);
     }
     quotas_note_entry(blob_slice(e.bytes));
@@ -125,6 +126,8 @@ commit_first(void)
     broker_committed(world->broker, e.index);
     blob_put(e.bytes);
     observer_report();
+    if (e.is_sync)
+        durability_note_sync();
 }
 
 /* Submits all batches, and commits the entries that are due at until_ms. Returns true if there was
@@ -135,7 +138,8 @@ run_log(uint64_t until_ms)
     struct batch batch;
     bool has_worked = false;
     for (; broker_take_batch(world->broker, UINT64_MAX, &batch); has_worked = true) {
-        const struct entry e = {batch.entry, ++world->last_index, now_ms + latency_ms};
+        const struct entry e = {batch.entry, ++world->last_index, now_ms + latency_ms,
+                                batch.is_sync};
         APPEND(&world->log, &e);
         broker_submitted(world->broker, batch.number, e.index);
     }

@@ -45,6 +45,7 @@ remove_front(struct bytes *array, size_t size)
 struct entry {
     struct blob *bytes;
     uint64_t index, due_ms;
+    bool is_sync;
 };
 
 /* A cluster. The two states change roles at each leader change. The clients' gateway reads
@@ -158,12 +159,17 @@ struct listed {
     uint32_t body_bytes;
     uint8_t level; /* See observer_level_of(). */
     bool is_volatile;
-    bool is_merged; /* See observer_list_merged(). */
+    bool needs_sync; /* True for durability 2. */
+    bool is_merged;  /* See observer_list_merged(). */
 };
 
 /* Appends a struct listed with is_merged for each message that an import into q has discarded as a
  * second copy while the observer was last muted. */
 void observer_list_merged(const struct queue *q, struct bytes *out);
+
+/* Returns the serial number of the published body within a stored one, which may be an SNS
+ * notification or AMQP sections. Returns 0 if there is none. */
+unsigned serial_of_stored(struct slice body);
 
 /* Describes a resident message. */
 struct listed listed_of(const struct message *m);
@@ -201,6 +207,7 @@ struct change {
     struct observation observation;
     uint64_t queue;
     uint64_t batch;              /* The batch that must commit before it is reported. */
+    uint64_t connection;         /* The result of durability_requester(). */
     struct listed before, after; /* An id of 0 stands for no message. */
 };
 
@@ -231,6 +238,18 @@ void view_migrate(const struct state *source);
 
 /* Fails the run if the view differs from the listed messages or from the ledgers. */
 void view_check(void);
+
+/* --- durability.c --- */
+
+/* These note a record of a committed entry, and a committed change. */
+void durability_note_record(const struct record *record, bool is_sync);
+void durability_note_change(const struct change *c);
+
+/* Notes that a synced entry has committed, after its records and changes. */
+void durability_note_sync(void);
+
+/* Returns the number of the connection whose request the leader is handling, or 0. */
+uint64_t durability_requester(void);
 
 /* --- node.c and operator.c --- */
 

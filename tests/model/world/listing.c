@@ -32,9 +32,8 @@ forwarding_number_of(const struct uuid *id)
     return map_hash(id->b, SUBSCRIPTION_MASK_AT) | 1;
 }
 
-/* Finds the published body within a stored one, which may be an SNS notification or AMQP sections. */
-static unsigned
-serial_of(struct slice body)
+unsigned
+serial_of_stored(struct slice body)
 {
     const uint8_t *end = slice_end(body);
     const uint8_t *at = body.data;
@@ -60,7 +59,7 @@ listed_of(const struct message *m)
         .uuid = m->id,
         .order = m->order,
         .id = first_id_of(m->id),
-        .serial = serial_of(message_body(m)),
+        .serial = serial_of_stored(message_body(m)),
         .state = m->state == MESSAGE_WAITING ? LISTED_WAITING
                  : m->state == MESSAGE_DEAD  ? LISTED_DEAD
                                              : LISTED_IN_FLIGHT,
@@ -71,6 +70,7 @@ listed_of(const struct message *m)
         .body_bytes = m->fields.body_size,
         .level = m->fields.priority,
         .is_volatile = m->fields.durability == 0,
+        .needs_sync = m->fields.durability == 2,
     };
 }
 

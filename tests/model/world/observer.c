@@ -57,6 +57,7 @@ observer_report(void)
         if (c->batch > broker_committed_batch(world->broker))
             break;
         view_apply(c);
+        durability_note_change(c);
         done += sizeof *c;
     }
     remove_front(&changes, done);
@@ -113,6 +114,7 @@ add(struct change c)
     if (is_muted)
         return;
     c.batch = is_volatile ? 0 : batch_open_number(world->broker);
+    c.connection = durability_requester();
     has_volatile = has_volatile || is_volatile;
     APPEND(&changes, &c);
 }

@@ -52,6 +52,14 @@ void world_check_broker(void);
  * checks that all accounts are zero and no file remains. */
 void world_finish(void);
 
+/* --- For the clients --- */
+
+/* These fail the run if a power failure could still undo what a client has just been told. The reply
+ * to the close of an AMQP connection confirms all acks and rejections of that stream.number. */
+void world_confirms_publish(unsigned serial);
+void world_confirms_ack(const char *queue, uint64_t id);
+void world_confirms_close(uint64_t connection);
+
 /* --- For the connections (clients/connection.h) --- */
 
 struct rpc_msg;
