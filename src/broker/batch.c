@@ -123,6 +123,7 @@ begin(struct broker *b, bool is_sync, bool must_close)
         slot->is_sync = true;
         entry_set_sync(&s->bytes);
     }
+    s->owes_sync &= !slot->is_sync;
     return slot->timestamp_ms;
 }
 
@@ -261,11 +262,11 @@ batch_required_for_read(const struct broker *b)
     return b->batches.bytes.size > 0 ? b->batches.open : b->batches.open - 1;
 }
 
-uint64_t
-batch_barrier(struct broker *b)
+static uint64_t
+barrier(struct broker *b, bool is_sync)
 {
-    if (b->batches.bytes.size == 0) {
-        batch_begin(b, false);
+    if (b->batches.bytes.size == 0 || is_sync) {
+        batch_begin(b, is_sync);
         struct record record;
         record.type = RECORD_NOOP;
         record.queue = 0;
@@ -273,6 +274,18 @@ batch_barrier(struct broker *b)
     }
     batch_slot(&b->batches, b->batches.open)->is_urgent = true;
     return b->batches.open;
+}
+
+uint64_t
+batch_barrier(struct broker *b)
+{
+    return barrier(b, false);
+}
+
+uint64_t
+batch_confirm_settlements(struct broker *b)
+{
+    return barrier(b, b->batches.owes_sync);
 }
 
 uint64_t

@@ -108,6 +108,9 @@ struct batches {
     /* The last batch that has changed a queue, a binding, a credential or a setting. Unlike
      * batch_slot.is_config, it also covers transient queues. */
     uint64_t last_definition;
+    /* True if a settlement of a durability-2 message may follow the last synced batch. An earlier
+     * leader may have logged it. See batch_confirm_settlements(). */
+    bool owes_sync;
     uint64_t committed_ms; /* The timestamp of the last committed batch. */
     /* The next two fields are times of the monotonic clock, not cluster times. */
     /* Until when the open batch may stay open if it has only acks and nacks. */
@@ -179,6 +182,10 @@ uint64_t batch_required_for_read(const struct broker *b);
 /* Returns the number of the open batch, after adding a NOOP if the batch has no record.
  * Its commit proves that this node was still the leader. */
 uint64_t batch_barrier(struct broker *b);
+/* Works like batch_barrier(), and also makes sure that a synced batch follows all unconfirmed
+ * settlements (broker/delivery/settle.c). Use it for a reply that tells a client that a message is
+ * settled, although the request itself has not settled it. */
+uint64_t batch_confirm_settlements(struct broker *b);
 /* Returns the monotonic time until which the open batch may stay open, or 0 if it must
  * not wait. */
 uint64_t batch_deferred_until(const struct broker *b);

@@ -136,6 +136,7 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->is_output_paused = false;
     b->committed_index = s->applied;
     b->batches.committed_ms = s->timestamp_ms;
+    b->batches.owes_sync = true;
     b->volatile_batch = BATCH_NONE;
     b->config_version++;
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);

@@ -38,6 +38,7 @@ struct client_batch {
     /* True if this request is not the last part of the batch that the client sent. Only the
      * protocol uses this field, and it is not encoded. */
     bool has_more;
+    bool is_unconfirmed;  /* For acks, settle_fields.is_unconfirmed of all entries. */
     enum outcome outcome; /* For acks, the outcome of all entries. The default is OUTCOME_ACK. */
     /* The message of each entry, or NULL if the entries are acks. The array is in the same
      * allocation as this struct. The batch owns the reference to each body. A body is NULL if its

@@ -150,6 +150,7 @@ code_settle(struct codec *c, struct settle_fields *s)
     CODE_ID(c, s->id);
     CODE(c, s->has_id);
     CODE(c, s->is_undeliverable_here);
+    CODE(c, s->is_unconfirmed);
     CODE_UP_TO(c, s->outcome, OUTCOME_UNSEEN);
     if (CODE(c, s->has_retry))
         CODE_UP_TO(c, s->retry_ms, UINT64_C(1000) * LIMIT_EXTENDED_DELAY_SECS);
@@ -270,8 +271,10 @@ code_batch(struct codec *c, struct request *r)
     if (codec_reads(c))
         r->batch = client_batch_new(has_publishes, count);
     c->in.bad |= r->batch == NULL || count == 0;
-    if (r->batch != NULL && !has_publishes)
+    if (r->batch != NULL && !has_publishes) {
+        CODE(c, r->batch->is_unconfirmed);
         CODE_UP_TO(c, r->batch->outcome, OUTCOME_UNSEEN);
+    }
     for (uint32_t i = 0; r->batch != NULL && i < count; i++) {
         struct client_batch_entry *entry = &r->batch->entries[i];
         if (!has_publishes) {

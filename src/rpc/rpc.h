@@ -260,6 +260,8 @@ struct settle_fields {
     /* If set, a transaction skips this settlement if the message was certainly deleted while this
      * consumer had it. */
     bool may_be_deleted;
+    /* True if the protocol does not pass the reply on to the client (broker/delivery/settle.c). */
+    bool is_unconfirmed;
     enum outcome outcome;
     uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */

@@ -19,6 +19,15 @@ transaction_new(void)
     return mem_try_calloc(1, sizeof(struct transaction));
 }
 
+struct transaction *
+transaction_new_barrier(void)
+{
+    struct transaction *t = transaction_new();
+    if (t != NULL)
+        t->is_plain_publish = t->has_send_results = true;
+    return t;
+}
+
 void
 transaction_free(struct transaction *t)
 {

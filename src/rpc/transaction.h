@@ -88,8 +88,7 @@ struct transaction {
     /* If set, each send has its own result, and neither a missing route nor a queue's length limit
      * fails the request. A plain publish then has 0 to LIMIT_PLAIN_SENDS sends, which are stored one
      * by one up to the first that fails. It creates no target. It may also have up to
-     * LIMIT_PLAIN_SENDS settlements, each with its own result. Without sends and settlements, it
-     * waits for a commit, or only tests the chain if it has rpc_msg.is_chained. */
+     * LIMIT_PLAIN_SENDS settlements, each with its own result. See also transaction_new_barrier(). */
     bool has_send_results;
     /* If set, SEND_OVERFLOWED breaks the chain, unless its code is FAILURE_LENGTH_LIMIT. */
     bool is_overflow_fatal;
@@ -108,6 +107,12 @@ struct transaction {
 
 /* Allocates an empty transaction. Returns NULL if memory is exhausted. */
 struct transaction *transaction_new(void) MUST_USE;
+
+/* Allocates a barrier, which is a plain publish without sends and settlements. Its reply shows that
+ * the connection's earlier requests are committed, and that its unconfirmed settlements are as
+ * durable as their messages. With rpc_msg.is_chained, it only tests the chain. Returns NULL if memory
+ * is exhausted. */
+struct transaction *transaction_new_barrier(void) MUST_USE;
 
 /* Frees a transaction and its references to message bodies and reasons. t may be NULL. */
 void transaction_free(struct transaction *t);

@@ -274,7 +274,9 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
         uint64_t batch;
         unsigned code = find(&located, i, &m);
         request->results[i].code = (uint16_t)code;
-        if (code != 0)
+        if (code == FAILURE_GONE && request->operation != API_EXTEND)
+            batch = batch_confirm_settlements(b); /* SQS reports this as a successful delete. */
+        else if (code != 0)
             /* Wait for a new commit, so that a deposed leader cannot report a stale
              * error. */
             batch = batch_barrier(b);

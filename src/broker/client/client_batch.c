@@ -62,8 +62,10 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
     settle_record_response(b, c);
     for (uint32_t i = 0; i < r->batch->count; i++) {
         struct client_batch_entry *entry = &r->batch->entries[i];
-        const struct settle_fields ack = {
-            .id = entry->id, .has_id = true, .outcome = r->batch->outcome};
+        const struct settle_fields ack = {.id = entry->id,
+                                          .has_id = true,
+                                          .is_unconfirmed = r->batch->is_unconfirmed,
+                                          .outcome = r->batch->outcome};
         struct message *m = settle_find_delivery(c, &ack);
         set_result(b, entry, m == NULL ? FAILURE_NO_MESSAGE : 0);
         required_batch = max_u64(required_batch, m == NULL ? batch_required_for_read(b)

@@ -401,7 +401,7 @@ deliver_presettled(struct broker *b,
     struct current_request outer = reply_log_begin(b, &d->rpc, false);
     if (m->fields.durability > 0)
         reply_log_add_presettled(b, consumer->client, d);
-    client_deliver(b, consumer->client, d, settle_message(b, lq, m, true));
+    client_deliver(b, consumer->client, d, settle_message(b, lq, m));
     reply_log_end(b, outer);
     client_set_presettled_bytes(b, consumer->client, unsent_bytes(consumer->client));
     consumer_update(b, consumer);

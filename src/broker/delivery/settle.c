@@ -1,7 +1,10 @@
-/* Handles acks and the other requests of subscribers. An ack is as durable as its
- * message: it is logged for durability 1, and also fsynced for durability 2. For
- * durability 0 it has no log record, and its reply waits only for the commit of
- * b->volatile_batch. */
+/* Handles acks and the other requests of subscribers. begin_settlement() decides how durable a
+ * settlement is. For a message of durability 0 it has no log record, and its reply waits only for
+ * the commit of b->volatile_batch.
+ *
+ * A power failure can only remove the end of the log. A settlement without an fsync therefore
+ * cannot outlive an earlier publish, and a message cannot be lost on its way to a dead-letter queue,
+ * because it leaves and arrives in one entry. */
 #include "broker/delivery/settle.h"
 
 #include "broker/client/client.h"
@@ -99,11 +102,24 @@ overrides_discard(const struct message *m)
            metadata_has(metadata_slice(m->queue->metadata), METADATA_DROPS_REJECTED);
 }
 
+/* Prepares the batch for a record that settles the durable message m, and returns its timestamp.
+ *
+ * A settlement is as durable as its message if the client gets a confirmation, and otherwise has
+ * durability 1. */
+static uint64_t
+begin_settlement(struct broker *b, const struct message *m, bool is_confirmed, bool needs_now)
+{
+    bool is_sync = m->fields.durability == 2 && is_confirmed;
+    b->batches.owes_sync |= m->fields.durability == 2;
+    return needs_now ? batch_begin_now(b, is_sync) : batch_begin(b, is_sync);
+}
+
 static inline uint64_t
 settle_as(struct broker *b,
           struct leader_queue *lq,
           struct message *m,
           bool is_ack,
+          bool is_confirmed,
           struct slice consumer)
 {
     struct queue_totals *totals = &lq->queue->totals;
@@ -117,7 +133,7 @@ settle_as(struct broker *b,
         message_remove(b->state, m, is_ack ? REMOVED_ACKED : REMOVED_DISCARDED);
         return b->volatile_batch;
     }
-    uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
+    uint64_t timestamp_ms = begin_settlement(b, m, is_confirmed, false);
     struct record_message fields = {.id = m->id, .removal = REMOVED_ACKED, .consumer = consumer};
     enum record_type type = type_of(m, is_ack);
     if (is_ack) {
@@ -137,16 +153,16 @@ settle_as(struct broker *b,
 }
 
 uint64_t
-settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
+settle_message(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    return settle_as(b, lq, m, is_ack, slice_of(NULL, 0));
+    return settle_as(b, lq, m, true, true, slice_of(NULL, 0));
 }
 
 uint64_t
 settle_lease(struct broker *b, struct leader_queue *lq, struct message *m, struct slice consumer)
 {
     struct uuid id = m->id;
-    uint64_t required_batch = settle_as(b, lq, m, true, consumer);
+    uint64_t required_batch = settle_as(b, lq, m, true, true, consumer);
     (void)outcomes_amend(lq->queue, &id, OUTCOME_TEXT_CONSUMER, consumer);
     return required_batch;
 }
@@ -158,15 +174,18 @@ apply_outcome(struct broker *b,
               struct message *m,
               const struct settle_fields *settle)
 {
+    bool is_ack = settle->outcome == OUTCOME_ACK;
+    if (is_ack || settle->outcome == OUTCOME_REJECT)
+        return settle_as(b, lq, m, is_ack, !settle->is_unconfirmed, slice_of(NULL, 0));
+    if (m->fields.durability > 0)
+        (void)begin_settlement(b, m, !settle->is_unconfirmed, true);
     if (settle->outcome == OUTCOME_UNSEEN)
         return requeue_in_place(b, m);
     if (settle->outcome == OUTCOME_SNOOZE)
         return requeue_snoozed(b, m, settle->retry_ms);
     if (settle->outcome == OUTCOME_INTERRUPTED)
         return retry_interrupted(b, m);
-    if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
-        return retry_message(b, m, settle);
-    return settle_message(b, lq, m, settle->outcome == OUTCOME_ACK);
+    return retry_message(b, m, settle);
 }
 
 /* Stores the consumer's reason with the outcome of a message that was just discarded. */

@@ -9,9 +9,9 @@ struct client;
 struct message;
 struct leader_queue;
 
-/* Acks or rejects a message. Returns the batch that the reply must wait for. m may be
- * freed. */
-uint64_t settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack);
+/* Removes and frees a message that is delivered at most once. Returns the batch that the delivery
+ * must wait for. The delivery confirms the removal, which is therefore as durable as the message. */
+uint64_t settle_message(struct broker *b, struct leader_queue *lq, struct message *m);
 /* Works like settle_message() for an ack from a consumer that has a name but no session. */
 uint64_t
 settle_lease(struct broker *b, struct leader_queue *lq, struct message *m, struct slice consumer);

@@ -813,7 +813,7 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
         connection_set_chain(b, &r->rpc, code == 0 && !x.breaks_chain);
     if (code == 0 && may_overdraw(t) && x.tenant != NULL)
         r->reply.number = publish_rate_wait_ms(b, x.tenant);
-    uint64_t batch = batch_barrier(b);
+    uint64_t batch = is_empty && code == 0 ? batch_confirm_settlements(b) : batch_barrier(b);
     if (x.has_failure)
         connection_report_failure(b, &r->rpc, batch);
     if (code == 0)

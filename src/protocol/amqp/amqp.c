@@ -288,7 +288,7 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
         link->login->queue = link->queue;
     if (r->rpc.kind == RPC_TRANSACTION && link->is_coordinator)
         amqp_commit_replied(a, link, r);
-    else if (r->rpc.kind == RPC_PUBLISH || r->rpc.kind == RPC_TRANSACTION)
+    else if (r->rpc.kind == RPC_PUBLISH || (r->rpc.kind == RPC_TRANSACTION && link->is_producer))
         amqp_publish_replied(a, link, r);
     else if (r->rpc.kind == RPC_SETTLE)
         amqp_settle_replied(a, link, r);

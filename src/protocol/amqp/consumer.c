@@ -60,8 +60,11 @@ requeue_waiting(struct amqp *a, struct amqp_link *link)
         struct request *r = amqp_link_request(a, link, RPC_SETTLE, slice_of(NULL, 0), 0);
         if (r == NULL)
             return;
-        r->settle = (struct settle_fields){
-            .id = d->id, .has_id = true, .outcome = OUTCOME_UNSEEN, .delivery_seq = d->rpc.seq};
+        r->settle = (struct settle_fields){.id = d->id,
+                                           .has_id = true,
+                                           .is_unconfirmed = true,
+                                           .outcome = OUTCOME_UNSEEN,
+                                           .delivery_seq = d->rpc.seq};
         skip_delivery(a, link, d);
     }
 }

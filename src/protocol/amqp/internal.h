@@ -136,6 +136,8 @@ struct amqp_link {
     bool settles_second; /* True if the rcv-settle-mode is "second". */
     /* True if the client requested a flow frame while the link was attaching. */
     bool owes_echo;
+    /* True if the client has settled a delivery since the last amqp_link_confirm_outcomes(). */
+    bool needs_barrier;
     /* The number of requests that await the broker's reply. */
     uint32_t pending_requests;
     uint32_t delivery_count;

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "protocol/amqp/internal.h"
+#include "protocol/amqp/transaction.h"
 
 /* Memory up to this size is not reported to src/net. */
 #define FREE_ACCOUNTED_BYTES 8192
@@ -62,6 +63,19 @@ amqp_link_request(
     link->pending_requests++;
     link->session->pending_requests++;
     return r;
+}
+
+void
+amqp_link_confirm_outcomes(struct amqp *a, struct amqp_link *link)
+{
+    if (!link->needs_barrier)
+        return;
+    link->needs_barrier = false;
+    struct transaction *barrier = transaction_new_barrier();
+    if (barrier != NULL)
+        amqp_transaction_submit(a, link, barrier);
+    else
+        a->stream->ending = ENDING_NO_MEMORY;
 }
 
 void
@@ -138,8 +152,11 @@ amqp_unsettled_requeue(struct amqp *a, struct amqp_unsettled *u, enum outcome ou
 {
     struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, slice_of(NULL, 0), 0);
     if (r != NULL)
-        r->settle = (struct settle_fields){
-            .id = u->message, .has_id = true, .outcome = outcome, .delivery_seq = u->delivery_seq};
+        r->settle = (struct settle_fields){.id = u->message,
+                                           .has_id = true,
+                                           .is_unconfirmed = true,
+                                           .outcome = outcome,
+                                           .delivery_seq = u->delivery_seq};
     amqp_account_sending(a, u->link, &u->message);
     amqp_unsettled_free(u);
 }

@@ -23,6 +23,11 @@ struct amqp_link *amqp_link_new(struct amqp *a, struct amqp_session *session, ui
 struct request *amqp_link_request(
     struct amqp *a, struct amqp_link *link, enum rpc_kind kind, struct slice context, size_t size);
 
+/* Sends a barrier (transaction_new_barrier()) as a request of the link, if the client has settled
+ * deliveries on it. When the link has no pending requests any more, all its outcomes are durable. If
+ * out of memory, ends the connection. */
+void amqp_link_confirm_outcomes(struct amqp *a, struct amqp_link *link);
+
 /* Stops the link, and detaches it with an error once the broker has replied to all its
  * requests. If the link has already failed, the first error is used. */
 void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);

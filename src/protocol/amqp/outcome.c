@@ -2,8 +2,8 @@
  * 3.4).
  *
  * If a client sends an outcome without settling, the server settles the delivery once
- * the outcome is committed. The client can thus confirm that a message will not be
- * redelivered. */
+ * the outcome is durable. The client can thus confirm that a message will not be
+ * redelivered. Any other outcome is confirmed only by the reply to a detach, end or close. */
 #include "protocol/amqp/internal.h"
 
 #include "base/minmax.h"
@@ -142,6 +142,8 @@ settle_range(struct amqp *a,
         if (r == NULL)
             break;
         r->settle = settle_of(u, state, reason);
+        r->settle.is_unconfirmed = is_settled;
+        u->link->needs_barrier |= is_settled;
         amqp_account_sending(a, u->link, &u->message);
         amqp_unsettled_free(u);
     }

@@ -6,9 +6,9 @@
  * protocol closes the connection.
  *
  * The reply to a detach or end confirms the earlier outcomes of that link or session, so it waits
- * until their requests have replies. The connection's other frames are handled meanwhile. A frame
- * stops the input only if it depends on such a detach or end, or ends a part of a transaction
- * (decision "AMQP close"). */
+ * until their requests and a barrier have replies. The connection's other frames are handled
+ * meanwhile. A frame stops the input only if it depends on such a detach or end, or ends a part of a
+ * transaction (decision "AMQP close"). */
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
@@ -143,6 +143,13 @@ amqp_must_await_replies(struct amqp *a)
     return a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
 }
 
+static void
+confirm_outcomes(struct amqp *a, const struct amqp_session *session)
+{
+    for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n))
+        amqp_link_confirm_outcomes(a, CONTAINER_OF(n, struct amqp_link, in_session.node));
+}
+
 /* Rolls back transactions like amqp_roll_back(), before their coordinator ends. Returns false if
  * the current frame must wait for the broker's replies and be parsed again. */
 static bool
@@ -169,6 +176,8 @@ static void
 on_close(struct amqp *a, struct amqp_fields *f)
 {
     bool has_error = amqp_next(f).type != AMQP_NULL;
+    for (struct tree_node *n = tree_first(&a->sessions); n != NULL; n = tree_next(n))
+        confirm_outcomes(a, CONTAINER_OF(n, struct amqp_session, in_connection.node));
     if (!roll_back_first(a, NULL, NULL))
         return;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n))
@@ -207,6 +216,7 @@ void
 amqp_continue_leaving(struct amqp *a, struct amqp_link *link)
 {
     struct amqp_session *session = link->session;
+    amqp_link_confirm_outcomes(a, link);
     if (link->pending_requests > 0 || a->stream->ending != ENDING_NONE)
         return;
     if (link->owes_detach) {
@@ -234,6 +244,7 @@ on_end(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
             mark_orderly(link, has_error);
         amqp_link_leave(a, link);
     }
+    confirm_outcomes(a, session);
     session->owes_end = true;
     continue_ending(a, session);
 }
@@ -252,6 +263,7 @@ need_link(struct amqp *a,
         return NULL;
     if (entry != NULL && !CONTAINER_OF(entry, struct amqp_link, in_session)->is_leaving)
         return CONTAINER_OF(entry, struct amqp_link, in_session);
+    confirm_outcomes(a, session);
     if (!roll_back_first(a, session, NULL))
         return NULL;
     amqp_send_end(a, session,

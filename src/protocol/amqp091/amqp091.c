@@ -1,13 +1,14 @@
 /* Splits the input into frames, routes the broker's RPC messages, and runs the connection's timers.
  *
  * connection.close stays in the input buffer until every channel is idle. A client that receives
- * close-ok therefore knows that its publishes and settlements are committed. src/net detects a
+ * close-ok therefore knows that its publishes and settlements are durable. src/net detects a
  * silent client, because it knows when the node has paused reading. */
 #include "protocol/amqp091/amqp091.h"
 
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "protocol/amqp091/connection.h"
+#include "protocol/amqp091/consumer.h"
 #include "rpc/api_request.h"
 
 #define HEADER       "AMQP\0\0\11\1"
@@ -127,6 +128,7 @@ confirm_close(struct amqp091 *a)
 static void
 on_close(struct amqp091 *a)
 {
+    bool has_had_links = false;
     amqp091_consumers_flush(a);
     for (struct tree_node *n = tree_first(&a->channels); n != NULL; n = tree_next(n)) {
         struct amqp091_channel *ch = CONTAINER_OF(n, struct amqp091_channel, in_connection.node);
@@ -134,8 +136,9 @@ on_close(struct amqp091 *a)
             a->awaited = ch;
             return;
         }
+        has_had_links |= ch->consumers != NULL && ch->consumers->has_had_links;
     }
-    if (a->clients.count == 0 && !a->owns_queues) {
+    if (!has_had_links && !a->owns_queues) {
         confirm_close(a);
         return;
     }

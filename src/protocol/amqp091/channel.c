@@ -4,8 +4,8 @@
  *      └───────error────────► CLOSING ──► CLOSED ──channel.close-ok──► freed
  *
  * A closing channel waits for its requests in the chain, which may need a retry. It then ends its
- * links, and waits until their end and its other requests are committed. A client that sees the
- * close therefore finds its unacked messages requeued. */
+ * links, and waits for a barrier behind their end and its other requests. A client that sees the
+ * close therefore finds its settlements durable and its unacked messages requeued. */
 #include "protocol/amqp091/connection.h"
 
 #include "base/mem.h"

@@ -98,8 +98,8 @@ void amqp091_describe(const struct amqp091 *a);
 /* Sends a transaction of the client `index` and takes ownership of it. t is NULL if memory is
  * exhausted. */
 void amqp091_submit(struct amqp091 *a, struct transaction *t, uint32_t index, bool is_chained);
-/* Sends an empty transaction of the client `index`, which is a channel number or 0. Unless it is
- * chained, its reply shows that all earlier requests and the end of links are committed. */
+/* Sends a barrier (transaction_new_barrier()) of the client `index`, which is a channel number or 0.
+ * Unless it is chained, its reply also shows that the end of links is committed. */
 void amqp091_send_barrier(struct amqp091 *a, uint16_t index, bool is_chained);
 /* Sends an unchained barrier as a pending request of a closing channel. */
 void amqp091_sync(struct amqp091_channel *ch);

@@ -355,7 +355,8 @@ add_plain(struct transaction *t, const struct publish *p)
 {
     if (p->link == NULL)
         return add_send(t, p);
-    const struct settle_fields settle = {.id = p->id, .has_id = true, .outcome = p->outcome};
+    const struct settle_fields settle = {
+        .id = p->id, .has_id = true, .is_unconfirmed = true, .outcome = p->outcome};
     return transaction_add_settlement(t, rpc_client(amqp091_client_id(p->link)), &settle);
 }
 

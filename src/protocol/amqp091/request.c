@@ -312,10 +312,7 @@ amqp091_submit(struct amqp091 *a, struct transaction *t, uint32_t index, bool is
 void
 amqp091_send_barrier(struct amqp091 *a, uint16_t index, bool is_chained)
 {
-    struct transaction *t = transaction_new();
-    if (t != NULL)
-        t->is_plain_publish = t->has_send_results = true;
-    amqp091_submit(a, t, index, is_chained);
+    amqp091_submit(a, transaction_new_barrier(), index, is_chained);
 }
 
 void

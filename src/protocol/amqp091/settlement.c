@@ -64,6 +64,7 @@ amqp091_link_settle(struct amqp091_link *link, const struct uuid *id, enum outco
             return;
         }
         r->batch->count = 0;
+        r->batch->is_unconfirmed = true;
         r->batch->outcome = outcome;
         link->settlements = r;
         list_push_back(&ch->connection->settling, &link->in_settling);

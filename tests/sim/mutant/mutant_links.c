@@ -73,10 +73,10 @@ __wrap_connection_reattach(struct broker *b,
 }
 
 uint64_t
-__wrap_settle_message(struct broker *b, struct leader_queue *lq, struct message *m, bool is_ack)
+__wrap_settle_message(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     bool is_taken = m->state == MESSAGE_WAITING && m->fields.type == BODY_AMQP;
-    uint64_t tag = __real_settle_message(b, lq, m, is_ack);
+    uint64_t tag = __real_settle_message(b, lq, m);
     return is_taken && mutant_breaks(BROKEN_TAKE) ? BATCH_NONE : tag;
 }
 

@@ -155,7 +155,7 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
     news_publish_many(&n, 1);
     struct queue *q = news_queue(&n, DURABLE);
     if (_i == 0) {
-        (void)settle_message(n.w.b, leader_queue_of(q), waiting_first(q), true);
+        (void)settle_message(n.w.b, leader_queue_of(q), waiting_first(q));
     } else {
         world_fail_over(&n.w);
     }

@@ -156,7 +156,7 @@ END_TEST
 START_TEST(a_settle_round_trips)
 {
     static const struct settle_fields sample = {
-        ID(1), true, true, true, false, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
+        ID(1), true, true, true, false, true, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
     struct request *r = request_of(RPC_SETTLE);
     memcpy(&r->settle, &sample, sizeof sample);
     r->settle.reason = reason_new(slice_from_text("why"));
@@ -177,6 +177,17 @@ START_TEST(a_batch_of_publishes_round_trips)
     ck_assert_mem_eq(decoded->batch->entries, r->batch->entries, 2 * sizeof *r->batch->entries);
     ck_assert_mem_eq(decoded->batch->publishes, r->batch->publishes,
                      2 * sizeof *r->batch->publishes);
+    free_both(r, decoded);
+}
+END_TEST
+
+START_TEST(a_batch_of_settlements_round_trips)
+{
+    struct request *r = request_of(RPC_BATCH);
+    r->batch->is_unconfirmed = true;
+    r->batch->outcome = OUTCOME_REJECT;
+    struct request *decoded = round_trip(&r->rpc);
+    ck_assert(decoded->batch->is_unconfirmed && decoded->batch->outcome == OUTCOME_REJECT);
     free_both(r, decoded);
 }
 END_TEST
@@ -520,6 +531,7 @@ encode_request_suite(void)
     tcase_add_test(t, a_settle_round_trips);
     tcase_add_test(t, a_transaction_round_trips);
     tcase_add_test(t, a_batch_of_publishes_round_trips);
+    tcase_add_test(t, a_batch_of_settlements_round_trips);
     tcase_add_test(t, a_credit_round_trips);
     tcase_add_test(t, an_admin_request_round_trips);
     tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN, RPC_REFUSED + 1);

@@ -184,6 +184,7 @@ world_submit(struct world *w, bool *ret_is_sync)
     struct world_entry *flight = &w->flights[w->flight_count++];
     *flight = (struct world_entry){batch.entry, ++w->index, batch.number};
     broker_submitted(w->b, batch.number, flight->index);
+    w->synced_index = batch.is_sync ? w->index : w->synced_index;
     *ret_is_sync = batch.is_sync;
     return flight;
 }

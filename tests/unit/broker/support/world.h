@@ -43,6 +43,7 @@ struct world {
     uint64_t wall_ms;
     uint64_t timestamp_at_ms; /* The time of the last commit, or 0 if there was none. */
     uint64_t index;           /* The index of the last log entry. */
+    uint64_t synced_index;    /* The index of the last synced entry. */
     uint64_t seed;
     struct world_entry flights[WORLD_IN_FLIGHT];
     size_t flight_count;

@@ -67,6 +67,40 @@ START_TEST(the_reply_waits_for_its_outcomes_while_another_session_continues)
 }
 END_TEST
 
+static const struct {
+    const char *frames, *reply;
+} confirmations[] = {
+    {"DETACH(1 yes)", "DETACH(1 yes _)"},
+    {"END()", "END()"},
+    {"CLOSE()", "CLOSE(_)"},
+    {"DETACH(7 yes); END(); CLOSE()", "END(*unattached-handle*); CLOSE(_)"},
+};
+
+START_TEST(a_settled_outcome_is_synced_only_before_the_reply)
+{
+    uint64_t before = rig.world.index;
+    send_frames(ACCEPT);
+    EXPECT("");
+    ck_assert_uint_eq(demo()->totals.acked, 1);
+    ck_assert_uint_le(rig.world.synced_index, before);
+    send_frames("%s", confirmations[_i].frames);
+    EXPECT_OF(received_so_far(), "");
+    EXPECT(confirmations[_i].reply);
+    ck_assert_uint_gt(rig.world.synced_index, before);
+}
+END_TEST
+
+START_TEST(an_unsettled_outcome_is_synced)
+{
+    static const char *const outcomes[] = {"ACCEPTED()", "REJECTED()", "RELEASED()",
+                                           "MODIFIED(yes)"};
+    uint64_t before = rig.world.index;
+    send_frames("DISPOSITION(yes 0 0 no %s)", outcomes[_i]);
+    (void)receive_frames();
+    ck_assert_uint_eq(rig.world.synced_index, before + 1);
+}
+END_TEST
+
 START_TEST(other_links_of_the_session_continue_during_a_detach)
 {
     send_frames("TRANSFER(0 1 _ _ yes) DATA<b>; DETACH(0 yes); " ACCEPT);
@@ -136,6 +170,8 @@ suite_detach(void)
     tcase_add_test(tc, a_drain_waits_only_for_its_own_deliveries);
     tcase_add_loop_test(tc, the_reply_does_not_wait_for_another_session, 0, 2);
     tcase_add_loop_test(tc, the_reply_waits_for_its_outcomes_while_another_session_continues, 0, 2);
+    tcase_add_loop_test(tc, a_settled_outcome_is_synced_only_before_the_reply, 0, 4);
+    tcase_add_loop_test(tc, an_unsettled_outcome_is_synced, 0, 4);
     tcase_add_test(tc, other_links_of_the_session_continue_during_a_detach);
     tcase_add_test(tc, an_end_follows_the_outcomes_and_detaches_of_its_session);
     tcase_add_test(tc, a_channel_can_be_reused_before_the_reply);

@@ -198,6 +198,46 @@ START_TEST(a_get_or_a_close_shares_the_commit_of_an_ack)
 }
 END_TEST
 
+/* The bits of the loop index select an ack behind a publish, a consumer that has been cancelled, and
+ * the close of the connection instead of the channel. */
+START_TEST(an_ack_is_synced_only_before_a_close_ok)
+{
+    const struct slice delivery_mode_2 = LITERAL("\x10\0\2");
+    SEND(r, 2, BASIC_PUBLISH, .routing_key = TEXT("demo"));
+    amqp091_put_content(&r->sockets.rest, 2, 4096, delivery_mode_2, LITERAL("durable"));
+    EXPECT("1:basic.deliver(2) 'durable'");
+    if (_i & 2)
+        SEND(r, 1, BASIC_CANCEL, .consumer_tag = TEXT("tag"), .no_wait = true);
+    SEND(r, 1, QUEUE_DELETE, OUT, .no_wait = true); /* This ends the link for gets. */
+    SEND(r, 1, QUEUE_DECLARE, OUT, .no_wait = true);
+    EXPECT("");
+    uint64_t before = r->world.index;
+    if (_i & 1)
+        rig091_publish(r, 1, "", "out", "transient");
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 2, .multiple = true);
+    EXPECT("");
+    ck_assert_uint_eq(world_queue(&r->world)->totals.acked, 2);
+    ck_assert_uint_le(r->world.synced_index, before);
+    if (_i & 4)
+        SEND(r, 0, CONNECTION_CLOSE);
+    else
+        SEND(r, 1, CHANNEL_CLOSE);
+    EXPECT_AFTER(0, "");
+    EXPECT(_i & 4 ? "0:connection.close-ok" : "1:channel.close-ok");
+    ck_assert_uint_gt(r->world.synced_index, before);
+}
+END_TEST
+
+START_TEST(a_close_after_a_transient_message_is_not_synced)
+{
+    uint64_t before = r->world.index;
+    SEND(r, 1, BASIC_ACK, .delivery_tag = 1);
+    SEND(r, 1, CHANNEL_CLOSE);
+    EXPECT("1:channel.close-ok");
+    ck_assert_uint_le(r->world.synced_index, before);
+}
+END_TEST
+
 /* --- Waiting channels --- */
 
 /* The reject is alone, follows a publish, or is in a transaction. */
@@ -301,6 +341,8 @@ suite_order(void)
     tcase_add_test(tc, an_ack_shares_the_request_of_the_publish_before_it);
     tcase_add_loop_test(tc, an_ack_is_retried_with_the_publish_before_it, 0, 2);
     tcase_add_loop_test(tc, a_get_or_a_close_shares_the_commit_of_an_ack, 0, 2);
+    tcase_add_loop_test(tc, an_ack_is_synced_only_before_a_close_ok, 0, 8);
+    tcase_add_test(tc, a_close_after_a_transient_message_is_not_synced);
     tcase_add_loop_test(tc, a_get_after_a_reject_finds_the_forwarded_message, 0, 3);
     tcase_add_test(tc, a_waiting_channel_delays_no_other);
     tcase_add_test(tc, channels_close_in_the_same_commit);
