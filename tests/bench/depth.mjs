@@ -60,6 +60,7 @@ class Side {
     const args = [
       "--json",
       "bench",
+      "--durability=1",
       "--url",
       info.url,
       "--ca",

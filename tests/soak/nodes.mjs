@@ -51,6 +51,6 @@ export const leadBy = (cluster, id) =>
 /** Fills the nodes' record of finished messages, which the modest load would need more than a third of the run to do. */
 export function fillOutcomes({ info }) {
   process.env.HOLDFAST_ACCESS_KEY = `${info.access_key.id}:${info.access_key.secret}`;
-  const load = `--count ${OUTCOMES} --seconds 160 --size 32 --publishers 1 --subscribers 1 --window 64 --yes`;
+  const load = `--count ${OUTCOMES} --seconds 160 --size 32 --durability 1 --publishers 1 --subscribers 1 --window 64 --yes`;
   return holdfastctl("bench", info.queue, "--url", info.url, "--ca", info.ca, ...load.split(" "));
 }

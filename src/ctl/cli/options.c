@@ -22,7 +22,7 @@ options_parse(
     *o = (struct options){
         .state = state,
         .timeout_secs = 10,
-        .durability = 1,
+        .durability = 2,
         .capacity = 256,
         .publishers = 4,
         .subscribers = 4,

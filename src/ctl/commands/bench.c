@@ -1,8 +1,10 @@
 /* Implements bench, which runs publishers and acknowledging consumers in one thread
  * with poll(). Each publisher has a window of unconfirmed messages. The benchmark ends
- * after --count messages or --seconds, and prints the rates and the latency from
- * publish to confirmation. */
+ * after --count messages or --seconds, and prints the rates and the latencies from
+ * publish to confirmation and to delivery. A body begins with the time of its publish,
+ * because a delivery can arrive before the confirmation that has the message's id. */
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/now.h"
 #include "base/text/plural.h"
 #include "base/text/split.h"
@@ -22,6 +24,16 @@
 /* Sixteen buckets per doubling give a precision of about 6%. */
 #define HISTOGRAM_BITS 4
 #define HISTOGRAM_SIZE (64 << HISTOGRAM_BITS)
+#define BODY_START     "\"body\":\""
+#define HEAD_BYTES     220 /* The body of a delivery begins within this many bytes. */
+/* The decimal digits of the time in a body, in microseconds of the monotonic clock. */
+#define STAMP_BYTES    16
+
+struct latencies {
+    uint64_t histogram[HISTOGRAM_SIZE];
+    uint64_t count;
+    uint64_t max_us;
+};
 
 struct worker {
     struct wsclient *client;
@@ -48,6 +60,7 @@ struct bench {
     struct pollfd *fds;
     size_t count;
     struct bytes publish; /* The encoded request that every publish reuses. */
+    uint8_t *stamp;       /* The start of its body, or NULL if that is too short for the time. */
     uint64_t limit;       /* The number of messages to publish. */
     uint64_t published;
     uint64_t confirmed;
@@ -58,8 +71,8 @@ struct bench {
     uint64_t last_confirm_us;
     uint64_t last_ack_us;
     uint64_t stop_us;
-    uint64_t histogram[HISTOGRAM_SIZE];
-    uint64_t max_us;
+    struct latencies confirms;
+    struct latencies deliveries;
 };
 
 static size_t
@@ -82,23 +95,33 @@ bucket_top(size_t bucket)
     return ((base + 1) << shift) - 1;
 }
 
-static uint64_t
-percentile(const struct bench *b, double share)
+static void
+add_latency(struct latencies *l, uint64_t us)
 {
-    uint64_t wanted = (uint64_t)((double)b->confirmed * share);
+    l->histogram[bucket_of(us)]++;
+    l->count++;
+    l->max_us = max_u64(l->max_us, us);
+}
+
+static uint64_t
+percentile(const struct latencies *l, double share)
+{
+    uint64_t wanted = (uint64_t)((double)l->count * share);
     uint64_t seen = 0;
     for (size_t i = 0; i < HISTOGRAM_SIZE; i++) {
-        seen += b->histogram[i];
+        seen += l->histogram[i];
         if (seen > wanted)
-            return bucket_top(i) < b->max_us ? bucket_top(i) : b->max_us;
+            return min_u64(bucket_top(i), l->max_us);
     }
-    return b->max_us;
+    return l->max_us;
 }
 
 static void
 fill_window(struct bench *b, struct worker *w, uint64_t now)
 {
     uint64_t window = b->options->window;
+    for (uint64_t i = STAMP_BYTES, rest = now; b->stamp != NULL && i > 0; rest /= 10)
+        b->stamp[--i] = (uint8_t)('0' + rest % 10);
     while (w->in_flight < window && b->published < b->limit && now < b->stop_us) {
         wsclient_send(w->client, slice_of(b->publish.data, b->publish.size), true);
         w->sent_us[(w->oldest + w->in_flight) % window] = now;
@@ -117,13 +140,25 @@ handle_confirm(struct bench *b, struct worker *w, struct slice frame, uint64_t n
         b->refused++;
     if (w->in_flight == 0)
         return;
-    uint64_t us = now - w->sent_us[w->oldest];
+    add_latency(&b->confirms, now - w->sent_us[w->oldest]);
     w->oldest = (w->oldest + 1) % b->options->window;
     w->in_flight--;
-    b->histogram[bucket_of(us)]++;
-    if (us > b->max_us)
-        b->max_us = us;
     b->last_confirm_us = now;
+}
+
+/* Records the latency of a frame that delivers a message of this run. */
+static void
+time_delivery(struct bench *b, struct slice frame, uint64_t now)
+{
+    uint64_t sent_us;
+    const uint8_t *at =
+        memmem(frame.data, min_u64(frame.size, HEAD_BYTES), BODY_START, strlen(BODY_START));
+    if (at == NULL)
+        return;
+    struct slice body = slice_after(frame, (size_t)(at - frame.data) + strlen(BODY_START));
+    if (body.size >= STAMP_BYTES &&
+        decimal_parse(slice_of(body.data, STAMP_BYTES), now, &sent_us) && sent_us >= b->begin_us)
+        add_latency(&b->deliveries, now - sent_us);
 }
 
 /* Handles a consumer's frame. A frame that starts with an id and has a body is a
@@ -132,8 +167,9 @@ static void
 handle_delivery(struct bench *b, struct worker *w, struct slice frame, uint64_t now)
 {
     char ack[64];
+    time_delivery(b, frame, now);
     if (frame.size > 60 && memcmp(frame.data, "{\"id\":\"", 7) == 0 &&
-        memmem(frame.data, 220 < frame.size ? 220 : frame.size, "\"body\":", 7) != NULL) {
+        memmem(frame.data, min_u64(frame.size, HEAD_BYTES), "\"body\":", 7) != NULL) {
         int size =
             snprintf(ack, sizeof ack, "{\"id\":\"%.36s\",\"ack\":1}", (const char *)frame.data + 7);
         wsclient_send(w->client, slice_of(ack, (size_t)size), true);
@@ -202,29 +238,41 @@ run(struct bench *b)
 }
 
 static void
+report_latencies(const struct latencies *l,
+                 const char *event,
+                 struct bytes *json,
+                 struct bytes *text)
+{
+    unsigned long long p[4] = {percentile(l, 0.5), percentile(l, 0.9), percentile(l, 0.99),
+                               l->max_us};
+    bytes_printf(json, ",\"%s_us\":{\"p50\":%llu,\"p90\":%llu,\"p99\":%llu,\"max\":%llu}", event,
+                 p[0], p[1], p[2], p[3]);
+    bytes_printf(text, "\npublish to %s: p50 %llu us, p90 %llu us, p99 %llu us, max %llu us", event,
+                 p[0], p[1], p[2], p[3]);
+}
+
+static void
 report(const struct bench *b)
 {
     double confirm_s = (double)(b->last_confirm_us - b->begin_us) / 1e6;
     double ack_s = (double)(b->last_ack_us - b->begin_us) / 1e6;
     double confirm_rate = confirm_s > 0 ? (double)b->confirmed / confirm_s : 0;
     double ack_rate = b->last_ack_us > b->begin_us && ack_s > 0 ? (double)b->acked / ack_s : 0;
-    unsigned long long p[4] = {percentile(b, 0.5), percentile(b, 0.9), percentile(b, 0.99),
-                               b->max_us};
     struct bytes json = {0};
     struct bytes text = {0};
     bytes_printf(&json,
                  "{\"confirmed\":%llu,\"refused\":%llu,\"received\":%llu,"
-                 "\"acked\":%llu,\"confirm_per_s\":%.0f,\"acked_per_s\":%.0f,"
-                 "\"confirm_us\":{\"p50\":%llu,\"p90\":%llu,\"p99\":%llu,"
-                 "\"max\":%llu}}",
+                 "\"acked\":%llu,\"confirm_per_s\":%.0f,\"acked_per_s\":%.0f",
                  (unsigned long long)b->confirmed, (unsigned long long)b->refused,
                  (unsigned long long)b->received, (unsigned long long)b->acked, confirm_rate,
-                 ack_rate, p[0], p[1], p[2], p[3]);
-    bytes_printf(&text,
-                 "confirmed %llu (%.0f/s), refused %llu, acknowledged %llu (%.0f/s)\n"
-                 "publish to confirm: p50 %llu us, p90 %llu us, p99 %llu us, max %llu us",
+                 ack_rate);
+    bytes_printf(&text, "confirmed %llu (%.0f/s), refused %llu, acknowledged %llu (%.0f/s)",
                  (unsigned long long)b->confirmed, confirm_rate, (unsigned long long)b->refused,
-                 (unsigned long long)b->acked, ack_rate, p[0], p[1], p[2], p[3]);
+                 (unsigned long long)b->acked, ack_rate);
+    report_latencies(&b->confirms, "confirm", &json, &text);
+    if (b->deliveries.count > 0)
+        report_latencies(&b->deliveries, "delivery", &json, &text);
+    bytes_put_u8(&json, '}');
     ctl_reply(b->options, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
@@ -243,6 +291,8 @@ make_publish(struct bench *b)
     if (!b->options->is_copy)
         json_put_u64(&w, "durability", b->options->durability);
     json_object_end(&w);
+    if (body.size >= STAMP_BYTES)
+        b->stamp = b->publish.data + strlen("{" BODY_START);
     bytes_fini(&body);
 }
 

@@ -98,7 +98,7 @@ async function electWithSlowFsyncs(cluster) {
 
 function saturate({ info, dir }) {
   const target = ["--url", info.nodes[0].url, "--ca", info.ca, "--login-file", join(dir, "logins.json")];
-  const load = "--yes --publishers 4 --subscribers 8 --window 1000 --capacity 1000".split(" ");
+  const load = "--yes --durability 1 --publishers 4 --subscribers 8 --window 1000 --capacity 1000".split(" ");
   return execute(program("ctl", "holdfastctl"), ["bench", ...target, ...load, "--seconds", arg.seconds]);
 }
 

@@ -103,6 +103,7 @@ try {
       [
         "--json",
         "bench",
+        "--durability=1",
         "--url",
         cluster.info.url,
         "--ca",

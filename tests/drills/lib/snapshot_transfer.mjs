@@ -137,6 +137,7 @@ class Run {
           [
             "--json",
             "bench",
+            "--durability=1",
             "--url",
             (await this.leader()).url,
             "--ca",

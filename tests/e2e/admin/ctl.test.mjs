@@ -609,6 +609,18 @@ test("sub leaves no session behind, however it ends", async () => {
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "held\n");
 });
 
+test("bench publishes with durability 2 and reports the latency of deliveries", () => {
+  const bench = (...more) =>
+    document(ctl(["bench", "--yes", "--publishers=1", "--count=5", "--json", ...wss(), ...more]), "bench");
+  ctl(["msg", "purge", "--all", "--yes", ...node()]);
+  assert.equal(bench("--subscribers=0").delivery_us, undefined);
+  const { messages } = document(ctl(["msg", "list", "--json", ...node()]), "msg list");
+  assert.deepEqual(new Set(messages.map((m) => m.durability)), new Set([2]));
+  ctl(["msg", "purge", "--all", "--yes", ...node()]);
+  const { delivery_us: latency } = bench("--subscribers=1");
+  assert.ok(latency.p50 > 0 && latency.p50 <= latency.max, JSON.stringify(latency));
+});
+
 test("bench does not consume from a queue in use without --yes", async () => {
   const bench = (...more) =>
     ctl(["bench", "--publishers", "1", "--subscribers", "1", "--count", "5", "--json", ...wss(), ...more]);

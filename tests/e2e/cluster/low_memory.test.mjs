@@ -15,6 +15,7 @@ const LIMITED = 'ulimit -s 1024 && ulimit -d "$0" && exec "$@"';
 function publish(cluster, node) {
   printed(
     "bench",
+    "--durability=1",
     "--yes",
     "--url",
     cluster.info.nodes[node - 1].url,
