@@ -163,7 +163,7 @@ put_monitored(struct command *command, struct report *r, const char *match)
     struct bytes words = {0};
     size_t start = json->size;
     bytes_put_u8(&words, command->caller != NULL);
-    bytes_put_block(&words, slice_of(match, strnlen(match, STORED_NAME_BYTES + 1)));
+    bytes_put_block(&words, slice_from_text(match));
     if (command->caller != NULL)
         access_rules_format(command->caller, &words);
     struct slice cache_key = slice_of(words.data, words.size);
@@ -185,13 +185,18 @@ void
 handle_overview_show(struct command *command)
 {
     const struct viewer viewer = {.is_operator = command->caller == NULL, .key = command->caller};
+    const char *match = command->options.match != NULL ? command->options.match : "";
+    if (strlen(match) > LIMIT_MATCH_BYTES) {
+        command_fail(command, EXIT_USAGE, "--match takes at most %d bytes", LIMIT_MATCH_BYTES);
+        return;
+    }
     struct report r = begin(command);
     put_source(&r);
     json_put_string(&r.w, "cluster_name", command->node->config->cluster_name);
     report_nodes(&r);
     if (r.can_see_nodes)
         report_backup(&r.w, &r.state->backup, r.now_ms);
-    if (!put_monitored(command, &r, command->options.match != NULL ? command->options.match : ""))
+    if (!put_monitored(command, &r, match))
         return;
     json_array_begin(&r.w, "recent");
     if (r.monitor->cluster.is_serving)

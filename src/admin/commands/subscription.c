@@ -168,7 +168,8 @@ check_filter(struct command *command, const struct subscription_options *options
     struct filter_error error;
     if (options->language == FILTER_NONE || options->language == FILTER_BINDINGS)
         return true;
-    struct predicate *predicate = predicate_compile(options->language, options->filter, &error);
+    struct predicate *predicate =
+        topics_compile_filter(command_broker(command), options->language, options->filter, &error);
     bool is_valid = predicate != NULL;
     predicate_free(predicate);
     if (!is_valid && options->language == FILTER_LABELS)

@@ -4,13 +4,19 @@
 #include "base/text/pattern.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
+#include <string.h>
 
 #define MATCH_STEPS_MAX    100000
-#define MATCH_HEAP_MAX_KIB 16384
+/* This also limits the depth of recursion, on which the cost of a step depends. */
+#define MATCH_HEAP_MAX_KIB 256
 #define STEP_COMPARISONS   64
+/* PCRE2 needs 20 bytes to parse a byte of a pattern, and less for its code unless a group is repeated. */
+#define TEXT_BYTE_BYTES    24
+#define SHORT_TEXT_BYTES   256
 
 struct pattern {
     pcre2_code *ascii;
@@ -19,13 +25,39 @@ struct pattern {
     pcre2_match_data *match;
 };
 
+static void *
+allocate_cb(size_t size, void *ctx)
+{
+    const size_t *max_bytes = ctx;
+    return size > *max_bytes ? NULL : mem_try_alloc(size);
+}
+
+static void
+free_cb(void *block, void *ctx)
+{
+    (void)ctx;
+    mem_free(block);
+}
+
+/* PCRE2 copies a group for each repetition, and some later passes take the square of the resulting
+ * size. It computes that size in linear time and then allocates it, so a limit on allocations stops
+ * it in time. Only releases from 10.44 have an option for that. The returned code uses its allocator
+ * only to free itself. */
 static pcre2_code *
 compile(const char *text, uint32_t options)
 {
     int error;
     PCRE2_SIZE offset;
-    return pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options | PCRE2_AUTO_CALLOUT,
-                         &error, &offset, NULL);
+    size_t max_bytes = TEXT_BYTE_BYTES * max_u64(strlen(text), SHORT_TEXT_BYTES);
+    pcre2_general_context *memory = pcre2_general_context_create(allocate_cb, free_cb, &max_bytes);
+    pcre2_compile_context *context = memory == NULL ? NULL : pcre2_compile_context_create(memory);
+    pcre2_code *code = context == NULL
+                           ? NULL
+                           : pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
+                                           options | PCRE2_AUTO_CALLOUT, &error, &offset, context);
+    pcre2_compile_context_free(context);
+    pcre2_general_context_free(memory);
+    return code;
 }
 
 struct pattern *
@@ -81,7 +113,7 @@ pattern_search(const struct pattern *p, struct slice name, uint64_t *ret_steps)
     uint64_t steps = 0;
     (void)pcre2_set_callout(p->limits, count_step_cb, &steps);
     enum pattern_result result = search(p, p->ascii, name);
-    if (result != search(p, p->unicode, name))
+    if (result != PATTERN_UNKNOWN && result != search(p, p->unicode, name))
         result = PATTERN_UNKNOWN;
     if (ret_steps != NULL)
         *ret_steps = steps;

@@ -12,7 +12,8 @@ enum pattern_result {
     PATTERN_UNKNOWN,
 };
 
-/* Compiles a pattern. Returns NULL if it is not valid. */
+/* Compiles a pattern. Returns NULL if it is not valid, or if its repeated groups make the code much
+ * larger than the text. A text of 256 bytes thus takes a few milliseconds at most. */
 struct pattern *pattern_new(const char *text);
 /* Frees a pattern, which may be NULL. */
 void pattern_free(struct pattern *p);

@@ -86,10 +86,12 @@ description_of(const struct subscription *sub)
 
 /* Stores the reason why the filter in `options` is invalid in the reply. */
 static void
-explain_filter(const struct subscription_options *options, struct api_request *request)
+explain_filter(const struct broker *b,
+               const struct subscription_options *options,
+               struct api_request *request)
 {
     struct filter_error error = {.text = ""};
-    predicate_free(predicate_compile(options->language, options->filter, &error));
+    predicate_free(topics_compile_filter(b, options->language, options->filter, &error));
     bytes_put_text(&request->names, error.text);
 }
 
@@ -132,7 +134,7 @@ store(struct broker *b,
     unsigned code = sub == NULL ? broker_bind(b, topic, wanted->queue, &options, 0)
                                 : broker_set_subscription(b, sub, &options);
     if (code == FAILURE_TOPIC_FILTER)
-        explain_filter(&options, request);
+        explain_filter(b, &options, request);
     bytes_fini(&notes);
     return code;
 }

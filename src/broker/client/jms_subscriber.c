@@ -122,7 +122,7 @@ check(struct broker *b, const struct request *login, const struct subscription_o
     if (name_is_reserved(topic) &&
         (name_is_durable(name) || !temporary_is_owner(b, topic, &login->rpc)))
         return FAILURE_NOT_OWNER;
-    struct predicate *p = predicate_compile(options->language, options->filter, NULL);
+    struct predicate *p = topics_compile_filter(b, options->language, options->filter, NULL);
     predicate_free(p);
     return p == NULL ? FAILURE_TOPIC_FILTER : 0;
 }

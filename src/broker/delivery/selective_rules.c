@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "broker/delivery/selective_internal.h"
+#include "broker/topic/topics.h"
 #include "filter/predicate.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_source.h"
@@ -25,7 +26,6 @@
 /* A message's decoded properties are not cached if an evaluation took more steps of
  * work than this. That bounds the size of a cache entry. */
 #define CACHED_VIEW_STEPS    2048
-#define COMPILE_STEPS        16 /* The cost of compiling one byte of a selector. */
 #define HASH_STEPS           12 /* The cost of looking up a group or an exclusion. */
 
 /* The decoded properties of a message, which all selectors share. */
@@ -91,7 +91,8 @@ selective_admit(const struct broker *b, const struct tenant *t, const struct blo
 {
     if (text == NULL || text->size <= SHORT_SELECTOR_BYTES)
         return 0;
-    struct predicate *selector = predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    struct predicate *selector =
+        topics_compile_filter(b, FILTER_JMS_SELECTOR, blob_slice(text), NULL);
     bool fits = memory_pool_allows(b, ACCOUNT_SELECTORS, t == NULL ? 0 : t->account,
                                    charged_bytes(selector));
     predicate_free(selector);
@@ -101,8 +102,8 @@ selective_admit(const struct broker *b, const struct tenant *t, const struct blo
 struct predicate *
 selective_compile(struct broker *b, uint64_t account, const struct blob *text)
 {
-    struct predicate *selector = predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
-    work_charge(b, COMPILE_STEPS * (uint64_t)text->size);
+    struct predicate *selector =
+        topics_compile_filter(b, FILTER_JMS_SELECTOR, blob_slice(text), NULL);
     account_add(&b->state->accounts, account, ACCOUNT_SELECTORS, charged_bytes(selector));
     return selector;
 }

@@ -152,6 +152,19 @@ check_crowding(const struct queue *topic, struct slice queue, struct binding_run
                : FAILURE_ROUTE_SIZE;
 }
 
+/* A policy is the worst case, because each level of "$or" reads its contents again. */
+#define COMPILE_BYTE_STEPS 16
+
+struct predicate *
+topics_compile_filter(const struct broker *b,
+                      enum filter_language language,
+                      struct slice text,
+                      struct filter_error *ret_error)
+{
+    work_charge(b, COMPILE_BYTE_STEPS * min_u64(text.size, FILTER_TEXT_BYTES));
+    return predicate_compile(language, text, ret_error);
+}
+
 /* Validates the filter for a SUBSCRIPTION_SET record, and stores the matcher_bytes of
  * charge_options(). Returns 0 or an error code. */
 static unsigned
@@ -168,7 +181,8 @@ check_filter(const struct broker *b,
         return check_crowding(state_queue(b->state, record->queue), record->subscription.queue,
                               all);
     }
-    struct predicate *predicate = predicate_compile(options->language, options->filter, NULL);
+    struct predicate *predicate =
+        topics_compile_filter(b, options->language, options->filter, NULL);
     if (predicate == NULL)
         return FAILURE_TOPIC_FILTER;
     *ret_bytes = options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate);

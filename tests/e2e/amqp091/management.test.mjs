@@ -155,6 +155,9 @@ test("the parameters select pages and names", async () => {
   assert.deepEqual((await read(search("^high"))).items, []);
   assert.equal((await read("queues?page=1&name=.")).filtered_count, 0);
   await fails(search("("), 400, /regular expression/);
+  await fails(search("(?:(?1)(?2)){900}()()"), 400, /repeats groups/);
+  await fails(search("a\0"), 400, /NUL/);
+  assert.equal(await admin.status("overview/show", { match: "a".repeat(257) }), 400);
   await fails(search("(.?){30}(.?){30}\\d"), 400, /too many steps/);
   await fails("queues?page=2", 400, /out of range/);
   await fails("queues?page=1&page_size=0", 400, /page_size/);

@@ -83,6 +83,17 @@ START_TEST(an_uncertain_pattern_has_no_answer)
 }
 END_TEST
 
+START_TEST(only_a_pattern_that_expands_too_far_is_rejected)
+{
+    char name[256] = "";
+    memset(name, 'a', sizeof name - 1);
+    ck_assert_ptr_null(pattern_new("(?:(?1)(?2)){900}()()"));
+    ck_assert_int_eq(search("^((?!dlq).)*$", name), PATTERN_MATCHES);
+    ck_assert_int_eq(search("^(\\w+\\.){0,20}[a-f]{255}$", name), PATTERN_MATCHES);
+    ck_assert_int_eq(search(name, name), PATTERN_MATCHES);
+}
+END_TEST
+
 static void
 replace(struct bytes *text, uint8_t from, uint8_t to)
 {
@@ -116,6 +127,7 @@ policies_suite(void)
 {
     Suite *s = suite_create("policies");
     TCase *c = tcase_create("policies");
+    tcase_add_test(c, only_a_pattern_that_expands_too_far_is_rejected);
     tcase_add_loop_test(c, a_pattern_matches_anywhere_in_a_name, 0, COUNT_OF(PATTERNS));
     tcase_add_test(c, an_uncertain_pattern_has_no_answer);
     tcase_add_loop_test(c, a_queue_gets_the_values_that_it_had_in_rabbitmq, 0, COUNT_OF(FILES));

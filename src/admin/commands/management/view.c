@@ -19,6 +19,7 @@
 #define PART_STEPS        (WORK_TURN_STEPS / 2)
 #define ROW_BYTE_STEPS    4
 #define PATTERN_STEP_COST 8
+#define REGEX_STEPS       WORK_TURN_STEPS /* The worst case of a compilation. */
 #define PAGE_SIZE_DEFAULT 100
 #define PAGE_SIZE_MAX     500
 
@@ -258,13 +259,19 @@ compile_name(struct view *v, bool is_regex)
         view_fail(v, EXIT_USAGE, "'name' must have at most %d bytes", ORIGINAL_NAME_BYTES);
         return;
     }
+    if (is_regex && memchr(v->name.data, 0, v->name.size) != NULL) {
+        view_fail(v, EXIT_USAGE, "a regular expression in 'name' must write a NUL byte as \\x00");
+        return;
+    }
     bytes_put_text(&text, "(?i)");
     for (size_t i = 0; i < v->name.size; i++)
-        bytes_printf(&text, is_regex && v->name.data[i] != 0 ? "%c" : "\\x%02x", v->name.data[i]);
+        bytes_printf(&text, is_regex ? "%c" : "\\x%02x", v->name.data[i]);
     bytes_put_u8(&text, 0);
     v->pattern = pattern_new((const char *)text.data);
+    work_charge(v->broker, is_regex ? REGEX_STEPS : WORK_DECISION_STEPS * v->name.size);
     if (v->pattern == NULL)
-        view_fail(v, EXIT_USAGE, "'name' is not a valid regular expression");
+        view_fail(v, EXIT_USAGE,
+                  "'name' is not a valid regular expression, or repeats groups too often");
     bytes_fini(&text);
 }
 
@@ -294,7 +301,7 @@ read_query(struct view *v, struct slice query)
             view_fail(v, EXIT_USAGE,
                       "lists are only in the order of names: sort them in the client");
     }
-    if (v->page != 0 && v->name.size > 0)
+    if (v->exit == EXIT_DONE && v->page != 0 && v->name.size > 0)
         compile_name(v, is_regex);
 }
 
