@@ -21,6 +21,22 @@ tests:
               description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
               runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-quota-is-exceeded
 
+  - name: rejected publishes raise a critical alert only if the problem is critical
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_problems{kind="publishes-rejected", severity="warn"}', values: 1x9}
+      - {series: 'holdfast_problems{kind="publishes-rejected", severity="critical"}', values: 0x4 1x4}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: HoldfastPublishersStopped, exp_alerts: []}
+      - eval_time: 8m
+        alertname: HoldfastPublishersStopped
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Publishes are rejected or blocked for lack of space
+              description: A queue is full, or disk space or memory is short. holdfastctl problems names the queue, the limit and the remedy.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#publishes-are-rejected
+
   - name: a definitions file that is not applied raises an alert
     interval: 1m
     input_series:

@@ -267,11 +267,20 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-queue-is-nearly-full
 
       - alert: HoldfastPublishesRejected
-        expr: sum by (queue, reason) (increase(holdfast_queue_rejected_total{reason!~"invalid|too_large"}[5m])) > 0
+        expr: sum by (queue, reason) (increase(holdfast_queue_rejected_total[5m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Queue {{ $labels.queue }} is rejecting publishes ({{ $labels.reason }})
-          description: The queue, the leader's memory or the disks are full. See holdfastctl problems and the publish.rejected log event.
+          description: holdfastctl problems and the publish.rejected log event name the cause.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#publishes-are-rejected
+
+      - alert: HoldfastPublishersStopped
+        expr: sum(holdfast_problems{kind="publishes-rejected", severity="critical"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Publishes are rejected or blocked for lack of space
+          description: A queue is full, or disk space or memory is short. holdfastctl problems names the queue, the limit and the remedy.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#publishes-are-rejected
 
       - alert: HoldfastMessagesUnroutable

@@ -449,7 +449,7 @@ handle_request(struct broker *b, struct client *c, struct request *r)
     unsigned code = parser_code(c, r);
     if (code != 0) {
         if (c->role == ROLE_PUBLISHER)
-            rejections_add(b, c->lq->queue, code, 1);
+            rejections_add(b, c->lq->queue, c->tenant, code, 1);
         reply_refuse(b, c, r, code, BATCH_NONE);
         if (c->consumer != NULL)
             /* A closing client gets no more deliveries. */

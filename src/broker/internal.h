@@ -182,6 +182,7 @@ struct leader_queue {
      * clients. They count towards the queue's memory limit. */
     uint64_t presettled_bytes;
     struct admitted admitted;
+    struct rejection rejection;
     /* The time and the queue's next_order at the end of the last dispatch, for trim_spares(). */
     struct waiting_place offered;
     uint64_t delayed;

@@ -60,6 +60,14 @@ count(const struct problems *p, uint32_t sign, uint32_t counts[PROBLEM_KIND_COUN
             counts[kind][p->severity[kind]] += sign;
 }
 
+static void
+count_queue(struct monitor *v, const struct monitored_queue *sq, uint32_t sign)
+{
+    count(&sq->problems, sign, v->queue_problems);
+    if (sq->problems.severity[PROBLEM_REJECTED] != SEVERITY_NONE)
+        v->alarms[problems_alarm(&sq->sample)] += sign;
+}
+
 /* Moves all nodes of `from` to the end of `to` in constant time. */
 static void
 move_all(struct list *to, struct list *from)
@@ -79,7 +87,7 @@ monitor_forget(struct monitor *v, uint64_t number)
     struct monitored_queue *sq = monitored(tree_find(&v->queues, &number, by_number_cb));
     if (sq == NULL)
         return;
-    count(&sq->problems, UINT32_MAX, v->queue_problems);
+    count_queue(v, sq, UINT32_MAX);
     tree_remove(&v->queues, &sq->in_monitor);
     list_remove(&sq->in_schedule);
     rates_fini(&sq->rates);
@@ -294,7 +302,7 @@ next_change_ms(const struct monitored_queue *sq, const struct queue *q, uint64_t
         next_ms = min_u64(next_ms, waiting_next_ms(q, now_ms));
     if (sq->problems.severity[PROBLEM_GROWING] != SEVERITY_NONE)
         next_ms = min_u64(next_ms, sq->checkpoint_ms + MINUTE_MS);
-    if (f->is_look_ahead_full || f->unreadable_segments > 0 ||
+    if (f->is_look_ahead_full || f->unreadable_segments > 0 || f->rejection_code != 0 ||
         (q->segments.count > 0 && f->waiting > 0 && f->consumers_ready + f->polls > 0))
         next_ms = min_u64(next_ms, now_ms + PAGING_VISIT_MS);
     return next_ms;
@@ -339,11 +347,11 @@ visit(struct monitor *v,
         work_charge(b, WORK_DECISION_STEPS);
         return;
     }
-    count(&sq->problems, UINT32_MAX, v->queue_problems);
+    count_queue(v, sq, UINT32_MAX);
     if (sq->generation != v->generation)
         reset_entry(v, sq, q, now_ms);
     scan_queue(v, sq, s, b, q, now_ms);
-    count(&sq->problems, 1, v->queue_problems);
+    count_queue(v, sq, 1);
     depths_add(&v->depths, &sq->depths, s, q);
     uint64_t incidents = sample_incidents(q);
     if (incidents > sq->incidents)

@@ -67,8 +67,9 @@ struct monitor {
     uint64_t tick;
     uint64_t imports_ms; /* The last time at which any import advanced. */
     uint32_t queue_problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT]; /* The sum over all entries. */
-    struct depths depths; /* The caller of monitor_queues() begins its samples. */
-    struct cache cache;   /* Cleared by the first scan from cache_until_ms onwards. */
+    uint32_t alarms[ALARM_COUNT]; /* The number of entries that raise each alarm. */
+    struct depths depths;         /* The caller of monitor_queues() begins its samples. */
+    struct cache cache;           /* Cleared by the first scan from cache_until_ms onwards. */
     uint64_t cache_until_ms;
 };
 

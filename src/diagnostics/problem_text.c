@@ -75,17 +75,6 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
-no_disk_space(struct problem_text *s, const struct problem_subject *of)
-{
-    bytes_put_text(&s->text, "Durable messages are being rejected.");
-    bytes_printf(&s->cause, "Storing them requires free disk space on %u of %s.",
-                 majority(of->cluster), phrase_counted(of->cluster->voters, "node").text);
-    bytes_put_text(&s->next,
-                   "Free some disk space, or empty the queues that have the most bytes on disk "
-                   "in 'holdfastctl queue list'. Their dead letters use space too.");
-}
-
-static void
 time_skew(struct problem_text *s, const struct problem_subject *of)
 {
     int64_t skew_ms = of->cluster->time_skew_ms;
@@ -470,27 +459,16 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
 {
     static void (*const writers[PROBLEM_KIND_COUNT])(struct problem_text *,
                                                      const struct problem_subject *) = {
-        [PROBLEM_NO_LEADER] = no_leader,
-        [PROBLEM_NO_DISK_SPACE] = no_disk_space,
-        [PROBLEM_TIME_SKEW] = time_skew,
-        [PROBLEM_BACKUP] = backup_overdue,
-        [PROBLEM_TWO_VOTERS] = two_voters,
-        [PROBLEM_LOGINS] = logins_failing,
-        [PROBLEM_NODE_DOWN] = node_down,
-        [PROBLEM_NODE_EMPTY] = node_empty,
-        [PROBLEM_NODE_BEHIND] = node_behind,
-        [PROBLEM_DISK_FULL] = disk_full,
-        [PROBLEM_DISK_FILLING] = disk_filling,
-        [PROBLEM_DISK_LOW] = disk_low,
-        [PROBLEM_DISK_SLOW] = disk_slow,
-        [PROBLEM_CLOCK_SKEW] = clock_skew,
-        [PROBLEM_MEMORY] = memory,
-        [PROBLEM_QUOTA] = quota_exceeded,
-        [PROBLEM_CERTIFICATE] = certificate,
-        [PROBLEM_KEY_EXPIRY] = key_expiry,
-        [PROBLEM_DEFINITIONS] = definitions_failed,
-        [PROBLEM_ARCHIVE] = archive,
-        [PROBLEM_BACKLOG_MISSING] = backlog_missing,
+        [PROBLEM_NO_LEADER] = no_leader,   [PROBLEM_TIME_SKEW] = time_skew,
+        [PROBLEM_BACKUP] = backup_overdue, [PROBLEM_TWO_VOTERS] = two_voters,
+        [PROBLEM_LOGINS] = logins_failing, [PROBLEM_NODE_DOWN] = node_down,
+        [PROBLEM_NODE_EMPTY] = node_empty, [PROBLEM_NODE_BEHIND] = node_behind,
+        [PROBLEM_DISK_FULL] = disk_full,   [PROBLEM_DISK_FILLING] = disk_filling,
+        [PROBLEM_DISK_LOW] = disk_low,     [PROBLEM_DISK_SLOW] = disk_slow,
+        [PROBLEM_CLOCK_SKEW] = clock_skew, [PROBLEM_MEMORY] = memory,
+        [PROBLEM_QUOTA] = quota_exceeded,  [PROBLEM_CERTIFICATE] = certificate,
+        [PROBLEM_KEY_EXPIRY] = key_expiry, [PROBLEM_DEFINITIONS] = definitions_failed,
+        [PROBLEM_ARCHIVE] = archive,       [PROBLEM_BACKLOG_MISSING] = backlog_missing,
     };
     *s = (struct problem_text){.text = {0}};
     if (writers[kind] != NULL)

@@ -26,6 +26,7 @@ struct problem_subject {
      * reasons, and NULL otherwise. */
     const struct queue *readable;
     struct cutoffs cutoffs;            /* The result of cutoffs_current() for the queue. */
+    const struct rejection *rejection; /* The result of broker_rejection() for the queue. */
     const struct oversized *oversized; /* The result of broker_oversized() for the queue. */
     /* If the problem concerns a node's disk, this array lists the queues whose files
      * grow fastest. In unused elements, `name` is NULL. */

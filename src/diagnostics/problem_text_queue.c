@@ -7,6 +7,7 @@
 #include "base/topic_name.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/trim.h"
 #include "broker/jobs/schedules.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/consumers.h"
@@ -64,29 +65,24 @@ look_ahead(struct problem_text *s, const struct problem_subject *of)
            "or consume or delete the messages that no selector matches.");
 }
 
-static void
-too_large(struct problem_text *s, const struct problem_subject *of)
+/* Returns the queue that has the problem, or NULL if the subject has no state. */
+static const struct queue *
+queue_of(const struct problem_subject *of)
 {
-    const struct oversized *o = of->oversized;
-    bytes_put_text(&s->text, "A message");
-    if (o != NULL)
-        bytes_printf(&s->text, " of %" PRIu32 " bytes from '%s'", o->size_bytes, o->sender.text);
-    if (o != NULL && o->routing_key_size > 0 && of->readable != NULL) {
-        bytes_put_text(&s->text, " with the routing key ");
-        phrase_put_quoted(&s->text, slice_of(o->routing_key, o->routing_key_size));
-    }
-    bytes_put_text(&s->text, " was rejected within the last hour.");
-    bytes_put_text(&s->cause, "It exceeded max-message-bytes, which can be at most 1 MiB. A "
-                              "publisher without confirms learns that only in a later call.");
-    advise(s, of, "Compress such messages, or store their content elsewhere and send a reference.");
+    return of->state == NULL ? NULL : state_queue_by_name(of->state, slice_from_text(of->name));
+}
+
+static bool
+is_about_topic(const struct problem_subject *of)
+{
+    return of->name != NULL && name_is_topic(slice_from_text(of->name));
 }
 
 /* Returns the capacity of a consumer that is held at it, or 0 if the scan finds none. */
 static uint32_t
 reached_capacity(const struct problem_subject *of)
 {
-    const struct queue *q =
-        of->state == NULL ? NULL : state_queue_by_name(of->state, slice_from_text(of->name));
+    const struct queue *q = queue_of(of);
     const struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order);
     for (unsigned i = 0; n != NULL && i < SAMPLE_CONSUMERS; i++, n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
@@ -219,29 +215,179 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+explain_resident(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_put_text(&s->cause, " The messages have durability 0, are in flight, or are not paged "
+                              "out because resident-bytes is 0.");
+    advise(s, of, " Otherwise publish with durability 1 or 2, or set max-messages-memory.");
+}
+
+static void
+advise_raising(struct problem_text *s, const struct problem_subject *of, enum setting_id limit)
+{
+    advise(s, of, " Otherwise raise the limit with 'holdfastctl queue set NAME ");
+    bytes_printf(&s->next, "%s=N'.", setting_info(limit)->name);
+}
+
+static void
 nearly_full(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
     bool is_memory = f->memory_percent > f->messages_percent;
-    const char *limit =
-        setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)->name;
+    enum setting_id limit = is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES;
     explain_contents(s, of);
     if (f->resident_percent > f->memory_percent && f->resident_percent > f->messages_percent) {
         bytes_printf(&s->text, "%" PRIu32 "%% of the memory that one queue may use is full.",
                      f->resident_percent);
-        bytes_put_text(&s->cause, " The messages have durability 0, are in flight, or are not "
-                                  "paged out because resident-bytes is 0. At 100%, the queue "
-                                  "rejects new messages.");
-        advise(s, of, " Otherwise publish with durability 1 or 2, or set max-messages-memory.");
+        explain_resident(s, of);
+        bytes_put_text(&s->cause, " At 100%, the queue rejects new messages.");
         return;
     }
     bytes_printf(&s->text, "%" PRIu64 "%% full.",
                  is_memory ? f->memory_percent : f->messages_percent);
-    bytes_printf(&s->cause, " At %s, %s.", limit,
+    bytes_printf(&s->cause, " At %s, %s.", setting_info(limit)->name,
                  f->is_subscription ? "the subscription falls behind its topic"
                                     : "the queue rejects new messages");
-    advise(s, of, " Otherwise raise the limit with 'holdfastctl queue set NAME ");
-    bytes_printf(&s->next, "%s=N'.", limit);
+    advise_raising(s, of, limit);
+}
+
+#define REJECTED_BECAUSE "Publishes are rejected or blocked, because "
+
+static void
+rejected_for_size(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct oversized *o = of->oversized;
+    const struct queue *q = queue_of(of);
+    if (o != NULL && of->rejection != NULL && o->at_ms < of->rejection->at_ms)
+        o = NULL; /* These are the details of an earlier message. */
+    bytes_put_text(&s->text, "A message");
+    if (o != NULL)
+        bytes_printf(&s->text, " of %" PRIu32 " bytes from '%s'", o->size_bytes, o->sender.text);
+    if (o != NULL && o->routing_key_size > 0 && of->readable != NULL) {
+        bytes_put_text(&s->text, " with the routing key ");
+        phrase_put_quoted(&s->text, slice_of(o->routing_key, o->routing_key_size));
+    }
+    bytes_put_text(&s->text, " was rejected as too large within the last hour.");
+    bytes_put_text(&s->cause, "It exceeded max-message-bytes");
+    if (q != NULL)
+        bytes_printf(&s->cause, "=%" PRIu64, q->settings[SETTING_MAX_MESSAGE_BYTES]);
+    bytes_put_text(&s->cause, ", which can be at most 1 MiB. A publisher without confirms learns "
+                              "that only in a later call.");
+    advise(s, of, "Compress such messages, or store their content elsewhere and send a reference.");
+}
+
+/* Returns the limit that has most likely caused the rejection, or SETTING_COUNT if no such
+ * limit is set. An operator's length limit has the same code as max-messages. */
+static enum setting_id
+reached_limit(const struct queue *q, const struct queue_sample *f)
+{
+    if (f->rejection_code == FAILURE_QUEUE_MEMORY)
+        return q->settings[SETTING_MAX_MESSAGES_MEMORY] ==
+                       setting_info(SETTING_MAX_MESSAGES_MEMORY)->max
+                   ? SETTING_COUNT
+                   : SETTING_MAX_MESSAGES_MEMORY;
+    if (f->rejection_code == FAILURE_QUEUE_FULL &&
+        (f->messages_percent >= 100 || !trim_has_length_limit(q)))
+        return SETTING_MAX_MESSAGES;
+    bool has_bytes = q->settings[SETTING_MAX_LENGTH_BYTES] != SETTING_NO_LIMIT;
+    return has_bytes && f->waiting < q->settings[SETTING_MAX_LENGTH] ? SETTING_MAX_LENGTH_BYTES
+                                                                     : SETTING_MAX_LENGTH;
+}
+
+static void
+rejected_for_limit(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue *q = queue_of(of);
+    if (q == NULL || is_about_topic(of)) {
+        bytes_put_text(&s->text, REJECTED_BECAUSE "a queue that receives them is full.");
+        bytes_put_text(&s->cause, "That queue has reached a limit on its messages or its memory, "
+                                  "and would otherwise miss them.");
+        advise(s, of, "Find it in 'holdfastctl queue list', and empty it or raise its limit.");
+        return;
+    }
+    enum setting_id limit = reached_limit(q, of->queue);
+    explain_contents(s, of);
+    if (limit == SETTING_COUNT) {
+        bytes_put_text(&s->text,
+                       REJECTED_BECAUSE "the queue has used the memory that one queue may use.");
+        explain_resident(s, of);
+        return;
+    }
+    bytes_printf(&s->text, REJECTED_BECAUSE "the queue has reached %s=%" PRIu64 ".",
+                 setting_info(limit)->name, q->settings[limit]);
+    advise_raising(s, of, limit);
+}
+
+static void
+rejected_for_disk(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_put_text(&s->text, REJECTED_BECAUSE "disk space is short.");
+    if (of->cluster->has_disk_space)
+        bytes_put_text(&s->cause, "The queue, the topic or the publisher's access key has used its "
+                                  "share, which is 16/17 of the disk space for messages. Smaller "
+                                  "users can still publish.");
+    else
+        bytes_put_text(&s->cause, "Durable messages need free disk space on a majority of the "
+                                  "nodes.");
+    advise(s, of,
+           "Enlarge the disks, or consume or purge the queues that have the most bytes on disk in "
+           "'holdfastctl queue list'. Dead letters and paused subscriptions use space too.");
+}
+
+static void
+rejected_for_memory(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_put_text(&s->text, of->queue->rejection_code == FAILURE_MEMORY_SHARE ? REJECTED_BECAUSE
+                                 "an access key has used its share of the memory."
+                                                                               : REJECTED_BECAUSE
+                                 "the leader is short of memory.");
+    bytes_put_text(&s->cause, "In-flight messages, messages with durability 0 and deduplication "
+                              "ids cannot be paged out to disk.");
+    advise(s, of,
+           "Consume or purge the queues that have the most resident bytes in 'holdfastctl queue "
+           "list', or give the nodes more memory.");
+}
+
+static void
+rejected_for_quota(struct problem_text *s, const struct problem_subject *of)
+{
+    enum quota_id id = (enum quota_id)(of->queue->rejection_code - FAILURE_QUOTA_FIRST);
+    const struct tenant *t =
+        of->rejection == NULL ? NULL : quota_find_tenant(of->state, of->rejection->tenant);
+    const char *key = t != NULL && t->key != NULL ? t->id : NULL;
+    const char *quota = quota_info(id)->name;
+    bytes_printf(&s->text, REJECTED_BECAUSE "%s%s has exceeded %s.",
+                 key != NULL ? "the access key " : "a publisher", key != NULL ? key : "", quota);
+    bytes_printf(&s->cause, "The quota is now %s.",
+                 quota_format(t == NULL ? QUOTA_AUTO : quota_limit(&t->quotas, id)).text);
+    bytes_printf(&s->next, "%s, or run 'holdfastctl key set %s %s=N'.",
+                 id == QUOTA_STORED_BYTES ? "Consume or purge its messages" : "Publish more slowly",
+                 key != NULL ? key : "KEY", quota);
+}
+
+static void
+rejected(struct problem_text *s, const struct problem_subject *of)
+{
+    unsigned code = of->queue->rejection_code;
+    enum rejection_reason reason = rejection_reason_of(code);
+    if (reason == REJECTED_MAX_MESSAGES || reason == REJECTED_QUEUE_MEMORY) {
+        rejected_for_limit(s, of);
+    } else if (reason == REJECTED_DISK_FULL) {
+        rejected_for_disk(s, of);
+    } else if (reason == REJECTED_NODE_MEMORY) {
+        rejected_for_memory(s, of);
+    } else if (failure_is_quota(code)) {
+        rejected_for_quota(s, of);
+    } else if (code == FAILURE_BODY_SIZE) {
+        rejected_for_size(s, of);
+    } else {
+        bytes_printf(&s->text, "A publish was rejected with the error %u in the last minute.",
+                     code);
+        bytes_put_text(&s->cause, failure_text(code));
+        advise(s, of,
+               "Find the publisher in 'holdfastctl connection list'. Unless it retries, the "
+               "message is lost.");
+    }
 }
 
 static void
@@ -558,12 +704,6 @@ behind(struct problem_text *s, const struct problem_subject *of)
                               "the archive before it has caught up.");
 }
 
-static bool
-is_about_topic(const struct problem_subject *of)
-{
-    return of->name != NULL && name_is_topic(slice_from_text(of->name));
-}
-
 static void
 paused(struct problem_text *s, const struct problem_subject *of)
 {
@@ -588,8 +728,7 @@ paused(struct problem_text *s, const struct problem_subject *of)
 static void
 schedule_failing(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct queue *q =
-        of->state == NULL ? NULL : state_queue_by_name(of->state, slice_from_text(of->name));
+    const struct queue *q = queue_of(of);
     const struct schedule *x = q == NULL ? NULL : schedule_first_failing(q);
     if (x == NULL) {
         bytes_put_text(&s->text, "A schedule could not publish.");
@@ -662,7 +801,7 @@ problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct 
         [PROBLEM_MISSED] = missed,
         [PROBLEM_QUEUE_MISSING] = queue_missing,
         [PROBLEM_DEAD_LETTERS] = dead_letters,
-        [PROBLEM_TOO_LARGE] = too_large,
+        [PROBLEM_REJECTED] = rejected,
         [PROBLEM_CONSUMER_LIMIT] = consumer_limit,
         [PROBLEM_LOOK_AHEAD] = look_ahead,
         [PROBLEM_NO_CONSUMER] = no_consumer,

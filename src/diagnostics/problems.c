@@ -2,6 +2,7 @@
  * use the same threshold. Only the alert for failed logins needs more than the problem does. */
 #include "diagnostics/problems.h"
 
+#include "broker/publish/rejections.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/rates.h"
 #include "queue/tenant/access.h"
@@ -95,8 +96,6 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NO_LEADER, critical_if(!f->is_serving, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_KEY_EXPIRY, f->expiring_keys > 0 ? SEVERITY_WARN : SEVERITY_NONE, now_ms);
-    set(p, PROBLEM_NO_DISK_SPACE, critical_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE),
-        now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
     set(p, PROBLEM_BACKUP, backup_severity(f, now_ms), now_ms);
     set(p, PROBLEM_TWO_VOTERS, warn_if(f->is_serving && f->voters == 2), now_ms);
@@ -285,11 +284,38 @@ dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
                        SEVERITY_WARN);
 }
 
+enum alarm
+problems_alarm(const struct queue_sample *f)
+{
+    enum rejection_reason reason = rejection_reason_of(f->rejection_code);
+    bool lacks_resident_memory = reason == REJECTED_QUEUE_MEMORY &&
+                                 f->resident_percent >= NEARLY_FULL_PERCENT &&
+                                 f->memory_percent < NEARLY_FULL_PERCENT;
+    return reason == REJECTED_DISK_FULL                              ? ALARM_DISK
+           : reason == REJECTED_NODE_MEMORY || lacks_resident_memory ? ALARM_MEMORY
+                                                                     : ALARM_NONE;
+}
+
+/* Sets "nearly-full" and "publishes-rejected". The latter replaces the former once the queue rejects
+ * messages at that limit. */
+static void
+check_space(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
+{
+    uint64_t percent = max_u64(f->messages_percent, f->memory_percent);
+    enum severity fill = critical_if(
+        percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,
+        warn_if(percent >= NEARLY_FULL_PERCENT || f->resident_percent >= RESIDENT_FULL_PERCENT));
+    bool is_full = fill != SEVERITY_NONE && (f->rejection_code == FAILURE_QUEUE_FULL ||
+                                             f->rejection_code == FAILURE_QUEUE_MEMORY);
+    set(p, PROBLEM_NEARLY_FULL, is_full ? SEVERITY_NONE : fill, now_ms);
+    set(p, PROBLEM_REJECTED,
+        critical_if(is_full || problems_alarm(f) != ALARM_NONE, warn_if(f->rejection_code != 0)),
+        now_ms);
+}
+
 void
 problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
-    uint64_t percent =
-        f->messages_percent > f->memory_percent ? f->messages_percent : f->memory_percent;
     bool is_paused = f->is_paused || f->is_delivery_paused;
     bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS &&
                      f->rate_limited_until_ms <= now_ms;
@@ -303,13 +329,8 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_UNRESPONSIVE, warn_if(f->consumers_unresponsive > 0), now_ms);
     set(p, PROBLEM_CUT_OFF, warn_if(f->is_cut_off), now_ms);
     check_waiting(p, f, now_ms);
-    set(p, PROBLEM_NEARLY_FULL,
-        critical_if(percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,
-                    warn_if(percent >= NEARLY_FULL_PERCENT ||
-                            f->resident_percent >= RESIDENT_FULL_PERCENT)),
-        now_ms);
+    check_space(p, f, now_ms);
     set(p, PROBLEM_UNREADABLE, critical_if(f->unreadable_segments > 0, SEVERITY_NONE), now_ms);
-    set(p, PROBLEM_TOO_LARGE, warn_if(f->has_oversized), now_ms);
     set(p, PROBLEM_CONSUMER_LIMIT,
         warn_if(f->consumer_limit != 0 && f->slowest_age_ms >= HELD_MS && f->waiting > 0 &&
                 f->consumers_ready == 0 && !f->is_delivery_paused),

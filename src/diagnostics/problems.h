@@ -19,7 +19,6 @@
 /* clang-format off */
 #define PROBLEM_KINDS(X) \
     X(PROBLEM_NO_LEADER, "no-leader") \
-    X(PROBLEM_NO_DISK_SPACE, "no-disk-space") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_BACKUP, "backup-overdue") \
     X(PROBLEM_TWO_VOTERS, "two-voters") \
@@ -40,6 +39,7 @@
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
+    X(PROBLEM_REJECTED, "publishes-rejected") \
     X(PROBLEM_MOVE_STALLED, "move-stalled") \
     X(PROBLEM_IMPORT_STALLED, "import-stalled") \
     X(PROBLEM_FAILING, "deliveries-failing") \
@@ -48,7 +48,6 @@
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_QUEUE_MISSING, "queue-missing") \
     X(PROBLEM_SCHEDULE, "schedule-failing") \
-    X(PROBLEM_TOO_LARGE, "message-too-large") \
     X(PROBLEM_CONSUMER_LIMIT, "consumer-limit") \
     X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
@@ -77,6 +76,9 @@ enum severity {
     SEVERITY_CRITICAL, /* An operator should act now. */
     SEVERITY_COUNT
 };
+
+/* The resource of the nodes for whose lack a queue rejects publishes. */
+enum alarm { ALARM_NONE, ALARM_DISK, ALARM_MEMORY, ALARM_COUNT };
 
 /* The kinds of a queue begin with PROBLEM_UNREADABLE, those of a node begin with PROBLEM_NODE_DOWN,
  * and those of the cluster end with PROBLEM_KEY_EXPIRY. The three groups share their storage. */
@@ -108,6 +110,9 @@ void problems_check_node(struct problems *p,
 /* Updates a queue's problems in p from a sample. A continuing problem retains its
  * since_ms. */
 void problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
+
+/* Returns the alarm that a queue raises. A limit that was set for the queue or a tenant raises none. */
+enum alarm problems_alarm(const struct queue_sample *f);
 
 /* Returns the next time at which the problems of a queue can change although the queue does not, or
  * UINT64_MAX. */

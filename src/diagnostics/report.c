@@ -101,6 +101,7 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
     if (q != NULL) {
         p = &sq.problems;
         of.queue = &sq.sample;
+        of.rejection = broker_rejection(r->broker, q);
         of.oversized = broker_oversized(r->broker, q);
         of.cutoffs = cutoffs_current(q, of.now_ms);
         of.slowest = queue_session_by_number(q, sq.sample.slowest_session);

@@ -112,6 +112,19 @@ read_foreign_dead_letters(struct queue_sample *f, const struct state *s, const s
                                        : f->waiting > 0 && queue_is_dead_target(s, q));
 }
 
+/* An oversized message counts for longer, because its publisher may not notice the loss. */
+static uint16_t
+rejection_code(const struct broker *b, const struct queue *q, uint64_t now_ms)
+{
+    const struct rejection *rejection = broker_rejection(b, q);
+    const struct oversized *oversized = broker_oversized(b, q);
+    if (rejection != NULL)
+        return rejection->code;
+    return oversized != NULL && sample_age_ms(oversized->at_ms, now_ms) < HOUR_MS
+               ? FAILURE_BODY_SIZE
+               : 0;
+}
+
 void
 sample_read_queue(struct queue_sample *f,
                   const struct state *s,
@@ -146,8 +159,7 @@ sample_read_queue(struct queue_sample *f,
     f->is_forwarding = forward_is_flowing(q);
     f->is_delay_queue = forward_is_delay_queue(q);
     f->has_failing_schedule = schedule_first_failing(q) != NULL;
-    const struct oversized *oversized = broker_oversized(b, q);
-    f->has_oversized = oversized != NULL && sample_age_ms(oversized->at_ms, now_ms) < HOUR_MS;
+    f->rejection_code = rejection_code(b, q, now_ms);
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     f->is_cut_off = cutoffs_current(q, now_ms).rounds >= CUTOFFS_MANY;

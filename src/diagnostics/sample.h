@@ -45,7 +45,6 @@ struct queue_sample {
     bool is_subscription_dlq; /* True for a subscription's dead-letter queue. */
     bool is_delivery_paused;  /* True after `queue pause`. */
     bool is_cut_off;          /* True if its consumers were cut off in CUTOFFS_MANY rounds. */
-    bool has_oversized; /* True if it has rejected a message for its size within the last hour. */
     /* An enum consumer_limit: the limit that one of the last checked sessions was at. The health
      * monitor sets it. */
     uint8_t consumer_limit;
@@ -54,13 +53,16 @@ struct queue_sample {
     uint64_t forwarded_ms;
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
+    /* The error code of broker_rejection(). Without one, FAILURE_BODY_SIZE if broker_oversized() is
+     * less than an hour old, and otherwise 0. */
+    uint16_t rejection_code;
     /* The following fields describe the recent failed deliveries
      * (struct failures in broker/delivery/failures.h). They are zero if no delivery has
      * failed, and while delivery is paused. */
-    uint64_t failed;
     uint8_t failure_events; /* At most FAILURES_OUTAGE. */
     uint8_t failed_messages;
     struct failure_share share;
+    uint64_t failed;
     uint64_t high_share_ms;
     uint64_t failing_since_ms;
     uint64_t outage_ms;

@@ -23,6 +23,13 @@ log_quota(const struct state *s, const struct tenant *t, enum quota_id id, uint6
               quota_format(quota_limit(&t->quotas, id)).text, tenant_usage(t, id), count);
 }
 
+/* Returns true if the problem "publishes-rejected" reports the quota, and not "quota-exceeded". */
+static bool
+limits_publishes(enum quota_id id)
+{
+    return id == QUOTA_STORED_BYTES || failure_is_rate(failure_of_quota(id));
+}
+
 static void
 log_quotas(struct node *n, uint64_t now_ms)
 {
@@ -44,7 +51,7 @@ log_quotas(struct node *n, uint64_t now_ms)
                 log_quota(s, t, id, count);
             else
                 unlisted += count;
-            if (count > most) {
+            if (count > most && !limits_publishes(id)) {
                 most = count;
                 n->quota_report = (struct quota_report){
                     .at_ms = now_ms, .tenant = quota_tenant_number(s, t), .quota = id};

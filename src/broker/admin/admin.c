@@ -189,7 +189,7 @@ add_message(struct broker *b, struct client *c, struct request *r)
         publish_explain(b, c->lq, fields, code, &r->reply.late);
     }
     if (code != 0) {
-        rejections_add(b, c->lq->queue, code, 1);
+        rejections_add(b, c->lq->queue, c->tenant, code, 1);
         refuse(b, c, r, code);
         return;
     }

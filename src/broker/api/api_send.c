@@ -25,7 +25,7 @@ check(const struct queue *q, const struct api_send *send)
  * A batch is admitted or rejected as a whole. Its messages therefore stay in order, and the client
  * gets an error that SDKs retry automatically. */
 static bool
-admit_rate(struct broker *b, struct queue *q, struct api_request *request)
+admit_rate(struct broker *b, struct queue *q, struct tenant *tenant, struct api_request *request)
 {
     unsigned messages = 0;
     uint64_t size_bytes = 0;
@@ -35,11 +35,10 @@ admit_rate(struct broker *b, struct queue *q, struct api_request *request)
         messages++;
         size_bytes += request->send[i].publish.body->size;
     }
-    struct tenant *tenant = tenant_of_key(b->state, request->key, q);
     unsigned code = messages == 0 ? 0 : publish_rate_admit(b, tenant, messages, size_bytes, false);
     if (code == 0)
         return true;
-    rejections_add(b, q, code, messages);
+    rejections_add(b, q, tenant, code, messages);
     /* api_refuse() would append a log entry for each rejection. */
     b->refusals[code - FAILURE_FIRST]++;
     request->code = (uint16_t)code;
@@ -79,12 +78,13 @@ void
 api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
     const struct queue *q = lq->queue;
+    struct tenant *tenant = tenant_of_key(b->state, request->key, q);
     uint64_t required_batch = BATCH_NONE;
     bool is_atomic = (request->flags & API_IS_ATOMIC) != 0;
     uint64_t size_bytes = 0;
     for (unsigned i = 0; i < request->entries; i++)
         publish_apply_defaults(b, q, &request->send[i].publish);
-    if (!admit_rate(b, lq->queue, request))
+    if (!admit_rate(b, lq->queue, tenant, request))
         return;
     for (unsigned i = 0; i < request->entries; i++) {
         unsigned code = check(q, &request->send[i]);
@@ -93,13 +93,13 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
         if (code == FAILURE_BODY_SIZE)
             request->results[i].max_bytes = (uint32_t)q->settings[SETTING_MAX_MESSAGE_BYTES];
         if (code != 0 && is_atomic) {
-            rejections_add(b, lq->queue, code, request->entries);
+            rejections_add(b, lq->queue, tenant, code, request->entries);
             api_refuse(b, request, code);
             return;
         }
     }
     if (!publish_fits_entry(q, request->entries, size_bytes)) {
-        rejections_add(b, lq->queue, FAILURE_REQUEST_SIZE, request->entries);
+        rejections_add(b, lq->queue, tenant, FAILURE_REQUEST_SIZE, request->entries);
         api_refuse(b, request, FAILURE_REQUEST_SIZE);
         return;
     }
@@ -110,7 +110,7 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
         if (request->results[i].code == 0)
             required_batch = max_u64(required_batch, send_one(b, lq, request, i));
         if (request->results[i].code != 0)
-            rejections_add(b, lq->queue, request->results[i].code, 1);
+            rejections_add(b, lq->queue, tenant, request->results[i].code, 1);
     }
     api_reply(b, request,
               required_batch == BATCH_NONE ? batch_required_for_read(b) : required_batch);

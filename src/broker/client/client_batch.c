@@ -42,7 +42,7 @@ handle_publishes(struct broker *b, struct client *c, struct request *r)
         if (result.code == 0)
             result = publish_one(b, c, &batch->publishes[i]);
         else
-            rejections_add(b, c->lq->queue, result.code, 1);
+            rejections_add(b, c->lq->queue, c->tenant, result.code, 1);
         entry->id = result.id;
         entry->outcome = result.outcome;
         if (result.code != 0)

@@ -137,7 +137,7 @@ check(struct broker *b, struct client *c, struct request *r)
         publish_explain(b, c->lq, &login->publish, code, &r->reply.late);
     }
     if (code != 0)
-        rejections_add(b, c->lq->queue, code, 1);
+        rejections_add(b, c->lq->queue, c->tenant, code, 1);
     return code;
 }
 

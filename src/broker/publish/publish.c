@@ -356,7 +356,7 @@ duplicate_of(struct broker *b, const struct uuid *id, enum publish_outcome outco
 static struct publish_result
 reject(struct broker *b, const struct client *c, unsigned code)
 {
-    rejections_add(b, c->lq->queue, code, 1);
+    rejections_add(b, c->lq->queue, c->tenant, code, 1);
     return (struct publish_result){.code = code, .required_batch = batch_required_for_read(b)};
 }
 

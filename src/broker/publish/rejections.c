@@ -4,11 +4,52 @@
 #include "broker/internal.h"
 #include "broker/topic/route.h"
 
+#define CURRENT_MS 60000
+#define RELIEF_MS  10000
+
+/* A more serious rejection is not hidden by the later ones of other publishers. */
+enum seriousness { OF_MESSAGE, OF_TENANT, OF_QUEUE, OF_NODE };
+
+static enum seriousness
+seriousness_of(unsigned code)
+{
+    static const enum seriousness of_reason[REJECTION_REASONS] = {
+        [REJECTED_QUOTA] = OF_TENANT,       [REJECTED_MAX_MESSAGES] = OF_QUEUE,
+        [REJECTED_QUEUE_MEMORY] = OF_QUEUE, [REJECTED_NODE_MEMORY] = OF_NODE,
+        [REJECTED_DISK_FULL] = OF_NODE,
+    };
+    return of_reason[rejection_reason_of(code)];
+}
+
+const struct rejection *
+broker_rejection(const struct broker *b, const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_peek(q);
+    if (lq == NULL || lq->rejection.code == 0)
+        return NULL;
+    const struct rejection *r = &lq->rejection;
+    bool has_space =
+        r->received != (uint32_t)q->totals.received && seriousness_of(r->code) >= OF_QUEUE;
+    return b->clock.time_ms < r->at_ms + (has_space ? RELIEF_MS : CURRENT_MS) ? r : NULL;
+}
+
 void
-rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages)
+rejections_add(struct broker *b,
+               struct queue *q,
+               const struct tenant *sender,
+               unsigned code,
+               unsigned messages)
 {
     struct rejections *r = &b->rejections;
+    const struct rejection *current = broker_rejection(b, q);
     uint32_t i = 0;
+    if (current == NULL || seriousness_of(code) >= seriousness_of(current->code))
+        leader_queue_of(q)->rejection = (struct rejection){
+            .at_ms = b->clock.time_ms,
+            .tenant = sender == NULL ? 0 : quota_tenant_number(b->state, sender),
+            .received = (uint32_t)q->totals.received,
+            .code = (uint16_t)code,
+        };
     q->totals.rejected[rejection_reason_of(code)] += messages;
     queue_request_scan(q);
     while (i < r->row_count && (r->rows[i].queue != q->number || r->rows[i].code != code))

@@ -1,4 +1,5 @@
-/* Counts rejected publishes per queue and reason, and collects them for the node's log.
+/* Counts rejected publishes per queue and reason, and collects them for the node's log and for the
+ * problem "publishes-rejected".
  *
  * The broker performs no I/O, so it only adds each rejection to a small table. The node takes
  * that table at intervals and logs one line per row. Core thread only. */
@@ -34,8 +35,26 @@ struct oversized {
     uint8_t routing_key[UINT8_MAX];
 };
 
-/* Records that `messages` messages for q were rejected with an error code. */
-void rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages);
+/* The rejection that explains why a queue or topic is rejecting publishes. */
+struct rejection {
+    uint64_t at_ms;
+    uint64_t tenant;   /* The quota_tenant_number() of the publisher, or 0 if it is unknown. */
+    uint32_t received; /* The low bits of the queue's totals.received at that time. */
+    uint16_t code;     /* The error code, or 0 if there was no rejection. */
+};
+
+/* Records that `messages` messages for q were rejected with an error code. sender may be NULL. */
+void rejections_add(struct broker *b,
+                    struct queue *q,
+                    const struct tenant *sender,
+                    unsigned code,
+                    unsigned messages);
+
+/* Returns the latest of the most serious rejections of q in the last minute, or NULL if there is
+ * none or this node is not the leader. A rejection for lack of space ends after ten seconds if q has
+ * accepted a message since. A blocked publisher keeps its rejection current, because its node
+ * repeats the publish at least once per second. The result is valid until the next publish. */
+const struct rejection *broker_rejection(const struct broker *b, const struct queue *q);
 
 /* Records the details of a rejection with FAILURE_BODY_SIZE. The broker keeps those of the
  * REJECTION_ROWS queues that have had one last. */

@@ -53,7 +53,7 @@ struct commit {
     /* The queue or topic of each target, or NULL if it does not exist. */
     struct leader_queue **queues;
     struct route *routes; /* The route of each send. NULL unless one goes to an exchange or host. */
-    struct queue *failed; /* The queue that has rejected a send to a host, or NULL. */
+    struct queue *failed; /* The queue that has rejected a routed send, or NULL. */
     uint64_t size_bytes;  /* Upper bounds on the records and the copies of topic messages. */
     uint64_t copies;
     uint64_t route_steps;
@@ -87,10 +87,11 @@ is_host(const struct commit *x, uint32_t target)
 static void
 count_rejection(const struct commit *x, uint32_t send, unsigned code)
 {
-    struct queue *q = queue_of(x, send) != NULL ? queue_of(x, send)->queue : x->failed;
+    struct queue *q =
+        x->failed == NULL && queue_of(x, send) != NULL ? queue_of(x, send)->queue : x->failed;
     if (q == NULL)
         return;
-    rejections_add(x->b, q, code, 1);
+    rejections_add(x->b, q, x->tenant, code, 1);
     if (code == FAILURE_BODY_SIZE)
         rejections_add_oversized(x->b, q, x->tenant, &x->t->sends[send].publish);
 }
@@ -488,7 +489,6 @@ check_names(struct commit *x, const struct transaction_send *send, const struct 
     struct slice host = slice_after(name_of(x, send->target), strlen(TRANSACTION_HOST_PREFIX));
     struct admission_result admission = route_check_names(x->b, host, true, &send->publish, how);
     struct link_fields link = link_of(x, send->target);
-    x->failed = route_latest(x->b)->failed;
     for (uint32_t i = 0; i < route_latest(x->b)->count; i++) {
         const struct queue *q = route_destination(x->b, i)->queue;
         link.name_size = (uint16_t)strlen(q->name);
@@ -496,7 +496,7 @@ check_names(struct commit *x, const struct transaction_send *send, const struct 
         work_charge(x->b, WORK_DECISION_STEPS);
         unsigned code = link_check_target(x->b, &link, ROLE_PUBLISHER, q);
         if (code != 0) {
-            x->failed = NULL;
+            route_clear_failed(x->b);
             return (struct admission_result){SEND_FAILED, code};
         }
     }
@@ -512,10 +512,12 @@ check_send(struct commit *x, uint32_t i)
     const struct leader_queue *lq = queue_of(x, i);
     const struct admission how = {.tenant = x->tenant, .allows_partial = x->t->has_send_results};
     struct admission_result admission = {.result = SEND_UNROUTABLE};
+    route_clear_failed(x->b);
     if (lq != NULL)
         admission = admission_check(x->b, lq, &send->publish, &how);
     else if (is_host(x, send->target))
         admission = check_names(x, send, &how);
+    x->failed = route_latest(x->b)->failed;
     send->result = (uint8_t)admission.result;
     send->code = (uint16_t)admission.code;
     return admission.result == SEND_FAILED ? admission.code : 0;
@@ -564,7 +566,7 @@ store_send(const struct commit *x, uint32_t i)
     else if (send->result == SEND_STORED || topic_is_exchange(lq->queue))
         send->id = publish_message(x->b, lq, x->tenant, &send->publish, &required_batch);
     else
-        rejections_add(x->b, lq->queue, send->code, 1);
+        rejections_add(x->b, lq->queue, x->tenant, send->code, 1);
 }
 
 /* Checks that the queues and topics can accept all sends together. A send that repeats an earlier

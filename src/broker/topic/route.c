@@ -296,7 +296,7 @@ count(struct broker *b, uint64_t *unroutable)
     for (uint32_t i = 0; i < route->count && route->copies < route->count; i++) {
         const struct route_destination *d = route_destination(b, i);
         if (d->code != 0)
-            rejections_add(b, d->queue, d->code, 1);
+            rejections_add(b, d->queue, NULL, d->code, 1);
     }
     *unroutable += !has_copies && route->full_code == 0;
     return has_copies;
@@ -330,6 +330,12 @@ route_log(struct broker *b, struct leader_queue *lq)
     topic_set_route(lq->queue->topic, record.route);
     batch_add(b, lq, &record);
     return order;
+}
+
+void
+route_clear_failed(struct broker *b)
+{
+    b->router->latest.failed = NULL;
 }
 
 struct route

@@ -83,6 +83,8 @@ route_publish_names(struct broker *b, const struct tenant *tenant, struct publis
 struct admission_result route_result(const struct broker *b);
 /* Returns the latest route. */
 const struct route *route_latest(const struct broker *b);
+/* Sets `failed` of the latest route to NULL. An admission that ends before its walk leaves it so. */
+void route_clear_failed(struct broker *b);
 /* Returns destination i, also if its queue gets no copy. */
 const struct route_destination *route_destination(const struct broker *b, uint32_t i);
 /* Returns the queue of destination i if that gets a copy, or else NULL. */

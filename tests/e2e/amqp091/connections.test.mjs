@@ -99,6 +99,11 @@ describe("with a stable leader", { concurrency: true }, () => {
     silence(idle);
     await failure(idle);
     assert.equal(listed("small")[0].blocked, true);
+    const problems = () => cluster.ctl(node.id, "problems").problems;
+    const problem = await until(() => problems().find(({ queue }) => queue === "blocked"));
+    assert.deepEqual([problem.kind, problem.severity], ["publishes-rejected", "warn"]);
+    assert.match(problem.text, /small has exceeded max-stored-bytes/);
+    assert.ok(!problems().some(({ kind }) => kind === "quota-exceeded"));
     cluster.ctl(leader, "key", "set", "small", "max-stored-bytes=unlimited");
     await closed;
     await assertSequence("blocked", 500);

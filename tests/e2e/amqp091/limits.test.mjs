@@ -36,7 +36,7 @@ test("an oversized message is logged and reported with its queue, key and size",
   assert.equal((await failure(channel)).code, 406);
   const line = await until(() => readLog(leader).find(({ event }) => event === "publish.too_large"));
   assert.deepEqual([line.queue, line.key, line.bytes], ["tasks", key.id, "2000000"]);
-  assert.match((await problem("tasks", "message-too-large")).text, new RegExp(`2000000 bytes from '${key.id}'`));
+  assert.match((await problem("tasks", "publishes-rejected")).text, new RegExp(`2000000 bytes from '${key.id}'`));
   assert.equal((await main.checkQueue("tasks")).messageCount, 0);
 });
 

@@ -213,6 +213,19 @@ test("a list that exceeds the work of one turn has every row once", async () => 
   assert.deepEqual([queues, exchanges], [1206, STANDARD.length + 10]);
 });
 
+test("a queue at its length is a warning and no alarm", async () => {
+  const ch = await channel("full");
+  await ch.assertQueue("short", { arguments: { "x-max-length": 1, "x-overflow": "reject-publish" } });
+  await publish(ch, "", "short", "a");
+  await publish(ch, "", "short", "b").catch(() => {});
+  const problem = await until(async () =>
+    (await admin.ok("problem/list")).problems.find(({ queue }) => queue === "full.short"),
+  );
+  assert.deepEqual([problem.kind, problem.severity], ["publishes-rejected", "warn"]);
+  assert.match(problem.text, /max-length=1/);
+  assert.deepEqual(await read("health/checks/alarms"), { status: "ok" });
+});
+
 test("the health checks and the nodes report the loss of a node", async () => {
   const { port } = new URL(cluster.info.nodes[admin.nodeId - 1].amqp_login);
   const checks = ["alarms", "local-alarms", "virtual-hosts", "node-is-quorum-critical", "protocol-listener/amqp"];

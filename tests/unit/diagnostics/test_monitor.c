@@ -180,6 +180,49 @@ START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
 }
 END_TEST
 
+static void
+reject(unsigned code)
+{
+    rejections_add(w.b, world_queue(&w), NULL, code, 1);
+}
+
+static void
+expect_after(uint64_t ms, const char *fragment, enum alarm alarm)
+{
+    pass(ms);
+    report_problems(new_report(), NULL, NULL);
+    expect(fragment);
+    ck_assert_uint_eq(monitor.alarms[ALARM_DISK], alarm == ALARM_DISK);
+    ck_assert_uint_eq(monitor.alarms[ALARM_MEMORY], alarm == ALARM_MEMORY);
+}
+
+START_TEST(rejections_are_reported_for_a_minute_with_their_most_serious_cause)
+{
+    reject(FAILURE_NO_DISK_SPACE);
+    reject(FAILURE_PRIORITY);
+    expect_after(MINUTE_MS - 1000, "[{'kind':'publishes-rejected','severity':'critical'",
+                 ALARM_DISK);
+    expect_after(6000, "'problem_count':0", ALARM_NONE);
+    reject(FAILURE_PRIORITY);
+    expect_after(1000, "Invalid priority", ALARM_NONE);
+    reject(FAILURE_MEMORY_SHARE);
+    expect_after(1000, "its share of the memory", ALARM_MEMORY);
+    send_many(&w, 1);
+    expect_after(10000, "'problem_count':0", ALARM_NONE);
+}
+END_TEST
+
+START_TEST(a_queue_at_its_own_limit_has_one_problem_and_raises_no_alarm)
+{
+    send_many(&w, 3);
+    set_setting(&w, _i == 0 ? SETTING_MAX_MESSAGES : SETTING_MAX_LENGTH, 3);
+    reject(_i < 2 ? FAILURE_QUEUE_FULL : FAILURE_LENGTH_LIMIT);
+    expect_after(1000, _i == 0 ? "max-messages=3" : "max-length=3", ALARM_NONE);
+    expect(_i == 0 ? "'severity':'critical'" : "'severity':'warn'");
+    expect("'problem_count':1");
+}
+END_TEST
+
 /* Sets the phase of a move of the queue "demo", and runs one scan. */
 static void
 set_phase(enum fence_phase phase)
@@ -636,7 +679,7 @@ START_TEST(more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at
     ck_assert_uint_le(pass_seconds(2), MONITOR_IDLE_QUEUES);
     const struct monitored_queue *sq = monitor_next(&monitor, NULL);
     for (uint64_t count = 1; count <= 2; count++) {
-        rejections_add(w.b, state_queue(w.state, sq->number), FAILURE_FIRST, 1);
+        rejections_add(w.b, state_queue(w.state, sq->number), NULL, FAILURE_FIRST, 1);
         pass_seconds(1);
         ck_assert_uint_eq(sq->incidents, count);
     }
@@ -784,6 +827,8 @@ suite_monitor(void)
     tcase_add_test(tc, per_minute_rates_start_at_the_first_reading);
     tcase_add_test(tc, a_filling_disk_names_the_queue_that_grows);
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
+    tcase_add_test(tc, rejections_are_reported_for_a_minute_with_their_most_serious_cause);
+    tcase_add_loop_test(tc, a_queue_at_its_own_limit_has_one_problem_and_raises_no_alarm, 0, 3);
     tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);
     tcase_add_loop_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack, 0, 2);
     tcase_add_test(tc, ten_rejections_are_critical_but_three_are_not);

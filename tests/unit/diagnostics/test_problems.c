@@ -69,8 +69,19 @@ static const struct {
      "read."},
     {{.is_look_ahead_full = true},
      "warn look-ahead: A consumer is idle although messages are waiting on disk."},
-    {{.has_oversized = true},
-     "warn message-too-large: A message was rejected within the last hour."},
+    {{.rejection_code = FAILURE_BODY_SIZE},
+     "warn publishes-rejected: A message was rejected as too large within the last hour."},
+    {{.rejection_code = FAILURE_DELAY_TTL},
+     "warn publishes-rejected: A publish was rejected with the error 222 in the last minute."},
+    {{.rejection_code = FAILURE_NO_DISK_SPACE},
+     "critical publishes-rejected: Publishes are rejected or blocked, because disk space is "
+     "short."},
+    {{.rejection_code = FAILURE_NO_MEMORY},
+     "critical publishes-rejected: Publishes are rejected or blocked, because the leader is short "
+     "of memory."},
+    {{.rejection_code = FAILURE_QUOTA_PUBLISH_RATE},
+     "warn publishes-rejected: Publishes are rejected or blocked, because a publisher has exceeded "
+     "max-publish-rate."},
     {{.consumer_limit = 1, .slowest_age_ms = 5000}, ""},
     {{.consumer_limit = 1, .slowest_age_ms = 4999, .waiting = 2}, ""},
     {{.consumer_limit = 1, .slowest_age_ms = 5000, .waiting = 2, .consumers_ready = 1}, ""},
@@ -270,17 +281,15 @@ END_TEST
 
 START_TEST(problem_keeps_its_start_time_until_it_ends)
 {
-    const struct cluster_sample healthy = {.is_serving = true, .has_disk_space = true};
+    const struct cluster_sample two = {.is_serving = true, .voters = 2};
     struct problems p = {0};
-    problems_check_cluster(&p, &TWO_OF_THREE, NOW);
-    problems_check_cluster(&p, &TWO_OF_THREE, NOW + 1);
-    expect(&p, (struct problem_subject){0},
-           "critical no-disk-space: Durable messages are being rejected.");
-    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW);
-    problems_check_cluster(&p, &healthy, NOW + 2);
+    problems_check_cluster(&p, &two, NOW);
+    problems_check_cluster(&p, &two, NOW + 1);
+    ck_assert_uint_eq(p.since_ms[PROBLEM_TWO_VOTERS], NOW);
+    problems_check_cluster(&p, &TWO_OF_THREE, NOW + 2);
     ck_assert_int_eq(p.worst, SEVERITY_NONE);
-    problems_check_cluster(&p, &TWO_OF_THREE, NOW + 3);
-    ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW + 3);
+    problems_check_cluster(&p, &two, NOW + 3);
+    ck_assert_uint_eq(p.since_ms[PROBLEM_TWO_VOTERS], NOW + 3);
 }
 END_TEST
 

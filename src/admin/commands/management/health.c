@@ -22,6 +22,14 @@ is_running(const struct view *v, const struct node_sample *n)
     return n->is_connected || n->id == v->monitor->cluster.node;
 }
 
+/* The leader decides about every publish, so the alarms of the queues count as its own. */
+static bool
+has_alarm(const struct view *v, const struct node_sample *n, enum alarm alarm)
+{
+    return n->health[alarm == ALARM_DISK ? HEALTH_DISK_FULL : HEALTH_MEMORY_PRESSURE] != 0 ||
+           (n->id == v->monitor->cluster.node && v->monitor->alarms[alarm] > 0);
+}
+
 static void
 put_node(struct view *v, const struct node_sample *n)
 {
@@ -30,10 +38,10 @@ put_node(struct view *v, const struct node_sample *n)
     if (!is_running(v, n) || n->health[HEALTH_MEMORY_BYTES] == 0)
         return;
     json_put_u64(&v->w, "mem_used", n->health[HEALTH_MEMORY_BYTES]);
-    json_put_bool(&v->w, "mem_alarm", n->health[HEALTH_MEMORY_PRESSURE] != 0);
+    json_put_bool(&v->w, "mem_alarm", has_alarm(v, n, ALARM_MEMORY));
     if (n->health[HEALTH_DISK_BYTES] != 0)
         json_put_u64(&v->w, "disk_free", n->health[HEALTH_DISK_FREE_BYTES]);
-    json_put_bool(&v->w, "disk_free_alarm", n->health[HEALTH_DISK_FULL] != 0);
+    json_put_bool(&v->w, "disk_free_alarm", has_alarm(v, n, ALARM_DISK));
 }
 
 void
@@ -83,11 +91,11 @@ own_sample(const struct view *v)
 }
 
 static const char *
-alarm_of(const struct node_sample *n)
+alarm_of(const struct view *v, const struct node_sample *n)
 {
-    return n->health[HEALTH_DISK_FULL] != 0         ? "the disk of a node is full"
-           : n->health[HEALTH_MEMORY_PRESSURE] != 0 ? "a node is short of memory"
-                                                    : NULL;
+    return has_alarm(v, n, ALARM_DISK)     ? "a node is short of disk space"
+           : has_alarm(v, n, ALARM_MEMORY) ? "a node is short of memory"
+                                           : NULL;
 }
 
 void
@@ -96,14 +104,14 @@ view_alarms(struct view *v)
     const struct cluster_sample *c = &v->monitor->cluster;
     const char *alarm = NULL;
     for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count && alarm == NULL; n++)
-        alarm = is_running(v, n) ? alarm_of(n) : NULL;
+        alarm = is_running(v, n) ? alarm_of(v, n) : NULL;
     report(v, alarm);
 }
 
 void
 view_local_alarms(struct view *v)
 {
-    report(v, alarm_of(own_sample(v)));
+    report(v, alarm_of(v, own_sample(v)));
 }
 
 void

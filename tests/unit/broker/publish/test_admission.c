@@ -168,7 +168,7 @@ START_TEST(rejected_publishes_are_counted_by_reason_and_collected_for_the_log)
     ck_assert(!broker_take_rejections(w.b, &taken));
 
     for (unsigned i = 0; i < REJECTION_ROWS + 2; i++)
-        rejections_add(w.b, q, FAILURE_BODY + i, 5);
+        rejections_add(w.b, q, NULL, FAILURE_BODY + i, 5);
     ck_assert(broker_take_rejections(w.b, &taken));
     ck_assert_uint_eq(taken.row_count, REJECTION_ROWS);
     ck_assert_uint_eq(taken.unlisted, 10);
