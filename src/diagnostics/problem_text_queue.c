@@ -179,8 +179,8 @@ static void
 explain_contents(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
-    /* A subscription's dead letters are in a separate queue. */
-    uint64_t dead = f->is_subscription ? 0 : f->dead;
+    /* A subscription's dead letters are normally in a separate queue. */
+    uint64_t dead = f->is_subscription && !f->is_stopped_by_dead ? 0 : f->dead;
     uint64_t max =
         max_u64(max_u64(max_u64(dead, f->retrying), max_u64(f->delayed, f->in_flight)), f->waiting);
     if (f->memory_percent > f->messages_percent && f->dedup_ids > 10 * max) {
@@ -555,7 +555,11 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause, of->queue->forwards
                                   ? "The dead-letter exchange has no permitted destination for "
                                     "them, or a destination is full."
-                                  : "Dead letters are retained and do not block other messages.");
+                              : of->queue->is_stopped_by_dead
+                                  ? "Dead letters have used up the queue's space, so it gets no "
+                                    "new messages until they are redriven or purged."
+                                  : "Dead letters are retained, and do not block other messages "
+                                    "until they fill the queue.");
     advise(s, of,
            of->queue->dead == 1
                ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "

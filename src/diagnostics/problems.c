@@ -16,7 +16,6 @@
 #define FILLING_CRITICAL_MS        (2 * HOUR_MS)
 #define CERTIFICATE_CRITICAL_MS    (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT        80
-#define FULL_PERCENT               98
 /* A single tenant is rejected at 78% of the memory for messages, and only the reserve is left from
  * 88% (broker/memory.h). */
 #define MEMORY_NEARLY_FULL_PERCENT 75
@@ -277,7 +276,7 @@ dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
         !f->is_delay_queue)
         return SEVERITY_WARN;
     if (f->dead + f->dead_elsewhere == 0 || f->is_forwarding ||
-        !is_recent(f->dead_lettered_ms, now_ms))
+        !(is_recent(f->dead_lettered_ms, now_ms) || f->is_stopped_by_dead))
         return SEVERITY_NONE;
     return critical_if(f->dead >= MANY_DEAD_LETTERS &&
                            share_severity(f, now_ms) == SEVERITY_CRITICAL,
@@ -303,7 +302,7 @@ check_space(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t percent = max_u64(f->messages_percent, f->memory_percent);
     enum severity fill = critical_if(
-        percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,
+        percent >= SAMPLE_FULL_PERCENT || f->resident_percent >= SAMPLE_FULL_PERCENT,
         warn_if(percent >= NEARLY_FULL_PERCENT || f->resident_percent >= RESIDENT_FULL_PERCENT));
     bool is_full = fill != SEVERITY_NONE && (f->rejection_code == FAILURE_QUEUE_FULL ||
                                              f->rejection_code == FAILURE_QUEUE_MEMORY);

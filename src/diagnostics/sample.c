@@ -10,6 +10,7 @@
 #include "broker/delivery/forwarded.h"
 #include "broker/memory.h"
 #include "broker/publish/rejections.h"
+#include "broker/topic/backfill.h"
 #include "diagnostics/rates.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
@@ -112,6 +113,17 @@ read_foreign_dead_letters(struct queue_sample *f, const struct state *s, const s
                                        : f->waiting > 0 && queue_is_dead_target(s, q));
 }
 
+/* A subscription's dead letters stay in its own queue once NAME.dlq is full. */
+static bool
+is_stopped_by_dead(const struct queue_sample *f, const struct broker *b, const struct queue *q)
+{
+    uint64_t percent =
+        max_u64(max_u64(f->messages_percent, f->memory_percent), f->resident_percent);
+    if (2 * q->counts.dead > q->counts.messages && percent >= SAMPLE_FULL_PERCENT)
+        return true;
+    return f->lag > 0 && !f->is_paused && broker_is_leading(b) && subscription_has_full_dlq(b, q);
+}
+
 /* An oversized message counts for longer, because its publisher may not notice the loss. */
 static uint16_t
 rejection_code(const struct broker *b, const struct queue *q, uint64_t now_ms)
@@ -167,6 +179,7 @@ sample_read_queue(struct queue_sample *f,
     read_move_and_import(f, q);
     read_backlog(f, b, q);
     read_subscriptions(f, s, q);
+    f->is_stopped_by_dead = is_stopped_by_dead(f, b, q);
 }
 
 uint64_t

@@ -6,6 +6,9 @@
 #include "broker/broker.h"
 #include "broker/delivery/failures.h"
 
+/* A queue counts as full from this percentage of a limit. */
+#define SAMPLE_FULL_PERCENT 98
+
 struct queue_sample {
     /* Messages that are ready for delivery. Includes delayed messages if this node is
      * not the leader. */
@@ -93,7 +96,8 @@ struct queue_sample {
     uint64_t missed_ms; /* When a subscription last missed messages. */
     bool is_paused;
     bool has_failing_schedule;
-    bool has_move_advanced; /* True if monitor_move_advanced() was called since the last scan. */
+    bool is_stopped_by_dead; /* True if dead letters take the space that new messages need. */
+    bool has_move_advanced;  /* True if monitor_move_advanced() was called since the last scan. */
     /* For a topic, the number of its subscriptions whose queue does not exist. */
     uint32_t missing_queues;
 

@@ -75,11 +75,8 @@ lacks_disk_space(const struct broker *b, const struct queue *q)
     return q->counts.paged > 0 && !disk_space_allows(b, q, 0);
 }
 
-/* Returns true if q is a dedicated queue whose dead-letter queue has used up its share of the disk
- * (broker/tenant/disk_space.h). Only the leader knows that, so dead letters still move there, and
- * the dedicated queue must stop accepting messages to bound their growth. */
-static bool
-has_full_dlq(const struct broker *b, const struct queue *q)
+bool
+subscription_has_full_dlq(const struct broker *b, const struct queue *q)
 {
     if (!queue_owns_dlq(q))
         return false;
@@ -154,7 +151,7 @@ static uint64_t
 capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
-    if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
+    if (subscription_has_full_dlq(b, q) || lacks_disk_space(b, q) ||
         (spool_serves(sub) && spool_replaces_backlog(b, sub)))
         return 0;
     uint64_t bytes = excess_u64(memory_queue_max_bytes(b, q) / 4 * quarters,
@@ -198,8 +195,9 @@ subscription_admit(const struct broker *b,
         return 0;
     if (lacks_disk_space(b, q))
         return FAILURE_NO_DISK_SPACE;
-    return code == FAILURE_QUEUE_MEMORY || (code == 0 && !has_full_dlq(b, q)) ? FAILURE_QUEUE_MEMORY
-                                                                              : FAILURE_QUEUE_FULL;
+    return code == FAILURE_QUEUE_MEMORY || (code == 0 && !subscription_has_full_dlq(b, q))
+               ? FAILURE_QUEUE_MEMORY
+               : FAILURE_QUEUE_FULL;
 }
 
 /* A lag waits in the archive for space. A queue that keeps no waiting message never has any, so it
@@ -210,12 +208,26 @@ catch_up_mode(const struct subscription *sub)
     return trim_check_keeps(sub->queue->settings, sub->queue) == 0 ? ADMIT_OPERATOR : ADMIT_PUBLISH;
 }
 
+static bool
+is_below(const struct broker *b, const struct subscription *sub, uint8_t quarters)
+{
+    struct addition added = {.quarters = quarters};
+    return capacity_of(b, sub, quarters) > 0 &&
+           check_limits(b, sub->queue, catch_up_mode(sub), added, 1) == 0;
+}
+
+/* Returns the fill level in quarters up to which a backfill runs. Messages that no consumer can take,
+ * such as dead letters, may stay above the usual level forever, so it does not apply to a starved queue. */
+static uint8_t
+fill_level(const struct broker *b, const struct subscription *sub, uint8_t usual)
+{
+    return is_below(b, sub, usual) || !is_starved(b, sub) ? usual : 4;
+}
+
 bool
 subscription_may_catch_up(const struct broker *b, const struct subscription *sub)
 {
-    struct addition added = {.quarters = 3};
-    return capacity_of(b, sub, 3) > 0 &&
-           check_limits(b, sub->queue, catch_up_mode(sub), added, 1) == 0;
+    return is_below(b, sub, fill_level(b, sub, 3));
 }
 
 /* The dead letters of a dedicated queue count too. A consumer that rejects every message would
@@ -692,7 +704,7 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
         return NULL;
     if (waits_for_disk(b, f))
         return "disk space";
-    if (has_full_dlq(b, f->lq->queue))
+    if (subscription_has_full_dlq(b, f->lq->queue))
         return "a redrive or purge: the dead-letter queue is full";
     if (f->is_ahead)
         return "the subscription, which is catching up";
@@ -738,16 +750,16 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
         return (struct backfill_result){.is_done = true, .failure = FAILURE_TARGET_EXPIRES};
 
     uint64_t ready = delays_count_ready(b, f->lq);
+    /* A replay leaves half of the subscription for new messages. */
+    uint8_t quarters = fill_level(b, sub, 2);
     struct step step = {
         .sub = sub,
         .task = task,
         .is_dry = task->kind == TASK_DRY_REPLAY,
-        /* A replay fills at most half of the subscription. The rest is for new
-         * messages. */
         .capacity = {min_u64(max, excess_u64(REPLAY_WAITING_MESSAGES, ready)),
-                     capacity_of(b, sub, 2)},
+                     capacity_of(b, sub, quarters)},
         .mode = ADMIT_OPERATOR,
-        .added = {.quarters = 2},
+        .added = {.quarters = quarters},
         .cursor = task->cursor,
     };
     /* Apply REPLAY_WAITING_BYTES only if some messages are ready for delivery.

@@ -127,8 +127,13 @@ unsigned subscription_admit(const struct broker *b,
                             const struct subscription *sub,
                             enum admission_mode mode,
                             uint64_t length_bytes);
+/* Returns true if q is a dedicated queue whose dead-letter queue has used up its share of the disk
+ * (broker/tenant/disk_space.h). Only the leader knows that, so dead letters still move there, and
+ * the dedicated queue must stop accepting messages to bound their growth. */
+bool subscription_has_full_dlq(const struct broker *b, const struct queue *q);
 /* Returns true if the subscription's queue, which must exist, is less than three quarters full. If
- * a fuller one caught up, it would fall behind again immediately. */
+ * a fuller one caught up, it would fall behind again immediately. If a consumer has nothing to
+ * receive, any space below the queue's limits suffices. */
 bool subscription_may_catch_up(const struct broker *b, const struct subscription *sub);
 /* Returns true if the subscription's queue, which must exist, holds so few messages that its
  * consumers would soon have to wait. */

@@ -350,8 +350,10 @@ check_consumer(const struct consumer *consumer)
     EACH_COPY (c, q)
         REQUIRE(!has_been_ready_for(c, GRACE_MS) || !can_take(consumer, c), "Live",
                 "an idle consumer of %s does not get message %u", q->name, c->content.m->serial);
-    if (!has_space(q, false) || count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
-                                    q->settings[MAX_MESSAGES] / 2)
+    bool is_half_full = count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
+                        q->settings[MAX_MESSAGES] / 2;
+    /* Without a waiting message, the consumer is certainly starved and may use the whole limit. */
+    if (!has_space(q, false) || (is_half_full && count_in(q, WAITING) > 0))
         return;
     /* The subscription also needs time to catch up after the last dead letter has left. */
     const struct object *dlq = q->dead_letter_queue;
