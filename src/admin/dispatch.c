@@ -383,7 +383,8 @@ void
 dispatcher_handle_reply(struct dispatcher *e, const struct request *r)
 {
     const struct config *config = e->node->config;
-    const struct reply_names names = {config->instance_type, config->region};
+    const struct reply_names names = {.instance_type = config->instance_type,
+                                      .region = config->region};
     LIST_FOREACH (node, &e->waiting) {
         struct command *command = CONTAINER_OF(node, struct command, link);
         if (command->id != r->rpc.conn)

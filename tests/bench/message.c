@@ -249,7 +249,7 @@ commit(struct bench *b)
 static inline void
 write_json(struct bench *b, const struct rpc_msg *rpc)
 {
-    static const struct reply_names names = {"self-hosted", "local"};
+    static const struct reply_names names = {.instance_type = "self-hosted", .region = "local"};
     size_t begin = ws_encode_begin(&b->written);
     if (rpc->kind == RPC_DELIVERY)
         delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), &b->written);

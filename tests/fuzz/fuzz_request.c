@@ -308,7 +308,7 @@ parse(struct request_parser *p, const struct input *m)
 static void
 check_reply(struct request *r, bool is_failure)
 {
-    static const struct reply_names names = {"self-hosted", "local"};
+    static const struct reply_names names = {.instance_type = "self-hosted", .region = "local"};
     struct bytes out = {0};
     if (r->code != 0)
         r->reply.code = r->code;

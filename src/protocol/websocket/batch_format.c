@@ -1,6 +1,8 @@
 /* Writes the header of a batch and the results of a client's publishes and acks. */
 #include "protocol/websocket/batch.h"
 
+#include "protocol/websocket/reason.h"
+
 #include <string.h>
 
 void
@@ -21,7 +23,8 @@ put_confirm(const struct client_batch_entry *entry, unsigned code, struct bytes 
         return;
     }
     char text[FAILURE_TEXT_BYTES];
-    struct slice reason = slice_from_text(failure_describe(code, &entry->late, text));
+    struct slice reason = slice_from_text(
+        code == FAILURE_DELAY ? REASON_EXTENDED_DELAY : failure_describe(code, &entry->late, text));
     bytes_put_u16(out, (uint16_t)code);
     bytes_put_u16(out, (uint16_t)reason.size);
     bytes_put_slice(out, reason);

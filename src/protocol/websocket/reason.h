@@ -1,8 +1,12 @@
-/* Builds the "reason" text of a failure reply. Private to reply.c. */
+/* Builds the "reason" text of a failure reply. Private to this directory. */
 #ifndef HF_PROTOCOL_WEBSOCKET_REASON_H
 #define HF_PROTOCOL_WEBSOCKET_REASON_H
 
 #include "rpc/rpc.h"
+
+/* The text of FAILURE_DELAY in extended mode. The base protocol defines a shorter one. */
+#define REASON_EXTENDED_DELAY                                                                      \
+    "Invalid delay. Must be an integer from 0 to 31536000 seconds (365 days)."
 
 /* Appends the text for the request's failure, including its parameters. The text may
  * contain quotes, so the caller must escape it. */

@@ -63,12 +63,15 @@ put_number_field(struct bytes *out, const char *before, uint64_t value)
 }
 
 static void
-put_failure(const struct request *r, struct bytes *out)
+put_failure(const struct request *r, bool is_extended, struct bytes *out)
 {
     struct bytes reason = {0};
     put_number_field(out, "\"status\":\"Failure.\",\"code\":", r->reply.code);
     bytes_put_text(out, ",\"reason\":\"");
-    reason_put(r, &reason);
+    if (is_extended && r->reply.code == FAILURE_DELAY)
+        bytes_put_text(&reason, REASON_EXTENDED_DELAY);
+    else
+        reason_put(r, &reason);
     json_escape(out, slice_of(reason.data, reason.size));
     bytes_fini(&reason);
     bytes_put_u8(out, '"');
@@ -359,7 +362,7 @@ reply_format(const struct request *request, const struct reply_names *names, str
     bytes_reserve(out, request->context_size + 128u);
     put_begin(request, out);
     if (reply->code != 0) {
-        put_failure(request, out);
+        put_failure(request, names->is_extended, out);
         bytes_put_u8(out, '}');
         return;
     }

@@ -5,10 +5,11 @@
 
 #include "rpc/rpc.h"
 
-/* The names that appear in the rows of getusage. */
+/* The names that appear in the rows of getusage, and the mode that selects the texts of errors. */
 struct reply_names {
     const char *instance_type; /* For example "self-hosted". */
     const char *region;        /* For example "local". */
+    bool is_extended;
 };
 
 /* Appends the reply to a completed request. */

@@ -116,8 +116,11 @@ reply_json(struct stream *s, const struct request *r)
 {
     const struct websocket_thread_context *context = s->thread_context;
     struct bytes *out = output_begin(&s->out);
+    const struct websocket *ws = s->state;
+    struct reply_names names = context->options.names;
+    names.is_extended = ws->source.is_extended;
     size_t begin = ws_encode_begin(out);
-    reply_format(r, &context->options.names, out);
+    reply_format(r, &names, out);
     end_frame(s, begin, WS_TEXT);
 }
 

@@ -145,6 +145,12 @@ test("the login reply has the queue's settings, whose defaults apply to a publis
   });
 });
 
+test("an excessive delay names its limit", async () => {
+  ctl("queue", "create", "delays");
+  const publisher = await logIn("delays", "publisher");
+  assert.match((await publisher.ask({ body: "x", delay: 31536001 })).reason, /365 days/);
+});
+
 test("max-message-bytes limits the decoded message, and an oversized publish leaves the connection open", async () => {
   ctl("queue", "create", "sizes");
   const subscriber = await logIn("sizes", "subscriber", { capacity: 1 });

@@ -182,10 +182,11 @@ endpoints_init(void)
 {
     static const struct http_handler *const handlers[] = {&http_handler_smq, &http_handler_sns,
                                                           &http_handler_sqs};
-    const struct websocket_options websocket = {.default_queue = "",
-                                                .queue_domain = "",
-                                                .allowed_origins = "",
-                                                .names = {"model", "local"}};
+    const struct websocket_options websocket = {
+        .default_queue = "",
+        .queue_domain = "",
+        .allowed_origins = "",
+        .names = {.instance_type = "model", .region = "local"}};
     const struct http_options http = {.handlers = handlers,
                                       .handler_count = COUNT_OF(handlers),
                                       .wall_ms_cb = wall_ms_cb,

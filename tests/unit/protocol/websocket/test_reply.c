@@ -23,7 +23,7 @@ request_with(const char *context)
 static const char *
 format(struct request *r)
 {
-    static const struct reply_names names = {"m4.xlarge", "us-east-1"};
+    static const struct reply_names names = {.instance_type = "m4.xlarge", .region = "us-east-1"};
     bytes_clear(&out);
     reply_format(r, &names, &out);
     rpc_free(&r->rpc);
