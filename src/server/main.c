@@ -69,6 +69,10 @@ static const char USAGE[] =
     "       holdfastd --openapi\n"
     "       holdfastd --version\n";
 
+#define SETUP_HINT                                                                                 \
+    "To create a configuration, run 'holdfastctl setup create HOST...'. To try Holdfast without "  \
+    "one, run 'holdfastd --dev'."
+
 struct arguments {
     const char *config;
     bool is_check;
@@ -384,11 +388,16 @@ main(int argc, char **argv)
         return run_dev(argc - 1, argv + 1);
     if (!parse_arguments(argc, argv, &arguments)) {
         (void)fputs(USAGE, stderr);
+        if (argc == 1)
+            (void)fputs(SETUP_HINT "\n", stderr);
         return 2;
     }
     umask(077);
     if (arguments.config != NULL &&
         config_read(arguments.config, error, sizeof error, &c) != ST_OK) {
+        if (strcmp(arguments.config, CONFIG_ENVIRONMENT) != 0 &&
+            access(arguments.config, F_OK) != 0 && errno == ENOENT)
+            (void)snprintf(error + strlen(error), sizeof error - strlen(error), ". " SETUP_HINT);
         report_config_error(&arguments, error);
         return 1;
     }

@@ -43,6 +43,11 @@ const elsewhere = (text) => {
   return replace("control-socket", join(dir, "control.sock"))(text);
 };
 
+test("a start without a configuration names the command that creates one", () => {
+  for (const args of [[], ["--config", join(cluster.dir, "absent.conf")]])
+    assert.match(spawnSync(server, args, { encoding: "utf8" }).stderr, /holdfastctl setup create/);
+});
+
 test("an unknown key is an error that names file and line", () => {
   const r = start("unknown", (text) => `${text}\nmax-mesages = 5\n`, "--check-config");
   assert.equal(r.status, 1);
