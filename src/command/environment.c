@@ -1,6 +1,8 @@
 /* Lists and formats the environment variables for clients. */
 #include "command/environment.h"
 
+#include "base/text/split.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -19,24 +21,46 @@ add(struct environment *e, const char *name, const char *value)
     e->variables[e->count++].value = value;
 }
 
+/* Writes the first `count` of the URLs to out, each with the login. */
 static void
-add_amqp_url(struct environment *e, const char *url, const char *key)
+join_urls(const struct environment_source *s, size_t count, char separator, char *out, size_t size)
 {
-    const char *separator = url != NULL ? strstr(url, "://") : NULL;
-    if (separator == NULL)
+    struct bytes text = {.is_secret = true};
+    struct slice urls = slice_from_text(s->amqp_urls);
+    const char *colon = strchr(s->key, ':');
+    for (size_t i = 0; i < count && urls.size > 0; i++) {
+        struct slice url = split_next(&urls, ',');
+        size_t scheme_size = strcspn((const char *)url.data, ":") + strlen("://");
+        if (i > 0)
+            bytes_put_u8(&text, (uint8_t)separator);
+        bytes_put(&text, url.data, scheme_size);
+        for (const char *c = s->key; *c != '\0'; c++)
+            if (c == colon || strchr(ALPHANUMERIC "-_.~", *c) != NULL)
+                bytes_put_u8(&text, (uint8_t)*c);
+            else
+                bytes_printf(&text, "%%%02X", (uint8_t)*c);
+        bytes_put_u8(&text, '@');
+        bytes_put_slice(&text, slice_after(url, scheme_size));
+    }
+    (void)snprintf(out, size, "%.*s", (int)text.size, (const char *)text.data);
+    bytes_fini(&text);
+}
+
+/* Most AMQP clients accept only one URL. Celery and Spring Boot each read a list from a variable of
+ * their own, which overrides the application's settings. It is therefore set only for several nodes. */
+static void
+add_amqp_urls(struct environment *e, const struct environment_source *s)
+{
+    if (s->amqp_urls == NULL || s->amqp_urls[0] == '\0')
         return;
-    struct bytes login = {.is_secret = true};
-    const char *colon = strchr(key, ':');
-    for (const char *c = key; *c != '\0'; c++)
-        if (c == colon || strchr(ALPHANUMERIC "-_.~", *c) != NULL)
-            bytes_put_u8(&login, (uint8_t)*c);
-        else
-            bytes_printf(&login, "%%%02X", (uint8_t)*c);
-    bytes_put_u8(&login, 0);
-    (void)snprintf(e->amqp_url, sizeof e->amqp_url, "%.*s://%s@%s", (int)(separator - url), url,
-                   (const char *)login.data, separator + strlen("://"));
-    bytes_fini(&login);
+    join_urls(s, 1, ',', e->amqp_url, sizeof e->amqp_url);
     add(e, "AMQP_URL", e->amqp_url);
+    if (strchr(s->amqp_urls, ',') == NULL)
+        return;
+    join_urls(s, LIMIT_PEERS, ';', e->celery_urls, sizeof e->celery_urls);
+    add(e, "CELERY_BROKER_URL", e->celery_urls);
+    join_urls(s, LIMIT_PEERS, ',', e->spring_urls, sizeof e->spring_urls);
+    add(e, "SPRING_RABBITMQ_ADDRESSES", e->spring_urls);
 }
 
 void
@@ -48,7 +72,7 @@ environment_init(struct environment *e, const struct environment_source *s)
     add(e, "HOLDFAST_ACCESS_KEY", s->key);
     add(e, "HOLDFAST_CA", s->ca);
     add(e, "HOLDFAST_HOST", s->host);
-    add_amqp_url(e, s->amqp_url, s->key);
+    add_amqp_urls(e, s);
     if (s->sqs_url == NULL || s->sqs_url[0] == '\0')
         return;
     add(e, "AWS_ENDPOINT_URL", s->sqs_url);

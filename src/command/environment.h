@@ -4,15 +4,17 @@
 #define HF_COMMAND_ENVIRONMENT_H
 
 #include "base/json/json.h"
+#include "base/limits.h"
 
-#define ENVIRONMENT_VARIABLES_MAX 15
+#define ENVIRONMENT_VARIABLES_MAX 17
 #define ENVIRONMENT_URL_BYTES     640 /* Holds a scheme, an escaped key, a host name and a port. */
+#define ENVIRONMENT_URLS_BYTES    (LIMIT_PEERS * ENVIRONMENT_URL_BYTES)
 
 /* Describes a cluster. A NULL or empty string omits the variables that depend on it. */
 struct environment_source {
     const char *websocket_urls;
     const char *admin_urls;
-    const char *amqp_url; /* SCHEME://HOST:PORT */
+    const char *amqp_urls; /* SCHEME://HOST:PORT of each node, separated by commas. */
     const char *sqs_url;
     const char *ca;
     const char *host;
@@ -29,7 +31,10 @@ struct environment {
         const char *value;
     } variables[ENVIRONMENT_VARIABLES_MAX];
     size_t count;
-    char amqp_url[ENVIRONMENT_URL_BYTES]; /* Contains the secret. */
+    /* These values contain the secret. */
+    char amqp_url[ENVIRONMENT_URL_BYTES];
+    char celery_urls[ENVIRONMENT_URLS_BYTES];
+    char spring_urls[ENVIRONMENT_URLS_BYTES];
 };
 
 /* Lists the variables in e, which borrows the strings of s. */

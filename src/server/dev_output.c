@@ -36,7 +36,7 @@ describe(const struct dev *d, struct endpoints_text *t)
     const struct environment_source source = {
         .websocket_urls = t->urls[DEV_WEBSOCKET],
         .admin_urls = t->urls[DEV_ADMIN],
-        .amqp_url = t->urls[DEV_AMQP],
+        .amqp_urls = t->urls[DEV_AMQP],
         .sqs_url = t->urls[DEV_SQS],
         .ca = d->config->cluster_ca,
         .key = d->key,

@@ -49,12 +49,11 @@ find_and_print(const struct options *o)
     else if (!dial_is_https(sqs))
         ctl_note(o, "the AWS endpoint is not encrypted, because the nodes have no sqs-tls-listen");
     sqs[strcspn(sqs, ",")] = '\0'; /* The AWS tools accept only one endpoint. */
-    amqp[strcspn(amqp, ",")] = '\0';
     (void)snprintf(key, sizeof key, "%s:%s", https->key.id, https->key.secret);
     const struct environment_source source = {
         .websocket_urls = websocket,
         .admin_urls = https->urls,
-        .amqp_url = amqp,
+        .amqp_urls = amqp,
         .sqs_url = sqs,
         .ca = ca,
         .host = https->host,

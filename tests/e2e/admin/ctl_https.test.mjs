@@ -340,6 +340,18 @@ test("env prints variables that a shell and holdfastctl accept", async () => {
   );
 });
 
+test("env gives all nodes to the AMQP clients that accept a list", async () => {
+  const args = `env --json ${at(cluster.info.nodes.map(({ admin }) => admin).join())}`.split(" ");
+  const options = { cwd: cluster.dir, env: environment() };
+  const { env } = JSON.parse((await promisify(execFile)(program("ctl", "holdfastctl"), args, options)).stdout);
+  const urls = env.CELERY_BROKER_URL.split(";");
+  assert.deepEqual([urls[0], urls.join()], [env.AMQP_URL, env.SPRING_RABBITMQ_ADDRESSES]);
+  assert.deepEqual(
+    urls.map((url) => new URL(url).port).sort(),
+    cluster.info.nodes.map(({ amqps }) => new URL(amqps).port).sort(),
+  );
+});
+
 test("env omits a dead host that is no member, and keeps another name of a member", async () => {
   const { port } = new URL(follower.admin);
   const [dead, alias, member] = ["127.0.0.9", "localhost", "127.0.0.1"].map((host) => `https://${host}:${port}`);
