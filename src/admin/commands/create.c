@@ -1,6 +1,6 @@
 /* Implements the create and declare commands for queues, topics and subscriptions.
  *
- * A create command generates three passwords and fails if the name is taken. A declare
+ * A create command generates three passwords for its JSON reply, and fails if the name is taken. A declare
  * command generates no passwords, and only reports the differences if the object exists.
  * It checks and proposes in one step on the leader, so concurrent declarations cannot
  * conflict. */
@@ -79,29 +79,26 @@ describe_creation(const struct creation *c)
         (void)snprintf(host, sizeof host, "%s%s%s", c->name,
                        config->queue_domain[0] != '\0' ? "." : "", config->queue_domain);
         json_put_string(&w, "host", host);
-        bytes_printf(&command->text, "; its host name is %s", host);
     } else {
         char path[STORED_NAME_BYTES + 2];
         (void)snprintf(path, sizeof path, "/%s", c->stored_name);
         json_put_string(&w, "path", path);
-        bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
     put_note(c, &w);
     if (!caller_may_get_passwords(command)) {
-        bytes_put_text(&command->text, "\nIt has no passwords, because your access is temporary.");
         json_object_end(&w);
         return;
     }
     json_object_begin(&w, "logins");
-    bytes_put_text(&command->text, "\nThese logins are shown once, and cannot be shown again:");
+    bytes_printf(&command->text,
+                 "\nClients use it with an access key. If a WebSocket client needs a password "
+                 "instead, run\n'holdfastctl login rotate %s ROLE'.",
+                 c->stored_name);
     for (int i = 0; i < ROLE_COUNT; i++) {
         json_object_begin(&w, command_role_name((enum login_role)i));
         json_put_string(&w, "username", c->names[i]);
         json_put_string(&w, "password", c->passwords[i]);
         json_object_end(&w);
-        bytes_printf(&command->text, "\n  %-10s  username %-*s  password %s",
-                     command_role_name((enum login_role)i), (int)strlen(c->names[ROLE_SUBSCRIBER]),
-                     c->names[i], c->passwords[i]);
     }
     json_object_end(&w);
     json_object_end(&w);

@@ -90,7 +90,7 @@ list_queue(struct page *p, const struct name_entry *e)
     struct command *command = p->command;
     const struct queue *q = e->queue;
     const struct state *s = command_state(command);
-    if (!caller_may_see(command, q) || !page_add(p, e->part))
+    if (topic_is_exchange(q) || !caller_may_see(command, q) || !page_add(p, e->part))
         return;
     const struct forwarded_holder forwarded =
         forwarded_tally_count(&CONTAINER_OF(p, struct queue_list, page)->tally, q);

@@ -16,7 +16,6 @@
 
 enum cell {
     CELL_TEXT,
-    CELL_KIND,     /* The kind of a queue, or "exchange". */
     CELL_NAME,     /* A text or another JSON value that comes from a client. */
     CELL_NUMBER,   /* Shown as "-" if it is missing. */
     CELL_DEAD,     /* A queue's dead letters, including the forwarded ones. */
@@ -60,7 +59,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"consumers", "subscribers", CELL_NUMBER},
                                     {"resident", "resident_bytes", CELL_NUMBER},
                                     {"disk", "disk_bytes", CELL_NUMBER},
-                                    {"kind", "kind", CELL_KIND},
+                                    {"kind", "kind", CELL_TEXT},
                                     {"paused", "paused", CELL_FLAG},
                                     {"vhost", "vhost", CELL_DETAIL},
                                     {"declared as", "original_name", CELL_DETAIL}}};
@@ -264,10 +263,6 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
     switch (c->kind) {
     case CELL_TEXT:
         grid_put(g, reply_text(row, c->key));
-        break;
-    case CELL_KIND:
-        grid_put(g, json_find(row, "exchange_type") != NULL ? slice_from_text("exchange")
-                                                            : reply_text(row, c->key));
         break;
     case CELL_NUMBER:
     case CELL_RARE_NUMBER:

@@ -686,7 +686,7 @@ test("the secret of an access key is shown once, and rules may be given one by o
   assert.equal(ctl(["key", "rotate", "billing", "--yes", ...node()]).status, EXIT.notFound);
 });
 
-test("the text output of queue create and login rotate works as a login file", () => {
+test("the JSON of queue create and the text of login rotate work as a login file", () => {
   const file = join(home, "made.txt");
   const transport = [
     "--url",
@@ -698,7 +698,7 @@ test("the text output of queue create and login rotate works as a login file", (
     "--login-file",
     file,
   ];
-  writeFileSync(file, ctl(["queue", "create", "made", ...node()]).stdout, { mode: 0o600 });
+  writeFileSync(file, ctl(["queue", "create", "made", "--json", ...node()]).stdout, { mode: 0o600 });
   for (const args of [
     ["pub", "x"],
     ["sub", "--count", "1"],

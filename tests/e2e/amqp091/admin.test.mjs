@@ -526,7 +526,7 @@ test("exchange create and binding create make what a client's declarations make"
   assert.match(ok("exchange", "list"), /^shop +A:B +topic +1 /m);
   assert.doesNotMatch(ok("exchange", "list"), /ordinary/);
   assert.match(ok("binding", "list"), /^shop +A:B +a@b +queue +eu\.# /m);
-  assert.match(ok("queue", "list"), /^topics\/shop\.rest .* exchange /m);
+  assert.doesNotMatch(ok("queue", "list"), /^topics\/shop\./m);
   const shown = inShop("exchange", "show", "A:B");
   assert.match(shown, /^exchange .*^binding to queue .*routing keys 'eu\.#'/ms);
   assert.doesNotMatch(shown.split("\n\n")[0], /subscription|archive|lag/);

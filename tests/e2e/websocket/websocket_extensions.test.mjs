@@ -48,9 +48,8 @@ before(async () => {
 });
 after(() => cluster?.down());
 
-test("queue create prints the path of a queue that has no host name", () => {
+test("queue create returns the path of a queue that has no host name", () => {
   assert.equal(made.path, `/${QUEUE}`);
-  assert.match(printed("queue", "create", "A.b", "--socket", node.socket), /wss:\/\/HOST:PORT\/A\.b\n/);
 });
 
 test("a path that names no queue is rejected, and holdfastctl reports it", async () => {
