@@ -280,6 +280,8 @@ index_move_message(struct message *m, const struct message_position *to)
         (q != m->queue || m->state == MESSAGE_NONE))
         handle_index_add(q->state, m);
     m->queue = q;
+    if (to->priority != 0 && to->priority != m->fields.priority)
+        message_fields_set_level(&m->fields, to->priority);
     m->order = to->order;
     m->ready_ms = to->ready_ms;
     m->deliveries = to->deliveries;

@@ -27,6 +27,7 @@ struct message_position {
     uint32_t deliveries;
     enum message_state state;
     uint8_t dead_reason;
+    uint8_t priority; /* The level, or 0 if the message keeps its level. */
     /* The next two fields describe the change for the ledger (queue/message/ledger.h). */
     uint8_t removal;   /* For MESSAGE_NONE, an enum removal_reason. */
     bool is_uncounted; /* True if the queue also holds the message in another form. */
@@ -77,6 +78,7 @@ message_position(const struct message *m)
         .deliveries = m->deliveries,
         .state = m->state,
         .dead_reason = m->dead_reason,
+        .priority = m->fields.priority,
     };
 }
 
@@ -84,6 +86,13 @@ message_position(const struct message *m)
  * order number and ready time. */
 struct message_position
 message_waiting_position(const struct message *m, uint64_t order, uint64_t ready_ms);
+/* Makes q the queue of the position, and sets the level that q gives to a message with these fields. */
+static inline void
+position_enter(struct message_position *position, const struct message_fields *f, struct queue *q)
+{
+    position->queue = q;
+    position->priority = message_fields_level(f, q->settings[SETTING_MAX_PRIORITY]);
+}
 /* Invalidates the receipt handle of the message's last lease, if it had a lease. */
 static inline void
 position_invalidate_handle(struct message_position *position)

@@ -356,8 +356,6 @@ struct queue {
     /* True if the queue ends soon after its last use (broker/client/temporary.h). The value
      * follows from the name and the metadata. */
     bool is_transient;
-    /* Leader only. The position in the cycle of the quorum order (queue/message/waiting.h). */
-    uint8_t quorum_turn;
     uint8_t purpose; /* An enum queue_purpose (base/reserved_name.h). */
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;

@@ -293,9 +293,9 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_PRIORITY] = {"max-priority", 1, SETTING_GROUP_DELIVERY, false,
         OF_PLAIN_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE, MAX_PRIORITY_NONE,
-        "Caps the priority of new messages on the AMQP scale, on which higher is more urgent. "
+        "Caps the priority of arriving messages on the AMQP scale, on which higher is more urgent. "
         "A message without a priority then has 0. With 0, the queue ignores priorities. "
-        "quorum has a high class from priority 5 and a normal class, which is not starved."},
+        "quorum is a cap of 31, with 4 for a message without a priority."},
 };
 /* clang-format on */
 

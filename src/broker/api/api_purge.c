@@ -182,7 +182,6 @@ api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request
         return;
     if (!is_repeatable)
         lq->purged_ms = now_ms;
-    lq->queue->quorum_turn = 0;
     lq->purge = mem_calloc(1, sizeof *lq->purge);
     lq->purge->request = request;
     lq->purge->last = newest_id(lq->queue);

@@ -152,7 +152,6 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         if (m == NULL)
             break;
         throttle_count_delivery(b, lq, m);
-        waiting_count_turn(m);
         uint64_t batch =
             lease_begin(b, m, secs, api_credential(request), attempts_lease_value(request));
         m->poller = poller;

@@ -358,7 +358,7 @@ plan_due_delays(struct step *s)
 
 /* Requests the needed segments of each shared stream, which is a sequence of segments
  * that is not specific to one message key. Ready messages of more urgent priorities
- * count towards a stream's read-ahead window, if they are all delivered first. */
+ * count towards a stream's read-ahead window. */
 static void
 plan_shared(struct step *s)
 {
@@ -376,7 +376,7 @@ plan_shared(struct step *s)
                 ? (struct resident_walk){WALK_IDS, tree_first(&s->q->messages)}
                 : resident_walk_waiting(waiting_first_of(s->q, g->stream.priority));
         /* The walk of an ordered stream covers all priorities. */
-        if (g->stream.kind == BACKLOG_ORDERED || waiting_has_quorum_order(s->q))
+        if (g->stream.kind == BACKLOG_ORDERED)
             bytes = 0;
         bytes += plan_stream(s, g, walk, bytes, s->window);
     }

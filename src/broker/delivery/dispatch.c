@@ -415,7 +415,6 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
     struct leader_queue *lq = consumer->lq;
     lq->prefers_polls = true;
     throttle_count_delivery(b, lq, m);
-    waiting_count_turn(m);
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||

@@ -290,7 +290,6 @@ expire_heads(struct pass *p)
         if (is_head && end_ms <= p->now_ms && !is_spared && !awaits_forwarding(p->q) &&
             may_remove(p)) {
             next = waiting_next(m);
-            waiting_count_turn(m);
             expiry_remove(p->b, p->lq, m);
             continue;
         }
@@ -349,9 +348,7 @@ first_ready(const struct pass *p, const struct backlog_segment *g)
     if (m == NULL ||
         (g != NULL && follows(p, g, front_place(g), m->fields.priority, waiting_place_of(m))))
         return NULL;
-    if (!keys_are_active(p->q))
-        return waiting_take_turns(m, p->now_ms);
-    if (!keys_keep_order(p->q) || m->fields.key_size == 0)
+    if (!keys_are_active(p->q) || !keys_keep_order(p->q) || m->fields.key_size == 0)
         return m;
     /* A requeued message became ready later than its successors, but is delivered before them. */
     struct message *head = keys_member_message(tree_first(keys_members(p->q, message_key(m), 0)));
@@ -414,7 +411,6 @@ drop_surplus(struct pass *p, bool is_complete)
             return g != NULL && await_page_in(p, g) ? bytes : 0;
         ready.messages = excess_u64(ready.messages, 1);
         ready.bytes = excess_u64(ready.bytes, message_length_bytes(m));
-        waiting_count_turn(m);
         expiry_drop(p->b, p->lq, m);
     }
     return 0;

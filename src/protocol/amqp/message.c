@@ -509,7 +509,8 @@ put_converted(struct bytes *out, const struct delivery *d)
     const struct slice priority = own.values[AMQP091_PROPERTY_PRIORITY];
     const struct amqp_header header = {
         .is_durable = f->durability == 2,
-        .priority = priority.size > 0 ? priority.data[0] : amqp_priority_of(f->priority),
+        .priority = priority.size > 0 ? priority.data[0]
+                                      : amqp_priority_of(message_fields_published_priority(f)),
         .ttl_ms = f->ttl_kind == TTL_WAIT_SECS ? 0 : f->ttl_ms - (f->ttl_kind == TTL_WAIT),
     };
     const struct labels labels = envelope_of(d->body, f).labels;

@@ -90,8 +90,10 @@ convert(const struct forwarding *f,
     fields->type = content.type == BODY_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
     fields->durability = f->fields->durability;
     fields->attributes_kind = ATTRIBUTES_AMQP091;
-    if (p.values[AMQP091_PROPERTY_PRIORITY].size > 0)
-        message_fields_set_rank(fields, p.values[AMQP091_PROPERTY_PRIORITY].data[0]);
+    if (f->fields->rank_kind == RANK_ASCENDING)
+        message_fields_set_rank(fields, f->fields->rank);
+    else
+        fields->priority = message_fields_published_priority(f->fields);
     publish->uses_default_delay = true;
     publish->counted_bytes = (uint32_t)content.body.size;
     bool has_memory = publish_set_parts(

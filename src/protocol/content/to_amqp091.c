@@ -54,8 +54,8 @@ read_fields(struct derived *d, const struct message_fields *f)
     struct slice *values = d->properties.values;
     d->delivery_mode = f->durability == 2 ? 2 : 1;
     values[AMQP091_PROPERTY_DELIVERY_MODE] = slice_of(&d->delivery_mode, 1);
-    d->priority = f->rank > 0 ? f->rank : amqp_priority_of(f->priority);
-    if (f->rank > 0 || d->priority != AMQP_DEFAULT_PRIORITY)
+    d->priority = amqp_priority_of(message_fields_published_priority(f));
+    if (d->priority != AMQP_DEFAULT_PRIORITY)
         values[AMQP091_PROPERTY_PRIORITY] = slice_of(&d->priority, 1);
     amqp091_set_number(d->timestamp, sizeof d->timestamp, f->received_ms / 1000);
     values[AMQP091_PROPERTY_TIMESTAMP] = slice_of(d->timestamp, sizeof d->timestamp);

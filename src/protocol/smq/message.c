@@ -347,7 +347,7 @@ put_message(struct smq_response_state *a, const struct api_message *m)
     xml_put_number(out, "EnqueueTime", m->fields.received_ms);
     xml_put_number(out, "FirstDequeueTime", m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
     xml_put_number(out, "DequeueCount", m->deliveries);
-    xml_put_number(out, "Priority", m->fields.priority);
+    xml_put_number(out, "Priority", message_fields_published_priority(&m->fields));
     put_group(content.key, out);
     put_system_attributes(m, out);
     smq_properties_put(&content, out);

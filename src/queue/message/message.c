@@ -30,8 +30,6 @@ create_message(struct state *s,
     m->queue = q;
     m->id = publish->id;
     m->fields = *f;
-    if (q->settings[SETTING_MAX_PRIORITY] != MAX_PRIORITY_NONE)
-        message_fields_cap_priority(&m->fields, q->settings[SETTING_MAX_PRIORITY]);
     message_hold_blob(s, m, body);
     /* Excludes the message from a snapshot in progress. */
     m->snapshot_generation = s->snapshot_generation;
@@ -46,11 +44,11 @@ queue_publish(struct state *s,
 {
     struct message *m = create_message(s, q, publish, body);
     struct message_position position = {
-        .queue = q,
         .state = MESSAGE_WAITING,
         .order = publish->order,
         .ready_ms = message_fields_ready_ms(&m->fields),
     };
+    position_enter(&position, &m->fields, q);
     message_move(s, m, &position, NULL);
     /* A subscription's copy stores no deduplication id or sequence number, because the
      * topic already has them. */
@@ -72,6 +70,7 @@ queue_replay(struct state *s,
     uint64_t ready_ms = message_fields_ready_ms(&m->fields);
     struct message_position position =
         message_waiting_position(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
+    position_enter(&position, &m->fields, q);
     position_renew(&position, &m->fields, position.ready_ms);
     /* A search for the receipt handle of an earlier copy finds only messages with a number. */
     position.delivery.lease = lease_number_first(q, publish->order);
@@ -207,8 +206,8 @@ message_redrive(
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.excused = 0;
     position_renew(&position, &m->fields, ready_ms);
+    position_enter(&position, &m->fields, to);
     if (to != m->queue) {
-        position.queue = to;
         position.has_outcome = true;
         position.removal = REMOVED_MOVED;
         position.delivery.source_queue = 0;

@@ -30,6 +30,8 @@
 #define LATE_PRODUCER   132
 #define LATE_JOB        133
 
+#define QUORUM_RANK_MAX 31 /* The highest priority of a quorum queue in RabbitMQ 4.3. */
+
 #define LOCATION_BYTES 12
 #define PRODUCER_BYTES 24
 /* The size of a publish record from the message id to the CRC of the body. */
@@ -183,6 +185,8 @@ message_fields_are_valid(const struct message_fields *f)
     if (f->job_size > 0 && (!is_within(f->job_size, JOB_HASH_BYTES + 1, JOB_STORED_BYTES) ||
                             f->durability == 0 || f->envelope_size > 0 || f->ttl_kind != TTL_TOTAL))
         return false;
+    if (f->rank_kind == RANK_PRIORITY && !is_within(f->rank, 1, MESSAGE_PRIORITIES))
+        return false;
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
            f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_RAW_BINARY) &&
            f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
@@ -200,28 +204,54 @@ void
 message_fields_set_rank(struct message_fields *f, uint8_t rank)
 {
     f->rank = rank;
-    f->priority = amqp_queue_priority(rank);
+    f->rank_kind = RANK_ASCENDING;
+}
+
+uint8_t
+message_fields_published_priority(const struct message_fields *f)
+{
+    return f->rank_kind == RANK_ASCENDING  ? amqp_queue_priority(f->rank)
+           : f->rank_kind == RANK_PRIORITY ? f->rank
+                                           : f->priority;
+}
+
+/* Spreads the ranks from 0 to `max` over the levels. The small ranks and `max` each keep a level of
+ * their own. */
+static uint8_t
+level_of_rank(uint64_t rank, uint64_t max)
+{
+    const uint64_t small = 11;
+    uint64_t top = min_u64(max, MESSAGE_PRIORITIES - 1);
+    uint64_t step = min_u64(rank, max);
+    if (max > top && step > small)
+        step = small + (step - small) * (top - small) / (max - small);
+    return (uint8_t)(max_u64(message_fields_default().priority, top + 1) - step);
+}
+
+uint8_t
+message_fields_level(const struct message_fields *f, uint64_t max_priority)
+{
+    const uint8_t normal = message_fields_default().priority;
+    const uint8_t priority = message_fields_published_priority(f);
+    bool is_ascending = f->rank_kind == RANK_ASCENDING;
+    uint8_t rank = is_ascending ? f->rank : amqp_priority_of(priority);
+    /* The default priority is rank 4 in a quorum queue, and the same as rank 0 in all others. */
+    if (max_priority == MAX_PRIORITY_QUORUM)
+        return level_of_rank(rank, QUORUM_RANK_MAX);
+    if (max_priority == MAX_PRIORITY_NONE)
+        return is_ascending ? level_of_rank(rank, normal - 1) : priority;
+    return level_of_rank(is_ascending || priority < normal ? rank : 0, max_priority);
 }
 
 void
-message_fields_cap_priority(struct message_fields *f, uint64_t max_priority)
+message_fields_set_level(struct message_fields *f, uint8_t level)
 {
-    const uint8_t normal = message_fields_default().priority;
-    if (max_priority == MAX_PRIORITY_NONE)
-        return;
-    if (f->rank == 0 && f->priority < normal)
-        f->rank = amqp_priority_of(f->priority);
-    if (max_priority == MAX_PRIORITY_QUORUM) {
-        f->priority = f->rank > AMQP_DEFAULT_PRIORITY ? normal - 1 : normal;
-        return;
+    if (f->rank_kind != RANK_ASCENDING) {
+        uint8_t priority = message_fields_published_priority(f);
+        f->rank_kind = priority == level ? RANK_UNUSED : RANK_PRIORITY;
+        f->rank = priority == level ? 0 : priority;
     }
-    uint64_t top = min_u64(max_priority, MESSAGE_PRIORITIES - 1);
-    uint64_t level = min_u64(f->rank, max_priority);
-    /* The small ranks and max_priority each keep a level of their own. */
-    const uint64_t small = 11;
-    if (max_priority > top && level > small)
-        level = small + (level - small) * (top - small) / (max_priority - small);
-    f->priority = top == 0 ? normal : (uint8_t)(max_u64(AMQP_PRIORITY_SUM, top + 1) - level);
+    f->priority = level;
 }
 
 static void

@@ -39,6 +39,13 @@ enum ttl_kind {
     TTL_WAIT_SECS, /* Like TTL_WAIT for a longer time. The field has that time in seconds. */
 };
 
+/* The meaning of message_fields.rank, which keeps the publisher's priority for later queues. */
+enum rank_kind {
+    RANK_UNUSED,    /* message_fields.priority is still the publisher's priority. */
+    RANK_PRIORITY,  /* The publisher's priority from 1 (highest) to 16 (lowest). */
+    RANK_ASCENDING, /* A priority from 0 (lowest) to 255, as in AMQP 0-9-1. */
+};
+
 #define TTL_NONE        UINT64_MAX
 #define WAIT_TTL_MAX_MS UINT64_C(315360000000) /* Ten years. */
 
@@ -52,7 +59,8 @@ struct message_fields {
     uint16_t delay_rest_ms;
     uint8_t form : 2;        /* An enum delivery_form. */
     uint8_t is_replayed : 1; /* 1 if a replay read the message from the archive. */
-    uint8_t ttl_kind : 5;    /* An enum ttl_kind. */
+    uint8_t ttl_kind : 3;    /* An enum ttl_kind. */
+    uint8_t rank_kind : 2;   /* An enum rank_kind. */
     /* The size of the stored form of the job id (base/text/job_id.h), or 0 if there is none. */
     uint8_t job_size;
     uint32_t ttl_ms; /* 0 if there is no time to live. See message_fields_ttl_ms(). */
@@ -63,10 +71,9 @@ struct message_fields {
     uint8_t type;     /* An enum body_type. */
     /* 0 (only in the leader's memory), 1 (replicated) or 2 (replicated and fsynced). */
     uint8_t durability;
-    uint8_t priority;        /* 1 (highest) to 16 (lowest). */
+    uint8_t priority;        /* The level in the current queue, 1 (highest) to 16 (lowest). */
     uint8_t attributes_kind; /* An enum attributes_kind. */
-    /* The requested priority for queues with max-priority, from 0 (lowest) to 255. */
-    uint8_t rank;
+    uint8_t rank;            /* See enum rank_kind. */
     /* The size of the topic envelope (queue/topic/envelope.h), or 0 if this is not a topic
      * message. */
     uint16_t envelope_size;
@@ -93,7 +100,8 @@ message_fields_default(void)
     X(6, 1, account, 0, ACCOUNT_ID_MAX)                                                            \
     X(7, 1, form, 0, FORM_COUNT - 1)                                                               \
     X(8, 1, ttl_kind, 0, TTL_WAIT_SECS)                                                            \
-    X(9, 1, rank, 0, UINT8_MAX)
+    X(9, 1, rank, 0, UINT8_MAX)                                                                    \
+    X(10, 1, rank_kind, 0, RANK_ASCENDING)
 
 /* The bits that an optional field with this maximum can use. */
 #define LATE_MASK(max) (UINT64_MAX >> __builtin_clzll(max))
@@ -111,11 +119,18 @@ message_fields_ttl_ms(const struct message_fields *f)
 /* Sets a time to live of 0 to WAIT_TTL_MAX_MS that applies only while the message waits. */
 void message_fields_set_wait_ttl(struct message_fields *f, uint64_t ttl_ms);
 
-/* Sets the rank, and the corresponding priority for queues without max-priority. */
+/* Sets the publisher's priority on the scale from 0 (lowest) to 255. */
 void message_fields_set_rank(struct message_fields *f, uint8_t rank);
 
-/* Sets the priority that the message gets in a queue with this max-priority. */
-void message_fields_cap_priority(struct message_fields *f, uint64_t max_priority);
+/* Returns the publisher's priority on the scale from 1 (highest) to 16, whatever the level is. */
+uint8_t message_fields_published_priority(const struct message_fields *f);
+
+/* Returns the level that the message gets when it enters a queue with this max-priority. The result
+ * depends only on the publisher's priority, and not on the queues that the message has been in. */
+uint8_t message_fields_level(const struct message_fields *f, uint64_t max_priority);
+
+/* Sets f->priority to a level from 1 to MESSAGE_PRIORITIES, and keeps the publisher's priority. */
+void message_fields_set_level(struct message_fields *f, uint8_t level);
 
 /* Returns the earliest time at which the message may be delivered. */
 static inline uint64_t

@@ -21,7 +21,7 @@ message_source_of(const uint8_t *data, const struct message_fields *f, const str
         .attributes_kind = f->attributes_kind,
         .key = slice_of(data + f->body_size, f->key_size),
         .received_ms = f->received_ms,
-        .priority = f->priority,
+        .priority = message_fields_published_priority(f),
         .durability = f->durability,
     };
 }

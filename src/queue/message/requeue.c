@@ -27,6 +27,7 @@
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
+#include "queue/message/waiting.h"
 #include "queue/metadata_fields.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -255,6 +256,10 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
+    /* As in RabbitMQ, a quorum queue redelivers a message before all others. */
+    if (counts && order == m->order && waiting_has_quorum_order(m->queue) &&
+        !waiting_requeues_at_back(m->queue) && !keys_keep_order(m->queue))
+        position.priority = 1;
     /* An excused delivery must not count towards max-deliveries. delivery.excused normally offsets
      * it. If that number cannot grow any further, subtract the delivery instead. */
     bool must_subtract = !counts || (how->is_excused && m->delivery.excused == UINT8_MAX);
@@ -329,7 +334,7 @@ message_dead_letter(struct state *s,
     }
     struct message_position position = message_waiting_position(m, how->dead_order++, how->now_ms);
     position_invalidate_handle(&position);
-    position.queue = to;
+    position_enter(&position, &m->fields, to);
     position.has_outcome = true;
     position.outcome_dead_reason = (uint8_t)reason;
     position.delivery.source_queue = q->number;

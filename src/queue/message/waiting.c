@@ -100,35 +100,6 @@ waiting_requeues_at_back(const struct queue *q)
     return waiting_has_quorum_order(q) && queue_delivery_limit(q) == 0;
 }
 
-static bool
-has_returned(const struct message *m)
-{
-    return message_own_deliveries(m) > 0 && !waiting_requeues_at_back(m->queue);
-}
-
-struct message *
-waiting_take_turns(struct message *first, uint64_t now_ms)
-{
-    const struct queue *q = first->queue;
-    if (!waiting_has_quorum_order(q) || has_returned(first) ||
-        message_of(tree_last(&q->waiting))->fields.priority == first->fields.priority)
-        return first;
-    struct message *m = first_after(q, first->fields.priority, UINT64_MAX);
-    bool has_turn = q->quorum_turn == QUORUM_TURNS - 1 &&
-                    waiting_place_precedes(waiting_place_of(m), waiting_place_of(first));
-    if (m->ready_ms > now_ms || !(has_turn || has_returned(m)))
-        return first;
-    const struct backlog_stream stream = {.kind = BACKLOG_WAITING, .priority = m->fields.priority};
-    return backlog_precedes(backlog_from_stream(q, &stream, false), m) ? first : m;
-}
-
-void
-waiting_count_turn(const struct message *m)
-{
-    if (waiting_has_quorum_order(m->queue) && !has_returned(m))
-        m->queue->quorum_turn = (uint8_t)((m->queue->quorum_turn + 1) % QUORUM_TURNS);
-}
-
 struct message *
 waiting_ready(const struct queue *q, uint64_t now_ms)
 {
@@ -140,7 +111,7 @@ waiting_ready(const struct queue *q, uint64_t now_ms)
     if (m == NULL || (q->counts.paged > 0 &&
                       backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m)))
         return NULL;
-    return waiting_take_turns(m, now_ms);
+    return m;
 }
 
 struct message *

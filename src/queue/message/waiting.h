@@ -72,15 +72,7 @@ struct message *waiting_walk_resume(const struct queue *q, const struct waiting_
  * message in the iterator's time range, or NULL. */
 struct message *waiting_walk_next(struct waiting_walk *walk, const struct message *m);
 
-/* --- The quorum order ---
- *
- * With max-priority=quorum, a queue has a high and a normal priority. A message that has returned
- * goes first. Otherwise two turns belong to the high priority, and the third to the oldest message.
- * A turn never waits for a page-in, so a lack of memory cannot stop the high priority. Message keys
- * and selective consumers use the plain order. */
-
-#define QUORUM_TURNS 3
-
+/* Returns true if q orders its requeued messages like a quorum queue of RabbitMQ. */
 static inline bool
 waiting_has_quorum_order(const struct queue *q)
 {
@@ -90,13 +82,6 @@ waiting_has_quorum_order(const struct queue *q)
 /* Returns true if q requeues failed messages at its back, because it has the quorum order and no
  * delivery limit that would end their retries. */
 bool waiting_requeues_at_back(const struct queue *q);
-
-/* Returns the message whose turn it is. `first` must be the next message in the plain order, and is
- * the result unless its queue has the quorum order. */
-struct message *waiting_take_turns(struct message *first, uint64_t now_ms);
-
-/* Ends the current turn. The leader calls it before it delivers or trims the waiting message m. */
-void waiting_count_turn(const struct message *m);
 
 /* --- Searches for messages other than the first (broker/delivery/selective.h) --- */
 

@@ -257,7 +257,7 @@ subscription_wants(struct subscription *sub,
         .attributes_kind = publish->fields.attributes_kind,
         .key = publish->key,
         .received_ms = publish->fields.received_ms,
-        .priority = publish->fields.priority,
+        .priority = message_fields_published_priority(&publish->fields),
         .durability = publish->fields.durability,
     };
     struct filter_view view;
@@ -289,10 +289,11 @@ subscription_put_copy(struct bytes *out,
 {
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = copy_archived(sub, publish, envelope);
-    struct message_position position = {.queue = sub->queue};
+    struct message_position position = {0};
     copy.fields.is_replayed = is_task || envelope_read(publish->envelope).sequence <
                                              sub->fields.position.rewind.origin.sequence;
-    message_fields_cap_priority(&copy.fields, sub->queue->settings[SETTING_MAX_PRIORITY]);
+    position_enter(&position, &copy.fields, sub->queue);
+    message_fields_set_level(&copy.fields, position.priority);
     if (copy.fields.is_replayed)
         position_renew(&position, &copy.fields,
                        max_u64(message_fields_ready_ms(&copy.fields), now_ms));

@@ -143,6 +143,14 @@ test("a quorum queue redelivers a message first, or last if it has no delivery l
   }
 });
 
+test("a quorum queue has strict priorities, and takes an absent one for 4", async () => {
+  await main.assertQueue("strict", quorum());
+  for (const priority of [0, 3, undefined, 6, 9, 31, 9, 9])
+    await publish(main, "", "strict", String(priority ?? 4), { priority });
+  const consumer = await consume(main, "strict", { noAck: true });
+  assert.deepEqual(numbers(await consumer.take(8)), [31, 9, 9, 9, 6, 4, 3, 0]);
+});
+
 test("a quorum queue without a delivery limit keeps its order when a channel ends", async () => {
   const queue = await filled("ordered", 3, quorum({ "x-delivery-limit": -1 }));
   const channel = await channelWith(0);

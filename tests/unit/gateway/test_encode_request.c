@@ -81,8 +81,8 @@ fill_publish(struct publish_fields *p)
         slice_of(body, sizeof body),      slice_from_text("key"),
         slice_from_text("{\"a\":\"b\"}"), slice_from_text("the hash and the id of a job"),
         slice_from_text("dedup"),         {slice_from_text("kind"), slice_from_text("some/path")}};
-    p->fields =
-        (struct message_fields){1, 0, 2, 3, FORM_SNS, 1, 1, 0, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
+    p->fields = (struct message_fields){1, 0, 2, 3,  FORM_SNS, 1, 1, RANK_ASCENDING, 0, 4, 5, 6, 0,
+                                        0, 3, 2, 16, 1,        1, 7};
     ck_assert(publish_set_parts(p, &parts) && p->kind_size > 0 && p->path_size > 0);
     p->has_bad_labels = p->uses_default_durability = p->uses_default_delay = true;
     p->allows_late_delay = p->may_overdraw = p->replaces_job = true;

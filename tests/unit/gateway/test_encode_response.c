@@ -12,8 +12,8 @@
 #define BODY "body, key, attributes, envelope"
 
 static const struct uuid id = {.b = {1, 2, 3, 4, 5, 6, 0x77, 8, 0x89, [15] = 16}};
-static const struct message_fields fields = {1, 0,  2, 3, FORM_SNS, 1,  1, 0, 4, 6,
-                                             5, 12, 5, 3, 2,        16, 1, 1, 8};
+static const struct message_fields fields = {
+    1, 0, 2, 3, FORM_SNS, 1, 1, RANK_ASCENDING, 0, 4, 6, 5, 12, 5, 3, 2, 16, 1, 1, 8};
 static const struct dead_letter_info dead_letter = {"attempts", 17, 18};
 
 static struct codec writer, reader;

@@ -66,9 +66,9 @@ START_TEST(no_table_gains_or_loses_a_row_of_version_1)
         quotas += count_first(quota_info(id)->since);
     for (enum event_action action = 0; action < EVENT_ACTION_COUNT; action++)
         actions += count_first(event_action_since(action));
-    EXPECT_RELEASED(errors, 170);
+    EXPECT_RELEASED(errors, 171);
     EXPECT_RELEASED(records, 75);
-    EXPECT_RELEASED(message_fields, 9);
+    EXPECT_RELEASED(message_fields, 10);
     EXPECT_RELEASED(quotas, 8);
     EXPECT_RELEASED(actions, 50);
 }

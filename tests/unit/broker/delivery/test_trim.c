@@ -432,8 +432,7 @@ capped(unsigned rank, unsigned max_priority)
 {
     struct message_fields f = message_fields_default();
     message_fields_set_rank(&f, (uint8_t)rank);
-    message_fields_cap_priority(&f, max_priority);
-    return f.priority;
+    return message_fields_level(&f, max_priority);
 }
 
 START_TEST(max_priority_caps_and_scales_the_priorities)
@@ -459,33 +458,51 @@ START_TEST(max_priority_caps_and_scales_the_priorities)
 }
 END_TEST
 
+START_TEST(a_level_does_not_depend_on_earlier_queues)
+{
+    const unsigned caps[] = {0, 3, 10, UINT8_MAX, MAX_PRIORITY_QUORUM, MAX_PRIORITY_NONE};
+    const size_t count = sizeof caps / sizeof caps[0];
+    for (unsigned i = 1; i <= MESSAGE_PRIORITIES + 1 + UINT8_MAX; i++) {
+        struct message_fields published = message_fields_default();
+        if (i <= MESSAGE_PRIORITIES)
+            published.priority = (uint8_t)i;
+        else
+            message_fields_set_rank(&published, (uint8_t)(i - MESSAGE_PRIORITIES - 1));
+        for (size_t pair = 0; pair < count * count; pair++) {
+            struct message_fields f = published;
+            message_fields_set_level(&f, message_fields_level(&f, caps[pair / count]));
+            ck_assert(message_fields_are_valid(&f) &&
+                      message_fields_level(&f, caps[pair % count]) ==
+                          message_fields_level(&published, caps[pair % count]));
+            message_fields_set_level(&f, published.priority); /* A rollback does this. */
+            ck_assert(memcmp(&f, &published, sizeof f) == 0);
+        }
+    }
+}
+END_TEST
+
+START_TEST(an_absent_priority_is_0_except_in_a_quorum_queue)
+{
+    const struct message_fields absent = message_fields_default();
+    for (unsigned max = 0; max <= MAX_PRIORITY_NONE; max++)
+        ck_assert_uint_eq(message_fields_level(&absent, max),
+                          capped(max == MAX_PRIORITY_QUORUM ? 4 : 0, max));
+}
+END_TEST
+
 /* Bit 1 of the iteration publishes the high priority first. */
-START_TEST(the_quorum_order_gives_every_third_turn_to_the_oldest_message)
+START_TEST(a_quorum_queue_has_strict_priorities)
 {
     const struct publication normal = {.serial = 100}, high = {.serial = 200, .priority = 7};
     start(_i & 1, SETTING_MAX_PRIORITY, MAX_PRIORITY_QUORUM);
+    publish(&w, (struct publication){.serial = 1, .priority = 9});
     publish_many(_i & 2 ? high : normal, COUNT);
     publish_many(_i & 2 ? normal : high, COUNT);
     run_for(100, 10);
     ck_assert_int_eq(demo()->counts.paged > COUNT, _i & 1);
-    for (unsigned i = 0; i < COUNT / 2; i++) {
-        consume_in_order(200 + 2 * i, 2);
-        run_for(20, 1);
-        consume_in_order(100 + i, _i & 2 ? 0 : 1);
-    }
-    consume_in_order(_i & 2 ? 100 : 100 + COUNT / 2, COUNT / 2);
-}
-END_TEST
-
-START_TEST(a_length_limit_drops_messages_in_the_quorum_order)
-{
-    start(false, SETTING_MAX_PRIORITY, MAX_PRIORITY_QUORUM);
-    publish_many((struct publication){.serial = 100}, 3);
-    publish_many((struct publication){.serial = 200, .priority = 1}, 3);
-    set_setting(&w, SETTING_MAX_LENGTH, 3);
-    run_for(100, 1);
-    consume_in_order(202, 1);
-    consume_in_order(101, 2);
+    consume_in_order(200, COUNT);
+    consume_in_order(100, COUNT);
+    consume_in_order(1, 1);
 }
 END_TEST
 
@@ -507,8 +524,7 @@ suite_trim(void)
     tcase_add_loop_test(c, a_length_limit_counts_only_ready_messages, 0, 4);
     tcase_add_test(c, a_segment_counts_towards_a_length_limit_when_all_its_messages_are_due);
     tcase_add_test(c, max_priority_caps_and_scales_the_priorities);
-    tcase_add_loop_test(c, the_quorum_order_gives_every_third_turn_to_the_oldest_message, 0, 4);
-    tcase_add_test(c, a_length_limit_drops_messages_in_the_quorum_order);
+    tcase_add_loop_test(c, a_quorum_queue_has_strict_priorities, 0, 4);
     tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
     tcase_add_loop_test(
         c, a_purge_in_a_shortage_deletes_the_earlier_dead_letters_that_have_no_destination, 0, 2);
@@ -522,6 +538,10 @@ suite_trim(void)
     tcase_add_loop_test(c, a_message_stays_for_a_reading_consumer_with_prefetch_left, 0, 4);
     tcase_add_loop_test(c, no_message_stays_for_a_consumer_that_has_stopped_reading, 0, 4);
     tcase_add_loop_test(c, no_message_stays_for_a_consumer_while_memory_is_short, 0, 2);
+    suite_add_tcase(s, c);
+    c = tcase_create("levels");
+    tcase_add_test(c, a_level_does_not_depend_on_earlier_queues);
+    tcase_add_test(c, an_absent_priority_is_0_except_in_a_quorum_queue);
     suite_add_tcase(s, c);
     return s;
 }
