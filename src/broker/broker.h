@@ -175,11 +175,13 @@ void broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
 
 /* Requeues one dead letter with its original id. Returns ST_NOTLEADER, ST_NOTFOUND if
  * the queue or the dead letter does not exist, ST_CORRUPT if its body is corrupt,
- * ST_EXISTS if a pending job has its job id, or ST_FULL if the disks are full. Also has the errors
- * of scan_range(), so the caller must repeat the call after ST_AGAIN. */
+ * ST_EXISTS if a pending job has its job id, ST_FULL if the disks are full, or ST_CONFLICT if
+ * forbids_expiry is set and a time to live could delete the message. Also has the errors of
+ * scan_range(), so the caller must repeat the call after ST_AGAIN. */
 enum status broker_redrive(struct broker *b,
                            struct slice name,
                            const struct uuid *id,
+                           bool forbids_expiry,
                            uint64_t *ret_batch) MUST_USE;
 /* Raises the cluster's format version (queue/record/format_version.h). The caller must have
  * checked that every member supports it. Returns ST_EXISTS if the cluster is already at

@@ -247,6 +247,8 @@ run_command(struct options *o, const struct command_def *c, int argc, char **arg
         code = choose_transport(o, c, &target, &https);
     if (code == CTL_DONE)
         code = confirm_command(o, c, argv[used]);
+    o->given[OPTION_ACCEPT_EXPIRY] =
+        o->is_sure && command_option(c, OPTION_ACCEPT_EXPIRY, SCOPE_SERVER, NULL);
     if (code == CTL_DONE)
         code = call(o, c, argv, used);
     o->state->https = NULL;

@@ -295,6 +295,7 @@ code_selection(struct record_codec c, struct queue_task *task)
         code_raw(c, task->text, task->text_size);
     code_condition(c, task->match.text, &task->match.text_size);
     code_condition(c, task->match.attribute, &task->match.attribute_size);
+    code_bool(c, &task->forbids_expiry);
 }
 
 static void

@@ -463,7 +463,8 @@ drain(const struct object *q, unsigned round)
     if (round > 0 && count_in(q, DEAD) > 0 && world_segments_block_redrive(q->name))
         play_extra("ctl dlq purge --yes --queue %s", q->name);
     if (round > 0 && (q->owner != NULL || count_in(q, DEAD) > 0))
-        play_extra("ctl dlq redrive --all --queue %s", q->owner != NULL ? q->owner->name : q->name);
+        play_extra("ctl dlq redrive --all --yes --queue %s",
+                   q->owner != NULL ? q->owner->name : q->name);
     if (round > 3 && q->owner != NULL) /* These messages may have no source to return to. */
         play_extra("ctl msg purge --all --queue %s", q->name);
     return end_ms;

@@ -305,7 +305,7 @@ on_operator(struct stage *stage, const struct words *words)
         status = broker_delete_queue(stage->world.b, name, &batch);
     } else {
         name_find(&stage->show.messages, word(words, 2), &id);
-        status = broker_redrive(stage->world.b, name, &id, &batch);
+        status = broker_redrive(stage->world.b, name, &id, false, &batch);
     }
     if (status != ST_OK)
         bytes_printf(&stage->out, "> refused: %s\n", status_name(status));

@@ -14,6 +14,7 @@
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "broker/delivery/dead_letters.h"
+#include "broker/delivery/trim.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
 #include "diagnostics/declared.h"
@@ -538,8 +539,11 @@ bind_queue(struct command *command, struct bytes *storage)
     const struct queue *topic = q != NULL ? command_read_topic(command, &from_ms) : NULL;
     if (topic == NULL || !command_read_subscription_options(command, &options, storage))
         return;
-    unsigned code =
-        broker_bind(command_broker(command), topic, slice_from_text(q->name), &options, from_ms);
+    bool may_expire = from_ms != 0 && !command->options.accepts_expiry &&
+                      trim_may_expire(q, NULL) && trim_check_keeps(q->settings, q) == 0;
+    unsigned code = may_expire ? FAILURE_MAY_EXPIRE
+                               : broker_bind(command_broker(command), topic,
+                                             slice_from_text(q->name), &options, from_ms);
     if (code == FAILURE_RANGE) {
         command_refuse_range(command, topic, from_ms, 0);
     } else if (code == FAILURE_IS_EXCHANGE) {

@@ -10,6 +10,7 @@
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/text/plural.h"
+#include "broker/delivery/trim.h"
 
 #include <string.h>
 
@@ -22,6 +23,14 @@ estimate_ms(const struct queue_task *task)
     uint64_t read_ms = task->ended_ms > task->started_ms ? task->ended_ms - task->started_ms : 0;
     uint64_t rate_ms = task->rate == 0 ? 0 : 1000 * task->moved / task->rate;
     return rate_ms > read_ms ? rate_ms : read_ms;
+}
+
+void
+command_warn_of_expiry(struct command *command, struct json_writer *w)
+{
+    const char *warning = "a time to live deletes the messages that no consumer takes in time";
+    json_put_string(w, "warning", warning);
+    bytes_printf(&command->text, "\nwarning: %s, so the command requires --yes", warning);
 }
 
 static void
@@ -51,6 +60,8 @@ put_replay(struct command *command,
         return;
     json_put_u64(w, "estimate_ms", estimate_ms(task));
     bytes_printf(text, "; estimated time: at least %.1f s", (double)estimate_ms(task) / 1000);
+    if (trim_may_expire(q, NULL))
+        command_warn_of_expiry(command, w);
 }
 
 /* Reports the messages that a redrive, move or promotion has merged or left behind. */
@@ -184,6 +195,10 @@ command_reply_start(struct command *command,
                     const struct task_spec *spec,
                     unsigned code)
 {
+    /* A redrive with a count may already have failed at its first message. */
+    if (code == 0 && task_by_age(q, 0)->failure == FAILURE_MAY_EXPIRE &&
+        task_by_age(q, 0)->moved == 0)
+        code = FAILURE_MAY_EXPIRE;
     if (code == 0)
         reply(command, q, task_by_age(q, 0));
     else if (code == FAILURE_TASK_RUNNING)

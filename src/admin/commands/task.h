@@ -19,5 +19,8 @@ void command_reply_start(struct command *command,
                          const struct queue *q,
                          const struct task_spec *spec,
                          unsigned code);
+/* Adds the member "warning" and a line of text to the reply of a dry run, which say that a time to
+ * live may delete the messages. */
+void command_warn_of_expiry(struct command *command, struct json_writer *w);
 
 #endif

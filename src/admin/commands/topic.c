@@ -157,6 +157,7 @@ handle_replay_start(struct command *command)
         .credential = command->grant.credential,
         .rate = (uint32_t)o->rate,
         .key = slice_from_text(o->key != NULL ? o->key : ""),
+        .forbids_expiry = !o->accepts_expiry,
     };
     if (!caller_require(command, ACCESS_MANAGE, name))
         return;

@@ -366,10 +366,11 @@ code_of(enum status st)
         return FAILURE_LENGTH_LIMIT;
     case ST_DENIED:
         return FAILURE_TARGET_EXPIRES;
+    case ST_CONFLICT:
+        return FAILURE_MAY_EXPIRE;
     case ST_INVALID:
     case ST_NOTLEADER:
     case ST_CLOSED:
-    case ST_CONFLICT:
         break;
     }
     return FAILURE_INTERNAL;
@@ -387,6 +388,7 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
     uint64_t older_ms = (uint64_t)1000 * from->older_secs;
     struct bulk bulk = {
         .is_redrive = fields->command == ADMIN_REDRIVE,
+        .forbids_expiry = true,
         .states = places[from->scope],
         .reasons = from->reasons,
         .has_after = from->has_after,
@@ -411,7 +413,7 @@ run_bulk(struct broker *b, struct client *c, struct request *r, uint64_t *ret_re
     if (r->admin->bulk.is_one) {
         struct slice name = slice_from_text(lq->queue->name);
         if (r->admin->has_id)
-            st = broker_redrive(b, name, &r->admin->id, ret_required_batch);
+            st = broker_redrive(b, name, &r->admin->id, true, ret_required_batch);
         if (st == ST_OK) {
             r->reply.number = 1;
             r->reply.id = r->admin->id;

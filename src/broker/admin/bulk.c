@@ -19,10 +19,12 @@
 #include "broker/admin/match.h"
 #include "broker/backlog/page_records.h"
 #include "broker/broker.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forwarded.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/publish/admission.h"
@@ -117,6 +119,15 @@ add_match_cb(void *ctx, struct message *m)
         if (search->code != 0)
             return SCAN_STOP;
     }
+    if (is_match && (found->fields.is_redrive || search->bulk->is_forwarded) &&
+        trim_may_expire(
+            found->fields.is_redrive ? search->found[IN_QUEUE].lq->queue : origin_queue(m), m)) {
+        search->result->may_expire = true;
+        if (search->bulk->forbids_expiry && !search->is_dry) {
+            search->code = FAILURE_MAY_EXPIRE;
+            return SCAN_STOP;
+        }
+    }
     search->examined++;
     if (!is_match)
         return SCAN_CONTINUE;
@@ -162,7 +173,9 @@ find_matches(struct broker *b,
     if (result->has_more || search.examined > 0)
         result->seen = progress.seen;
     if (search.code != 0 && result->count == 0)
-        return search.code == FAILURE_TARGET_EXPIRES ? ST_DENIED : ST_RANGE;
+        return search.code == FAILURE_TARGET_EXPIRES ? ST_DENIED
+               : search.code == FAILURE_MAY_EXPIRE   ? ST_CONFLICT
+                                                     : ST_RANGE;
     /* If the second of two copies with one id did not fit into memory, the next step visits both. */
     bool is_split = bulk->is_redrive && !is_dry && result->count > 0 && result->has_more &&
                     uuid_compare(&found[IN_QUEUE].fields.last, &result->seen) > 0;
@@ -354,8 +367,10 @@ apply_found(struct broker *b,
     if (!bulk->is_expiry)
         audit_bulk(b, q, &found->fields, found->text != NULL || message_match_is_set(found->match),
                    count);
-    if (bulk->is_redrive)
+    if (bulk->is_redrive) {
         q->totals.redriven += count;
+        temporary_use(b, found->lq);
+    }
     if ((found->fields.states & BULK_STATE_IN_FLIGHT) != 0)
         update_consumers(b, found->lq);
 }
@@ -484,7 +499,11 @@ broker_bulk(struct broker *b,
 }
 
 enum status
-broker_redrive(struct broker *b, struct slice name, const struct uuid *id, uint64_t *ret_batch)
+broker_redrive(struct broker *b,
+               struct slice name,
+               const struct uuid *id,
+               bool forbids_expiry,
+               uint64_t *ret_batch)
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
@@ -500,7 +519,10 @@ broker_redrive(struct broker *b, struct slice name, const struct uuid *id, uint6
         return ST_CORRUPT;
     if (job_index_is_taken(q, m))
         return ST_EXISTS;
-    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .only = id};
+    struct bulk bulk = {.is_redrive = true,
+                        .states = BULK_STATE_DEAD,
+                        .forbids_expiry = forbids_expiry,
+                        .only = id};
     struct bulk_result result;
     st = bulk_execute(b, leader_queue_of(q), &bulk, false, &result);
     if (st == ST_OK)

@@ -30,6 +30,8 @@ struct bulk {
     bool is_forwarded;
     struct slice origin;
     struct credential credential;
+    /* If set, a redrive stops before a message for which trim_may_expire() is true. */
+    bool forbids_expiry;
     bool has_after;
     bool has_last;
     struct uuid after;
@@ -51,6 +53,7 @@ struct bulk_result {
     /* The dead letters that stay because pending jobs have their job ids or, if they were
      * forwarded, because they cannot return to their origin. */
     uint64_t taken;
+    bool may_expire; /* True if trim_may_expire() is true for a match of a redrive. */
     /* For a purge of waiting messages, the parts of the queue's lag (queue/topic/subscription.h)
      * that the step has skipped and that remain. */
     uint64_t skipped;
@@ -76,8 +79,9 @@ struct bulk_result {
  * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
  * redrive when the disks are full. Returns ST_NOMEM for a redrive if dead letters are paged out
  * and the node is short of memory. A redrive stops at a length limit, and returns ST_RANGE if
- * not even its first message fits, or ST_DENIED for FAILURE_TARGET_EXPIRES. Also has the errors of
- * scan_range(), so the caller must repeat the call after ST_AGAIN. Nothing has changed after an
+ * not even its first message fits, ST_DENIED for FAILURE_TARGET_EXPIRES, or ST_CONFLICT for
+ * FAILURE_MAY_EXPIRE. Also has the errors of scan_range(),
+ * so the caller must repeat the call after ST_AGAIN. Nothing has changed after an
  * error. */
 enum status broker_bulk(struct broker *b,
                         struct slice name,

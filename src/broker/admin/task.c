@@ -14,10 +14,12 @@
 #include "broker/admin/fence.h"
 #include "broker/admin/match.h"
 #include "broker/api/api.h"
+#include "broker/client/temporary.h"
 #include "broker/delivery/dead_letters.h"
 #include "broker/delivery/delay.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forwarded.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_ops.h"
@@ -255,6 +257,9 @@ check_capacity(const struct step *step,
         added->size.messages = added->size.memory_bytes = 0;
     added->ignores_delayed = step->task->kind == TASK_PROMOTE;
     unsigned code = admission_check_limits(step->b, leader_queue_of(to), ADMIT_OPERATOR, added);
+    if (code != FAILURE_TARGET_EXPIRES && step->task->forbids_expiry &&
+        trim_may_expire(to, step->task->kind == TASK_PROMOTE ? NULL : m))
+        return FAILURE_MAY_EXPIRE;
     return code == 0 || code == FAILURE_TARGET_EXPIRES ? code : FAILURE_TARGET_FULL;
 }
 
@@ -294,6 +299,7 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
     message_redrive(b->state, m, to, to->next_order, step->timestamp_ms);
     if (was_delayed && !is_merged)
         delay_message_waits(b, leader_queue_of(to), m);
+    temporary_use(b, leader_queue_of(to));
     dispatch_soon(b, leader_queue_of(to));
 }
 
@@ -587,7 +593,8 @@ move_step(struct broker *b, struct task_runner *task_runner)
     unsigned failure = 0;
     if (is_done)
         failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE : 0;
-    else if (step.error == FAILURE_TARGET_EXPIRES || (is_immediate(&task) && step.error != 0))
+    else if (step.error == FAILURE_TARGET_EXPIRES || step.error == FAILURE_MAY_EXPIRE ||
+             (is_immediate(&task) && step.error != 0))
         failure = step.error == FAILURE_TARGET_FULL ? FAILURE_QUEUE_FULL : step.error;
     else if (is_immediate(&task) && task_runner->examined >= TASK_SCAN_MAX)
         failure = FAILURE_LONG_SEARCH;
@@ -605,11 +612,24 @@ move_step(struct broker *b, struct task_runner *task_runner)
     return !step.is_waiting && !message_match_is_set(&task.match);
 }
 
+/* Restarts the x-expires of the queues that the task names, even while it waits. */
+static void
+use_queues(struct broker *b, const struct task_runner *task_runner, const struct queue_task *task)
+{
+    const uint64_t numbers[] = {task_runner->lq->queue->number, task_runner->source, task->target};
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        const struct queue *q = state_queue(b->state, numbers[i]);
+        if (q != NULL && task->kind != TASK_DRY_REPLAY)
+            temporary_use(b, leader_queue_of(q));
+    }
+}
+
 void
 task_runner_step(struct broker *b, struct task_runner *task_runner)
 {
     const struct queue_task *task = task_running(task_runner->lq->queue, task_runner->kind);
     assert(task != NULL);
+    use_queues(b, task_runner, task);
     if (task_is_replay(task->kind))
         replay_step(b, task_runner, task);
     else if (task_runner->batch >= b->batches.first || b->is_quiet)
@@ -793,6 +813,15 @@ copy_filters(const struct task_spec *spec, struct queue_task *task)
     memcpy(task->text, spec->text->data, task->text_size);
 }
 
+/* Returns the queue that a task of q fills, or NULL if that depends on the message. */
+static const struct queue *
+only_destination(const struct broker *b, const struct queue *q, const struct queue_task *task)
+{
+    if (task->target != 0)
+        return task->target == q->number ? NULL : state_queue(b->state, task->target);
+    return task->kind == TASK_MOVE || task->kind == TASK_DRY_REPLAY ? NULL : q;
+}
+
 unsigned
 broker_start_task(struct broker *b, const struct queue *q, const struct task_spec *spec)
 {
@@ -808,6 +837,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .before_ms = spec->before_ms != 0 ? spec->before_ms : b->clock.time_ms + 1,
         .reasons = spec->reasons,
         .max = spec->max,
+        .forbids_expiry = spec->forbids_expiry && !task_has_cursor(spec->kind),
     };
     /* A client can start a task on NAME.dlq with the password of the dedicated queue
      * NAME. A task ends if the password's generation (a counter of revocations)
@@ -825,6 +855,11 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)
         return FAILURE_TASK_RUNNING;
+    const struct queue *to = only_destination(b, q, &task);
+    /* No confirmation helps if the queue can keep nothing, so the task reports that instead. */
+    if (spec->forbids_expiry && to != NULL && trim_may_expire(to, NULL) &&
+        trim_check_keeps(to->settings, to) == 0)
+        return FAILURE_MAY_EXPIRE;
     /* A redrive or move stores nothing new, and may be the only way to drain a full disk. */
     if (b->is_full && task_is_replay(task.kind))
         return FAILURE_NO_DISK_SPACE;
@@ -853,6 +888,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     decide(b, leader_queue_of(q), &task);
     audit_task(b, q, &task, spec->text != NULL || message_match_is_set(&task.match));
     task_runner_new(b, leader_queue_of(q), &task);
+    use_queues(b, leader_queue_of(q)->task_runners[task.kind], &task);
     if (task.kind == TASK_PROMOTE)
         catch_ups_hurry(b, leader_queue_of(q));
     /* Keep the batch pinned, which puts the whole task into one log entry, unless the

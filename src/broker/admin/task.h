@@ -44,6 +44,9 @@ struct task_spec {
      * equals this text. */
     const struct slice *text;
     struct message_match match; /* Not for a replay. */
+    /* If set, the task does not start if the queue that it fills has a message-ttl-ms that deletes.
+     * A redrive or move also fails before any other message that could expire (trim_may_expire()). */
+    bool forbids_expiry;
 };
 
 /* The next two functions are for the leader only. They return 0, or an error code
@@ -51,6 +54,7 @@ struct task_spec {
 
 /* Starts a task, which becomes the queue's newest task. The errors are:
  * - FAILURE_NO_TARGET, FAILURE_TASK_RUNNING or FAILURE_NO_DISK_SPACE.
+ * - FAILURE_MAY_EXPIRE for task_spec.forbids_expiry.
  * - FAILURE_QUOTA_ADMIN_OPS if the tenant of the task's credential has too many admin operations.
  * - FAILURE_PAUSED or FAILURE_DAY_LIMIT for a replay, a dedicated queue or a dedicated
  *   queue's dead-letter queue.

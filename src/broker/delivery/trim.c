@@ -97,6 +97,14 @@ trim_check_keeps(const uint64_t *settings, const struct queue *q)
     return keeps ? 0 : FAILURE_TARGET_EXPIRES;
 }
 
+bool
+trim_may_expire(const struct queue *q, const struct message *m)
+{
+    return (q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
+            (m != NULL && m->fields.ttl_ms != 0)) &&
+           !queue_forwards(q);
+}
+
 uint64_t
 trim_ready_count(const struct broker *b, const struct leader_queue *lq)
 {

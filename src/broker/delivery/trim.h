@@ -47,6 +47,10 @@ trim_has_ttl(const struct queue *q)
  * otherwise FAILURE_TARGET_EXPIRES. q is that queue, or NULL if it does not exist yet. */
 unsigned trim_check_keeps(const uint64_t *settings, const struct queue *q) MUST_USE;
 
+/* Returns true if a time to live deletes m unless a consumer of q takes it in time, after an operator
+ * has put it into q. If m is NULL, only the queue's message-ttl-ms counts. */
+bool trim_may_expire(const struct queue *q, const struct message *m);
+
 /* Schedules a step if the queue needs one. Call it when the queue starts or its settings change. */
 void trim_begin(struct broker *b, struct leader_queue *lq);
 

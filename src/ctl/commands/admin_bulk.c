@@ -188,7 +188,8 @@ ctl_dlq_redrive(const struct options *o, char **argv)
         return ctl_fail(o, CTL_USAGE,
                         "specify exactly one of ID, --all and --count; --filter "
                         "requires --all or --count");
-    if (filter_has_origin(o))
+    /* The request `redrive` cannot accept that messages may expire. */
+    if (filter_has_origin(o) || o->is_sure)
         return pass_to_node(o);
     return argv[0] == NULL ? run_bulk(&b) : redrive_one(&b, argv[0]);
 }

@@ -410,6 +410,8 @@ struct queue_task {
     uint8_t scope; /* For TASK_PROMOTE, an enum promote_scope. */
     /* For a redrive or move, the maximum number of messages, or 0 for no limit. */
     uint32_t max;
+    /* If set, a redrive or move fails before a message for which trim_may_expire() is true. */
+    bool forbids_expiry;
     struct message_match match;
     /* If has_text is set, the task selects only messages whose last failure reason
      * from a consumer is `text`, which may be empty. */

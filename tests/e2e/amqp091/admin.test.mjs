@@ -670,6 +670,26 @@ test("a change of credentials interrupts nothing, and --unbind removes only the 
   for (const name of ["kept", "gone"]) await ch.purgeQueue(name);
 });
 
+test("a redrive into a time to live needs --yes, and its messages keep their place", async () => {
+  const ch = await channel("/");
+  await ch.assertQueue("brief");
+  ok("queue", "declare", "brief-dead");
+  ok("queue", "set", "brief", "dead-letter-queue=brief-dead");
+  await publish(ch, "", "brief", "old", { priority: 0 });
+  ch.reject(await until(() => ch.get("brief")), false);
+  await until(() => ctl("queue", "show", "brief-dead").messages === 1);
+  ok("queue", "set", "brief", "message-ttl-ms=3600000");
+  for (const command of ["dlq redrive brief --all", "dlq redrive brief --count 1", "msg move brief-dead --to brief"]) {
+    const { status, stderr } = run(...command.split(" "));
+    assert.deepEqual([status, /time to live.*--yes/.test(stderr)], [7, true], command);
+  }
+  assert.match(ctl("dlq", "redrive", "brief", "--all", "--dry-run").warning, /time to live/);
+  assert.equal(ctl("dlq", "redrive", "brief", "--all", "--yes").redriven, 1);
+  await publish(ch, "", "brief", "new", { priority: 0 });
+  assert.equal(String((await ch.get("brief", { noAck: true })).content), "old");
+  for (const name of ["brief", "brief-dead"]) ok("queue", "delete", name, "--yes");
+});
+
 test("a dead-letter-queue takes effect in a declared queue, and queue show says so", async () => {
   const ch = await channel("/");
   const onFailure = (name) => ctl("queue", "show", name).on_failure;

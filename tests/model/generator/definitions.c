@@ -420,7 +420,7 @@ subscribe_queue(void)
             add("color=%s", one_of("red blue"));
     } else {
         add("ctl subscription bind %s --topic %s%s", name, topic,
-            below(4) == 0 ? " --from start" : "");
+            below(4) == 0 ? " --yes --from start" : "");
         add_filter();
     }
     emit();

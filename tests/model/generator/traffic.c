@@ -352,7 +352,7 @@ use_subscriber(void)
         add("ctl queue set %s max-messages=%u max-deliveries=%u", q->name,
             1 + below(2 * draw.burst), 1 + below(3));
     } else {
-        add("ctl %s --queue %s", below(2) == 0 ? "msg purge --all" : "dlq redrive --all", q->name);
+        add("ctl %s --queue %s", below(2) == 0 ? "msg purge --all" : "dlq redrive --all --yes", q->name);
     }
     emit();
 }
@@ -524,6 +524,8 @@ return_forwarded(void)
         add("--all%s", has_rate() ? " --rate 2" : "");
     if (amount != 0 && has_filter)
         add("--filter origin=%s", below(3) == 0 ? "*" : origin);
+    if (below(3) != 0)
+        add("--yes");
     add("--queue %s", amount == 0 || has_filter || below(2) == 0 ? chosen->queue->name : origin);
     emit();
     return true;
@@ -565,8 +567,8 @@ run_task(void)
             add("--to %s",
                 chance(DEDICATED, 20) ? "s1" : or_dedicated_dlq(some_destination(q->name)));
     } else if (kind < 10 && draw.has[TOPICS]) {
-        play_new_line("ctl replay start --subscription %s --topic %s --from start", q->name,
-                      one_of("t1 t1 t2"));
+        play_new_line("ctl replay start --subscription %s --topic %s%s --from start", q->name,
+                      one_of("t1 t1 t2"), below(3) != 0 ? " --yes" : "");
         return;
     } else if (kind < 11) {
         add("ctl msg promote");
@@ -574,6 +576,8 @@ run_task(void)
     } else {
         add("ctl task cancel #task");
     }
+    if (kind < 11 && below(3) != 0)
+        add("--yes");
     add("--queue %s", q->name);
     emit();
 }

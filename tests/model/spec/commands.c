@@ -309,9 +309,41 @@ task_started_by(const struct line *l)
 }
 
 void
+commands_check_expiry(const struct object *from, const struct object *to, const struct copy *c)
+{
+    bool has_ttl = to->settings[MESSAGE_TTL] < UNLIMITED ||
+                   (c != NULL && MIN_OF(c->content.ttl_ms, c->content.expiration_ms) < UNLIMITED);
+    /* A running task may have acted before the current line has changed the queue. */
+    bool has_changed = to->ttl_set_ms >= model.line_ms || line_is(model.line, "key");
+    REQUIRE(!has_ttl || to->exchange != NULL || has_changed || from->accepts_expiry ||
+                to->accepts_expiry,
+            "Honest", "an operator's work has exposed messages to a time to live in %s without --yes",
+            to->name);
+}
+
+/* Notes for which queues the line accepts a time to live, and checks a replay or promotion. */
+static void
+follow_confirmation(const struct line *l, struct object *q)
+{
+    EACH_OBJECT (o) {
+        bool has_task = false;
+        EACH_IN (task, o->tasks)
+            has_task |= task->is_running;
+        o->accepts_expiry = (o->accepts_expiry && has_task) ||
+                            ((o == q || strcmp(o->name, model.result->holder) == 0) &&
+                             (line_has(l, "--yes") || line_is(l, "move")));
+    }
+    if (model.result->status == RESULT_DONE && !line_has(l, "--dry-run") &&
+        (line_is(l, "replay start") || (line_is(l, "msg promote") && line_has(l, "--all"))) &&
+        keeps_waiting_messages(q))
+        commands_check_expiry(q, q, NULL);
+}
+
+void
 commands_begin(const struct line *l)
 {
     struct object *q = queue_of(l);
+    follow_confirmation(l, q);
     const struct task *task = task_started_by(l);
     model.awaited_task = task != NULL && task->is_running ? task : NULL;
     if (model.awaited_task != NULL)

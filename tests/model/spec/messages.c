@@ -677,6 +677,8 @@ see_revival(struct copy *c, const struct observation *o)
 {
     REQUIRE(c->marks & TO_REDRIVE, "Faithful", "message %u of %s was redriven without a reason",
             SERIAL(c), c->queue->name);
+    commands_check_expiry(c->queue, c->queue, c);
+    c->queue->used_ms = MAX_OF(c->queue->used_ms, model.now_ms);
     unlink_copy(c);
     c->state = WAITING;
     c->marks = c->source != NULL && c->source->tasks[DO_REDRIVE].is_running ? TO_REDRIVE : 0;
@@ -723,6 +725,8 @@ pass_on(struct copy *c, const struct observation *o)
             q->moved_or_returned++;
         else if (!is_redrive)
             commands_count_moved(q, is_move ? DO_MOVE : DO_RETURN, 1);
+        commands_check_expiry(q, target, c);
+        target->used_ms = MAX_OF(target->used_ms, model.now_ms);
         struct copy *moved = owe(target, &c->content, MOVED);
         moved->moved_from = c;
         moved->first_id = c->first_id;

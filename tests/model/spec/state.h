@@ -203,6 +203,7 @@ struct object {
 
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
     bool is_quorum, is_auto_delete, has_been_used;
+    bool accepts_expiry; /* The current line or a running task may expose its messages to expiry. */
     /* It has had a basic.get or a basic.cancel, whose link can suspend a stalled consumer. */
     bool has_had_passive_link;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
@@ -454,6 +455,9 @@ void messages_observe(struct object *q, const struct observation *o);
 
 /* Returns true if a running redrive selects the forwarded dead letter c, and may return it. */
 bool commands_may_return(const struct copy *c);
+/* Fails the run if an operator's work puts c into a queue where a time to live may delete it, and the
+ * command had no --yes. If c is NULL, only the queue's own time to live counts. */
+void commands_check_expiry(const struct object *from, const struct object *to, const struct copy *c);
 void commands_begin(const struct line *l);
 /* Returns true if a purge of an earlier line may still be running. */
 bool may_be_purging(const struct object *q);

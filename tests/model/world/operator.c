@@ -150,6 +150,10 @@ parse(const struct line *l, struct invocation *x, struct result *ret_result)
         return false;
     }
     x->options.given[OPTION_QUEUE] &= !line_has(l, "#task");
+    const struct command_def *c = x->count >= 2 ? command_def_find(x->args[0], x->args[1]) : NULL;
+    x->options.given[OPTION_ACCEPT_EXPIRY] =
+        x->options.is_sure && c != NULL &&
+        command_option(c, OPTION_ACCEPT_EXPIRY, SCOPE_SERVER, NULL);
     return x->count >= 2;
 }
 

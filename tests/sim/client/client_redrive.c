@@ -42,7 +42,7 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
                         .last = m->id};
     struct bulk_result result;
     if (sim_chance(s, 500))
-        return broker_redrive(b, name, &m->id, ret_batch);
+        return broker_redrive(b, name, &m->id, false, ret_batch);
     for (size_t i = UUID_SIZE; i > 0 && bulk.after.b[i - 1]-- == 0; i--)
         ; /* Sets bulk.after to the message's id minus one. */
     enum status st = broker_bulk(b, name, &bulk, false, &result);

@@ -142,7 +142,8 @@ START_TEST(a_corrupt_dead_letter_cannot_be_redriven)
 {
     uint64_t batch;
     world_lead(&w);
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[0], &batch), ST_CORRUPT);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[0], false, &batch),
+                     ST_CORRUPT);
     world_commit(&w);
     ck_assert_ptr_null(world_check(&w));
     world_fini(&w);

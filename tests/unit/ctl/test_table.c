@@ -62,8 +62,10 @@ START_TEST(help_texts_have_one_form)
         ck_assert(info->name != NULL && info->help != NULL);
         ck_assert((info->type == TYPE_FLAG) == (info->value == NULL));
         ck_assert(info->type != TYPE_NUMBER || info->max > 0);
-        for (enum option_id j = 0; j < i; j++)
-            ck_assert_str_ne(info->name, option_info(j)->name);
+        /* Each program that knows the option finds it by its name. */
+        const struct slice name = slice_from_text(info->name);
+        ck_assert(info->scope == SCOPE_SERVER || option_find(name, SCOPE_CLI) == info);
+        ck_assert(info->scope == SCOPE_CLI || option_find(name, SCOPE_SERVER) == info);
     }
 }
 END_TEST
@@ -130,7 +132,7 @@ static const struct {
     {SCOPE_SERVER, "consumer end 0", "NUMBER takes an integer from 1 to"},
     {SCOPE_SERVER, "login rotate owner", "ROLE takes publisher|subscriber|admin"},
     {SCOPE_SERVER, "queue list --all", "queue list does not take --all"},
-    {SCOPE_SERVER, "queue delete a --yes", "there is no option --yes"},
+    {SCOPE_SERVER, "queue delete a --yes", "queue delete does not take --yes"},
     {SCOPE_SERVER, "subscription create a", "this command requires --topic"},
     {SCOPE_SERVER, "archive find a --count 5000", ""},
     {SCOPE_SERVER, "archive find a --count 5001", "--count takes an integer from 1 to 5000"},

@@ -33,6 +33,7 @@ struct bulk_context {
     uint32_t left;
     bool is_all;
     bool is_dry;
+    bool may_expire;
     char queue[STORED_NAME_BYTES + 1];
     char origin[STORED_NAME_BYTES + 1]; /* bulk.origin may point to it. */
     struct filter_storage storage;
@@ -196,6 +197,8 @@ reply(struct command *command, const struct bulk_context *context)
                                  context->done + context->taken == 0);
     else if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
+    if (context->is_dry && context->may_expire)
+        command_warn_of_expiry(command, &w);
     json_object_end(&w);
     command_done(command);
 }
@@ -214,6 +217,7 @@ step_done_cb(struct command *command)
     }
     context->done += result->count;
     context->taken += result->taken;
+    context->may_expire |= result->may_expire;
     context->records += result->count > 0;
     context->left -= (uint32_t)result->count;
     if (!result->has_more || (!context->is_all && context->left == 0)) {
@@ -245,6 +249,12 @@ step(struct command *command)
         command_fail_code(command, FAILURE_TARGET_EXPIRES);
         return;
     }
+    if (st == ST_CONFLICT) {
+        command_refuse(command, FAILURE_MAY_EXPIRE,
+                       "the redrive has stopped after %llu messages. %s",
+                       (unsigned long long)context->done, failure_text(FAILURE_MAY_EXPIRE));
+        return;
+    }
     if (st == ST_RANGE) {
         command_refuse(
             command, FAILURE_LENGTH_LIMIT,
@@ -271,6 +281,7 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     struct bulk_context *context = mem_calloc(1, sizeof *context);
     command->context = context; /* The command frees the context. */
     context->bulk = bulk;
+    context->bulk.forbids_expiry = !o->accepts_expiry;
     if (bulk.origin.size > 0)
         context->bulk.origin.data = memcpy(context->origin, bulk.origin.data, bulk.origin.size);
     context->is_all = o->count == 0;
@@ -329,6 +340,7 @@ start_task(struct command *command, const struct queue *q, enum task_kind kind, 
         .max = (uint32_t)o->count,
         .text = context->bulk.text,
         .match = context->bulk.match,
+        .forbids_expiry = !o->accepts_expiry,
     };
     if (bulk.is_forwarded)
         spec.target =

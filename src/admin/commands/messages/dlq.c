@@ -49,8 +49,11 @@ static void
 redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
 {
     struct broker *b = command_broker(command);
-    const struct task_spec spec = {
-        .kind = TASK_REDRIVE, .credential = command->grant.credential, .max = 1, .only = m};
+    const struct task_spec spec = {.kind = TASK_REDRIVE,
+                                   .credential = command->grant.credential,
+                                   .max = 1,
+                                   .only = m,
+                                   .forbids_expiry = !command->options.accepts_expiry};
     /* Both a command that has read from the disk and a new task count against
      * max-admin-operations, so the command releases its charge first. */
     admin_op_end(b, &command->charge);
@@ -111,7 +114,11 @@ redrive_one(struct command *command, const struct queue *q)
     if (o->is_dry_run)
         batch = broker_barrier(b);
     else
-        st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
+        st = broker_redrive(b, slice_from_text(q->name), &id, !o->accepts_expiry, &batch);
+    if (st == ST_CONFLICT) {
+        command_fail_code(command, FAILURE_MAY_EXPIRE);
+        return;
+    }
     if (st == ST_RANGE) {
         command_refuse(command, FAILURE_LENGTH_LIMIT,
                        "cannot redrive the message: the queue has no space within max-length or "

@@ -178,6 +178,7 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
                                    .target = slice_from_text(origin->name),
                                    .reasons = (uint8_t)(1u << origin_of(m).reason),
                                    .max = 1,
+                                   .forbids_expiry = !command->options.accepts_expiry,
                                    .only = m};
     admin_op_end(b, &command->charge); /* The task counts against max-admin-operations instead. */
     command_reply_start(command, holder, &spec, broker_start_task(b, holder, &spec));

@@ -433,14 +433,14 @@ export const ACTIONS = {
   async "admin redrive"({ tenant, queue, consume }) {
     await consume((delivery) => delivery.reject());
     await sleep(1000);
-    return tenant.admin("dlq redrive", { queue, all: true, rate: 100000 });
+    return tenant.admin("dlq redrive", { queue, all: true, rate: 100000, yes: true });
   },
 
   "admin empty-queues": ({ tenant, name, volume, repeat }) =>
     repeat((16 * volume) / MIB, (i) => tenant.sqs("CreateQueue", undefined, { QueueName: name(`empty${i}`) })),
 
   "admin move": ({ tenant, name, sharedQueue: queue }) =>
-    tenant.admin("msg move", { queue, to: name(queue.endsWith("plain") ? "fair" : "plain"), rate: 100000 }),
+    tenant.admin("msg move", { queue, to: name(queue.endsWith("plain") ? "fair" : "plain"), rate: 100000, yes: true }),
 
   async "admin promote"({ tenant, queue, fill }) {
     await fill((i) => ({

@@ -70,7 +70,7 @@ export async function drain(nodes, operator, tenants, flows) {
     if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
     if (state === "paused") await attempt(operator.admin("subscription resume", { name }));
     if (dead > 0 && !forwarders.has(name))
-      await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
+      await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000, yes: true }));
     if (connection && (!links.get(name) || links.get(name).error))
       links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
   };

@@ -219,7 +219,7 @@ START_TEST(a_full_disk_accepts_requests_that_free_space)
         ck_assert_uint_eq(code_of(r), 0);
     }
     uint64_t batch;
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[1], &batch), ST_OK);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[1], false, &batch), ST_OK);
     ck_assert_uint_eq(code_of(command(ADMIN_MOVETODLQ, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELDLQMSG, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELMSG, &ids[2])), 0);
@@ -227,7 +227,7 @@ START_TEST(a_full_disk_accepts_requests_that_free_space)
     ck_assert_uint_eq(code_of(world_request(RPC_LOGOUT, SUBSCRIBER)), 0);
     ck_assert_uint_eq(messages(), 1); /* Only the dead letter remains. */
     broker_set_disk_space(w.b, true);
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[3], &batch), ST_OK);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[3], false, &batch), ST_OK);
     world_commit(&w);
 }
 END_TEST

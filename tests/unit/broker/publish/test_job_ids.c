@@ -863,9 +863,9 @@ START_TEST(a_dead_letter_stays_while_its_job_id_is_taken)
     if (_i & 2)
         return;
     dead = CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids)->id;
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, &batch), ST_EXISTS);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, false, &batch), ST_EXISTS);
     ck_assert_uint_eq(change(JOBS, 0, ""), 0);
-    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, &batch), ST_OK);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, false, &batch), ST_OK);
     ck_assert_mem_eq(find(JOBS).id.b, dead.b, UUID_SIZE);
 }
 END_TEST
