@@ -100,6 +100,7 @@ struct requeue {
     bool is_unseen;
     bool is_retry;       /* If set, the failure counts towards max-deliveries=auto. */
     bool is_excused;     /* If set, the delivery does not count towards max-deliveries. */
+    bool restarts_wait;  /* If set, a message with a wait limit gets a new due time. */
     bool never_discards; /* If set, METADATA_DROPS_REJECTED does not apply. */
     enum blame blame;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly

@@ -84,6 +84,16 @@ handle_consumer_end(struct command *command)
         return;
     const struct session *x = queue_session_by_number(q, number);
     uint32_t unacked = x == NULL ? 0 : x->unacked_count;
+    bool overflows = x != NULL && broker_session_overflows(command_broker(command), x);
+    if (overflows && !command->options.is_forced) {
+        command_fail(
+            command, EXIT_REFUSED,
+            "queue %s cannot keep the %u messages of this consumer, and would delete some: "
+            "raise its max-length, max-length-bytes or message-ttl-ms with 'queue set', "
+            "or use --force",
+            q->name, unacked);
+        return;
+    }
     enum status st =
         broker_end_session(command_broker(command), slice_from_text(q->name), number, &batch);
     if (st != ST_OK) {
@@ -97,5 +107,7 @@ handle_consumer_end(struct command *command)
     json_object_end(&w);
     bytes_printf(&command->text, "ended consumer %llu of queue %s; messages requeued: %u",
                  (unsigned long long)number, q->name, unacked);
+    if (overflows)
+        bytes_put_text(&command->text, "; the queue deletes the messages that exceed its limits");
     command_wait_batch(command, batch);
 }

@@ -20,12 +20,14 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/throttle.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/grants.h"
 #include "broker/topic/topics.h"
+#include "queue/message/capacity.h"
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
@@ -513,8 +515,24 @@ broker_end_session(struct broker *b, struct slice name, uint64_t number, uint64_
         outbox_close(b, c, END_OPERATOR, *ret_batch);
         client_free(b, c);
     }
+    temporary_keep_messages(b, leader_queue_of(q));
     dispatch(b, leader_queue_of(q));
     return ST_OK;
+}
+
+bool
+broker_session_overflows(const struct broker *b, const struct session *x)
+{
+    const struct queue *q = x->queue;
+    struct queue_length length = {x->unacked_count, 0};
+    if (x->unacked_count == 0 || queue_forwards(q))
+        return false;
+    LIST_FOREACH (node, &x->unacked)
+        length.bytes += message_length_bytes(CONTAINER_OF(node, struct message, in_unacked));
+    length = trim_length_with(b, leader_queue_of(q), length, false);
+    return q->settings[SETTING_MESSAGE_TTL_MS] == 0 ||
+           (queue_drops_head(q) && (length.messages > q->settings[SETTING_MAX_LENGTH] ||
+                                    length.bytes > q->settings[SETTING_MAX_LENGTH_BYTES]));
 }
 
 bool

@@ -137,6 +137,9 @@ enum status broker_end_session(struct broker *b,
                                struct slice name,
                                uint64_t number,
                                uint64_t *ret_batch) MUST_USE;
+/* Returns true if the queue may delete messages at once when the session's messages return, because
+ * of a length limit or a message-ttl-ms of 0. Leader only. */
+bool broker_session_overflows(const struct broker *b, const struct session *x);
 /* Returns true if this node leads and the session has a connection. */
 bool broker_session_is_live(const struct session *x);
 /* Returns true if the session's client is connected but misses its heartbeats. */

@@ -369,6 +369,14 @@ temporary_add_consumer(struct broker *b, struct leader_queue *lq)
 }
 
 void
+temporary_keep_messages(struct broker *b, struct leader_queue *lq)
+{
+    if (has_flag(lq->queue, METADATA_HAD_CONSUMER) && consumers_count(lq) == 0 &&
+        lq->queue->counts.messages > 0)
+        broker_metadata_set_attribute(b, lq->queue, METADATA_HAD_CONSUMER, slice_from_text(""));
+}
+
+void
 temporary_use(struct broker *b, struct leader_queue *lq)
 {
     if (lq->lifetime == NULL)

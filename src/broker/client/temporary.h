@@ -46,7 +46,11 @@ bool temporary_is_owner_silent(struct broker *b, const struct queue *q);
 
 /* Reports that a consumer has begun. May add a record. */
 void temporary_add_consumer(struct broker *b, struct leader_queue *lq);
-/* Reports a declaration, a request for one message, or the end of a consumer. Never frees lq. */
+/* Reports that an operator has ended a consumer. If that was the last one, an auto-delete queue that
+ * has messages waits for another. May add a record. */
+void temporary_keep_messages(struct broker *b, struct leader_queue *lq);
+/* Reports an operator's work, a declaration, a request for one message, or the end of a consumer.
+ * Never frees lq. */
 void temporary_use(struct broker *b, struct leader_queue *lq);
 /* Reports the end of the registration that has this result of connection_queues(). is_final is true
  * if the connection has closed, and so cannot be reattached. */

@@ -11,6 +11,7 @@
 #include "broker/delivery/isolation.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/roles.h"
+#include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/tenant/authz.h"
@@ -341,7 +342,7 @@ mark_all_unseen(const struct session *x)
 
 /* Requeues the messages that a consumer may have received at their old positions. These messages did
  * not cause the end of the session, so their deliveries count neither as failures nor as consumer
- * crashes. After the loss of a node, they use up no attempt either. `kind` is the event to add to each
+ * crashes. They use up no attempt either. `kind` is the event to add to each
  * message's history (enum msg_history_kind). This function and the next stop when the session has
  * only `kept` messages. */
 static void
@@ -351,10 +352,8 @@ return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind, 
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (x->unacked_count <= kept)
             break;
-        if (!m->is_unseen && kind == MSG_HISTORY_NODE_LOST)
+        if (!m->is_unseen)
             (void)requeue_at_position(b, m, RETURN_EXCUSED, kind);
-        else if (!m->is_unseen)
-            (void)requeue_interrupted(b, m, kind);
     }
 }
 
@@ -389,10 +388,8 @@ enum session_ending {
 };
 
 static uint8_t
-history_kind_of(const struct session *x, enum session_ending ending)
+history_kind_of(const struct session *x)
 {
-    if (ending == ENDING_BY_OPERATOR)
-        return MSG_HISTORY_CLOSED;
     return x->is_link ? MSG_HISTORY_DETACHED : MSG_HISTORY_EXPIRED;
 }
 
@@ -408,9 +405,12 @@ return_all_sent(struct broker *b,
     const struct session *x = consumer->session;
     enum close_effect on_close = consumer->policy->on_close;
     bool has_detached = consumer->link_end == LINK_END_DETACHED;
+    /* session_close() restarts the wait, which could already be over at the old position. */
+    if (ending == ENDING_BY_OPERATOR && (on_close != CLOSE_RESTORES || trim_has_ttl(x->queue)))
+        return;
     if (consumer->is_revoked)
         return_all_interrupted(b, x, MSG_HISTORY_REVOKED, kept);
-    else if (queue_is_frozen(x->queue))
+    else if (queue_is_frozen(x->queue) || ending == ENDING_BY_OPERATOR)
         return_all_interrupted(b, x, MSG_HISTORY_CLOSED, kept);
     else if (on_close == CLOSE_RELEASES && (x->is_link ? has_detached : ending == ENDING_LOGOUT))
         mark_all_unseen(x);
@@ -419,9 +419,9 @@ return_all_sent(struct broker *b,
     else if (x->is_link && ending == ENDING_LOST && consumer->link_end == LINK_END_NODE_LOST)
         return_all_interrupted(b, x, MSG_HISTORY_NODE_LOST, kept);
     else if (on_close == CLOSE_RESTORES)
-        return_all_restored(b, x, history_kind_of(x, ending), kept);
+        return_all_restored(b, x, history_kind_of(x), kept);
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
-        return_all_lost(b, x, history_kind_of(x, ending));
+        return_all_lost(b, x, history_kind_of(x));
 }
 
 /* Ends a session and requeues its unacked messages, using the timestamp of the open

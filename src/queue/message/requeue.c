@@ -229,6 +229,13 @@ block_followers(struct state *s, const struct message *m)
     }
 }
 
+static bool
+has_wait_limit(const struct message *m)
+{
+    return m->queue->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
+           m->fields.ttl_kind != TTL_TOTAL;
+}
+
 void
 message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
@@ -271,7 +278,7 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
         position.delivery.retries++;
     count_loss(&position.delivery, how);
-    if (how->kind == MSG_HISTORY_SNOOZED)
+    if (how->kind == MSG_HISTORY_SNOOZED || (how->restarts_wait && has_wait_limit(m)))
         position_postpone(&position, &m->fields, ready_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       was_blocked ? MSG_HISTORY_BLOCKED : how->kind};
@@ -394,6 +401,7 @@ session_end(struct state *s, struct session *x, struct requeue *how)
 void
 session_close(struct state *s, struct session *x, struct requeue *how)
 {
+    how->is_excused = how->restarts_wait = true;
     end_as(s, x, MSG_HISTORY_CLOSED, how);
 }
 

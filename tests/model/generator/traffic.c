@@ -352,7 +352,8 @@ use_subscriber(void)
         add("ctl queue set %s max-messages=%u max-deliveries=%u", q->name,
             1 + below(2 * draw.burst), 1 + below(3));
     } else {
-        add("ctl %s --queue %s", below(2) == 0 ? "msg purge --all" : "dlq redrive --all --yes", q->name);
+        add("ctl %s --queue %s", below(2) == 0 ? "msg purge --all" : "dlq redrive --all --yes",
+            q->name);
     }
     emit();
 }
@@ -454,7 +455,8 @@ end_client(void)
         play_new_line("%s consume %s prefetch=%s resume", client_names[client], q->name,
                       one_of("1 5 1000"));
     } else if (client != 0 && below(8) == 0)
-        play_new_line("ctl consumer end #consumer --queue %s", model.consumers[client].queue->name);
+        play_new_line("ctl consumer end #consumer%s --queue %s", below(2) == 0 ? " --force" : "",
+                      model.consumers[client].queue->name);
     else
         play_new_line("%s %s", client != 0 ? client_names[client] : some_client(some_protocol()),
                       one_of("close drop"));

@@ -718,6 +718,11 @@ definitions_see_deletion(struct object *o)
     REQUIRE(lost == NULL, "Excused", "%s has ended before it forwarded message %u", o->name,
             lost->content.m->serial);
     REQUIRE(has_reason, "Excused", "%s was deleted without a reason", o->name);
+    EACH_COPY (c, o)
+        REQUIRE(!line_is(model.line, "consumer end") || !c->is_taken_by_operator ||
+                    !o->is_declared || o->exclusive_to != 0 || o->has_lost_owner ||
+                    o->settings[X_EXPIRES] < UNLIMITED || c->since_ms < model.line_ms,
+                "Honest", "consumer end has deleted %s with the messages that it requeued", o->name);
     REQUIRE(
         ends_itself || !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
             ((!line_has(model.line, "if-unused") || is_unused(o)) &&

@@ -485,6 +485,17 @@ allow_suspension(struct consumer *consumer, const struct object *q)
             MAX_OF(consumer->recovery_ms, model.now_ms + suspension_ms + GRACE_MS);
 }
 
+/* Returns true if only the current `consumer end` can have taken the message from its consumer. */
+static bool
+is_ended_by_operator(const struct copy *c)
+{
+    return line_is(model.line, "consumer end") && model.result->status == RESULT_DONE &&
+           c->settlements == 0 && !c->is_polled && c->unseen == 0 &&
+           model.now_ms < MIN_OF(c->held_until_ms, c->since_ms + c->queue->settings[ACK_TIMEOUT]) &&
+           model.consumers[c->holder].timeouts == 0 && !is_closing(&model.consumers[c->holder]) &&
+           strcmp(line_text(model.line, "--queue"), c->queue->name) == 0;
+}
+
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
 static void
 end_delivery(struct copy *c)
@@ -504,8 +515,9 @@ end_delivery(struct copy *c)
     if (c->unseen > 0 && model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT])
         c->overdue_ms = model.now_ms;
     c->was_taken_from[c->holder] = true;
+    c->is_taken_by_operator = is_ended_by_operator(c);
     c->losses += !is_settled && !c->is_polled;
-    c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) ||
+    c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) || c->is_taken_by_operator ||
                        (HAS_SENT(c, SETTLE_RELEASE) && !c->is_polled && consumer->by != BY_AMQP091);
     /* An earlier message of the key may spare a leased one. */
     if (is_plain_retry(c) && !is_timeout && !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
@@ -545,6 +557,11 @@ see_return(struct copy *c, const struct observation *o)
     uint64_t min_ms = model.now_ms,
              max_ms = model.now_ms + MAX_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
     forget_overtaken_delay(c, o);
+    /* The observation shows whether the command or something else has returned a doubtful message. */
+    if (MIN_OF(settings[MESSAGE_TTL], c->content.expiration_ms) < UNLIMITED &&
+        (is_ended_by_operator(c) ||
+         (line_is(model.line, "consumer end") && o->expires_ms > latest_of(c, expiry_of(c)))))
+        set_due_time(c, o->ready_ms);
     end_delivery(c);
     if (HAS_SENT(c, SETTLE_SNOOZE)) {
         set_due_time(c, min_ms = max_ms = model.now_ms + c->snooze_ms);
@@ -601,6 +618,10 @@ may_be_dropped(const struct copy *c)
         q->settings[ON_OVERFLOW] != DROP_HEAD || !exceeds_length(q, false))
         return false;
     check_trim(c, UNLIMITED);
+    REQUIRE(!c->is_taken_by_operator || c->since_ms < model.line_ms || q->exchange != NULL ||
+                !line_is(model.line, "consumer end") || line_has(model.line, "--force") ||
+                q->has_had_delays,
+            "Honest", "consumer end has made %s drop message %u", q->name, SERIAL(c));
     EACH_COPY (other, q) /* A delay that has ended since then explains the surplus. */
         if (other->state == WAITING && !other->is_operator_work &&
             other->ready_ms > other->since_ms && other->ready_ms <= model.now_ms &&

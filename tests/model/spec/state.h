@@ -159,6 +159,7 @@ struct copy {
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
     enum death death;  /* As a dead letter, the reason. */
     bool is_operator_work;
+    bool is_taken_by_operator; /* `consumer end` has ended its last delivery. */
     /* If dead or with x-expires, the last request before which it had no destination, or 0. */
     uint64_t unroutable_ms;
 };

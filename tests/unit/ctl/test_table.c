@@ -128,7 +128,7 @@ static const struct {
     {SCOPE_SERVER, "queue show -- --odd-name", ""},
     {SCOPE_SERVER, "queue show", "usage: queue show NAME"},
     {SCOPE_SERVER, "queue set a", "usage: queue set NAME SETTING=VALUE..."},
-    {SCOPE_SERVER, "consumer end 1 2", "usage: consumer end NUMBER [--queue NAME]"},
+    {SCOPE_SERVER, "consumer end 1 2", "usage: consumer end NUMBER [--queue NAME] [--force]"},
     {SCOPE_SERVER, "consumer end 0", "NUMBER takes an integer from 1 to"},
     {SCOPE_SERVER, "login rotate owner", "ROLE takes publisher|subscriber|admin"},
     {SCOPE_SERVER, "queue list --all", "queue list does not take --all"},

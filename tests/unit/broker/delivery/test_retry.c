@@ -719,7 +719,8 @@ START_TEST(a_suspect_keeps_its_last_attempt_if_its_consumer_is_lost_before_it_is
     struct uuid slow = send_text(&w, "slow", 0);
     commit();
     ck_assert_ptr_ne(message(&suspect)->consumer, message(&slow)->consumer);
-    session_finish(w.b, consumer_of(message(&suspect)->consumer));
+    consumer_of(message(&suspect)->consumer)->expires_at_once = true;
+    sessions_expire(w.b, leader_queue_of(world_queue(&w)));
     dispatch(w.b, leader_queue_of(world_queue(&w)));
     commit();
     ck_assert(message(&suspect)->is_unseen);
