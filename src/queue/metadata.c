@@ -99,6 +99,7 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
     if (q->topic != NULL)
         topic_load_routing(q);
     q->is_transient = metadata_is_transient(metadata_slice(map), slice_from_text(q->name));
+    q->stops_ttl = metadata_has(metadata_slice(map), METADATA_STOPS_TTL);
     s->metadata_bytes += growth;
     if (growth != 0)
         account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);

@@ -54,6 +54,10 @@
 #define METADATA_LEFT_IN          "deadLettersLeftIn"
 #define METADATA_LEFT_IN_BYTES    1024
 
+/* Exists if the queue has lost its dead-letter exchange together with an access key. The times to live
+ * of its messages then do not run, because they were meant to forward the messages. */
+#define METADATA_STOPS_TTL "timeToLiveStopped"
+
 /* The attributes of a declaration (rpc/declaration.h). A flag is "true" or absent. Exactly the
  * declared queues and topics have METADATA_HOST, which is "/" for the default host. */
 #define METADATA_HOST          "vhost"

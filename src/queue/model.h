@@ -356,6 +356,7 @@ struct queue {
     /* True if the queue ends soon after its last use (broker/client/temporary.h). The value
      * follows from the name and the metadata. */
     bool is_transient;
+    bool stops_ttl;  /* True if the metadata has METADATA_STOPS_TTL. */
     uint8_t purpose; /* An enum queue_purpose (base/reserved_name.h). */
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;
@@ -567,6 +568,13 @@ struct message_clocks {
     uint64_t ttl_end_ms;  /* The end of the message's own time to live. */
 };
 
+/* Returns end_ms, the end of a message's own time to live, or CLOCK_STOPPED if q ignores it. */
+static inline uint64_t
+queue_own_ttl_end_ms(const struct queue *q, uint64_t end_ms)
+{
+    return q->stops_ttl ? CLOCK_STOPPED : end_ms;
+}
+
 /* Returns the first time at which a message of q with these clocks has expired, or UINT64_MAX.
  * is_dead is true for a dead letter that is still in q. */
 static inline uint64_t
@@ -574,7 +582,7 @@ queue_deadline_ms(const struct queue *q, bool is_dead, struct message_clocks clo
 {
     uint64_t keep_secs = q->settings[is_dead ? SETTING_DLQ_RETENTION_SECS : SETTING_RETENTION_SECS];
     uint64_t wait_ms = q->settings[SETTING_MESSAGE_TTL_MS];
-    uint64_t end_ms = clocks.ttl_end_ms;
+    uint64_t end_ms = queue_own_ttl_end_ms(q, clocks.ttl_end_ms);
     if (keep_secs != 0 && clocks.retained_ms != CLOCK_STOPPED)
         end_ms = min_u64(end_ms, clocks.retained_ms + 1000 * keep_secs + 1);
     if (wait_ms != SETTING_NO_LIMIT && clocks.waiting_ms != CLOCK_STOPPED)

@@ -166,6 +166,9 @@ key_change_print(const struct key_change *c, struct bytes *text)
                      search->kept, search->removed, search->schedules);
     if (search->kept > 0 && c->unbinds && !c->is_dry_run)
         bytes_put_text(text, "\nA route cannot be removed while a move or restore involves it.");
+    if (c->unbinds && (search->removed > 0 || (c->is_dry_run && search->kept > 0)))
+        bytes_put_text(text, "\nA queue that loses its dead-letter exchange keeps its messages "
+                             "instead of expiring or dropping them.");
     if (search->schedules > 0)
         bytes_put_text(text, "\nA schedule continues when another key declares or resumes it.");
 }

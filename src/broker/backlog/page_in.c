@@ -639,7 +639,7 @@ is_too_early(const struct step *s, struct backlog_segment *g, const struct store
     if (!g->leader.is_trimmed || !backlog_has_message(g, stored->number))
         return is_early;
     struct backlog_head head = {stored->number, message_waiting_since_ms(m),
-                                message_own_ttl_end_ms(m)};
+                                queue_own_ttl_end_ms(s->q, message_own_ttl_end_ms(m))};
     if (queue_forwards(s->q)) /* Trimming then also applies the retention. */
         head.ttl_end_ms = min_u64(
             head.ttl_end_ms, queue_retention_end_ms(s->q, false, message_retained_since_ms(m)));

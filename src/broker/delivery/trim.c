@@ -101,7 +101,7 @@ bool
 trim_may_expire(const struct queue *q, const struct message *m)
 {
     return (q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
-            (m != NULL && m->fields.ttl_ms != 0)) &&
+            (m != NULL && m->fields.ttl_ms != 0 && !q->stops_ttl)) &&
            !queue_forwards(q);
 }
 
@@ -244,7 +244,8 @@ trim_front_end_ms(const struct queue *q, const struct backlog_segment *g)
                                    q, false, is_known ? head->waiting_ms : g->min_retained_ms));
     /* The periodic search deletes other expired messages more cheaply. */
     if ((forwards && is_known) || (g->left.with_ttl > 0 && (g->has_wait_ttl || forwards)))
-        at_ms = min_u64(at_ms, is_known ? head->ttl_end_ms : g->min_ttl_end_ms);
+        at_ms = min_u64(at_ms,
+                        queue_own_ttl_end_ms(q, is_known ? head->ttl_end_ms : g->min_ttl_end_ms));
     return at_ms;
 }
 
@@ -254,7 +255,8 @@ static void
 expire_front(struct pass *p, struct backlog_segment *g)
 {
     uint64_t at_ms = trim_front_end_ms(p->q, g);
-    uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms), g->max_ttl_end_ms);
+    uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms),
+                              queue_own_ttl_end_ms(p->q, g->max_ttl_end_ms));
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
     } else if (queue_forwards(p->q) || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||

@@ -8,6 +8,7 @@
 #include "broker/topic/topics.h"
 #include "queue/forward_fields.h"
 #include "queue/jobs/schedule.h"
+#include "queue/message/capacity.h"
 #include "queue/metadata.h"
 #include "queue/tenant/tenant.h"
 
@@ -263,6 +264,40 @@ search_subscriptions(struct broker *b, struct grants_search *search, const struc
     return true;
 }
 
+static void
+remove_attribute(struct bytes *map, const char *name)
+{
+    char declared[METADATA_NAME_BYTES];
+    (void)snprintf(declared, sizeof declared, METADATA_DECLARED_PREFIX "%s", name);
+    metadata_edit(map, &(struct metadata_entry){METADATA_ATTRIBUTE, .name = slice_from_text(name)},
+                  true);
+    metadata_edit(
+        map, &(struct metadata_entry){METADATA_ATTRIBUTE, .name = slice_from_text(declared)}, true);
+}
+
+static void
+add_setting(struct record_settings_set *set, enum setting_id id, uint64_t value)
+{
+    set->items[set->count].id = id;
+    set->items[set->count++].value = value;
+}
+
+/* Turns off the limits that would delete what the dead-letter exchange of q has forwarded so far. */
+static void
+keep_forwarded(const struct queue *q, struct bytes *map, struct record_settings_set *set)
+{
+    remove_attribute(map, METADATA_EXPIRES_MS);
+    remove_attribute(map, "x-message-ttl");
+    remove_attribute(map, "x-overflow");
+    metadata_edit(map,
+                  &(struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text(METADATA_STOPS_TTL),
+                                           slice_from_text("true")},
+                  false);
+    add_setting(set, SETTING_MESSAGE_TTL_MS, SETTING_NO_LIMIT);
+    if (queue_drops_head(q))
+        add_setting(set, SETTING_ON_OVERFLOW, ON_OVERFLOW_REJECT);
+}
+
 /* The messages that fail afterwards stay in the queue, unless it was set to discard them. */
 static void
 remove_target(struct broker *b, const struct queue *q)
@@ -276,15 +311,12 @@ remove_target(struct broker *b, const struct queue *q)
     uint64_t batch;
     bytes_put_slice(&map, metadata_slice(q->metadata));
     for (size_t i = 0; i < sizeof attributes / sizeof attributes[0]; i++)
-        metadata_edit(
-            &map,
-            &(struct metadata_entry){METADATA_ATTRIBUTE, .name = slice_from_text(attributes[i])},
-            true);
+        remove_attribute(&map, attributes[i]);
     for (size_t i = 0; i < sizeof policies / sizeof policies[0]; i++)
-        if (q->settings[policies[i]] == POLICY_AUTO) {
-            set.items[set.count].id = policies[i];
-            set.items[set.count++].value = POLICY_DEAD_LETTER;
-        }
+        if (q->settings[policies[i]] == POLICY_AUTO)
+            add_setting(&set, policies[i], POLICY_DEAD_LETTER);
+    if (queue_forwards(q))
+        keep_forwarded(q, &map, &set);
     batch_pin(b);
     (void)broker_metadata_store(b, q, slice_of(map.data, map.size));
     if (q->topic == NULL)

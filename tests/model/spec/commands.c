@@ -312,12 +312,14 @@ void
 commands_check_expiry(const struct object *from, const struct object *to, const struct copy *c)
 {
     bool has_ttl = to->settings[MESSAGE_TTL] < UNLIMITED ||
-                   (c != NULL && MIN_OF(c->content.ttl_ms, c->content.expiration_ms) < UNLIMITED);
+                   (c != NULL && !to->stops_ttl &&
+                    MIN_OF(c->content.ttl_ms, c->content.expiration_ms) < UNLIMITED);
     /* A running task may have acted before the current line has changed the queue. */
     bool has_changed = to->ttl_set_ms >= model.line_ms || line_is(model.line, "key");
     REQUIRE(!has_ttl || to->exchange != NULL || has_changed || from->accepts_expiry ||
                 to->accepts_expiry,
-            "Honest", "an operator's work has exposed messages to a time to live in %s without --yes",
+            "Honest",
+            "an operator's work has exposed messages to a time to live in %s without --yes",
             to->name);
 }
 

@@ -451,6 +451,15 @@ keep_failures(struct object *q)
         q->settings[id] = q->settings[id] == AUTO ? OTHER_WORD : q->settings[id];
 }
 
+/* No limit may delete the messages that the queue would have forwarded. */
+static void
+keep_forwarded(struct object *q)
+{
+    q->settings[MESSAGE_TTL] = q->settings[X_EXPIRES] = UNLIMITED;
+    q->settings[ON_OVERFLOW] = SETTING_TABLE[ON_OVERFLOW].standard;
+    q->stops_ttl = true;
+}
+
 void
 definitions_unbind_key(const struct observation *step)
 {
@@ -465,6 +474,8 @@ definitions_unbind_key(const struct observation *step)
     EACH_OBJECT (o)
         if ((o->exchange != NULL || o->dead_letter_queue != NULL) && o->target_creator == k &&
             (step == NULL || (strcmp(o->name, step->queue) == 0 && step->unbound[0] == '\0'))) {
+            if (o->exchange != NULL && !script_is_topic(o->name))
+                keep_forwarded(o);
             o->exchange = o->dead_letter_queue = NULL;
             o->operator_ms = 0;
             keep_failures(o);
@@ -562,6 +573,7 @@ restore_copy(struct object *q, const struct object *original)
     q->is_declared = original->is_declared;
     q->has_delivery_limit = original->has_delivery_limit;
     q->is_quorum = original->is_quorum;
+    q->stops_ttl = original->stops_ttl;
     if (original->has_lost_destination || original->exchange != NULL ||
         original->dead_letter_queue != NULL)
         keep_failures(q);
@@ -722,7 +734,8 @@ definitions_see_deletion(struct object *o)
         REQUIRE(!line_is(model.line, "consumer end") || !c->is_taken_by_operator ||
                     !o->is_declared || o->exclusive_to != 0 || o->has_lost_owner ||
                     o->settings[X_EXPIRES] < UNLIMITED || c->since_ms < model.line_ms,
-                "Honest", "consumer end has deleted %s with the messages that it requeued", o->name);
+                "Honest", "consumer end has deleted %s with the messages that it requeued",
+                o->name);
     REQUIRE(
         ends_itself || !line_is(model.line, "delete") || o != object_named(model.line->words[1]) ||
             ((!line_has(model.line, "if-unused") || is_unused(o)) &&

@@ -69,9 +69,10 @@ retention_end_of(const struct copy *c)
 static uint64_t
 ttl_end_of(const struct copy *c)
 {
-    uint64_t expiration_ms = c->is_expiration_stopped ? UNLIMITED : c->content.expiration_ms;
+    bool is_stopped = c->is_expiration_stopped || c->queue->stops_ttl;
+    uint64_t expiration_ms = is_stopped ? UNLIMITED : c->content.expiration_ms;
     uint64_t wait_ms = MIN_OF(c->queue->settings[MESSAGE_TTL], expiration_ms);
-    return c->state == DEAD ? UNLIMITED : MIN_OF(c->ttl_end_ms, c->due_ms + wait_ms);
+    return c->state == DEAD ? UNLIMITED : MIN_OF(own_ttl_end_of(c), c->due_ms + wait_ms);
 }
 
 uint64_t
@@ -295,7 +296,7 @@ static bool
 is_first_offer(const struct copy *c)
 {
     return ttl_end_of(c) == c->due_ms && c->attempts_min == 0 &&
-           model.now_ms < latest_of(c, MIN_OF(retention_end_of(c), c->ttl_end_ms)) &&
+           model.now_ms < latest_of(c, MIN_OF(retention_end_of(c), own_ttl_end_of(c))) &&
            (model.now_ms < MAX_OF(c->ready_ms, c->queue->ttl_set_ms) + GRACE_MS ||
             c->ready_ms > model.request_ms);
 }
@@ -638,12 +639,12 @@ check_expiry(struct copy *c, uint64_t end_ms)
     const struct object *q = c->queue;
     REQUIRE(model.now_ms >= end_ms, "Excused", "message %u of %s has expired early", SERIAL(c),
             q->name);
-    if (c->state == IN_FLIGHT && model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
+    if (c->state == IN_FLIGHT && model.now_ms < MIN_OF(retention_end_of(c), own_ttl_end_of(c)))
         end_delivery(c);
     /* A release gives the attempt back, but does not restart the wait. */
     if (c->state == WAITING && q->settings[MESSAGE_TTL] == 0 && model.now_ms == c->since_ms &&
         c->attempts_max == 0 && c->due_ms == model.now_ms && c->delivered_ms < c->due_ms &&
-        model.now_ms < MIN_OF(retention_end_of(c), c->ttl_end_ms))
+        model.now_ms < MIN_OF(retention_end_of(c), own_ttl_end_of(c)))
         check_trim(c, c->since_ms);
     REQUIRE(c->state != WAITING || c->cause != MOVED || !c->is_operator_work ||
                 q->settings[MESSAGE_TTL] > 0 || q->exchange != NULL || q->operator_ms == 0,

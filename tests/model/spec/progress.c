@@ -383,10 +383,11 @@ time_limit_of(const struct copy *c, bool is_at_head)
 {
     const uint64_t *settings = c->queue->settings;
     if (c->state != IN_FLIGHT)
-        return is_at_head ? expiry_of(c)
-                          : MIN_OF(retention_end_of(c),
-                                   c->queue->exchange == NULL && c->state != DEAD ? c->ttl_end_ms
-                                                                                  : UNLIMITED);
+        return is_at_head
+                   ? expiry_of(c)
+                   : MIN_OF(retention_end_of(c), c->queue->exchange == NULL && c->state != DEAD
+                                                     ? own_ttl_end_of(c)
+                                                     : UNLIMITED);
     if (c->held_until_ms == UNLIMITED)
         return MAX_OF(c->since_ms, follows_loss(c) ? MAX_OF(model.leader_ms, c->delivered_ms) : 0) +
                settings[ACK_TIMEOUT];

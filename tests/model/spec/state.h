@@ -194,6 +194,7 @@ struct object {
     struct object *owner; /* For NAME.dlq, the dedicated queue NAME. */
     struct object *dead_letter_queue;
     bool has_lost_destination;
+    bool stops_ttl; /* The times to live of its messages do not run. */
     /* The dead-letter exchange of a queue, or the alternate exchange of an exchange. The default
      * exchange is the object with the empty name. */
     struct object *exchange;
@@ -352,6 +353,13 @@ retention_of(const struct object *q)
     return q->owner != NULL ? q->owner->settings[DLQ_RETENTION] : q->settings[RETENTION];
 }
 
+/* Returns the end of the time to live that also ends a delivery, or UNLIMITED. */
+static inline uint64_t
+own_ttl_end_of(const struct copy *c)
+{
+    return c->queue->stops_ttl ? UNLIMITED : c->ttl_end_ms;
+}
+
 /* Returns the queue to which a redrive returns the forwarded dead letter c, or NULL. */
 static inline struct object *
 origin_of_copy(const struct copy *c)
@@ -458,7 +466,8 @@ void messages_observe(struct object *q, const struct observation *o);
 bool commands_may_return(const struct copy *c);
 /* Fails the run if an operator's work puts c into a queue where a time to live may delete it, and the
  * command had no --yes. If c is NULL, only the queue's own time to live counts. */
-void commands_check_expiry(const struct object *from, const struct object *to, const struct copy *c);
+void
+commands_check_expiry(const struct object *from, const struct object *to, const struct copy *c);
 void commands_begin(const struct line *l);
 /* Returns true if a purge of an earlier line may still be running. */
 bool may_be_purging(const struct object *q);
