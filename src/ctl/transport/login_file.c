@@ -116,7 +116,7 @@ read_file(const struct options *o, const char *path, struct bytes *out)
     if (st != ST_OK)
         code = ctl_fail(o, CTL_FAILED,
                         "%s: the file contains no login: use the output of 'queue "
-                        "create' or 'login rotate'",
+                        "create --json' or 'login rotate'",
                         path);
     else if (find_fault(slice_of(out->data, out->size), &reason))
         code =

@@ -1,5 +1,5 @@
-/* Reads queue credentials from a file. The file contains the text or JSON output of
- * 'queue create' or 'login rotate', or the format that contexts use. */
+/* Reads queue credentials from a file. The file contains the output of
+ * 'queue create --json' or 'login rotate', or the format that contexts use. */
 #ifndef HF_CTL_TRANSPORT_LOGIN_FILE_H
 #define HF_CTL_TRANSPORT_LOGIN_FILE_H
 

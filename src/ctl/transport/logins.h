@@ -1,5 +1,4 @@
-/* Reads queue credentials from the JSON or text output of 'queue create' and 'login
- * rotate'. */
+/* Reads queue credentials from the output of 'queue create --json' or 'login rotate'. */
 #ifndef HF_CTL_TRANSPORT_LOGINS_H
 #define HF_CTL_TRANSPORT_LOGINS_H
 

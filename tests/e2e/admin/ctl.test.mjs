@@ -711,7 +711,7 @@ test("the JSON of queue create and the text of login rotate work as a login file
   writeFileSync(file, "publisher: x\n");
   assert.match(
     ctl(["pub", "x", ...transport]).stderr,
-    /contains no login: use the output of 'queue create' or 'login rotate'/,
+    /contains no login: use the output of 'queue create --json' or 'login rotate'/,
   );
   assert.equal(ctl(["queue", "delete", "made", "--yes", ...node()]).status, 0);
 });
