@@ -252,6 +252,8 @@ amqp_link_cut_off(struct amqp *a,
 {
     if (!amqp_link_has_failed(link)) {
         a->stream->ops->cut_off(a->stream, link->login, cutoff, error.text);
+        if (link->login != NULL)
+            link->login->account.cutoff = (uint8_t)cutoff;
         link->error = error;
         stop(a, link);
     }

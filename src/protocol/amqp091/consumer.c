@@ -177,6 +177,23 @@ amqp091_announce_dropped(struct amqp091_channel *ch)
     }
 }
 
+const struct login *
+amqp091_consumers_set_cutoff(struct amqp091_channel *ch, enum cutoff cutoff)
+{
+    struct login *login = NULL;
+    if (ch->consumers == NULL)
+        return NULL;
+    LIST_FOREACH (node, &ch->consumers->links) {
+        const struct amqp091_link *link = CONTAINER_OF(node, struct amqp091_link, in_links);
+        if (link->phase != AMQP091_LINK_CONSUMING || link->client.login == NULL ||
+            link->client.queue == 0)
+            continue;
+        login = link->client.login;
+        login->account.cutoff = (uint8_t)cutoff;
+    }
+    return login;
+}
+
 /* Presettled links end first, because they would lose the messages that the others requeue. */
 void
 amqp091_consumers_log_out(struct amqp091_channel *ch)

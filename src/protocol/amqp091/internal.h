@@ -306,6 +306,8 @@ void amqp091_consumers_flush(struct amqp091 *a);
 void amqp091_consumers_settled(struct amqp091_client *c, enum outcome outcome, unsigned code);
 /* Repeats a link's login or credit that the leader has skipped. r is borrowed. May free c. */
 void amqp091_consumers_repeat(struct amqp091_client *c, const struct request *r);
+/* Stores for the broker why the channel's consumers end. Returns the login of one of them, or NULL. */
+const struct login *amqp091_consumers_set_cutoff(struct amqp091_channel *ch, enum cutoff cutoff);
 /* Calls amqp091_client_log_out() for all links of a closing channel. */
 void amqp091_consumers_log_out(struct amqp091_channel *ch);
 /* Ends all links of the channel, frees ch->consumers and sets it to NULL. */

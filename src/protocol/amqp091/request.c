@@ -169,9 +169,10 @@ static PRINTF_LIKE(5, 0) void close_channel(struct amqp091_channel *ch,
     ch->phase = AMQP091_CHANNEL_CLOSING;
     ch->has_failed = true;
     amqp091_schedule(ch);
-    /* Frameworks provoke this error to learn whether a queue exists. */
-    if (code != AMQP091_NOT_FOUND || ch->method_id == AMQP091_BASIC_PUBLISH)
-        s->ops->cut_off(s, login, cutoff, error.text);
+    const struct login *consumer = amqp091_consumers_set_cutoff(ch, cutoff);
+    /* Frameworks provoke this error on a spare channel to learn whether a queue exists. */
+    if (code != AMQP091_NOT_FOUND || ch->method_id == AMQP091_BASIC_PUBLISH || consumer != NULL)
+        s->ops->cut_off(s, login != NULL ? login : consumer, cutoff, error.text);
 }
 
 void

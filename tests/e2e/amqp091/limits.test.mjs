@@ -70,6 +70,18 @@ test("a worker that keeps missing its heartbeats is logged, counted and reported
   assert.equal(value(await scrape(node), "holdfast_clients_cut_off_total", { reason: "heartbeat" }), 3);
 });
 
+test("a worker whose channel keeps failing is logged with its queue and reported", async () => {
+  await main.assertQueue("careless");
+  for (let round = 1; round <= 3; round++) {
+    const channel = await openChannel(connection);
+    await consume(channel, "careless");
+    channel.ack({ fields: { deliveryTag: 99 } });
+    assert.match((await failure(channel)).message, /406/);
+  }
+  await until(() => readLog(node).find(({ event, queue }) => event === "client.rejected" && queue === "careless"));
+  assert.match((await problem("careless", "consumers-cut-off")).text, /cut off 3 times/);
+});
+
 test("a follower logs a quorum declaration of an operator's queue without a delivery limit", async () => {
   cluster.ctl(leader.id, "queue", "create", "op");
   assert.equal((await main.assertQueue("op", { arguments: { "x-queue-type": "quorum" } })).queue, "op");
