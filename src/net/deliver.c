@@ -241,7 +241,7 @@ push_backlog(struct conn *c, struct rpc_msg *rpc)
         conn_drop_overflowing(c);
     else
         /* Recompute the deadline, because the timeout for a stuck client
-         * (CONN_DUE_STUCK) applies once the output reaches half of its limit. */
+         * (CONN_DUE_STUCK) depends on the pending output. */
         conn_set_deadline(c);
 }
 

@@ -226,7 +226,7 @@ conn_after_append(struct conn *c, uint64_t start)
     if (c->is_blocked) {
         conn_update_output_bytes(c);
         /* Recompute the deadline, because the timeout for a stuck client
-         * (CONN_DUE_STUCK) applies once the output reaches half of its limit. */
+         * (CONN_DUE_STUCK) depends on the pending output. */
         conn_set_deadline(c);
     } else {
         conn_mark_dirty(c);

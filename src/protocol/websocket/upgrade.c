@@ -121,8 +121,12 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
     }
     /* ST_AGAIN means that the queue is at its connection limit. The base protocol then
      * closes the connection without a response. */
-    if (status != ST_AGAIN)
+    if (status == ST_AGAIN) {
+        s->cutoff = CUTOFF_REFUSED;
+        s->close_detail = "The queue already has max-tasks connections.";
+    } else {
         http_refusal(output_begin(&s->out));
+    }
     s->ending = ENDING_SILENT;
     return used;
 }
