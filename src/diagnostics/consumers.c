@@ -19,9 +19,11 @@
 
 /* A poller without leases is listed for this long after its last request. The time
  * exceeds the longest wait of a long poll, so a waiting poller is always listed. */
-#define POLLER_IDLE_MS 60000
+#define POLLER_IDLE_MS    60000
 /* A report looks up the pollers of at most this many leases of a queue. */
-#define LEASES_SCANNED 100000
+#define LEASES_SCANNED    100000
+/* A queue with more consumers than this is assumed to use all protocols. */
+#define PROTOCOLS_SCANNED 10000
 
 struct consumer_row
 consumer_row_of(const struct session *x)
@@ -95,16 +97,46 @@ consumer_find_pollers(const struct queue *q, uint64_t now_ms)
     return found;
 }
 
+/* --- Protocols --- */
+
+static enum setting_protocol
+protocol_of(const struct session *x, const struct client_identity *identity)
+{
+    if (identity->channel != 0)
+        return SETTING_IN_AMQP091;
+    if (x != NULL)
+        return x->is_link ? SETTING_IN_AMQP : SETTING_IN_WEBSOCKET;
+    return identity->via == VIA_SMQ ? SETTING_IN_SMQ : SETTING_IN_SQS;
+}
+
+unsigned
+consumer_protocols_of(const struct queue *q)
+{
+    unsigned used = declared_exists(q) ? 1u << SETTING_IN_AMQP091 : 0;
+    const struct tree_node *n = tree_first(&q->session_order);
+    const struct poller *p = poller_next(q, NULL);
+    unsigned scanned = 0;
+    for (; n != NULL && scanned < PROTOCOLS_SCANNED; scanned++, n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        used |= 1u << protocol_of(x, session_identity(x));
+    }
+    for (; p != NULL && scanned < PROTOCOLS_SCANNED; scanned++, p = poller_next(q, p))
+        used |= 1u << protocol_of(NULL, &p->identity);
+    if (used == 0 || n != NULL || p != NULL)
+        return (1u << SETTING_PROTOCOLS) - 1;
+    if (used >> SETTING_IN_WEBSOCKET & 1)
+        used |= 1u << SETTING_IN_EXTENDED;
+    if (used >> SETTING_IN_AMQP & 1)
+        used |= 1u << SETTING_IN_AMQP_RESTRICTED;
+    return used;
+}
+
 /* --- Output --- */
 
 const char *
 consumer_protocol(const struct consumer_row *row)
 {
-    if (row->identity->channel != 0)
-        return "amqp091";
-    if (row->session != NULL)
-        return row->session->is_link ? "amqp" : "websocket";
-    return row->identity->via == VIA_SMQ ? "smq" : "sqs";
+    return setting_protocol_name(protocol_of(row->session, row->identity));
 }
 
 const char *

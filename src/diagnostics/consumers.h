@@ -32,7 +32,11 @@ struct consumer_row consumer_row_of(const struct session *x);
  * with the oldest leases come first. The caller frees the rows with mem_free(). */
 struct poller_rows consumer_find_pollers(const struct queue *q, uint64_t now_ms) MUST_USE;
 
-/* Returns "websocket", "amqp", "sqs" or "smq". */
+/* Returns the protocols that q uses, with a bit for each enum setting_protocol. They are those of its
+ * consumers, and AMQP 0-9-1 if it was declared. If there are none, all bits are set. */
+unsigned consumer_protocols_of(const struct queue *q);
+
+/* Returns "websocket", "amqp", "amqp091", "sqs" or "smq". */
 const char *consumer_protocol(const struct consumer_row *row);
 /* Returns "connected", "unresponsive", "saved" or "polling". */
 const char *consumer_state(const struct consumer_row *row);

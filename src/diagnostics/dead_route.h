@@ -1,4 +1,5 @@
-/* States in a sentence when a queue gives up on a message, and where that message goes. */
+/* States in a sentence when a queue gives up on a message, and where that message goes. It covers
+ * only the protocols that the queue uses (consumer_protocols_of()). */
 #ifndef HF_DIAGNOSTICS_DEAD_ROUTE_H
 #define HF_DIAGNOSTICS_DEAD_ROUTE_H
 

@@ -114,9 +114,9 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_DELIVERIES] = {"max-deliveries", 1, SETTING_GROUP_RETRIES, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, SETTING_NO_LIMIT, MAX_DELIVERIES_AUTO, MAX_DELIVERIES_AUTO,
-        "The maximum number of deliveries of a message, in every protocol. auto allows 20 "
-        "failures to WebSocket consumers and to AMQP 1.0 consumers on a plain address, and "
-        "does not limit the others."},
+        "The maximum number of deliveries of a message, in every protocol. auto sets no general "
+        "limit. For WebSocket consumers, it allows 20 failures. On a plain AMQP 1.0 address, it "
+        "allows 20 failures."},
     [SETTING_ON_EXHAUSTED] = {"on-exhausted", 1, SETTING_GROUP_DEAD_LETTERS, false,
         OF_QUEUES, IN_ALL,
         GUARD_MANAGE, POLICY_DEAD_LETTER, POLICY_AUTO, POLICY_AUTO, POLICY_AUTO,
@@ -190,7 +190,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         KEY_MODE_NONE, KEY_MODE_AUTO, KEY_MODE_NONE, KEY_MODE_NONE,
         "The effect of message keys. ordered delivers each key's messages one at a "
         "time, limit applies key-limit, and fair serves the least busy key first. "
-        "auto is like fair, but keeps the message groups of AMQP receivers. The "
+        "auto is like fair. It also keeps the message groups of AMQP 1.0 receivers. The "
         "queue must be empty to change it, except from none to auto."},
     [SETTING_KEY_LIMIT] = {"key-limit", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_ALL,
@@ -251,8 +251,8 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_SESSIONS,
         GUARD_MANAGE, 0, YEAR_SECS, 0, 0,
-        "The maximum time that a message may be in flight to a WebSocket or AMQP "
-        "consumer before it is requeued. 0 means no limit."},
+        "The maximum time that a message may be in flight to a connected consumer before it is "
+        "requeued. 0 means no limit."},
     [SETTING_DISPATCH] = {"dispatch", 1, SETTING_GROUP_DELIVERY, false,
         OF_QUEUES, IN_SESSIONS, GUARD_MANAGE,
         DISPATCH_FIRST_AVAILABLE, DISPATCH_SINGLE_ACTIVE, DISPATCH_AUTO, DISPATCH_AUTO,

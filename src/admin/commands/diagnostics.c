@@ -23,6 +23,7 @@
 #include "broker/tenant/name_walk.h"
 #include "broker/work.h"
 #include "diagnostics/browse.h"
+#include "diagnostics/consumers.h"
 #include "diagnostics/dead_route.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
@@ -319,6 +320,16 @@ diagnostics_tick(struct node *n, uint64_t now_ms)
 /* --- One queue or topic --- */
 
 static void
+put_protocols(struct json_writer *w, unsigned protocols)
+{
+    json_array_begin(w, "protocols");
+    for (enum setting_protocol p = 0; p < SETTING_PROTOCOLS; p++)
+        if (protocols >> p & 1)
+            json_put_string(w, NULL, setting_protocol_name(p));
+    json_array_end(w);
+}
+
+static void
 put_setting(const struct command *command,
             struct json_writer *w,
             const struct queue *q,
@@ -332,11 +343,7 @@ put_setting(const struct command *command,
     json_put_string(w, "name", info->name);
     json_put_string(w, "help", info->help);
     json_put_string(w, "text", shown.text);
-    json_array_begin(w, "protocols");
-    for (enum setting_protocol p = 0; p < SETTING_PROTOCOLS; p++)
-        if (info->protocols >> p & 1)
-            json_put_string(w, NULL, setting_protocol_name(p));
-    json_array_end(w);
+    put_protocols(w, info->protocols);
     json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         json_put_string(w, "value", shown.text);
@@ -376,6 +383,7 @@ handle_queue_inspect(struct command *command)
     struct report r = begin(command);
     put_source(&r);
     report_queue(&r, q);
+    put_protocols(&r.w, consumer_protocols_of(q));
     dead_route_report(&r.w, NULL, q);
     command_put_holder(command, &r.w, NULL, q);
     command_put_metadata(&r.w, q);

@@ -695,7 +695,7 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   const onFailure = (name) => ctl("queue", "show", name).on_failure;
   await ch.assertQueue("work");
   await ch.assertQueue("failed");
-  assert.match(onFailure("work"), /stays in this queue as a dead letter\. After a rejection, it is deleted\.$/);
+  assert.equal(onFailure("work"), "There is no delivery limit. After a rejection, a message is deleted.");
   ok("queue", "set", "work", "dead-letter-queue=failed", "max-deliveries=2");
   await ch.assertQueue("work");
   assert.deepEqual(exported().queues.work.settings, { "max-deliveries": 2, "dead-letter-queue": "failed" });
