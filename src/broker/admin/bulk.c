@@ -82,6 +82,18 @@ struct search {
     const struct bulk *bulk;
 };
 
+/* Returns true if the move whose dry run this is would take m. Otherwise counts m as remaining. */
+static bool
+would_move(const struct search *search, const struct message *m)
+{
+    const struct queue *to = state_queue(search->b->state, search->bulk->move_to);
+    bool moves =
+        to != NULL && m->fields.durability > 0 && !m->is_damaged && !job_index_is_taken(to, m);
+    search->result->taken += !moves;
+    search->result->may_expire |= moves && trim_may_expire(to, m);
+    return moves;
+}
+
 static enum scan_action
 add_match_cb(void *ctx, struct message *m)
 {
@@ -106,6 +118,8 @@ add_match_cb(void *ctx, struct message *m)
         /* These dead letters stay too. The reply states a different reason for them. */
         search->result->taken += is_selected && !is_match;
     }
+    if (is_match && search->bulk->move_to != 0)
+        is_match = would_move(search, m);
     if (is_match && found->fields.is_redrive &&
         job_index_is_taken(search->found[IN_QUEUE].lq->queue, m)) {
         search->result->taken++;
@@ -402,8 +416,8 @@ run_step(struct broker *b,
         found[IN_DLQ].fields.states =
             BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
     }
-    if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last && q->counts.paged > 0 &&
-        range->source == NULL) {
+    if (is_dry && bulk->move_to == 0 && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
+        q->counts.paged > 0 && range->source == NULL) {
         result->count = count_in_states(&q->counts, bulk->states);
         result->seen = result->last;
         return ST_OK;

@@ -32,6 +32,8 @@ struct bulk {
     struct credential credential;
     /* If set, a redrive stops before a message for which trim_may_expire() is true. */
     bool forbids_expiry;
+    /* If not 0, the operation is the dry run of a move to the queue with this number. */
+    uint64_t move_to;
     bool has_after;
     bool has_last;
     struct uuid after;

@@ -69,10 +69,20 @@ test("a command that waits for a task completes despite a failover", async () =>
   assert.deepEqual([await messages("demo"), await messages("dlq")], [COUNT, 0]);
 });
 
+test("the dry run of a move counts the messages and moves none", async () => {
+  const dryRun = (...words) => json(1, "msg", "move", "--queue", "demo", "--to", "dlq", "--dry-run", ...words);
+  assert.deepEqual(await dryRun(), { queue: "demo", to: "dlq", moved: COUNT, remaining: 0, dry_run: true });
+  assert.equal((await dryRun("--count", "7")).moved, 7);
+  assert.equal((await dryRun("--filter", "match=job 19")).moved, 11);
+  assert.deepEqual([await messages("demo"), await messages("dlq")], [COUNT, 0]);
+});
+
 test("invalid task commands fail with an explanation", async () => {
   for (const [code, text, ...args] of [
     [1, /failed: 0 of 200 .* not dead letters/, "msg", "move", "--queue", "demo"],
     [4, /no other queue 'none'/, "msg", "move", "--queue", "demo", "--to", "none"],
+    [4, /no other queue 'demo'/, "msg", "move", "--queue", "demo", "--to", "demo", "--dry-run"],
+    [2, /requires --to/, "msg", "move", "--queue", "dlq", "--dry-run"],
     [2, /require --all/, "dlq", "redrive", "--queue", "demo", "--count", "1", "--rate", "5"],
     [2, /not a valid task id/, "task", "watch", "7"],
     [4, /no such task/, "task", "cancel", "01a1c09f-62da-7000-a30b-0817c9a42e3f"],

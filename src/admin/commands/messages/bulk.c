@@ -10,6 +10,7 @@
 #include "admin/commands/messages/forwarded.h"
 #include "base/json/json.h"
 #include "base/mem.h"
+#include "base/text/plural.h"
 #include "base/text/quantity.h"
 #include "broker/admin/operate.h"
 #include "broker/delivery/dead_letters.h"
@@ -203,6 +204,29 @@ reply(struct command *command, const struct bulk_context *context)
     command_done(command);
 }
 
+static void
+reply_dry_move(struct command *command, const struct bulk_context *context)
+{
+    struct json_writer w = command_begin_json(command);
+    json_put_string(&w, "queue", context->queue);
+    json_put_string(&w, "to", command->options.to);
+    json_put_u64(&w, "moved", context->done);
+    json_put_u64(&w, "remaining", context->taken);
+    json_put_bool(&w, "dry_run", true);
+    bytes_printf(&command->text, "would be moved: %llu message%s of queue %s to %s",
+                 (unsigned long long)context->done, plural(context->done), context->queue,
+                 command->options.to);
+    if (context->taken > 0)
+        bytes_printf(&command->text,
+                     "; remaining: %llu of durability 0, corrupt, or with the job id of a pending "
+                     "job in the destination",
+                     (unsigned long long)context->taken);
+    if (context->may_expire)
+        command_warn_of_expiry(command, &w);
+    json_object_end(&w);
+    command_done(command);
+}
+
 static void step(struct command *command);
 
 /* Called when a step has been committed. Replies or starts the next step. */
@@ -221,7 +245,10 @@ step_done_cb(struct command *command)
     context->records += result->count > 0;
     context->left -= (uint32_t)result->count;
     if (!result->has_more || (!context->is_all && context->left == 0)) {
-        reply(command, context);
+        if (context->bulk.move_to != 0)
+            reply_dry_move(command, context);
+        else
+            reply(command, context);
         return;
     }
     context->bulk.after = result->seen;
@@ -315,6 +342,24 @@ command_bulk(struct command *command, bool is_redrive, uint8_t states)
         return;
     context->bulk.is_redrive = is_redrive;
     step(command);
+}
+
+void
+command_bulk_dry_move(struct command *command)
+{
+    const char *name = command->options.to;
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL)
+        return;
+    const struct queue *to = state_queue_by_name(command_state(command), slice_from_text(name));
+    const struct task_spec spec = {.kind = TASK_MOVE, .target = slice_from_text(name)};
+    if (to == NULL || to == q || to->topic != NULL)
+        command_reply_start(command, q, &spec, FAILURE_NO_TARGET);
+    else if (context_new(command, q,
+                         (struct bulk){.states = BULK_STATE_WAITING, .move_to = to->number}) !=
+                 NULL &&
+             command_begin_op(command))
+        step(command);
 }
 
 static void

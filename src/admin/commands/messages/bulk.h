@@ -27,6 +27,8 @@ bool command_filters_origin(const struct command *command);
  * between. The reply follows the last record. states is a mask of the BULK_STATE_
  * values in queue/message/bulk.h. */
 void command_bulk(struct command *command, bool is_redrive, uint8_t states);
+/* Counts the messages that a move to the queue --to would take. Takes ownership of the command. */
+void command_bulk_dry_move(struct command *command);
 /* Starts a redrive, move or promotion as a background task, using --queue, --filter, --count,
  * --rate and --to. Takes ownership of the command and replies with the new task. */
 void command_bulk_task(struct command *command, enum task_kind kind);

@@ -277,8 +277,17 @@ handle_msg_outcomes(struct command *command)
 void
 handle_msg_move(struct command *command)
 {
-    if (command->options.to == NULL || caller_require(command, ACCESS_PUBLISH, command->options.to))
+    const struct options *o = &command->options;
+    if (o->to != NULL && !caller_require(command, ACCESS_PUBLISH, o->to))
+        return;
+    if (!o->is_dry_run)
         command_bulk_task(command, TASK_MOVE);
+    else if (o->to != NULL)
+        command_bulk_dry_move(command);
+    else
+        command_fail(command, EXIT_USAGE,
+                     "--dry-run requires --to. To count the dead letters that would return to a "
+                     "source queue, use 'dlq redrive SOURCE --all --dry-run'");
 }
 
 /* A message that is ready or in flight is not an error, because its delay can end at any moment. */
