@@ -307,13 +307,18 @@ function handlerCharts({ failed_percent, handler_ms }, minutes) {
   ];
 }
 
-/** Returns the charts for the reply of "queue inspect". They omit the time before the first measurement. */
-export function queueCharts({ depth_history: depths, history: rates, delayed, at_ms, measured_since_ms }) {
+/** Returns the charts for the reply of "queue inspect". They omit the time before the first measurement. The history has only
+ * the dead letters that the queue holds itself, so it is shown only if `keepsDead` is true. */
+export function queueCharts(queue, keepsDead) {
+  const { depth_history: depths, history: rates, delayed, at_ms, measured_since_ms } = queue;
+  // A step has the peak of its interval, but the latest values must agree with the figures on the screen.
+  const endingWith = (values, latest) => [...values.slice(0, -1), latest];
   const { from_ms: from, step_ms: step } = depths;
   const to = from + (depths.depth.length - 1) * step;
   const firstMeasured = depths.depth.findIndex((value) => value !== null);
   const measuredFrom = firstMeasured < 0 ? to : from + firstMeasured * step;
   const range = [Math.min(to - MIN_SPAN, measuredFrom), to];
+  const pending = queue.waiting + queue.in_flight + queue.retrying + queue.delayed;
   const counts = { range, increments: DECIMAL_INCREMENTS, tick: COMPACT.format };
   const minutes = { ...counts, from: (Math.floor(at_ms / MINUTE) + 1 - rates.in.length) * MINUTE, step: MINUTE };
   return h(
@@ -326,8 +331,8 @@ export function queueCharts({ depth_history: depths, history: rates, delayed, at
       minScale: 4,
       format: number,
       series: [
-        { label: "Pending", color: "--accent", values: depths.depth, isFilled: true },
-        { label: "Dead", color: "--critical", values: depths.dead },
+        { label: "Pending", color: "--accent", values: endingWith(depths.depth, pending), isFilled: true },
+        { label: "Dead", color: "--critical", values: endingWith(depths.dead, queue.dead), isHidden: !keepsDead },
       ],
     }),
     timeChart({

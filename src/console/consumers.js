@@ -9,7 +9,7 @@ const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP", amqp091: "AMQP 0-9-1",
 /** SQS and SMQ consumers poll and have no session. */
 const genericName = ({ session, protocol }) => (session ? `Consumer ${session}` : `${PROTOCOLS[protocol]} consumer`);
 
-function confirmEndSession(queue, consumer) {
+export function confirmEndSession(queue, consumer) {
   const { session, in_flight, client_name } = consumer;
   confirmAction({
     title: `End consumer ${session}${client_name ? ` of ${client_name}` : ""}?`,

@@ -1,16 +1,29 @@
-// The table of dead letters by reason, and the dialogs that confirm a redrive or a deletion. A group consists of the dead
-// letters whose reasons are the same after the server has masked ids and numbers, as reported by "queue inspect". An
-// undefined group means all dead letters. A group with an `origin` consists of forwarded dead letters, which an
+// The sections that show dead letters by reason, and the dialogs that confirm a redrive or a deletion. A group consists of
+// the dead letters whose reasons are the same after the server has masked ids and numbers, as reported by "queue inspect".
+// An undefined group means all dead letters. A group with an `origin` consists of forwarded dead letters, which an
 // exchange has brought from that queue. The origin "*" stands for all queues.
 import { runCommand, may } from "./api.js";
 import { bar } from "./charts.js";
 import { h } from "./dom.js";
+import { mayRead, sharedQueueOf } from "./find.js";
 import { ago, count, number } from "./format.js";
-import { buttonRow, confirmAction, button, closeButton, mainButton, queueLink, section, table } from "./parts.js";
-import { isRecent, isRedriving, taskList } from "./tasks.js";
+import {
+  buttonRow,
+  confirmAction,
+  button,
+  closeButton,
+  head,
+  mainButton,
+  mark,
+  queueLink,
+  table,
+  withCommands,
+} from "./parts.js";
+import { isRedriving } from "./tasks.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
+import { confirmTransfer, matchFilter } from "./transfer.js";
 
-const TRIAL_COUNT = 10;
+const RECOUNT_PAUSE_FACTOR = 10; // the pause between two runs of "dlq groups", as a multiple of its duration
 const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" with a dead-letter queue
 
 const REASONS = {
@@ -29,8 +42,7 @@ export const reasonText = ({ reason, text }) => text || describeReason(reason);
 
 const groupKey = ({ reason, text, origin }) => `${reason} ${text ?? origin ?? ""}`;
 
-/** Returns the group of all forwarded dead letters from one origin. */
-const allFrom = (origin) => ({ origin, filter: `origin=${origin}` });
+export const ALL_ORIGINS = { origin: "*", filter: "origin=*" };
 
 const ORIGIN_COLUMN = {
   title: "Origin",
@@ -48,47 +60,41 @@ function groupNote({ reason, text, example, retried, retried_ms }) {
   ];
 }
 
-/** Returns the list items that say where redriven messages go, and when they are delivered. */
-function destinationItems(queue, group, total, isTask) {
+/** Returns the sentences that say where redriven messages go, and when they are delivered. */
+function destinationEffects(queue, group, total) {
   const subject = count(total, "message goes", "messages go");
-  const later = isTask && " Messages that are dead-lettered before you start are included.";
-  if (group?.origin)
+  const later = total > MAX_REDRIVE_COUNT ? " Messages that are dead-lettered before you start are included." : "";
+  if (group?.origin && group.origin !== queue.queue)
     return [
-      h("li", `${subject} back to ${group.origin === "*" ? "the queue of origin" : group.origin}.`, later),
-      h("li", "The original exchange and routing key are restored. No other queue gets a copy."),
+      `${subject} back to ${group.origin === "*" ? "the queue of origin" : group.origin}.${later}`,
+      "The original exchange and routing key are restored. No other queue gets a copy.",
     ];
-  const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
+  const behind = queue.waiting > 0 ? `, behind the ${number(queue.waiting)} that are waiting` : "";
   return [
-    h(
-      "li",
-      `${subject} back to the queue`,
-      queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are waiting`,
-      ".",
-      later,
-    ),
-    h(
-      "li",
-      hasConsumers
-        ? "Consumers receive them as capacity becomes available."
-        : "No consumer is connected, so they will wait.",
-    ),
+    `${subject} back to ${queue.queue}${behind}.${later}`,
+    queue.consumers + queue.polls + queue.leases.count > 0
+      ? "Consumers receive them as capacity becomes available."
+      : "No consumer is connected, so they will wait.",
   ];
 }
 
-function selectedReasons(queue, group, total) {
-  const isWholeOrigin = group?.origin && !group.reason && !group.text;
-  const ofOrigin = (row) => [row.origin, "*"].includes(group.origin) && !row.origin_gone;
-  const note = (row) => row.reason && !row.origin && groupNote(row);
-  return table({
-    label: "Reasons",
-    columns: [
-      { title: "Reason", kind: "name", cell: (row) => [reasonText(row), note(row)] },
-      isWholeOrigin && { title: "Origin", cell: (row) => row.origin },
-      { title: "Count", kind: "n", cell: (row) => number(row === group ? total : row.count) },
-    ],
-    rows: isWholeOrigin ? (queue.forwarded?.top.filter(ofOrigin) ?? []) : group ? [group] : queue.reasons.top,
-    key: groupKey,
-  });
+function selectedReasons(queue, group, reasons, total) {
+  const isAllOrigins = group === ALL_ORIGINS;
+  const rows = isAllOrigins ? queue.forwarded?.top.filter((row) => !row.origin_gone) : group ? [group] : reasons?.top;
+  if (!rows?.length) return null;
+  return [
+    table({
+      label: "Reasons",
+      columns: [
+        { title: "Reason", kind: "name", cell: (row) => [reasonText(row), row.reason && groupNote(row)] },
+        isAllOrigins && { title: "Origin", cell: (row) => row.origin },
+        { title: "Count", kind: "n", cell: (row) => number(rows.length === 1 ? total : row.count) },
+      ],
+      rows,
+      key: groupKey,
+    }),
+    !group && sampleNote(reasons),
+  ];
 }
 
 /** Explains the dead letters that a redrive or its dry run has skipped. Returns "" if there are none. */
@@ -97,53 +103,50 @@ function remainingText({ remaining = 0, remaining_in_flight: inFlight = 0, forwa
   const sentences = [
     remaining > inFlight &&
       `${count(remaining - inFlight, "dead letter")} cannot return, because of ${cause} or corruption.`,
+    remaining > inFlight &&
+      forwarded &&
+      "If the origin's exchange leads to several queues or to a retry, use the button in the origin's row.",
     inFlight > 0 && `${count(inFlight, "dead letter is", "dead letters are")} in flight.`,
   ];
   return sentences.filter(Boolean).join(" ");
 }
 
-function redriveDialog(queue, group, total, remainder) {
-  // A large redrive runs as a task, which can be stopped.
-  const isTask = total > MAX_REDRIVE_COUNT;
-  const redrive = (howMany) =>
-    action(async () => {
-      const reply = await runCommand("dlq/redrive", { queue: queue.queue, filter: group?.filter, ...howMany });
-      closeDialog();
-      showToast(
-        reply.state === "running"
-          ? "The redrive has started. You can stop it at any time."
-          : `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? remainingText(reply)}`.trim(),
-      );
-    });
-  const view = () => [
-    h("p", "No messages have been moved yet. If you continue:"),
-    h(
-      "ul",
-      destinationItems(queue, group, total, isTask),
-      remainder !== "" && h("li", remainder),
-      h("li", "Delivery counts are reset. Messages that fail again are dead-lettered again."),
-    ),
-    selectedReasons(queue, group, total),
-    !group && sampleNote(queue.reasons),
-    buttonRow(
-      mainButton(`Redrive ${number(total)}`, redrive(isTask ? { all: true } : { count: total })),
-      total > TRIAL_COUNT && button(`Try ${TRIAL_COUNT} first`, redrive({ count: TRIAL_COUNT })),
-      closeButton("Cancel", { autofocus: true }),
-    ),
-  ];
-  return { title: `Redrive ${count(total, "dead letter")} ${group?.origin ? "from" : "of"} ${queue.queue}?`, view };
-}
+/**
+ * Returns a click handler that counts the dead letters with a dry run and then opens the redrive dialog. The command
+ * goes to group.holder if there is one. `reasons` are the groups to show, if the queue does not hold them itself.
+ */
+export function redriveHandler(name, group, reasons) {
+  const request = { queue: group?.holder ?? name, filter: group?.filter };
 
-/** Returns a click handler that counts the dead letters with a dry run and then opens the redrive dialog. */
-export function redriveHandler(name, group) {
+  // A large redrive runs as a task, which can be stopped.
+  async function start(howMany, confirmation) {
+    const amount = howMany > MAX_REDRIVE_COUNT ? { all: true } : { count: howMany };
+    const reply = await runCommand("dlq/redrive", { ...request, ...amount, ...confirmation });
+    if (reply.state === "running") return "The redrive has started. You can stop it at any time.";
+    return `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? remainingText(reply)}`.trim();
+  }
+
   return action(async () => {
     const [queue, dryRun] = await Promise.all([
       runCommand("queue/inspect", { name }),
-      runCommand("dlq/redrive", { queue: name, filter: group?.filter, all: true, "dry-run": true }),
+      runCommand("dlq/redrive", { ...request, all: true, "dry-run": true }),
     ]);
+    const { redriven: total, warning } = dryRun;
     const remainder = remainingText(dryRun);
-    if (dryRun.redriven === 0) showToast(`No dead letters can be redriven. ${remainder}`.trim());
-    else openDialog(redriveDialog(queue, group, dryRun.redriven, remainder));
+    if (total === 0) return showToast(`No dead letters can be redriven. ${remainder}`.trim());
+    confirmTransfer({
+      title: `Redrive ${count(total, "dead letter")} ${group?.origin && group.origin !== name ? "from" : "of"} ${name}?`,
+      verb: "Redrive",
+      total,
+      warning,
+      effects: [
+        ...destinationEffects(queue, group, total),
+        remainder,
+        "Delivery counts are reset. Messages that fail again are dead-lettered again.",
+      ],
+      details: () => selectedReasons(queue, group, reasons ?? queue.reasons, total),
+      start,
+    });
   });
 }
 
@@ -168,19 +171,22 @@ function deleteHandler(queue, group) {
   });
 }
 
+/** Returns true if the key may return forwarded dead letters from the queue `holder` to the queue `origin`. */
+const mayReturn = (holder, origin) => may(holder, "manage") && (origin === "*" || may(origin, "publish", "manage"));
+
 /** Returns the buttons that act on the dead letters which contain the search text. group is optional. */
 export function matchButtons(queue, match, group) {
-  const filter = [`match=${match.replaceAll(",", ",,")}`, group?.filter].filter(Boolean).join(",");
+  if (!(group?.origin ? mayReturn(group.holder ?? queue, group.origin) : may(queue, "manage"))) return null;
   const matches = {
-    filter,
+    filter: [matchFilter(match), group?.filter].filter(Boolean).join(","),
     origin: group?.origin,
+    holder: group?.holder,
     text: `${group?.reason ? reasonText(group) : "Any"}, if the message contains "${match}"`,
   };
-  return h(
-    "p.quick",
+  return [
     button("Redrive the matches", redriveHandler(queue, matches)),
     !group?.origin && button("Delete the matches", deleteHandler(queue, matches)),
-  );
+  ];
 }
 
 function sampleNote({ top, scanned, total }) {
@@ -206,25 +212,97 @@ function reasonTable(queue, reasons, mayAct, showMessages) {
     group.filter && [
       group.reason !== "damaged" &&
         button("Redrive", redriveHandler(queue, group), { "aria-label": `Redrive: ${reasonText(group)}` }),
-      button("Delete", deleteHandler(queue, group), { "aria-label": `Delete: ${reasonText(group)}` }),
+      !group.origin && button("Delete", deleteHandler(queue, group), { "aria-label": `Delete: ${reasonText(group)}` }),
     ];
+  const hasSeveral = reasons.top[0]?.count < reasons.total;
   return table({
     label: "Dead letters by reason",
     columns: [
       { title: "Reason", kind: "name", cell: reasonCell },
       { title: "Count", kind: "n", cell: (group) => number(group.count) },
-      { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "critical") },
+      hasSeveral && { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "critical") },
       { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
-      mayAct && { kind: "do", cell: buttons },
+      mayAct && hasSeveral && { kind: "do", cell: buttons },
     ],
     rows: reasons.top,
     key: groupKey,
   });
 }
 
-/** Returns the dead letters section. showMessages(group) must list the dead letters of the group. */
-export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
-  const mayAct = may(queue, "manage") && !isRedriving(tasks, queue);
+/**
+ * Returns a function that finds the dead letters of a queue, wherever they are. It takes a reply of "queue inspect", and
+ * returns:
+ *
+ *   total      The number that every part of the screen shows. isMinimum is true if there may be more.
+ *   holder     The name of the other queue that receives the dead letters, if there is one.
+ *   isShared   True if that queue is a dead-letter-queue, and false if an exchange leads to it.
+ *   reasons    The groups that a redrive of the queue selects, if the key may read them.
+ *   tasks      The tasks of the holder that return the dead letters.
+ */
+export function deadLetterFinder() {
+  let counted = null;
+
+  /** "dlq groups" reads all dead letters, so it runs only after a change, and not at once if it is slow. */
+  async function groupsOf(queue, holder) {
+    const version = JSON.stringify([holder.queue, holder.ledger, queue.dead]);
+    const start = performance.now();
+    if (counted?.version !== version && start >= (counted?.next ?? 0)) {
+      const reply = await runCommand("dlq/groups", { queue: queue.queue });
+      const top = reply.top.map((group) => (reply.forwarded ? { ...group, holder: reply.queue } : group));
+      const next = start + RECOUNT_PAUSE_FACTOR * (performance.now() - start);
+      // If the queue has no dead letters, the command reports those that it holds for other queues.
+      const isOfOthers = reply.forwarded && reply.queue === queue.queue;
+      counted = { version, next, reasons: isOfOthers ? queue.reasons : { ...reply, top } };
+    }
+    return counted.reasons;
+  }
+
+  return async (queue) => {
+    const [forwarded] = queue.dead_letters_in ?? [];
+    const name = forwarded?.queue ?? sharedQueueOf(queue);
+    const found = {
+      total: queue.dead + (forwarded?.count ?? 0),
+      isMinimum: forwarded?.exact === false,
+      holder: name,
+      isShared: !forwarded,
+      reasons: queue.reasons,
+      tasks: [],
+    };
+    if (!name || !mayRead(name) || !queue.reasons) return found;
+    const holder = await runCommand("queue/inspect", { name });
+    found.tasks = holder.tasks.filter((task) => [undefined, queue.queue].includes(task.to));
+    const isEmpty = forwarded ? forwarded.count === 0 && forwarded.exact : messageCount(holder) === 0;
+    if (isEmpty || (forwarded && queue.dead > 0)) return found;
+    const reasons = await groupsOf(queue, holder);
+    return { ...found, reasons, total: reasons.scanned, isMinimum: reasons.scanned < reasons.total };
+  };
+}
+
+export const messageCount = (queue) => queue.waiting + queue.in_flight + queue.retrying + queue.delayed + queue.dead;
+
+/** Returns the number of dead letters as the screen shows it. */
+export const deadText = ({ total, isMinimum }) => number(total) + (isMinimum ? "+" : "");
+
+const trialAdvice = (queue) =>
+  `On the command line, 'holdfastctl dlq redrive ${queue} --count 10' returns the first ten.`;
+
+const failureSection = (severity, title, buttons, ...children) =>
+  h("section.failures", head(h("div.marked", mark(severity ?? "warn"), h("h2", title)), buttons), children);
+
+/**
+ * Returns the section for a queue's dead letters. `found` is the result of deadLetterFinder(). The section replaces
+ * `problem`, which is the optional problem about them. showMessages(group) must list the dead letters of the group.
+ */
+export function deadLetters({ queue, dead, tasks }, found, problem, showMessages) {
+  const { holder, isShared, reasons } = found;
+  const isForwarded = !isShared && dead === 0;
+  const mayAct =
+    may(queue, "manage") &&
+    (!holder || (!isShared && dead > 0) || may(holder, "manage")) &&
+    !isRedriving(tasks, queue) &&
+    !isRedriving(found.tasks, holder);
+  // A queue's own dead letters are redriven before those that it has forwarded.
+  const selected = isShared || isForwarded ? deadText(found) : number(dead);
   // "dlq groups" also reads the dead letters on disk, so it runs only on request.
   const showAllReasons = action(async () => {
     const all = await runCommand("dlq/groups", { queue });
@@ -237,35 +315,50 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
       ],
     });
   });
+  const ownProblem = dead > 0 ? problem : null;
   const note = sampleNote(reasons);
-  return section(
-    "Dead letters",
+  return failureSection(
+    problem?.severity,
+    `${deadText(found)} dead ${found.total === 1 ? "letter" : "letters"}`,
     mayAct && [
-      mainButton(`Redrive ${number(dead)}`, redriveHandler(queue)),
-      button(`Delete ${number(dead)}`, deleteHandler(queue)),
+      mainButton(`Redrive ${selected}`, redriveHandler(queue, undefined, reasons)),
+      !isForwarded && button(`Delete ${selected}`, deleteHandler(queue)),
     ],
-    reasonTable(queue, reasons, mayAct, showMessages),
-    note && [note, button("Show more reasons", showAllReasons)],
+    h(
+      "p",
+      ownProblem && `${ownProblem.cause} `,
+      holder &&
+        found.total > dead && [
+          dead > 0 ? `This queue has ${number(dead)} of them, and the rest wait in ` : "Messages that fail here wait in ",
+          queueLink(holder),
+          ". ",
+        ],
+      "After you have fixed the cause, a redrive returns them to this queue.",
+    ),
+    reasons.top.length > 0 && reasonTable(queue, reasons, mayAct, showMessages),
+    note && [note, reasons.queue === undefined && button("Show more reasons", showAllReasons)],
+    h("small.advice", withCommands(ownProblem?.next ?? trialAdvice(queue))),
   );
 }
 
 /** Returns the group within which the matches among the waiting messages can be redriven, or null. */
-export const forwardedGroup = (queue, group) => (queue.forwarded ? (group ?? allFrom("*")) : null);
+export const forwardedGroup = (queue, group) => (queue.forwarded ? (group ?? ALL_ORIGINS) : null);
 
-/** Returns the section for the dead letters that an exchange has forwarded to this queue. */
-export function heldDeadLetters({ queue, forwarded, tasks }, showMessages) {
+/** Returns the section for the dead letters that an exchange has forwarded to this queue. It replaces `problem`. */
+export function heldDeadLetters({ queue, forwarded, tasks }, problem, showMessages) {
   const mayAct = may(queue, "manage") && !isRedriving(tasks, queue);
-  const mayReturn = (group) => !group.origin_gone && may(group.origin, "publish", "manage");
+  const isReturnable = (group) => !group.origin_gone && mayReturn(queue, group.origin);
   const redrive = (group) =>
-    mayReturn(group) &&
+    isReturnable(group) &&
     button("Redrive", redriveHandler(queue, group), {
       "aria-label": `Redrive to ${group.origin}: ${reasonText(group)}`,
     });
   const reason = (group) => h("button.link", { type: "button", onclick: () => showMessages(group) }, reasonText(group));
-  return section(
-    "Dead letters of other queues",
-    mayAct && forwarded.top.some(mayReturn) && mainButton("Redrive all", redriveHandler(queue, allFrom("*"))),
-    h("p.intro", "A dead-letter exchange has forwarded these messages. A redrive returns each one to its origin."),
+  return failureSection(
+    problem?.severity,
+    "Failed in other queues",
+    mayAct && forwarded.top.some(isReturnable) && mainButton("Redrive all", redriveHandler(queue, ALL_ORIGINS)),
+    h("p", "A dead-letter exchange has forwarded these messages. A redrive returns each one to its origin."),
     table({
       label: "Dead letters by origin and reason",
       columns: [
@@ -279,62 +372,6 @@ export function heldDeadLetters({ queue, forwarded, tasks }, showMessages) {
       key: groupKey,
     }),
     sampleNote(forwarded),
-  );
-}
-
-/** Returns the section that leads from a queue to the dead letters that its exchange has forwarded. */
-export function forwardedDeadLetters({ queue, dead_letters_in: holders }) {
-  const redrive = (holder) =>
-    may(holder.queue, "manage") &&
-    may(queue, "publish", "manage") &&
-    button("Redrive", redriveHandler(holder.queue, allFrom(queue)), { "aria-label": `Redrive from ${holder.queue}` });
-  return section(
-    "Forwarded dead letters",
-    null,
-    table({
-      label: "Queues with dead letters of this queue",
-      columns: [
-        { title: "Waiting in", kind: "name", cell: (holder) => queueLink(holder.queue) },
-        { title: "Count", kind: "n", cell: (holder) => `${holder.exact ? "" : "at least "}${number(holder.count)}` },
-        { kind: "do", cell: redrive },
-      ],
-      rows: holders,
-      key: (holder) => holder.queue,
-    }),
-  );
-}
-
-function confirmMoveBack(target) {
-  const start = action(async () => {
-    await runCommand("msg/move", { queue: target.queue });
-    closeDialog();
-  });
-  openDialog({
-    title: `Redrive the waiting messages in ${target.queue}?`,
-    view: () => [
-      h("p", "Each message returns to its own source queue, which may differ from the queue on this page."),
-      buttonRow(mainButton(`Redrive ${number(target.waiting)}`, start), closeButton("Cancel", { autofocus: true })),
-    ],
-  });
-}
-
-/**
- * Returns the section for a queue that has the dead-letter-queue setting. name is the dead-letter queue's name. target
- * is the "queue inspect" reply for it, and is falsy if the signed-in key cannot view that queue.
- */
-export function deadLetterQueue(name, target) {
-  const mayRedrive = target?.waiting > 0 && may(name, "manage") && !isRedriving(target.tasks, name);
-  return section(
-    "Dead-letter queue",
-    mayRedrive && mainButton(`Redrive ${number(target.waiting)}`, () => confirmMoveBack(target)),
-    h(
-      "p.intro",
-      "Dead letters go to ",
-      target
-        ? [queueLink(name), `, where ${count(target.waiting, "message is waiting", "messages are waiting")}`]
-        : name,
-      ".",
-    ),
-    target && taskList(target.tasks.filter(isRecent)),
+    h("small.advice", withCommands(problem?.next ?? trialAdvice(queue))),
   );
 }

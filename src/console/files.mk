@@ -13,6 +13,7 @@ console_files = \
 	src/console/dead-letters.js \
 	src/console/dom.js \
 	src/console/exchanges.js \
+	src/console/find.js \
 	src/console/format.js \
 	src/console/json.js \
 	src/console/keyboard.js \
@@ -40,6 +41,7 @@ console_files = \
 	src/console/subscriptions.js \
 	src/console/test-message.js \
 	src/console/topics.js \
+	src/console/transfer.js \
 	src/console/page/icon.svg \
 	src/console/page/index.html \
 	src/console/page/style.css

@@ -5,6 +5,7 @@ import { auditScreen } from "./audit.js";
 import { connect, connection, disconnect, isLive } from "./connection.js";
 import { restoreKey } from "./credentials.js";
 import { byId, fill, h } from "./dom.js";
+import { findScreen } from "./find.js";
 import { clock, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
@@ -28,6 +29,7 @@ const ROUTES = [
   { path: "queues", screen: queuesScreen, title: "Queues", shortcut: "q" },
   { path: "queue", screen: queueScreen, under: "queues" },
   { path: "message", screen: messageScreen, under: "queues" },
+  { path: "find", screen: findScreen, under: "queues" },
   { path: "topics", screen: topicsScreen, title: "Topics", shortcut: "t" },
   { path: "topic", screen: topicScreen, under: "topics" },
   { path: "subscriptions", screen: subscriptionsScreen, under: "topics" },
@@ -41,7 +43,7 @@ const ROUTES = [
 
 const pages = () => ROUTES.filter((page) => page.title && (page.isOffered?.() ?? true));
 
-/** Returns the route for the current URL, or the overview if none matches. Names and ids never need URL escaping. */
+/** Returns the route for the current URL, or the overview if none matches. Its arguments are not decoded. */
 function currentRoute() {
   const [, path, ...args] = location.hash.split("/");
   const found = ROUTES.find((entry) => entry.path === path && (entry.title || args[0]));

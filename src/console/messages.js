@@ -1,11 +1,13 @@
 // The paged list of a queue's messages, filtered by state and text.
 import { may, runCommand } from "./api.js";
-import { forwardedGroup, matchButtons, reasonText } from "./dead-letters.js";
+import { deadText, forwardedGroup, matchButtons, reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
-import { DAY, ago, clock, date, now, number, route, size } from "./format.js";
+import { STATE_LABELS, mayRead, placesOf, preview, requestLimit, searchPlaces } from "./find.js";
+import { DAY, ago, clock, date, now, number } from "./format.js";
 import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
 import { refresh } from "./screen.js";
 import { openFindJobDialog } from "./search.js";
+import { openMoveDialog } from "./transfer.js";
 
 const PAGE_SIZE = 12;
 
@@ -14,18 +16,17 @@ function consumerName({ session }, { sessions }) {
   return sessions.find((consumer) => consumer.session === session)?.client_name ?? `Consumer ${session}`;
 }
 
-/** The message states. Each has the label of its tab and a column that is specific to that state. */
-const STATES = {
-  waiting: { label: "Waiting", title: "Key", cell: ({ key }) => key ?? amount(null) },
-  in_flight: {
-    label: "In flight",
-    title: "Consumer",
-    cell: consumerName,
-  },
-  retrying: { label: "Retrying", title: "Last error", kind: "failure", cell: ({ text }) => text ?? amount(null) },
-  delayed: { label: "Delayed", title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
-  dead: { label: "Dead", title: "Reason", kind: "failure", cell: reasonText },
+/** The column that is specific to each message state. */
+const COLUMNS = {
+  waiting: { title: "Key", cell: ({ key }) => key ?? amount(null) },
+  in_flight: { title: "Consumer", cell: consumerName },
+  retrying: { title: "Last error", kind: "failure", cell: ({ text }) => text ?? amount(null) },
+  delayed: { title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
+  dead: { title: "Reason", kind: "failure", cell: reasonText },
 };
+
+/** The states in the order in which the list chooses one. Failed messages come first, because they explain an incident. */
+const PREFERRED_STATES = ["dead", "retrying", "waiting", "in_flight", "delayed"];
 
 /** Replaces the column of the waiting messages in a queue that has forwarded dead letters. */
 const ORIGIN = { title: "Origin", cell: ({ origin }) => origin ?? amount(null) };
@@ -33,13 +34,8 @@ const ORIGIN = { title: "Origin", cell: ({ origin }) => origin ?? amount(null) }
 /** The most recently listed messages. The message screen uses them for its Previous and Next links. */
 export let lastListed = [];
 
-function preview({ id, queue, name, job, body, encoding, body_bytes }) {
-  const text = encoding === "text" ? body.trim() || "(blank)" : `(binary, ${size(body_bytes)})`;
-  const badges = [name, job && `Job ${job}`].map((label) => label && [h("span.badge", label), " "]);
-  return h("a.row", { href: route("message", id, queue) }, badges, text);
-}
-
-const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) : ago(time));
+const shortTime = (time) => (now() - time < DAY ? clock(time) : ago(time));
+const timeCell = (state) => (message) => shortTime((state === "dead" && message.dead_ms) || message.received_ms);
 const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hover, :focus-within)") !== null;
 
 /** The states from which a message can be promoted, and the labels of its button. */
@@ -60,89 +56,129 @@ function promoteAllButton(name, state) {
 }
 
 export function messageList(name) {
-  // The query is { state, match, group, starts }. `group` optionally selects the dead letters with one reason. `starts`
-  // holds the "after" cursor of every page except the first.
+  // The query is { state, match, group, starts, isTyped }. `group` optionally selects the dead letters with one reason.
+  // `starts` holds the start of every page except the first. isTyped is true until a new `match` has been searched.
   let query = null;
   let page = null;
 
   function change(changes) {
-    query = { ...query, starts: [], ...changes };
+    query = { ...query, starts: [], isTyped: false, ...changes };
     refresh();
   }
 
-  async function load(queue) {
-    // Retrying messages are shown first, because their errors explain an incident.
-    query ??= {
-      state: ["retrying", ...Object.keys(STATES)].find((state) => queue[state] > 0) ?? "waiting",
-      match: "",
-      starts: [],
-    };
-    const requested = query;
-    const { state, match, group, starts } = requested;
-    const reply = await runCommand("msg/search", {
-      queue: name,
-      state,
-      match: match || undefined,
-      filter: group?.filter,
-      count: PAGE_SIZE,
-      after: starts.at(-1),
-    });
+  function placesFor(queue, { state, group }) {
+    if (!group) return placesOf(queue, state);
+    return [{ queue: group.holder ?? name, state: group.origin ? "waiting" : state, filter: group.filter }];
+  }
+
+  /** The list is reloaded every second, so each reload examines only one page of each place. */
+  function search(queue, wanted) {
+    const places = placesFor(queue, wanted);
+    let requests = 0;
+    const mayContinue = () => ++requests < places.length;
+    return searchPlaces(places, { match: wanted.match, count: PAGE_SIZE, start: wanted.starts.at(-1), mayContinue });
+  }
+
+  /** Returns the query for the page of the first match in any state, or null. The current state is searched first. */
+  async function locate(queue, typed, states) {
+    const mayContinue = requestLimit();
+    for (const state of new Set([typed.state, ...states])) {
+      const wanted = { ...typed, state, group: null, starts: [] };
+      for (let hasMore = true; hasMore;) {
+        if (query !== typed || !mayContinue([])) return null;
+        const { messages, next } = await search(queue, wanted);
+        if (messages.length > 0) return wanted;
+        wanted.starts = [next];
+        hasMore = Boolean(next);
+      }
+    }
+    return null;
+  }
+
+  async function load(queue, dead) {
+    const states = PREFERRED_STATES.filter((state) => (state === "dead" ? dead.total : queue[state]) > 0);
+    query ??= { state: states[0] ?? "waiting", match: "", starts: [] };
+    let requested = query;
+    let reply = await search(queue, requested);
+    const located = requested.isTyped && reply.messages.length === 0 && (await locate(queue, requested, states));
+    if (located && query === requested) {
+      requested = query = located;
+      reply = await search(queue, requested);
+    }
+    requested.isTyped = false;
     // Updates pause while the list is hovered or focused. Otherwise the rows of a busy queue change too fast to click.
     if (page?.query !== requested || !isHoveredOrFocused()) page = { ...reply, query: requested };
     lastListed = page.messages;
     return page;
   }
 
-  function showDead(group) {
-    change({ state: group.origin ? "waiting" : "dead", match: "", group: group.filter && group });
+  function show(state, group) {
+    change({ state, match: "", group });
     byId("messages").focus();
   }
 
-  function view(queue, { messages, next, scanned, query: { state, match, group, starts } }) {
-    const tab = (which) =>
-      button(`${STATES[which].label} ${number(queue[which])}`, () => change({ state: which, group: null }), {
-        class: null,
-        "aria-pressed": String(which === state),
-      });
+  const showDead = (group) => show(group.origin && !group.holder ? "waiting" : "dead", group.filter && group);
+
+  /** Returns the buttons for the messages that contain the search text. */
+  function buttonsForMatches(queue, { state, match, group }, held) {
+    const [{ queue: holder, filter }] = placesOf(queue, state);
+    const forwarded = filter && { origin: name, holder, filter };
+    const mayMove = !["dead", "in_flight"].includes(state) && !group && may(name, "manage");
+    return h(
+      "p.quick",
+      (state === "dead" || held) && matchButtons(name, match, held ?? group ?? forwarded),
+      mayMove && button("Move the matches", () => openMoveDialog(name, { match })),
+    );
+  }
+
+  function view(queue, dead, { messages, next, scanned, query: shown }) {
+    const { state, match, group, starts } = shown;
+    const tab = ([which, label]) =>
+      button(
+        `${label} ${which === "dead" ? deadText(dead) : number(queue[which])}`,
+        () => change({ state: which, group: null }),
+        { class: null, "aria-pressed": String(which === state) },
+      );
     const held = state === "waiting" ? forwardedGroup(queue, group) : null;
-    const column = held ? ORIGIN : STATES[state];
-    const condition = match || group ? "match" : `are ${STATES[state].label.toLowerCase()}`;
-    const holders = state === "dead" ? queue.dead_letters_in?.map((holder) => holder.queue).join(", ") : null;
-    const elsewhere = holders ? ` The forwarded dead letters are in ${holders}.` : "";
+    const column = held ? ORIGIN : COLUMNS[state];
+    const condition = match || group ? "match" : `are ${STATE_LABELS[state].toLowerCase()}`;
+    const isHidden = state === "dead" && dead.holder && !mayRead(dead.holder);
+    const elsewhere = isHidden ? ` You have no permission to view the dead letters in ${dead.holder}.` : "";
     const none = `${starts.length > 0 ? "No more messages" : "No messages"} ${condition}.${elsewhere}`;
     return h(
       "section",
       { id: "messages", tabindex: -1 },
       head(
         h("h2", "Messages"),
-        h("span.soft", isHoveredOrFocused() ? "Updates paused" : "Viewing does not consume messages"),
+        h("span.soft.mid", isHoveredOrFocused() ? "Updates paused" : "Viewing does not consume messages"),
         state in PROMOTE_VERBS && queue[state] > 0 && !match && may(name, "manage") && promoteAllButton(name, state),
       ),
       h(
         "div.tabs",
         { role: "group", "aria-label": "Message state" },
-        Object.keys(STATES).map(tab),
-        filterField("Id, key, header or text", query.match, (text) => change({ match: text })),
+        Object.entries(STATE_LABELS).map(tab),
+        filterField("Id, key, header or text", query.match, (text) => change({ match: text, isTyped: text !== "" })),
         button("Find a job", () => openFindJobDialog(name)),
       ),
-      match && may(name, "manage") && (state === "dead" || held) && matchButtons(name, match, held ?? group),
+      match && messages.length > 0 && buttonsForMatches(queue, shown, held),
       group &&
         h(
           "p.soft.quick",
-          `Only the reason "${reasonText(group)}"${group.origin ? ` in ${group.origin}` : ""}.`,
+          `Only the reason "${reasonText(group)}"${group.origin && !group.holder ? ` in ${group.origin}` : ""}.`,
           button("Show all reasons", () => change({ group: null }), { class: "link accent" }),
         ),
       table({
         label: "Messages",
         columns: [
-          { title: "Published", kind: "time", cell: published },
+          { title: state === "dead" ? "Failed" : "Published", kind: "time", cell: timeCell(state) },
           {
             title: column.title,
-            kind: `cut mid ${column.kind ?? ""}`,
+            kind: column.kind && messages.some(({ text }) => text) ? `cut mid ${column.kind}` : "cut mid",
             cell: (message) => column.cell(message, queue),
           },
           { title: "Body", kind: "cut body", cell: preview },
-          { title: "Deliveries", kind: "n", cell: (message) => amount(message.deliveries) },
+          // Forwarding resets the count.
+          !messages.some(({ origin }) => origin) && { title: "Deliveries", kind: "n mid", cell: (message) => amount(message.deliveries) },
         ],
         rows: messages,
         key: (message) => message.id,
@@ -156,5 +192,5 @@ export function messageList(name) {
     );
   }
 
-  return { load, view, showDead };
+  return { load, view, show, showDead };
 }

@@ -40,7 +40,7 @@ export function outcomeList(queue) {
 
   function open(text) {
     typed = text;
-    if (MESSAGE_ID.test(text.trim())) location.hash = route("message", text.trim().toLowerCase(), queue);
+    if (MESSAGE_ID.test(text.trim())) location.hash = route("find", text.trim(), queue);
   }
 
   const columns = [

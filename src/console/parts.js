@@ -30,6 +30,10 @@ export const shownName = (name, original) => (original?.trim() ? h("bdi", origin
 /** Returns a line with the stored name, if shownName() differs from it. */
 export const storedName = (name, original) => original && original !== name && h("small", `Stored as ${name}`);
 
+/** Returns a text in which the commands, which the server encloses in quotes, are shown as code. */
+export const withCommands = (text) =>
+  text.split(/'(holdfastctl [^']+)'/).map((part, index) => (index % 2 === 1 ? h("code", part) : part));
+
 /** Returns a description list of [name, value] pairs. Pairs without a value are omitted. */
 export function detailList(pairs) {
   return h(

@@ -1,10 +1,10 @@
-// The list of problems on the overview. The server ranks the problems, and this module groups those of the same kind
-// into one line. The list therefore stays short enough to leave the queues on the first screen.
+// The lists of problems on the overview and on a queue's screen. The server ranks the problems, and the overview groups
+// those of the same kind into one line. The list therefore stays short enough to leave the queues on the first screen.
 import { may } from "./api.js";
-import { redriveHandler } from "./dead-letters.js";
+import { ALL_ORIGINS, redriveHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { capitalize, count, duration, now, number, route, targetParts } from "./format.js";
-import { button, localButton, mark, queueLink } from "./parts.js";
+import { button, localButton, mark, queueLink, withCommands } from "./parts.js";
 import { announce, draw } from "./screen.js";
 import { isRedriving } from "./tasks.js";
 
@@ -40,10 +40,10 @@ const age = ({ since_ms }) => duration(now() - since_ms);
 const generalStep = ({ next, queue }) => (queue ? next.replaceAll(` ${queue}`, "") : next);
 const isSameAdvice = (a, b) => a.cause === b.cause && generalStep(a) === generalStep(b);
 
-/** Returns a problem's cause and next step. Commands, which the server encloses in quotes, are shown as code. */
+/** Returns a problem's cause and next step. */
 export const advice = ({ kind, queue, cause, next }) => [
   `${cause} `,
-  next.split(/'(holdfastctl [^']+)'/).map((part, index) => (index % 2 === 1 ? h("code", part) : part)),
+  withCommands(next),
   kind === "schedule-failing" && [
     " ",
     h("a", { href: route("schedules", ...targetParts(queue)) }, "Show the schedules"),
@@ -86,10 +86,12 @@ function outage(group) {
   );
 }
 
-function redriveButton({ kind, queue }, { queues, tasks }) {
-  const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
-  const canRedrive = dead > 0 && may(queue, "manage") && !isRedriving(tasks, queue);
-  return canRedrive && button(`Redrive ${number(dead)}`, redriveHandler(queue));
+function redriveButton({ kind, queue, next }, { queues, tasks }) {
+  if (kind !== "dead-letters" || !may(queue, "manage") || isRedriving(tasks, queue)) return null;
+  const dead = queues.find((row) => row.queue === queue)?.dead;
+  if (dead > 0) return button(`Redrive ${number(dead)}`, redriveHandler(queue));
+  // The advice for a queue without dead letters of its own names a redrive if it holds forwarded ones.
+  return dead === 0 && next.includes("dlq redrive") && button("Redrive all", redriveHandler(queue, ALL_ORIGINS));
 }
 
 /** Returns every problem of a group. Advice that differs only in the queue name is not repeated. */
@@ -176,4 +178,38 @@ export function problemList() {
       all > problems.length && h("p.empty", `Only the ${problems.length} most severe problems are shown.`),
     ];
   };
+}
+
+/**
+ * Returns a function that renders the problems of one queue. buttonsFor(problem) returns the buttons that carry out its
+ * advice. On a phone, the advice opens on request, so that the failed messages stay on the first screen.
+ */
+export function queueProblemList() {
+  const wide = matchMedia("(min-width: 701px)");
+  const toggled = new Set();
+
+  function item(problem, buttons) {
+    const isOpen = wide.matches !== toggled.has(problem.kind);
+    function toggle() {
+      if (!toggled.delete(problem.kind)) toggled.add(problem.kind);
+      draw();
+    }
+    return h(
+      "li",
+      { "data-key": problem.kind },
+      mark(problem.severity),
+      localButton(titleOf(problem), toggle, { class: "link disclosure", "aria-expanded": String(isOpen) }),
+      h("p", { class: isOpen ? "text" : "text summary" }, capitalize(problem.text)),
+      h("div.remedies", buttons),
+      isOpen && h("small.advice", `For ${age(problem)}. `, advice(problem)),
+    );
+  }
+
+  return (problems, buttonsFor) =>
+    problems.length > 0 &&
+    h(
+      "ul.problems.of-queue",
+      { "data-steady": true },
+      problems.map((problem) => item(problem, buttonsFor(problem))),
+    );
 }

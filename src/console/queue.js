@@ -1,25 +1,27 @@
-// The screen for one queue: problems, charts, topics, dead letters, messages, consumers and settings.
-import { runCommand, may, maySee } from "./api.js";
+// The screen for one queue. It starts with what an operator needs in an incident: the problems, the counts, and the
+// failed messages with their actions. Charts, consumers and topics follow, and the settings are at the side.
+import { runCommand, may } from "./api.js";
 import { bar, queueCharts } from "./charts.js";
 import { connectionCode, loadPorts, openConnectDialog } from "./connect.js";
-import { consumerTable } from "./consumers.js";
+import { confirmEndSession, consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
-import { deadLetterQueue, deadLetters, forwardedDeadLetters, heldDeadLetters } from "./dead-letters.js";
+import { deadLetterFinder, deadLetters, deadText, heldDeadLetters, messageCount } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { bindToExchangeButton } from "./exchanges.js";
-import { capitalize, count, number, route, topicName } from "./format.js";
+import { count, number, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
-import { amount, confirmAction, button, head, localButton, mainButton, mark, section, shownName } from "./parts.js";
-import { advice } from "./problems.js";
+import { amount, confirmAction, button, head, localButton, mainButton, section, shownName } from "./parts.js";
+import { queueProblemList } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
 import { action, showToast } from "./screen.js";
 import { isRecent, taskList } from "./tasks.js";
-import { settingsList } from "./settings.js";
+import { openSettingDialog, settingsList, usedSettings } from "./settings.js";
 import { openBindDialog, topicsOfQueue } from "./subscriptions.js";
 import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
+import { openMoveDialog } from "./transfer.js";
 
 function busiestKeys(keys) {
   if (!keys?.top.some(({ key }) => key)) return null;
@@ -32,14 +34,12 @@ function busiestKeys(keys) {
   );
 }
 
-const messageCount = (queue) => queue.waiting + queue.in_flight + queue.retrying + queue.delayed + queue.dead;
-
 /** Returns true if the queue has no consumer and was empty throughout its recorded history. */
 const isUnused = (queue) =>
   messageCount(queue) + queue.session_count + queue.polls === 0 &&
   ![...queue.history.in, ...queue.depth_history.depth, ...queue.depth_history.dead].some(Boolean);
 
-function pauseButton({ queue: name, paused }) {
+function pauseButton({ queue: name, paused }, suffix = "") {
   const resume = action(async () => {
     await runCommand("queue/resume", { name });
     showToast(`Resumed ${name}.`);
@@ -53,7 +53,7 @@ function pauseButton({ queue: name, paused }) {
       return `${name} is paused.`;
     },
   };
-  return paused ? mainButton("Resume", resume) : button("Pause", () => confirmAction(confirmation));
+  return paused ? mainButton(`Resume${suffix}`, resume) : button(`Pause${suffix}`, () => confirmAction(confirmation));
 }
 
 function purgeHandler({ queue, paged_messages }) {
@@ -91,41 +91,74 @@ const REMOVALS = {
   lost: "Lost",
 };
 
-/** Includes the forwarded dead letters. Several queues can hold copies, so the fullest one counts. */
-function deadCount({ dead, severity, dead_letters_in = [] }) {
-  const holders = dead_letters_in.filter((holder) => !holder.delay_queue);
-  if (holders.length === 0) return amount(dead, severity);
-  const fullest = holders.reduce((a, b) => (b.count > a.count ? b : a));
-  const isMinimum = holders.length > 1 || !fullest.exact;
-  return h("a", { href: route("queue", fullest.queue) }, number(dead + fullest.count), isMinimum && "+");
+function figures(queue, dead) {
+  const figure = (name, value) => h("div", h("dt", name), h("dd", value));
+  return h(
+    "dl.figures",
+    figure("Waiting", amount(queue.waiting)),
+    figure("In flight", amount(queue.in_flight)),
+    figure("Retrying", amount(queue.retrying, "warn")),
+    figure("Delayed", amount(queue.delayed)),
+    figure("Dead", h("span", { class: dead.total > 0 ? (queue.severity ?? "warn") : "zero" }, deadText(dead))),
+    figure("Oldest", oldest(queue)),
+    Object.entries(REMOVALS).map(([key, label]) => queue.ledger[key] > 0 && figure(label, amount(queue.ledger[key]))),
+  );
 }
 
-function summary(queue) {
-  const figure = (name, value) => h("div", h("dt", name), h("dd", value));
-  const problem = (found) =>
-    h("div.lead.marked", mark(found.severity), h("p", capitalize(found.text), h("small", advice(found))));
-  return [
-    h("div", queue.problems.map(problem)),
+function storage(queue) {
+  const item = (name, value) => h("li.setting", h("span", name), h("span", value));
+  return section(
+    "Storage",
+    null,
     h(
-      "dl.figures",
-      figure("Waiting", amount(queue.waiting)),
-      figure("In flight", amount(queue.in_flight)),
-      figure("Retrying", amount(queue.retrying, "warn")),
-      figure("Delayed", amount(queue.delayed)),
-      figure("Dead", deadCount(queue)),
-      figure("Oldest", oldest(queue)),
-      figure("In memory", bytes(queue.resident_bytes)),
-      figure("On disk", bytes(queue.disk_bytes)),
-      queue.segments > 0 && figure("Paged out", amount(queue.paged_messages)),
-      queue.segments > 0 && figure("Segments", amount(queue.segments)),
-      Object.entries(REMOVALS).map(([key, label]) => queue.ledger[key] > 0 && figure(label, amount(queue.ledger[key]))),
+      "ul",
+      item("In memory", bytes(queue.resident_bytes)),
+      item("On disk", bytes(queue.disk_bytes)),
+      queue.segments > 0 && [item("Paged out", amount(queue.paged_messages)), item("Segments", amount(queue.segments))],
     ),
-    h("p.intro", queue.on_failure),
+  );
+}
+
+/**
+ * Returns a button for each command in a problem's advice that the screen can carry out. A redrive is not among them,
+ * because the dead letters have their own section. showMessages(state) must list the messages in that state.
+ */
+function remedies(queue, { next }, showMessages) {
+  const advised = (pattern) => new RegExp(`'holdfastctl ${pattern}`).exec(next) ?? [];
+  const [, state] = advised("msg search [^']* --state (\\w+)");
+  const consumer = queue.sessions.find(({ session }) => `${session}` === advised("consumer end [^']* (\\d+)'")[1]);
+  const setting = usedSettings(queue).find(({ name }) => name === advised("queue set \\S+ ([a-z-]+)=")[1]);
+  return [
+    may(queue.queue, "manage") && [
+      advised(queue.paused ? "queue resume" : "queue pause").length > 0 && pauseButton(queue, " delivery"),
+      consumer && button(`End consumer ${consumer.session} now`, () => confirmEndSession(queue.queue, consumer)),
+      advised("msg purge").length > 0 && button("Purge the queue", purgeHandler(queue)),
+    ],
+    setting?.may_set && button(`Change ${setting.name}`, () => openSettingDialog(queue.queue, setting)),
+    state && queue.keys && localButton("Show the messages", () => showMessages(state)),
   ];
+}
+
+function setupButtons(queue) {
+  const { queue: name, kind } = queue;
+  return h(
+    "p.quick",
+    localButton("Connect", () => openConnectDialog(name, kind)),
+    kind !== "dlq" && [
+      may(name, "publish") && button("Send a test message", () => openTestMessageDialog(name)),
+      newScheduleButton(name),
+      may(name, "manage", "admin") && button("Bind to a topic", () => openBindDialog({ name })),
+    ],
+    bindToExchangeButton(queue),
+  );
 }
 
 export function queueScreen(name) {
   let ports;
+  // The order of the messages and the charts is chosen once, so that it does not change under the pointer.
+  let startsWithMessages;
+  const findDeadLetters = deadLetterFinder();
+  const problems = queueProblemList();
   const messages = messageList(name);
   const outcomes = outcomeList(name);
   const settings = settingsList(name);
@@ -133,62 +166,73 @@ export function queueScreen(name) {
 
   async function load() {
     const queue = await runCommand("queue/inspect", { name });
-    await schedules.load();
-    const targetName = queue.settings.find((setting) => setting.name === "dead-letter-queue")?.value;
-    const target = targetName && maySee(targetName) && (await runCommand("queue/inspect", { name: targetName }));
+    const [dead] = await Promise.all([findDeadLetters(queue), schedules.load()]);
+    startsWithMessages ??= dead.total + queue.retrying > 0 || Boolean(queue.forwarded);
     if (isUnused(queue)) ports ??= await loadPorts();
     // The server omits the message keys if the access key has no permission to read messages.
-    const [page, finished] = queue.keys ? await Promise.all([messages.load(queue), outcomes.load()]) : [];
-    return { queue, targetName, target, page, finished };
+    const [page, finished] = queue.keys ? await Promise.all([messages.load(queue, dead), outcomes.load()]) : [];
+    return { queue, dead, page, finished };
   }
 
-  function view({ queue, targetName, target, page, finished }) {
-    const tasks = queue.tasks.filter(isRecent);
-    const all = messageCount(queue);
-    const maySend = queue.kind !== "dlq" && may(name, "publish");
-    const mayBind = queue.kind !== "dlq" && may(name, "manage", "admin");
-    const ownsOnlyTopic = queue.kind === "subscription" && queue.topic && may(topicName(queue.topic), "admin");
-    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || ownsOnlyTopic);
-    return [
+  function incident(queue, dead) {
+    const hasDead = dead.total > 0 && Boolean(dead.reasons);
+    const aboutDead = (hasDead || queue.forwarded) && queue.problems.find(({ kind }) => kind === "dead-letters");
+    const tasks = [...queue.tasks, ...dead.tasks].filter(isRecent);
+    return h(
+      "div",
       head(
         h("div.title", h("h1", shownName(name, queue.original_name)), badges(queue)),
-        localButton("Connect", () => openConnectDialog(name, queue.kind)),
-        maySend && button("Send a test message", () => openTestMessageDialog(name)),
-        queue.kind !== "dlq" && newScheduleButton(name),
-        mayBind && button("Bind to a topic", () => openBindDialog({ name })),
-        bindToExchangeButton(queue),
-        may(name, "manage") && [pauseButton(queue), button("Purge", purgeHandler(queue))],
+        may(name, "manage") && [
+          pauseButton(queue),
+          button("Move", () => openMoveDialog(name, { holder: dead.total > 0 && dead.holder }), { "aria-label": "Move to another queue" }),
+          button("Purge", purgeHandler(queue)),
+        ],
       ),
-      summary(queue),
-      isUnused(queue)
+      figures(queue, dead),
+      problems(
+        queue.problems.filter((problem) => problem !== aboutDead),
+        (problem) => remedies(queue, problem, messages.show),
+      ),
+      hasDead && deadLetters(queue, dead, aboutDead, messages.showDead),
+      queue.forwarded && heldDeadLetters(queue, !hasDead && aboutDead, messages.showDead),
+      tasks.length > 0 && section("Tasks", null, taskList(tasks)),
+    );
+  }
+
+  function view({ queue, dead, page, finished }) {
+    const ownsOnlyTopic = queue.kind === "subscription" && queue.topic && may(topicName(queue.topic), "admin");
+    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || ownsOnlyTopic);
+    const list = page
+      ? messages.view(queue, dead, page)
+      : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages."));
+    const activity =
+      isUnused(queue) && dead.total === 0
         ? section("Connect a client", null, h("div.column", connectionCode(name, queue.kind, ports)))
-        : queueCharts(queue),
+        : h("section", queueCharts(queue, !dead.holder));
+    return h(
+      "div.split.queue",
       h(
-        "div.split",
-        h(
-          "div",
-          topicsOfQueue(queue),
-          schedules.view(),
-          consumerTable(queue),
-          tasks.length > 0 && section("Tasks", null, taskList(tasks)),
-          queue.reasons?.total > 0 && deadLetters(queue, messages.showDead),
-          queue.dead_letters_in && forwardedDeadLetters(queue),
-          queue.forwarded && heldDeadLetters(queue, messages.showDead),
-          targetName && deadLetterQueue(targetName, target),
-          page
-            ? messages.view(queue, page)
-            : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages.")),
-          finished && outcomes.view(finished),
-        ),
-        h(
-          "div.side",
-          busiestKeys(queue.keys),
-          settings(queue),
-          tagList(queue),
-          mayDelete && deleteButton(queue.kind, name, count(all, "message")),
-        ),
+        "div",
+        incident(queue, dead),
+        startsWithMessages && list,
+        activity,
+        consumerTable(queue),
+        topicsOfQueue(queue),
+        schedules.view(),
+        !startsWithMessages && list,
+        finished && outcomes.view(finished),
       ),
-    ];
+      h(
+        "div.side",
+        section("When a message fails", null, h("p.soft", queue.on_failure)),
+        section("Set up", null, setupButtons(queue)),
+        busiestKeys(queue.keys),
+        settings(queue),
+        storage(queue),
+        tagList(queue),
+        mayDelete && deleteButton(queue.kind, name, count(messageCount(queue), "message")),
+      ),
+    );
   }
 
   return { title: name, load, view };

@@ -1,9 +1,10 @@
-// The search field in the header. It finds queues by part of their name, pages by title, and messages by id.
+// The search field in the header. It finds queues by part of their name, pages by title, and messages by id or text.
 // A job id is unique only within its queue, so a separate dialog finds jobs.
 import { maySomewhere, runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
-import { MESSAGE_ID, route } from "./format.js";
+import { findMessages } from "./find.js";
+import { route } from "./format.js";
 import { fetchRows } from "./pager.js";
 import { field, form } from "./parts.js";
 import { openDialog, showToast } from "./screen.js";
@@ -30,13 +31,12 @@ async function find(text, pages) {
   if (!text) return [];
   const queues = await findQueues(text).catch(() => []);
   queues.sort((a, b) => a.queue.length - b.queue.length); // the closest match first
-  const isMessage = MESSAGE_ID.test(text) && maySomewhere("inspect", "manage");
   return [
     ...queues.slice(0, MAX_QUEUES).map(({ queue, kind }) => ({ name: queue, kind, address: route("queue", queue) })),
     ...pages
       .filter(({ title }) => title.toLowerCase().startsWith(text.toLowerCase()))
       .map(({ title, path }) => ({ name: title, kind: "page", address: route(path) })),
-    ...(isMessage ? [{ name: text, kind: "message", address: route("message", text.toLowerCase()) }] : []),
+    ...(maySomewhere("inspect", "manage") ? [{ name: text, kind: "in messages", address: route("find", text) }] : []),
   ];
 }
 
@@ -82,14 +82,19 @@ async function onKey(event) {
   } else if (event.key === "Enter") {
     await searching;
     if (results.length > 0) visit(results[chosen]);
-    else showToast("Nothing was found. To find a message, enter its complete id.");
+    else showToast("Nothing was found.");
   }
 }
 
 export function openFindJobDialog(queue) {
   async function open({ job }) {
-    const { id } = await runCommand("job/show", { queue, job });
-    location.hash = route("message", id, queue);
+    try {
+      location.hash = route("message", (await runCommand("job/show", { queue, job })).id, queue);
+    } catch (error) {
+      // The id of a framework's task is not a job id, but is part of the message.
+      if (error.status !== 404 || (await findMessages(job, queue)).messages.length === 0) throw error;
+      location.hash = route("find", job, queue);
+    }
   }
   const hint = "The id that the publisher chose. The job can be pending or recently finished.";
   openDialog({

@@ -1,4 +1,5 @@
-// The settings of a queue. The most important settings are always shown, and the others on request.
+// The settings of a queue. The most important settings are always shown, and the others on request. Settings and
+// explanations for protocols that the queue does not use are omitted, unless the user asks for them too.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { button, confirmAction, field, form, localButton, section, selectField } from "./parts.js";
@@ -14,7 +15,34 @@ const MAIN_SETTINGS = [
   "key-mode",
 ];
 
+/** Recognises the sentences of an explanation that concern a protocol. "AMQP" alone stands for both versions. */
+const PROTOCOL_TERMS = {
+  websocket: /WebSocket|base protocol|client\s+librar/i,
+  sqs: /SQS/,
+  smq: /SMQ/,
+  amqp: /AMQP(?! 0-9-1)/,
+  amqp091: /AMQP(?! 1\.0)/,
+};
+
+/** Returns the explanation without the sentences that concern only other protocols. The first one always remains. */
+function helpFor(protocols, help) {
+  function isRelevant(sentence, index) {
+    const named = Object.keys(PROTOCOL_TERMS).filter((protocol) => PROTOCOL_TERMS[protocol].test(sentence));
+    return index === 0 || named.length === 0 || named.some((protocol) => protocols.includes(protocol));
+  }
+  return help
+    .split(/(?<=\.) /)
+    .filter(isRelevant)
+    .join(" ");
+}
+
 const shown = ({ text }) => text || "none";
+
+/** Returns the settings in a reply of "queue inspect" that affect the queue's protocols, with explanations for those. */
+export const usedSettings = ({ settings, protocols }) =>
+  settings
+    .filter((setting) => setting.protocols.some((protocol) => protocols.includes(protocol)))
+    .map((setting) => ({ ...setting, help: helpFor(protocols, setting.help) }));
 
 /** Returns the input for a setting. The server parses the units and checks the range. */
 function valueField({ text, range, words, max_is_unlimited }) {
@@ -25,7 +53,7 @@ function valueField({ text, range, words, max_is_unlimited }) {
   return field("Value", { ...common, value: text, required: true }, hint);
 }
 
-function openSettingDialog(queue, setting) {
+export function openSettingDialog(queue, setting) {
   const { name } = setting;
   async function save({ value = "" }) {
     const request = { name: queue, settings: { [name]: value } };
@@ -55,9 +83,16 @@ function openSettingDialog(queue, setting) {
 /** Returns a function that renders a queue's settings. */
 export function settingsList(queue) {
   let showsAll = false;
+  let showsUnused = false;
 
   function toggle() {
     showsAll = !showsAll;
+    showsUnused = false;
+    draw();
+  }
+
+  function showUnused() {
+    showsUnused = true;
     draw();
   }
 
@@ -75,7 +110,9 @@ export function settingsList(queue) {
     );
   }
 
-  return ({ settings }) => {
+  return (inspected) => {
+    const settings = showsUnused ? inspected.settings : usedSettings(inspected);
+    const unused = inspected.settings.length - settings.length;
     const first = MAIN_SETTINGS.flatMap((main) => settings.filter(({ name }) => name === main));
     const others = settings
       .filter(({ name }) => !MAIN_SETTINGS.includes(name))
@@ -87,6 +124,9 @@ export function settingsList(queue) {
         "aria-expanded": String(showsAll),
       }),
       h("ul", first.map(item), showsAll && others.map(item)),
+      showsAll &&
+        unused > 0 &&
+        localButton(`Show ${unused} more for other protocols`, showUnused, { class: "link accent more" }),
     );
   };
 }

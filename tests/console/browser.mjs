@@ -164,6 +164,12 @@ export class Tab {
       await this.front.getByLabel(new RegExp(`^${label}`)).fill(value);
   }
 
+  /** Enters a text in the header's search field, and opens the first result. */
+  async search(text) {
+    await this.page.getByRole("banner").getByRole("combobox").fill(text);
+    await this.page.keyboard.press("Enter");
+  }
+
   hasFocus(locator) {
     return locator.evaluate((element) => element === document.activeElement);
   }

@@ -6,9 +6,9 @@ import { writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { closeAll, connect, openChannel } from "../e2e/amqp091/support.mjs";
 import { Cluster, root, until } from "../e2e/lib/harness.mjs";
-import { Tab, launch } from "./browser.mjs";
+import { DESKTOP, PHONE, Tab, launch } from "./browser.mjs";
 
-const TASK_COUNT = 13; // One task is returned alone, ten as a trial, and at least two as the rest.
+const TASK_COUNT = 14; // Two tasks are returned alone, ten as a trial, and at least two as the rest.
 const WAIT_MS = 120000;
 
 let cluster, browser, tab, worker;
@@ -47,6 +47,20 @@ async function failTasks() {
   return lengthOf("failed");
 }
 
+/** Asserts that the element is above the charts and on the first screen, which on a phone ends at the navigation bar. */
+async function assertOnFirstScreen(locator) {
+  for (const size of [PHONE, DESKTOP]) {
+    await tab.page.setViewportSize(size);
+    const parts = [locator, tab.page.locator("time-chart"), tab.page.getByRole("navigation")];
+    await until(async () => {
+      const [box, chart, navigation] = await Promise.all(parts.map((part) => part.first().boundingBox()));
+      const [end, limit] = [box.y + box.height, Math.min(chart.y, size === PHONE ? navigation.y : size.height)];
+      assert.ok(end < limit, `${locator} ends at ${end} of ${limit} pixels: ${await tab.text()}`);
+      return true;
+    }, WAIT_MS);
+  }
+}
+
 before(async () => {
   cluster = await Cluster.up({ nodes: 1 });
   const [node] = cluster.info.nodes;
@@ -67,42 +81,86 @@ after(async () => {
   cluster?.down();
 });
 
-test("an operator finds a failed Celery task by its id, returns it, then ten and then all, and their retries run", async () => {
-  const total = await failTasks();
+let total;
+const rows = () => tab.page.getByRole("table", { name: "Messages" }).locator("a.row");
+const visitCelery = (dead) => tab.visit("queue/celery", new RegExp(`Dead ${dead} .* ${dead} dead letters .* in failed`));
+
+test("the queue's page starts with the failed tasks, has one number for them, and explains only AMQP 0-9-1", async () => {
+  total = await failTasks();
   await tab.signIn(cluster.info.access_key);
   await tab.sees(`${total} messages from a dead-letter exchange`);
   await tab.examine("celery-overview");
-  await tab.visit("queue/celery", new RegExp(`Dead ${total} .* Forwarded dead letters .* failed ${total}`));
+  await visitCelery(total);
   await tab.examine("celery-origin");
+  await assertOnFirstScreen(tab.button(`Redrive ${total}`));
+  await assertOnFirstScreen(rows());
+  await tab.sees(new RegExp(`Redrive ${total} .* holdfastctl dlq redrive celery`));
+  await tab.click(/^Show all/);
+  const text = await tab.text();
+  assert.deepEqual(text.match(/\bDead \d+/g), [`Dead ${total}`, `Dead ${total}`]);
+  assert.doesNotMatch(text, /WebSocket|base protocol|client librar|SQS|SMQ|AMQP 1\.0/);
+  await tab.click(/^Show \d+ more for other protocols/);
+  await tab.sees("lease-secs");
+
   await tab.link("failed").click();
   await tab.sees(`celery Rejected by a consumer ${total}`);
   await tab.examine("celery-destination");
-  writeFileSync(fixedPath(), "");
+  await assertOnFirstScreen(tab.button("Redrive all"));
+});
 
+test("every search field leads from a task's id to the task in its dead-letter queue", async () => {
   const wanted = idsOf("failed").at(-1);
-  await tab.fill({ "Id, key, header or text": wanted });
-  const rows = tab.page.getByRole("table", { name: "Messages" }).locator("a.row");
-  await until(async () => (await rows.count()) === 1, WAIT_MS);
-  await tab.examine("celery-search");
-  await rows.click();
-  await tab.sees(new RegExp(`dead-lettered in celery: Rejected by a consumer.* ${wanted}`));
+  const searches = [
+    () => tab.search(wanted),
+    () => tab.fill({ "Look up an id": wanted }),
+    async () => {
+      await tab.click("Find a job");
+      await tab.fill({ "Job id": wanted });
+      await tab.answer("Find");
+    },
+    async () => {
+      await tab.click("Waiting 0");
+      await tab.sees("No messages are waiting.");
+      await tab.fill({ "Id, key, header or text": wanted });
+      await rows().click();
+    },
+  ];
+  for (const search of searches) {
+    await visitCelery(total);
+    await search();
+    await tab.sees(new RegExp(`dead-lettered in celery: Rejected by a consumer.* ${wanted}`));
+  }
   await tab.examine("celery-task");
+});
+
+test("an operator returns single tasks, then ten and then all, and their retries run", async () => {
+  writeFileSync(fixedPath(), "");
+  const [first, second] = idsOf("failed").slice(-2);
+  await tab.search(first);
+  await tab.sees(new RegExp(`dead-lettered in celery.* ${first}`));
   await tab.click("Redrive 1");
   await waitForRetries(1);
-  assert.deepEqual(idsOf("retried"), [wanted]);
+  await visitCelery(total - 1);
+  await tab.fill({ "Id, key, header or text": second });
+  await tab.button("Redrive the matches").waitFor();
+  await tab.examine("celery-search");
+  await tab.click("Redrive the matches");
+  await tab.answer("Redrive 1");
+  await waitForRetries(2);
+  assert.deepEqual(idsOf("retried"), [first, second]);
 
-  await tab.visit("queue/failed", `celery Rejected by a consumer ${total - 1}`);
+  await tab.visit("queue/failed", `celery Rejected by a consumer ${total - 2}`);
   await tab.click("Redrive to celery: Rejected by a consumer");
-  await tab.sees(`${total - 1} messages go back to celery.`);
+  await tab.sees(`${total - 2} messages go back to celery.`);
   await tab.examine("celery-redrive");
   await tab.answer("Try 10 first");
-  await waitForRetries(11);
+  await waitForRetries(12);
 
-  await tab.visit("queue/celery", new RegExp(`Forwarded dead letters .* failed ${total - 11}`));
-  await tab.click("Redrive from failed");
-  await tab.sees(`${total - 11} messages go back to celery.`);
+  await visitCelery(total - 12);
+  await tab.click(`Redrive ${total - 12}`);
+  await tab.sees(`${total - 12} messages go back to celery`);
   await tab.examine("celery-redrive-rest");
-  await tab.answer(`Redrive ${total - 11}`);
+  await tab.answer(`Redrive ${total - 12}`);
   await waitForRetries(total);
   assert.deepEqual(idsOf("retried").sort(), idsOf("failed").sort());
   await until(() => lengthOf("celery") + lengthOf("failed") === 0, WAIT_MS);

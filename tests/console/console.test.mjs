@@ -177,11 +177,13 @@ describe("the console", () => {
     await checkCharts();
     await tab.sees("max-deliveries auto The maximum number of deliveries of a message, in every protocol.");
     await tab.sees("digest-de 12 digest-en 6");
+    await tab.sees("After 20 failures in WebSocket consumers, or a rejection, a message stays");
     await tab.examine("queue");
+    await tab.click("Waiting 15");
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
-    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Recent outcomes/);
+    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Depth/);
     await tab.click(/^End consumer/);
     await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);
@@ -268,7 +270,7 @@ describe("the console", () => {
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("Gone");
-      await tab.sees(/Deliveries \S+ Gone message 0 1 Recent outcomes/);
+      await tab.sees(/Deliveries \S+ Gone message 0 1 Depth/);
       await tab.link("message 0").click();
       await tab.click("Delete 1");
       await tab.answer("Delete 1");
@@ -291,11 +293,70 @@ describe("the console", () => {
     await tab.sees("Delete 3 messages from charges?");
     const [late] = await queue.publish(1);
     await tab.answer("Delete 3");
-    await tab.visit("queue/charges", /On disk .{1,12} Deleted 3/);
+    await tab.visit("queue/charges", /Oldest .{1,12} Deleted 3/);
     assert.equal(queue.show().messages, 1);
-    await tab.click("Resume");
+    await tab.sees(/Delivery is paused.* Resume delivery .* holdfastctl queue resume charges/);
+    await tab.examineIfFull("queue-paused");
+    await tab.click("Resume delivery");
     assert.equal((await consumer.message()).id, late);
     ctl("queue", "delete", "charges", "--yes");
+  });
+
+  it("counts a move, tries ten messages, and then moves the matches and the rest", async () => {
+    const [from, to] = [newQueue("misrouted"), newQueue("rerouted")];
+    await from.publish(25, (n) => ({ body: n < 23 ? "order" : "refund, late" }));
+    await from.publish(1, () => ({ body: "volatile", durability: 0 }));
+    async function countMove(destination) {
+      await tab.fill({ Destination: destination });
+      await tab.click("Count the messages");
+    }
+    await tab.visit("queue/misrouted", "Waiting 26");
+    await tab.click("Move to another queue");
+    await countMove("nowhere");
+    await tab.sees("no other queue 'nowhere'");
+    await tab.examineIfFull("move");
+    await countMove("rerouted");
+    await tab.sees(/Move 25 messages from misrouted to rerouted\? .* 1 message cannot move/);
+    assert.equal(to.show().messages, 0);
+    await tab.examine("move-counted");
+    await tab.answer("Try 10 first");
+    await tab.sees("Move in misrouted: finished with 10 messages");
+
+    await tab.fill({ "Id, key": "refund, late" });
+    await tab.click("Move the matches");
+    await countMove("rerouted");
+    await tab.answer("Move 2");
+    await tab.sees("Move in misrouted: finished with 2 messages");
+
+    await tab.click("Move to another queue");
+    await countMove("rerouted");
+    await tab.sees("Move 13 messages");
+    await from.publish(1);
+    await tab.answer("Move 13");
+    await tab.sees("Move in misrouted: finished with 13 messages");
+    assert.deepEqual([from.show().messages, to.show().messages], [2, 25]);
+    for (const { name } of [from, to]) ctl("queue", "delete", name, "--yes");
+  });
+
+  it("finds a text in any state and on any page, and lists several matches", async () => {
+    const queue = newQueue("haystack");
+    await queue.addDeadLetters(1, "oops", () => ({ body: "needle 1/ü" }));
+    await queue.publish(1, () => ({ body: "needle 2", delay: 3600 }));
+    // One request of a search reads at most 2 MiB.
+    await queue.publish(60, (n) => ({ body: n < 59 ? "hay ".repeat(12000) : "needle 3" }));
+    await tab.visit("queue/haystack", "needle 1");
+    for (const text of ["needle 2", "needle 3"]) {
+      await tab.fill({ "Id, key": text });
+      await tab.link(text).waitFor();
+    }
+    await tab.search("needle 1/ü");
+    await tab.sees("Dead-lettered after 1 delivery: oops");
+    await tab.search("needle");
+    await tab.sees(/Found \d messages.* haystack Dead needle 1.* haystack Delayed needle 2/);
+    await tab.examine("find");
+    await tab.search("no such text");
+    await tab.sees("Found no message");
+    ctl("queue", "delete", "haystack", "--yes");
   });
 
   it("retries one message or all of them now", async () => {
@@ -357,23 +418,26 @@ describe("the console", () => {
   it("follows a message into a separate dead-letter queue, and retries it", ONLY_FULL, async () => {
     newQueue("failed-jobs");
     const jobs = newQueue("jobs", "dead-letter-queue=failed-jobs");
-    await tab.visit("queue/jobs", "Dead letters go to failed-jobs");
+    await tab.visit("queue/jobs", "a message goes to the queue failed-jobs");
     await tab.click("Send a test message");
     await tab.click("Send");
     await jobs.reject(1, "not a job");
     await tab.sees("Dead-lettered after 1 delivery: not a job");
     await tab.answer("Close");
-    await tab.sees("where 1 message is waiting");
+    await newQueue("other-jobs", "dead-letter-queue=failed-jobs").addDeadLetters(2, "not ours");
+    await tab.sees(/Dead 1 .* 1 dead letter .* wait in failed-jobs.* not a job/);
+    assert.doesNotMatch(await tab.text(), /Dead [02]|not ours/);
     await tab.examine("dead-letter-queue");
     await tab.click("Redrive 1");
     await tab.answer("Redrive 1");
     await until(() => jobs.show().messages === 1);
     await jobs.reject(1, "still not a job");
-    const { id } = await until(() => ctl("msg", "list", "--queue", "failed-jobs").messages[0]);
+    const { id } = await until(() => ctl("msg", "search", "jobs", "--state", "dead").messages[0]);
     await tab.visit(`message/${id}/jobs`, "still not a job");
     await tab.click("Delete 1");
     await tab.answer("Delete 1");
-    assert.equal(ctl("queue", "show", "failed-jobs").messages, 0);
+    assert.equal(ctl("queue", "show", "failed-jobs").messages, 2);
+    ctl("queue", "delete", "other-jobs", "--yes");
   });
 
   it("shows saved sessions, delayed messages, all settings and a topic without an archive", ONLY_FULL, async () => {
@@ -820,7 +884,7 @@ describe("the console", () => {
     await tab.click("Dead 1");
     await tab.sees(/Deliveries \S+ <img/);
     await tab.examine("hostile-dead");
-    await tab.click(/^Redrive: <img/);
+    await tab.click("Redrive 1");
     await tab.sees(/Redrive 1 dead letter of .*<U\+202E>/);
     await tab.examineIfFull("hostile-retry");
     await tab.visit(`message/${binary}`, "3 bytes, in base64 /wD+");
@@ -832,11 +896,11 @@ describe("the console", () => {
   });
 
   it("shows only the actions that a key permits, and signs out when the key is revoked", async () => {
-    const verbs = /^(Send a test|Pause|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
+    const verbs = /^(Send a test|Pause|Move|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
     const offers = {
       inspect: [],
       "inspect,publish": ["Send a test"],
-      manage: ["Pause", "Purge", "Redrive 1", "Delete 1", "Change max-deliveries"],
+      manage: ["Pause", "Move", "Purge", "Redrive 1", "Delete 1", "Change max-deliveries"],
       admin: ["Change max-deliveries", "Change max-messages", "Delete this"],
     };
     const nameFor = (permissions) => `team-${permissions.replace(",", "-")}`;

@@ -1,0 +1,169 @@
+// Searches messages for a text, such as the id of a framework's task, and shows the screen with the results.
+//
+// The server searches one state of one queue at a time. A place is { queue, state, filter }, which are the fields of
+// such a request.
+import { may, runCommand } from "./api.js";
+import { h } from "./dom.js";
+import { MESSAGE_ID, count, route, size } from "./format.js";
+import { queueLink, table } from "./parts.js";
+
+export const STATE_LABELS = {
+  waiting: "Waiting",
+  in_flight: "In flight",
+  retrying: "Retrying",
+  delayed: "Delayed",
+  dead: "Dead",
+};
+
+const MAX_RESULTS = 20;
+const MAX_REQUESTS = 200; // Each examines up to 5,000 messages.
+const MAX_REQUESTS_WITH_RESULT = 40;
+
+export const mayRead = (queue) => may(queue, "inspect", "manage");
+
+/** Returns the name of a queue's dead-letter-queue, or "". queue is a reply of "queue inspect". */
+export const sharedQueueOf = ({ settings }) => settings.find(({ name }) => name === "dead-letter-queue")?.value ?? "";
+
+/** Returns the filter for the messages that have failed in a queue, among those that its exchange has forwarded. */
+export const failuresOf = (origin) => `origin=${origin},reason=nack,reason=attempts`;
+
+/** Returns the places of a queue's messages in one state. queue is a reply of "queue inspect". */
+export function placesOf(queue, state) {
+  const own = { queue: queue.queue, state };
+  const holder = queue.dead_letters_in?.[0].queue;
+  if (state !== "dead" || !holder || !mayRead(holder)) return [own];
+  const forwarded = { queue: holder, state: "waiting", filter: failuresOf(queue.queue) };
+  return queue.dead > 0 ? [own, forwarded] : [forwarded];
+}
+
+/** Returns a function for searchPlaces() that limits the number of requests, to fewer once there is a result. */
+export function requestLimit() {
+  let requests = 0;
+  return (messages) => ++requests < (messages.length > 0 ? MAX_REQUESTS_WITH_RESULT : MAX_REQUESTS);
+}
+
+/**
+ * Returns up to `count` messages of the places as { messages, scanned, next }. If the search is incomplete, `next` is
+ * the `start` that continues it. The search sends another request only if mayContinue(messages) returns true.
+ */
+export async function searchPlaces(places, { match, count, start = { place: 0 }, mayContinue }) {
+  const messages = [];
+  let scanned = 0;
+  let next = start;
+  while (next.place < places.length) {
+    const request = { ...places[next.place], match: match || undefined, after: next.after };
+    const reply = await runCommand("msg/search", { ...request, count: count - messages.length });
+    messages.push(...reply.messages);
+    scanned += reply.scanned;
+    next = reply.next ? { place: next.place, after: reply.next } : { place: next.place + 1 };
+    if (messages.length === count || !mayContinue(messages)) break;
+  }
+  return { messages, scanned, next: next.place < places.length ? next : undefined };
+}
+
+/** Returns the link to a message of a search, with its name and the start of its body. */
+export function preview({ id, queue, name, job, body, encoding, body_bytes }) {
+  const text = encoding === "text" ? body.trim() || "(blank)" : `(binary, ${size(body_bytes)})`;
+  const badges = [name, job && `Job ${job}`].map((label) => label && [h("span.badge", label), " "]);
+  return h("a.row", { href: route("message", id, queue) }, badges, text);
+}
+
+/** Returns the places of one queue, with those of its dead letters first. */
+async function placesInQueue(name) {
+  const queue = await runCommand("queue/inspect", { name });
+  const states = Object.keys(STATE_LABELS).filter((state) => state === "dead" || queue[state] > 0);
+  return { places: states.reverse().flatMap((state) => placesOf(queue, state)), unlisted: 0 };
+}
+
+/** Returns the places of the queues in the overview. Failed messages come first, and then the smaller places. */
+async function placesInCluster() {
+  const { queues, problems, rest } = await runCommand("overview/show");
+  const holders = problems.filter(({ kind }) => kind === "dead-letters").map(({ queue }) => queue);
+  const hasFailed = ({ row, state }) => state === "dead" || (state === "waiting" && holders.includes(row.queue));
+  const places = queues
+    .filter((row) => mayRead(row.queue))
+    .flatMap((row) => Object.keys(STATE_LABELS).map((state) => ({ row, state })))
+    .filter(({ row, state }) => row[state] > 0)
+    .sort((a, b) => hasFailed(b) - hasFailed(a) || a.row[a.state] - b.row[b.state])
+    .map(({ row, state }) => ({ queue: row.queue, state }));
+  return { places, unlisted: rest.queues };
+}
+
+/** Returns the reply, or null if the server has found nothing. */
+const lookUp = (command, fields) =>
+  runCommand(command, fields).catch((error) => {
+    if (error.status !== 404) throw error;
+    return null;
+  });
+
+/**
+ * Returns { messages, isPartial, unlisted }. The messages have the text as their id, or else contain it. Without a
+ * queue, the search covers those of the overview, and `unlisted` is the number of the others.
+ */
+export async function findMessages(text, queue) {
+  if (MESSAGE_ID.test(text)) {
+    const message = await lookUp(queue ? "msg/history" : "msg/inspect", { id: text.toLowerCase(), queue });
+    if (message) return { messages: [message] };
+  }
+  const { places, unlisted } = await (queue ? placesInQueue(queue) : placesInCluster());
+  const { messages, next } = await searchPlaces(places, {
+    match: text,
+    count: MAX_RESULTS,
+    mayContinue: requestLimit(),
+  });
+  return { messages, isPartial: Boolean(next), unlisted };
+}
+
+function decode(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
+/** Searches once. If exactly one message is found, the screen is replaced by that of the message. */
+export function findScreen(encoded, queue) {
+  const text = decode(encoded);
+  const address = location.hash;
+  let result;
+
+  async function load() {
+    if (result) return result;
+    result = await findMessages(text, queue);
+    const [only, second] = result.messages;
+    if (only && !second && location.hash === address) location.replace(route("message", only.id, only.queue));
+    return result;
+  }
+
+  const stateOf = ({ state, origin }) => (origin && state === "waiting" ? `From ${origin}` : STATE_LABELS[state]);
+
+  function view({ messages, isPartial, unlisted }) {
+    if (messages.length === 1) return h("h1", "Found 1 message");
+    const found = messages.length === 0 ? "no message" : count(messages.length, "message") + (isPartial ? " so far" : "");
+    return h(
+      "div.column",
+      h("h1", `Found ${found}`),
+      h("p.lead", "The search was for ", h("code", text), queue && [" in ", queueLink(queue)], "."),
+      h(
+        "p.intro",
+        isPartial && "It has stopped before the end. The list on a queue's page can search all of its messages. ",
+        unlisted > 0 && `It omits the ${count(unlisted, "queue")} that the overview does not list. `,
+        "A finished message can be found only by its message id or job id, on its queue's page.",
+      ),
+      messages.length > 0 &&
+        table({
+          label: "Messages",
+          columns: [
+            { title: "Queue", kind: "cut", cell: (message) => message.queue },
+            { title: "State", kind: "cut mid", cell: stateOf },
+            { title: "Body", kind: "cut body", cell: preview },
+          ],
+          rows: messages,
+          key: (message) => `${message.queue} ${message.id}`,
+        }),
+    );
+  }
+
+  return { title: "Search", load, view };
+}

@@ -1,0 +1,99 @@
+// The dialog that confirms a redrive or a move after its dry run, and the dialog that chooses a move's destination.
+import { may, runCommand } from "./api.js";
+import { connection } from "./connection.js";
+import { h } from "./dom.js";
+import { count, number, sentence } from "./format.js";
+import { button, buttonRow, closeButton, field, form, mainButton, queueLink } from "./parts.js";
+import { action, closeDialog, openDialog, showToast } from "./screen.js";
+
+const TRIAL_COUNT = 10;
+
+/** Returns the condition of a filter that selects the messages which contain the text. */
+export const matchFilter = (text) => `match=${text.replaceAll(",", ",,")}`;
+
+/**
+ * Opens the dialog that offers to transfer all `total` messages, or a trial. `effects` are list items, and details()
+ * returns further elements. `warning` is the server's warning that the destination may delete the messages.
+ * start(count, confirmation) runs the command with the fields of `confirmation`, and returns the text of the toast.
+ */
+export function confirmTransfer({ title, verb, total, effects, details, warning, start }) {
+  const run = (howMany) =>
+    action(async () => {
+      const outcome = await start(howMany, warning ? { yes: true } : {});
+      closeDialog();
+      showToast(outcome);
+    });
+  openDialog({
+    title,
+    view: () => [
+      warning && h("p.error", sentence(`Warning: ${warning}`)),
+      h("p", "No messages have been moved yet. If you continue:"),
+      h(
+        "ul",
+        effects.filter(Boolean).map((effect) => h("li", effect)),
+      ),
+      details?.(),
+      buttonRow(
+        warning
+          ? button(`${verb} ${number(total)} anyway`, run(total), { class: "danger" })
+          : mainButton(`${verb} ${number(total)}`, run(total)),
+        total > TRIAL_COUNT && button(`Try ${TRIAL_COUNT} first`, run(TRIAL_COUNT)),
+        closeButton("Cancel", { autofocus: true }),
+      ),
+    ],
+  });
+}
+
+async function confirmMove(request) {
+  const { queue, to } = request;
+  const { moved: total, remaining, warning } = await runCommand("msg/move", { ...request, "dry-run": true });
+  const staying =
+    remaining > 0 &&
+    `${count(remaining, "message")} cannot move, because of durability 0, a pending job with the same id or corruption.`;
+  if (total === 0) {
+    closeDialog();
+    return showToast(staying || "There are no waiting, retrying or delayed messages to move.");
+  }
+  confirmTransfer({
+    title: `Move ${count(total, "message")} from ${queue} to ${to}?`,
+    verb: "Move",
+    total,
+    warning,
+    effects: [
+      `${count(total, "message goes", "messages go")} to the end of ${to}, oldest first.`,
+      staying,
+      "Retrying and delayed messages keep their due times.",
+      `In-flight messages and dead letters stay in ${queue}.`,
+    ],
+    async start(howMany, confirmation) {
+      await runCommand("msg/move", { ...request, count: howMany, ...confirmation });
+      return `Moving ${count(howMany, "message")} to ${to}.`;
+    },
+  });
+}
+
+/**
+ * Opens the dialog that moves a queue's messages, or only those that contain the text `match`. `holder` is the other
+ * queue that has its dead letters, if there is one.
+ */
+export function openMoveDialog(queue, { match, holder }) {
+  const names = connection.overview.queues
+    .filter((row) => row.queue !== queue && !row.temporary && may(row.queue, "publish"))
+    .map((row) => row.queue);
+  openDialog({
+    title: `Move messages from ${queue}`,
+    view: () =>
+      form(
+        "Count the messages",
+        ({ to }) => confirmMove({ queue, to: to.trim(), filter: match && matchFilter(match) }),
+        h("p", "This moves the waiting, retrying and delayed messages", match && ` that contain "${match}"`, "."),
+        holder && h("p", "To move the dead letters, go to ", queueLink(holder), "."),
+        field("Destination queue", { name: "to", list: "destinations", required: true, autofocus: true }),
+        h(
+          "datalist",
+          { id: "destinations" },
+          names.sort().map((value) => h("option", { value })),
+        ),
+      ),
+  });
+}
