@@ -5,10 +5,12 @@ import { SECOND, sentence, splitName } from "./format.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
 const EXIT_REFUSED = 7;
-const CODE_MAY_EXPIRE = 629;
 
 export class ApiError extends Error {
-  /** status is the HTTP status, or 0 if there was no response. exit is the command's exit status, if it is known. */
+  /**
+   * status is the HTTP status, or 0 if there was no response. exit and code are the command's exit status and error
+   * code, if they are known.
+   */
   constructor(status, message, exit, code) {
     super(sentence(message));
     this.status = status;
@@ -94,9 +96,6 @@ async function request(path, options, key = storedKey()) {
   );
 }
 
-const acceptsExpiry = () =>
-  window.confirm("A time to live will delete the messages that no consumer takes in time. Continue anyway?");
-
 /** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */
 export async function runCommand(
   command,
@@ -109,8 +108,6 @@ export async function runCommand(
     const response = await request(command, { method: "POST", headers, body: JSON.stringify(fields), signal }, key);
     return await response.json();
   } catch (error) {
-    if (error.code === CODE_MAY_EXPIRE && !fields.yes && acceptsExpiry())
-      return runCommand(command, { ...fields, yes: true }, undefined, key);
     throw error instanceof ApiError ? error : new ApiError(0, "the node did not respond");
   }
 }

@@ -220,7 +220,11 @@ function reasonTable(queue, reasons, mayAct, showMessages) {
     columns: [
       { title: "Reason", kind: "name", cell: reasonCell },
       { title: "Count", kind: "n", cell: (group) => number(group.count) },
-      hasSeveral && { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "critical") },
+      hasSeveral && {
+        title: "Share",
+        kind: "part wide",
+        cell: (group) => bar(group.count / reasons.scanned, "critical"),
+      },
       { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
       mayAct && hasSeveral && { kind: "do", cell: buttons },
     ],
@@ -273,7 +277,9 @@ export function deadLetterFinder() {
     found.tasks = holder.tasks.filter((task) => [undefined, queue.queue].includes(task.to));
     const isEmpty = forwarded ? forwarded.count === 0 && forwarded.exact : messageCount(holder) === 0;
     if (isEmpty || (forwarded && queue.dead > 0)) return found;
-    const reasons = await groupsOf(queue, holder);
+    // The command can be refused, for example by a quota, and the rest of the screen must still appear.
+    const reasons = await groupsOf(queue, holder).catch(() => null);
+    if (!reasons) return found;
     return { ...found, reasons, total: reasons.scanned, isMinimum: reasons.scanned < reasons.total };
   };
 }
@@ -329,7 +335,9 @@ export function deadLetters({ queue, dead, tasks }, found, problem, showMessages
       ownProblem && `${ownProblem.cause} `,
       holder &&
         found.total > dead && [
-          dead > 0 ? `This queue has ${number(dead)} of them, and the rest wait in ` : "Messages that fail here wait in ",
+          dead > 0
+            ? `This queue has ${number(dead)} of them, and the rest wait in `
+            : "Messages that fail here wait in ",
           queueLink(holder),
           ". ",
         ],

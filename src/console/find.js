@@ -140,7 +140,8 @@ export function findScreen(encoded, queue) {
 
   function view({ messages, isPartial, unlisted }) {
     if (messages.length === 1) return h("h1", "Found 1 message");
-    const found = messages.length === 0 ? "no message" : count(messages.length, "message") + (isPartial ? " so far" : "");
+    const found =
+      messages.length === 0 ? "no message" : count(messages.length, "message") + (isPartial ? " so far" : "");
     return h(
       "div.column",
       h("h1", `Found ${found}`),

@@ -21,6 +21,7 @@ import {
   section,
 } from "./parts.js";
 import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
+import { runWithExpiryCheck } from "./transfer.js";
 
 const EVENTS = {
   received: "Published",
@@ -176,11 +177,11 @@ function attributes(message) {
 
 function buttons({ id, queue, state, reason, origin }) {
   const redrive = action(async () => {
-    const { failure } = await runCommand("dlq/redrive", { queue, id });
+    const { failure } = await runWithExpiryCheck("dlq/redrive", { queue, id });
     showToast(failure ?? `The message is back in ${origin ?? "the queue"}.`);
   });
   const promote = action(async () => {
-    await runCommand("msg/promote", { queue, id });
+    await runWithExpiryCheck("msg/promote", { queue, id });
     showToast("The message is ready.");
   });
   const confirmation = {

@@ -1,5 +1,5 @@
 // The paged list of a queue's messages, filtered by state and text.
-import { may, runCommand } from "./api.js";
+import { may } from "./api.js";
 import { deadText, forwardedGroup, matchButtons, reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
 import { STATE_LABELS, mayRead, placesOf, preview, requestLimit, searchPlaces } from "./find.js";
@@ -7,7 +7,7 @@ import { DAY, ago, clock, date, now, number } from "./format.js";
 import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
 import { refresh } from "./screen.js";
 import { openFindJobDialog } from "./search.js";
-import { openMoveDialog } from "./transfer.js";
+import { openMoveDialog, runWithExpiryCheck } from "./transfer.js";
 
 const PAGE_SIZE = 12;
 
@@ -48,7 +48,7 @@ function promoteAllButton(name, state) {
     text: "They become ready at once, and their due times cannot be restored.",
     verb,
     async work() {
-      await runCommand("msg/promote", { queue: name, all: true, filter: `state=${state}` });
+      await runWithExpiryCheck("msg/promote", { queue: name, all: true, filter: `state=${state}` });
       return "The promotion has started.";
     },
   };
@@ -178,7 +178,11 @@ export function messageList(name) {
           },
           { title: "Body", kind: "cut body", cell: preview },
           // Forwarding resets the count.
-          !messages.some(({ origin }) => origin) && { title: "Deliveries", kind: "n mid", cell: (message) => amount(message.deliveries) },
+          !messages.some(({ origin }) => origin) && {
+            title: "Deliveries",
+            kind: "n mid",
+            cell: (message) => amount(message.deliveries),
+          },
         ],
         rows: messages,
         key: (message) => message.id,

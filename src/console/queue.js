@@ -184,7 +184,9 @@ export function queueScreen(name) {
         h("div.title", h("h1", shownName(name, queue.original_name)), badges(queue)),
         may(name, "manage") && [
           pauseButton(queue),
-          button("Move", () => openMoveDialog(name, { holder: dead.total > 0 && dead.holder }), { "aria-label": "Move to another queue" }),
+          button("Move", () => openMoveDialog(name, { holder: dead.total > 0 && dead.holder }), {
+            "aria-label": "Move to another queue",
+          }),
           button("Purge", purgeHandler(queue)),
         ],
       ),

@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 import { HOUR, MINUTE, count, date, duration, now, number, period } from "./format.js";
 import { buttonRow, closeButton, dateField, field, form, localButton, mainButton } from "./parts.js";
 import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
+import { warningAlert } from "./transfer.js";
 
 const MIN_HOURS = 24;
 const QUICK_RANGES = { hour: HOUR, "6 hours": 6 * HOUR, day: 24 * HOUR, "3 days": 72 * HOUR };
@@ -45,7 +46,8 @@ function dryRunResult(task) {
 function confirmReplay(request, dryRun, goBack) {
   const start = action(async () => {
     // Use exactly the range that was counted, although the current time has advanced since.
-    await runCommand("replay/start", { ...request, from: utc(dryRun.from_ms), to: utc(dryRun.to_ms) });
+    const range = { from: utc(dryRun.from_ms), to: utc(dryRun.to_ms) };
+    await runCommand("replay/start", { ...request, ...range, yes: dryRun.warning ? true : undefined });
     closeDialog();
     showToast(`Replaying ${count(dryRun.moved, "message")} to ${request.subscription}.`);
   });
@@ -57,9 +59,10 @@ function confirmReplay(request, dryRun, goBack) {
     view: () => [
       h("p", `Time range: ${period(dryRun.from_ms, dryRun.to_ms)}.`),
       h("p.lead", { role: "status" }, dryRunResult(dryRun)),
+      warningAlert(dryRun.warning),
       buttonRow(
         dryRun.state === "finished" && dryRun.moved > 0
-          ? mainButton(`Replay ${number(dryRun.moved)}`, start)
+          ? mainButton(`Replay ${number(dryRun.moved)}${dryRun.warning ? " anyway" : ""}`, start)
           : mainButton("Replay", null, { disabled: true }),
         localButton("Back", goBack, { autofocus: true }),
         closeButton("Cancel"),

@@ -1,5 +1,6 @@
-// The dialog that confirms a redrive or a move after its dry run, and the dialog that chooses a move's destination.
-import { may, runCommand } from "./api.js";
+// The dialogs of the actions that put messages into a queue. They confirm a redrive or a move after its dry run, choose
+// a move's destination, and warn that a time to live may delete the messages.
+import { ApiError, may, runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { h } from "./dom.js";
 import { count, number, sentence } from "./format.js";
@@ -7,6 +8,37 @@ import { button, buttonRow, closeButton, field, form, mainButton, queueLink } fr
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const TRIAL_COUNT = 10;
+const CODE_MAY_EXPIRE = 629; // FAILURE_MAY_EXPIRE in src/rpc/error.h
+
+export const warningAlert = (warning) => warning && h("p.error", sentence(`Warning: ${warning}`));
+
+/**
+ * Runs a command that has had no dry run. If the server refuses it because a time to live may delete the messages, asks
+ * the user and repeats it. Throws an ApiError if the user declines.
+ */
+export async function runWithExpiryCheck(command, fields) {
+  try {
+    return await runCommand(command, fields);
+  } catch (error) {
+    if (error.code !== CODE_MAY_EXPIRE) throw error;
+  }
+  const isAccepted = await new Promise((answer) =>
+    openDialog({
+      title: "The messages may expire",
+      view: () => [
+        h("p", "A time to live deletes the messages that no consumer takes in time. Nothing has been changed yet."),
+        buttonRow(
+          closeButton("Cancel", { autofocus: true }),
+          button("Continue anyway", () => answer(true), { class: "danger" }),
+        ),
+      ],
+      onclose: () => answer(false),
+    }),
+  );
+  if (!isAccepted) throw new ApiError(409, "Nothing was changed.");
+  closeDialog();
+  return runCommand(command, { ...fields, yes: true });
+}
 
 /** Returns the condition of a filter that selects the messages which contain the text. */
 export const matchFilter = (text) => `match=${text.replaceAll(",", ",,")}`;
@@ -26,7 +58,7 @@ export function confirmTransfer({ title, verb, total, effects, details, warning,
   openDialog({
     title,
     view: () => [
-      warning && h("p.error", sentence(`Warning: ${warning}`)),
+      warningAlert(warning),
       h("p", "No messages have been moved yet. If you continue:"),
       h(
         "ul",

@@ -83,7 +83,8 @@ after(async () => {
 
 let total;
 const rows = () => tab.page.getByRole("table", { name: "Messages" }).locator("a.row");
-const visitCelery = (dead) => tab.visit("queue/celery", new RegExp(`Dead ${dead} .* ${dead} dead letters .* in failed`));
+const visitCelery = (dead) =>
+  tab.visit("queue/celery", new RegExp(`Dead ${dead} .* ${dead} dead letters .* in failed`));
 
 test("the queue's page starts with the failed tasks, has one number for them, and explains only AMQP 0-9-1", async () => {
   total = await failTasks();

@@ -338,6 +338,35 @@ describe("the console", () => {
     for (const { name } of [from, to]) ctl("queue", "delete", name, "--yes");
   });
 
+  it("warns before a redrive or a move into a queue with a time to live", async () => {
+    const [source, brief] = [newQueue("lasting"), newQueue("brief")];
+    const [id] = await brief.addDeadLetters(3, "oops");
+    ctl("queue", "set", "brief", "message-ttl-ms=3600000", "--yes");
+    await tab.visit(`message/${id}/brief`, "oops");
+    await tab.click("Redrive 1");
+    await tab.sees("A time to live deletes");
+    await tab.answer("Cancel");
+    await tab.sees("Nothing was changed.");
+    assert.equal(brief.show().dead_letter, 3);
+    await tab.click("Redrive 1");
+    await tab.answer("Continue anyway");
+    await tab.visit("queue/brief", "Dead 2");
+    await tab.click("Redrive 2");
+    await tab.sees("Warning: a time to live deletes");
+    await tab.examineIfFull("redrive-warning");
+    await tab.answer("Redrive 2 anyway");
+    await tab.sees("Dead 0");
+
+    await source.publish(1);
+    await tab.visit("queue/lasting", "Waiting 1");
+    await tab.click("Move to another queue");
+    await tab.fill({ Destination: "brief" });
+    await tab.click("Count the messages");
+    await tab.answer("Move 1 anyway");
+    await until(() => brief.show().messages === 4);
+    for (const { name } of [source, brief]) ctl("queue", "delete", name, "--yes");
+  });
+
   it("finds a text in any state and on any page, and lists several matches", async () => {
     const queue = newQueue("haystack");
     await queue.addDeadLetters(1, "oops", () => ({ body: "needle 1/ü" }));
@@ -896,7 +925,8 @@ describe("the console", () => {
   });
 
   it("shows only the actions that a key permits, and signs out when the key is revoked", async () => {
-    const verbs = /^(Send a test|Pause|Move|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
+    const verbs =
+      /^(Send a test|Pause|Move|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
     const offers = {
       inspect: [],
       "inspect,publish": ["Send a test"],
