@@ -360,7 +360,7 @@ declare(struct api_request *r)
     world_commit(&w);
 }
 
-START_TEST(a_purge_in_a_shortage_deletes_the_earlier_dead_letters_that_have_no_destination)
+START_TEST(a_purge_on_a_full_disk_deletes_dead_letters_with_and_without_a_destination)
 {
     const unsigned short_count = 3;
     struct binding_spec in = routed_binding("x", "demo", "#");
@@ -386,12 +386,11 @@ START_TEST(a_purge_in_a_shortage_deletes_the_earlier_dead_letters_that_have_no_d
     ck_assert_int_eq(demo()->counts.paged_dead > 0, _i);
     struct api_request *purge = demo_request(API_PURGE, 1, 0);
     purge->flags |= API_SPARES_IN_FLIGHT;
-    ck_assert_uint_eq(await_reply(&w, purge)->ready_count, COUNT);
+    ck_assert_uint_eq(await_reply(&w, purge)->ready_count, COUNT + short_count);
     rpc_free(&purge->rpc);
     broker_set_disk_space(w.b, true);
     run_for(1000, 10);
-    ck_assert_uint_eq(state_queue_by_name(w.state, slice_from_text("target"))->counts.messages,
-                      16 + short_count);
+    ck_assert_uint_eq(state_queue_by_name(w.state, slice_from_text("target"))->counts.messages, 16);
 }
 END_TEST
 
@@ -527,7 +526,7 @@ suite_trim(void)
     tcase_add_loop_test(c, a_quorum_queue_has_strict_priorities, 0, 4);
     tcase_add_test(c, a_purge_leaves_a_surplus_on_disk_to_be_forwarded);
     tcase_add_loop_test(
-        c, a_purge_in_a_shortage_deletes_the_earlier_dead_letters_that_have_no_destination, 0, 2);
+        c, a_purge_on_a_full_disk_deletes_dead_letters_with_and_without_a_destination, 0, 2);
     tcase_add_loop_test(c, an_ordered_queue_drops_its_oldest_messages_whatever_their_priority, 0,
                         2);
     tcase_add_test(c, an_ordered_queue_does_not_visit_its_delayed_messages_to_drop_one);
