@@ -215,8 +215,13 @@ static void
 count_copies(struct sim *s, const struct queue *q, uint8_t *copies)
 {
     struct message_walk walk = walk_begin(q, WALK_ALL);
-    for (const struct message *m; (m = walk_next(&walk)) != NULL;)
-        copies[number_of(s, check_message(s, &m->id, m->body, &m->fields))]++;
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
+        struct message_fields fields = m->fields;
+        /* The dead-letter queue has no max-priority, so it gives a rank another level. */
+        if (strcmp(q->name, DEEP_QUEUE) != 0 && fields.rank_kind == RANK_ASCENDING)
+            fields.priority = (uint8_t)(MESSAGE_PRIORITIES - fields.rank);
+        copies[number_of(s, check_message(s, &m->id, m->body, &fields))]++;
+    }
 }
 
 void
