@@ -46,7 +46,7 @@ function pauseButton({ queue: name, paused }, suffix = "") {
   });
   const confirmation = {
     title: `Pause ${name}?`,
-    text: "Consumers receive no more messages until you resume the queue. Publishes are still accepted, and consumers can finish their in-flight messages.",
+    text: "Consumers receive no more messages until you resume the queue. Publishes are still accepted, and consumers can finish their in-flight messages. Messages still expire.",
     verb: "Pause",
     async work() {
       await runCommand("queue/pause", { name });
