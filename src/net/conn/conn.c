@@ -90,12 +90,13 @@ check_reach(struct conn *c, uint64_t now_ms)
 }
 
 /* Ends a deadlock, in which the client is blocked in a write and the node waits for it to read. A
- * client that is only busy gets another period. */
+ * client that is only busy, or whose acks still arrive, gets another period. */
 static void
 check_deadlock(struct conn *c, uint64_t now_ms)
 {
     c->last_write_ms = now_ms;
-    if (socket_unread_bytes(c->fd) >= FULL_INPUT_BYTES)
+    if (socket_unread_bytes(c->fd) >= FULL_INPUT_BYTES &&
+        socket_last_received_ms(c->fd) + LIMIT_STUCK_WRITE_MS / 2 <= now_ms)
         conn_cut_off(c, CUTOFF_SLOW_READER, "The client keeps sending without reading its output.");
 }
 
