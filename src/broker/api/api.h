@@ -95,6 +95,8 @@ void api_refuse(struct broker *b, struct api_request *request, unsigned code);
 
 /* --- Long polls: receive requests that wait for a message --- */
 
+/* Returns how many messages the queue's waiting receive requests ask for. Stops counting at max. */
+uint64_t polls_demand(const struct leader_queue *lq, uint64_t max);
 /* Delivers the available messages to the queue's first long poll. A message must be
  * ready and a poll must exist. */
 void polls_serve(struct broker *b, struct leader_queue *lq);

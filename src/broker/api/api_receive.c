@@ -355,6 +355,18 @@ first_poll(const struct leader_queue *lq)
     return node == NULL ? NULL : CONTAINER_OF(node, struct poll, in_leader_queue);
 }
 
+uint64_t
+polls_demand(const struct leader_queue *lq, uint64_t max)
+{
+    const struct list *lists[] = {&lq->polls, &lq->pager.polls};
+    uint64_t count = 0;
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        for (const struct list_node *node = lists[i]->head.next;
+             node != &lists[i]->head && count < max; node = node->next)
+            count += CONTAINER_OF(node, struct poll, in_leader_queue)->request->entries;
+    return count;
+}
+
 static void
 poll_serve(struct broker *b, struct poll *poll)
 {

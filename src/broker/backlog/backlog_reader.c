@@ -19,12 +19,22 @@ void
 backlog_reader_init(struct backlog_reader *reader, enum read_class class, struct timer *timer)
 {
     *reader = (struct backlog_reader){.read = {.class = class, .timer = timer}};
+    reader->next = reader->read;
 }
 
 void
 backlog_reader_release(struct broker *b, struct backlog_reader *reader)
 {
     read_release(b, &reader->read);
+    read_release(b, &reader->next);
+}
+
+static bool
+includes(const struct read *read, uint64_t segment, uint32_t offset)
+{
+    return read->state != READ_IDLE && read->request.segment == segment &&
+           offset >= read->request.offset &&
+           offset - read->request.offset < read->request.size_bytes;
 }
 
 void
@@ -34,12 +44,10 @@ backlog_reader_seek(struct broker *b,
                     uint32_t offset,
                     uint32_t chunk_bytes)
 {
-    const struct segment_read *request = &reader->read.request;
     reader->chunk_bytes = chunk_bytes;
     if (reader->segment == g->id && reader->offset == offset)
         return;
-    if (reader->segment != g->id || offset < request->offset ||
-        offset - request->offset >= request->size_bytes)
+    if (!includes(&reader->read, g->id, offset))
         read_release(b, &reader->read);
     reader->segment = g->id;
     reader->offset = offset;
@@ -49,25 +57,57 @@ backlog_reader_seek(struct broker *b,
 }
 
 static void
+start_read(struct broker *b,
+           struct read *read,
+           const struct backlog_segment *g,
+           struct segment_read part)
+{
+    part.store = STORE_BACKLOG;
+    part.queue = g->queue;
+    part.segment = g->id;
+    part.size_bytes = (uint32_t)min_u64(part.size_bytes, g->size_bytes - part.offset);
+    read->batch = g->leader.append_batch;
+    read->request = part;
+    read_start(b, read);
+}
+
+static void
 request_chunk(struct broker *b, struct backlog_reader *reader, const struct backlog_segment *g)
 {
     /* Read a little beyond a large message, to learn the size of the next message. */
-    uint32_t size_bytes = reader->need_bytes + CHUNK_MIN_BYTES;
-    if (size_bytes < reader->chunk_bytes)
-        size_bytes = reader->chunk_bytes;
-    if (size_bytes > g->size_bytes - reader->offset)
-        size_bytes = g->size_bytes - reader->offset;
-    reader->read.batch = g->leader.append_batch;
-    reader->read.request = (struct segment_read){
-        .store = STORE_BACKLOG,
-        .queue = g->queue,
-        .segment = g->id,
-        .offset = reader->offset,
-        .size_bytes = size_bytes,
-        .is_suspect = reader->is_suspect,
-    };
+    uint32_t size_bytes =
+        (uint32_t)max_u64(reader->need_bytes + CHUNK_MIN_BYTES, reader->chunk_bytes);
     reader->started_ms = b->clock.mono_ms;
-    read_start(b, &reader->read);
+    if (reader->is_suspect || !includes(&reader->next, g->id, reader->offset)) {
+        read_release(b, &reader->next);
+        start_read(b, &reader->read, g,
+                   (struct segment_read){.offset = reader->offset,
+                                         .size_bytes = size_bytes,
+                                         .is_suspect = reader->is_suspect});
+    } else if (reader->next.state == READ_DONE) {
+        reader->read = reader->next;
+        reader->next = (struct read){.class = reader->read.class, .timer = reader->read.timer};
+        timer_set_due(b, reader->read.timer);
+    }
+}
+
+void
+backlog_reader_read_ahead(struct broker *b,
+                          struct backlog_reader *reader,
+                          const struct backlog_segment *g,
+                          uint32_t chunk_bytes)
+{
+    const struct blob *chunk = reader->read.bytes;
+    uint32_t at = reader->offset - reader->read.request.offset;
+    if (chunk == NULL || reader->next.state != READ_IDLE || at < chunk->size / 4 ||
+        reader->read.request.offset + chunk->size == g->size_bytes)
+        return;
+    /* The read begins with the message that the end of the chunk cuts off. */
+    while (at + PREFIX_BYTES <= chunk->size && get_u32(chunk->data + at) >= PREFIX_BYTES &&
+           get_u32(chunk->data + at) <= chunk->size - at)
+        at += get_u32(chunk->data + at);
+    at += reader->read.request.offset;
+    start_read(b, &reader->next, g, (struct segment_read){.offset = at, .size_bytes = chunk_bytes});
 }
 
 bool

@@ -46,6 +46,7 @@ struct backlog_reader {
     uint64_t failed_ms;  /* The same for the last read that failed. */
     uint64_t retry_ms;   /* The earliest time for the next read. */
     struct read read;
+    struct read next; /* See backlog_reader_read_ahead(). */
 };
 
 /* Initializes a reader whose reads belong to `class`. `timer` is the owner's timer. The
@@ -71,6 +72,13 @@ enum reader_result backlog_reader_next(struct broker *b,
                                        struct backlog_reader *reader,
                                        const struct backlog_segment *g,
                                        struct stored_message *ret_stored);
+
+/* Starts to read up to chunk_bytes behind the current chunk, once a quarter of that has been used.
+ * This occupies a second read slot. */
+void backlog_reader_read_ahead(struct broker *b,
+                               struct backlog_reader *reader,
+                               const struct backlog_segment *g,
+                               uint32_t chunk_bytes);
 
 /* Returns true if a read that started at or after deadline_ms, in monotonic time, has failed. The deadline is
  * extended so that every repair gets 100 ms. Once it has passed, the reader retries without its usual pause. */

@@ -1,19 +1,17 @@
-/* Pages messages in shortly before the queue's consumers need them.
+/* Pages messages in for the queue's consumers (decision "page-in on demand").
  *
  * Each step has three phases:
  *
- * 1. Planning walks the resident messages and the segments in delivery order. A segment
- *    is needed if the messages that sort before its front (its first remaining message)
- *    do not fill the read-ahead window. A needed segment gets a fetch, which consists
- *    of a reader and the number of bytes to page in.
+ * 1. Planning gives each needed segment a fetch, which is a reader and an amount to page in.
+ *    A shared segment is needed while the queue is starved. A key segment is needed if the
+ *    resident messages of its key do not fill the key's read-ahead window.
  * 2. Each fetch whose data has arrived writes one PAGE_IN record, and the others start
  *    their reads. Several fetches run at once, which merges overlapping segments.
  * 3. The new messages are delivered. If nothing more is being read, short polls and AMQP
  *    drains that waited for the page-in are completed.
  *
- * A step runs when a read completes, when the consumers have taken a part of the
- * read-ahead window, when a consumer starts to wait, and twice a second for delayed
- * messages. */
+ * A step runs when a read completes, when a consumer starts to wait, when a shared segment
+ * becomes due, when the consumers have taken a part of a window, and twice a second. */
 #include "broker/backlog/pager.h"
 
 #include "base/mem.h"
@@ -28,12 +26,17 @@
 
 #define FETCHES_MAX     16
 #define CHUNK_BYTES     (1u << 20)
+/* The most that one step pages in for the free credit of consumers. */
+#define DEMAND_BYTES    (1u << 20)
+#define DEMAND_MESSAGES (DEMAND_BYTES / MESSAGE_COST_BYTES)
 /* If a fetch reads chunks of at least LINGER_BYTES, it keeps the data that it did not
  * page in for LINGER_MS, because that data is likely to be needed soon. */
 #define LINGER_BYTES    (256u << 10)
 #define LINGER_MS       100
-/* A read of delayed messages pages in all that are due within this time, so that the next read is
- * not needed at once. */
+/* Data is kept or read early only while more than this many read slots are free. */
+#define SPARE_SLOTS     28
+/* A read of a key segment pages in all delayed messages that are due within this time, so that the
+ * next read is not needed at once. */
 #define TAKE_MS         3000
 #define CHECK_EVERY_MS  500
 #define BLOCKED_MS      50
@@ -54,6 +57,7 @@ struct fetch {
     struct backlog_reader reader; /* Its segment is 0 if the fetch is free. */
     uint64_t quota_bytes;         /* The amount that remains to be paged in. */
     uint64_t used_ms;             /* When the fetch last paged messages in. */
+    uint32_t demand;              /* If not 0, the most messages that may be paged in. */
 };
 
 /* The page-in state of a queue that has consumers and segments. */
@@ -74,11 +78,9 @@ struct page_in {
      * afterwards, and otherwise 0. */
     uint64_t starved_ms;
     bool is_stepping;
-    /* Tells waiting requests to expect no more messages, because no read is in progress
-     * or the reads have stalled. Set only while deliver() runs. */
+    /* Tells waiting requests to expect no more messages, because the queue is starved and its reads
+     * have ended or stalled. Set only while deliver() runs. */
     bool is_finished;
-    /* The result of pager_is_starved() when page-ins were last planned. */
-    bool was_starved;
     /* True if the last step with a starved consumer had nothing more to read. */
     bool is_exhausted;
 };
@@ -89,7 +91,7 @@ struct step {
     struct queue *q;
     struct page_in *in;
     uint64_t now_ms;
-    struct window window;
+    struct window window; /* For trimming and for page_in.share_bytes. */
     bool is_starved;
     bool was_throttled; /* The result of pager_is_throttled() at the start of the step. */
     bool has_progress;
@@ -146,19 +148,27 @@ free_fetch(struct step *s)
     return fetch;
 }
 
-/* Requests that quota_bytes are paged in from g, in reads of about chunk_bytes. */
-static void
+static bool
+has_spare_slots(const struct step *s)
+{
+    return reads_free_slots(s->b, READ_PAGE_IN) > SPARE_SLOTS;
+}
+
+/* Requests that quota_bytes are paged in from g, in reads of about chunk_bytes. Returns the fetch,
+ * or NULL if none is free. */
+static struct fetch *
 request(struct step *s, const struct backlog_segment *g, uint64_t quota_bytes, uint64_t chunk_bytes)
 {
     struct fetch *fetch = find_fetch(s->in, g->id);
     if (fetch == NULL && (fetch = free_fetch(s)) == NULL)
-        return;
+        return NULL;
     fetch->quota_bytes = max_u64(fetch->quota_bytes, quota_bytes);
     /* Read two average messages more, to include the message after the last needed
      * one. */
     chunk_bytes += 2 * (uint64_t)g->left.stored_bytes / g->left.messages;
     backlog_reader_seek(s->b, &fetch->reader, g, g->front.offset,
                         (uint32_t)min_u64(chunk_bytes, CHUNK_BYTES));
+    return fetch;
 }
 
 /* Returns true if `next` is in the same stream as g, and its first remaining message
@@ -191,20 +201,14 @@ merge_share_bytes(const struct step *s, const struct backlog_segment *g)
     return max_u64(16 * (uint64_t)s->b->pager.limits.append_bytes / count, 1);
 }
 
-/* Advances the walk past the waiting messages that sort before g, and returns their size.
- * Stops at max_bytes. */
+/* Advances the walk past the messages that sort before g, and returns the size of the waiting
+ * ones. Those of durability 0 count only towards the window of a key. Stops at max_bytes. */
 static uint64_t
 measure_before(struct step *s,
                struct resident_walk *walk,
                const struct backlog_segment *g,
                uint64_t max_bytes)
 {
-    /* The walk in id order meets messages that are due long after g. Those of durability 0 cannot be
-     * paged out, and would fill the window. Passing them is slow, so it is the last resort, and is
-     * not tried if they could use up the visits. */
-    bool omits_delayed = walk->index == WALK_IDS && s->is_starved &&
-                         s->q->counts.messages - s->q->counts.durable < STEP_VISITS_MAX &&
-                         !pager_may_look_ahead(s->b, s->q);
     uint64_t bytes = 0;
     for (unsigned visits = 0; bytes < max_bytes; visits++) {
         const struct message *m = resident_walk_message(walk);
@@ -218,12 +222,19 @@ measure_before(struct step *s,
          * id although it is delivered after the segment's first message. */
         if (is_behind && (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
             break;
-        bool is_omitted = omits_delayed && m->fields.durability == 0 && m->ready_ms > s->now_ms;
-        if (!is_behind && !is_omitted && m->state == MESSAGE_WAITING)
+        if (!is_behind && m->state == MESSAGE_WAITING &&
+            (m->fields.durability > 0 || walk->index == WALK_KEY))
             bytes += message_cost_bytes(m);
         walk->node = tree_next(walk->node);
     }
     return bytes;
+}
+
+/* Returns true if the messages behind the front of g could not be delivered if they were paged in. */
+static bool
+is_stopped(const struct backlog_segment *g)
+{
+    return g->leader.is_unreadable || g->leader.refused_bytes > 0;
 }
 
 /* Requests page-ins from g and the following segments of its stream until the
@@ -240,11 +251,12 @@ plan_stream(struct step *s,
             struct window window)
 {
     const struct backlog_stream *stream = &g->stream;
+    uint64_t until_ms = s->now_ms + (stream->key_size > 0 ? PAGER_LEAD_MS : 0);
     uint64_t due_bytes = 0;
     for (unsigned i = 0; i < FETCHES_MAX; i++, g = backlog_next_in_order(g)) {
         uint64_t mark = i == 0 ? window.low_bytes : window.high_bytes;
         if (g == NULL || !backlog_is_same_stream(&g->stream, stream) ||
-            !(is_due(g, s->now_ms + PAGER_LEAD_MS) || g->leader.is_trimmed))
+            !(is_due(g, until_ms) || g->leader.is_trimmed))
             break;
         bytes += measure_before(s, &walk, g, excess_u64(mark, bytes));
         if (bytes >= mark)
@@ -252,8 +264,8 @@ plan_stream(struct step *s,
         uint64_t share_bytes = merge_share_bytes(s, g);
         uint64_t quota_bytes = min_u64(window.high_bytes - bytes, share_bytes);
         bool reads_ahead = share_bytes == UINT64_MAX && window.low_bytes >= LINGER_BYTES;
-        request(s, g, quota_bytes, reads_ahead ? window.high_bytes : quota_bytes);
-        if (g->leader.is_unreadable)
+        (void)request(s, g, quota_bytes, reads_ahead ? window.high_bytes : quota_bytes);
+        if (is_stopped(g))
             break;
         uint64_t expected_bytes = min_u64(quota_bytes, g->left.memory_bytes);
         bytes += expected_bytes;
@@ -288,6 +300,35 @@ reply_bytes(const struct leader_queue *lq)
                : min_u64(API_ENTRIES * pager_average_bytes(lq->queue), LIMIT_RECEIVE_BYTES);
 }
 
+/* Requests the messages that the waiting consumers can take, from g and the following segments. */
+static void
+plan_demand(struct step *s, const struct backlog_segment *g)
+{
+    const struct backlog_stream *stream = &g->stream;
+    uint64_t count = dispatch_demand(s->b, s->lq, DEMAND_MESSAGES);
+    uint64_t bytes = DEMAND_BYTES;
+    for (unsigned i = 0; i < FETCHES_MAX && count > 0 && bytes > 0; i++) {
+        uint64_t share_bytes = merge_share_bytes(s, g);
+        uint64_t quota_bytes = min_u64(bytes, share_bytes);
+        uint64_t chunk_bytes =
+            min_u64(count * g->left.stored_bytes / g->left.messages, quota_bytes);
+        if (share_bytes == UINT64_MAX && s->now_ms < g->leader.used_ms + LINGER_MS &&
+            has_spare_slots(s))
+            chunk_bytes = max_u64(chunk_bytes, LINGER_BYTES);
+        struct fetch *fetch = request(s, g, quota_bytes, chunk_bytes);
+        if (fetch == NULL)
+            return;
+        fetch->demand = (uint32_t)count;
+        /* Of a segment that is partly due, only the front is certain to be ready. */
+        uint64_t ready = g->last_ready_ms > s->now_ms ? 1 : g->left.messages;
+        count = is_stopped(g) ? 0 : excess_u64(count, ready);
+        bytes -= min_u64(quota_bytes, ready * g->left.memory_bytes / g->left.messages);
+        g = backlog_next_in_order(g);
+        if (g == NULL || !backlog_is_same_stream(&g->stream, stream) || !is_due(g, s->now_ms))
+            return;
+    }
+}
+
 /* Returns true if the resident messages can be useless to a waiting consumer, because their
  * message keys are blocked or the consumer is selective. Further page-in must then be limited. */
 static bool
@@ -298,24 +339,24 @@ is_look_ahead(const struct step *s)
             waiting_ready(s->q, s->now_ms) != NULL);
 }
 
-/* Returns true if look-ahead may exceed its limit, because messages of durability 0 use most of the
- * queue's memory. They cannot be paged out, so delayed ones would hold back the whole backlog. */
+/* Returns true if look-ahead has passed so little that it may go on, whatever else uses memory. */
 static bool
-is_displaced(const struct step *s)
+has_passed_little(struct step *s, const struct backlog_segment *g)
 {
-    uint64_t volatile_bytes = s->q->counts.volatile_bytes;
-    return s->is_starved && queue_resident_bytes(s->q) - volatile_bytes <
-                                min_u64(volatile_bytes, s->b->pager.limits.look_ahead_bytes / 8);
+    uint64_t min_bytes = s->b->pager.limits.append_bytes;
+    struct resident_walk walk = g->stream.kind == BACKLOG_ORDERED
+                                    ? (struct resident_walk){WALK_IDS, tree_first(&s->q->messages)}
+                                    : resident_walk_waiting(waiting_first(s->q));
+    /* The first condition needs no walk, which messages of durability 0 could exhaust. */
+    return queue_resident_bytes(s->q) - s->q->counts.volatile_bytes < min_bytes ||
+           measure_before(s, &walk, g, min_bytes) < min_bytes;
 }
 
-/* Requests a page-in even though many resident messages would be delivered before the
- * messages that it reads. This is called look-ahead, and its purpose is to find
- * messages with other message keys or for a selective consumer. It reads the first due
- * segment among those that all message keys share. It does so only if a waiting
- * consumer cannot receive any resident message, or if the key-mode is `fair` and
- * share_bytes allows a read. */
+/* Requests the first due shared segment if the queue is starved, or if the key-mode is `fair` and
+ * share_bytes allows a read. If the starved consumers have refused resident messages before that
+ * segment, the request is a look-ahead for other message keys or for a selector. */
 static void
-plan_look_ahead(struct step *s)
+plan_first_shared(struct step *s)
 {
     struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     bool has_share = key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) && keys_are_active(s->q) &&
@@ -323,21 +364,23 @@ plan_look_ahead(struct step *s)
                      s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
-    struct window window = s->window;
-    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q) && !is_displaced(s)) {
+    bool is_at_limit = is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q);
+    if (is_at_limit && !(s->is_starved && has_passed_little(s, g))) {
         if (s->is_starved && g->front.ready_ms <= s->now_ms)
             s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
         return;
     }
     s->lq->pager.look_ahead_until_ms = 0;
+    const struct message *first = waiting_first(s->q);
     if (!s->is_starved) {
-        window.low_bytes = window.high_bytes = (uint64_t)s->in->share_bytes;
+        uint64_t bytes = (uint64_t)s->in->share_bytes;
         s->in->share_bytes = 0;
-    } else if (is_look_ahead(s)) {
-        window = adapt_window(s, g);
+        (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, (struct window){bytes, bytes});
+    } else if (is_look_ahead(s) && !is_at_limit && first != NULL && !backlog_precedes(g, first)) {
+        (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, adapt_window(s, g));
+    } else {
+        plan_demand(s, g);
     }
-    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s->lq));
-    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
 }
 
 /* Requests the due messages of the delay segments, even if the read-ahead window is full of
@@ -356,30 +399,16 @@ plan_due_delays(struct step *s)
         s->in->share_bytes -= (int64_t)bytes;
 }
 
-/* Requests the needed segments of each shared stream, which is a sequence of segments
- * that is not specific to one message key. Ready messages of more urgent priorities
- * count towards a stream's read-ahead window. */
+/* Sets the timer for the time at which the next shared stream becomes due. */
 static void
-plan_shared(struct step *s)
+await_delayed_fronts(const struct step *s)
 {
     const struct backlog_stream first = {.kind = BACKLOG_WAITING};
-    const struct backlog_segment *g = backlog_from_stream(s->q, &first, false);
-    const struct message *m = waiting_due(s->q, NULL, s->now_ms);
-    uint64_t bytes = 0;
-    for (; g != NULL && g->stream.kind != BACKLOG_DEAD && g->stream.key_size == 0;
-         g = backlog_from_stream(s->q, &g->stream, true)) {
-        for (; m != NULL && m->fields.priority < g->stream.priority && bytes < s->window.low_bytes;
-             m = waiting_due(s->q, m, s->now_ms), s->visits++)
-            bytes += message_cost_bytes(m);
-        struct resident_walk walk =
-            g->stream.kind == BACKLOG_ORDERED
-                ? (struct resident_walk){WALK_IDS, tree_first(&s->q->messages)}
-                : resident_walk_waiting(waiting_first_of(s->q, g->stream.priority));
-        /* The walk of an ordered stream covers all priorities. */
-        if (g->stream.kind == BACKLOG_ORDERED)
-            bytes = 0;
-        bytes += plan_stream(s, g, walk, bytes, s->window);
-    }
+    for (const struct backlog_segment *g = backlog_from_stream(s->q, &first, false);
+         g != NULL && g->stream.kind == BACKLOG_WAITING && g->stream.key_size == 0;
+         g = backlog_from_stream(s->q, &g->stream, true))
+        if (!is_due(g, s->now_ms))
+            timer_advance(s->b, queue_timer(s->lq, TIMER_PAGE_IN), g->front.ready_ms);
 }
 
 uint64_t
@@ -530,6 +559,19 @@ plan_trimmed(struct step *s)
     }
 }
 
+/* The demand may have changed during a read, so a fetch that has its data is planned again. Only a
+ * page-in shows that an unreadable segment has been repaired. */
+static void
+forget_demand(const struct step *s)
+{
+    for (struct fetch *fetch = s->in->fetches; fetch < s->in->fetches + FETCHES_MAX; fetch++) {
+        const struct backlog_segment *g =
+            fetch->demand > 0 ? backlog_find(s->q, fetch->reader.segment) : NULL;
+        if (g != NULL && !g->leader.is_unreadable && fetch->reader.read.bytes != NULL)
+            fetch->quota_bytes = fetch->demand = 0;
+    }
+}
+
 static void
 plan(struct step *s)
 {
@@ -544,10 +586,10 @@ plan(struct step *s)
         page_out_make_room(s->b, s->lq);
     if (s->lq->pager.needs_room)
         in->ample_at_delivered = delivered + 1;
-    plan_look_ahead(s);
+    forget_demand(s);
     if (s->lq->pager.is_trimming)
         plan_trimmed(s);
-    plan_shared(s);
+    plan_first_shared(s);
     plan_due_delays(s);
     in->has_more_keys = s->q->key_plan != NULL && plan_keys(s);
 }
@@ -566,16 +608,6 @@ static uint32_t
 needed_bytes(const struct backlog_segment *g)
 {
     return (uint32_t)max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
-}
-
-/* Returns true if g is a shared segment behind one whose first message has been refused memory.
- * Messages from g could not be delivered, and would be paged out again (page_selection.c). */
-static bool
-is_behind_refused(const struct step *s, const struct backlog_segment *g)
-{
-    const struct backlog_segment *first = backlog_first_shared(s->q, s->now_ms);
-    return first != NULL && first != g && first->leader.refused_bytes > 0 &&
-           g->stream.kind == first->stream.kind && g->stream.key_size == 0 && !g->leader.is_trimmed;
 }
 
 /* Returns true if the first remaining message of g may be the queue's next one. The first message of
@@ -635,7 +667,8 @@ static bool
 is_too_early(const struct step *s, struct backlog_segment *g, const struct stored_message *stored)
 {
     const struct message *m = &stored->message;
-    bool is_early = g->stream.kind == BACKLOG_WAITING && m->ready_ms > s->now_ms + TAKE_MS;
+    uint64_t until_ms = s->now_ms + (g->stream.key_size > 0 ? TAKE_MS : 0);
+    bool is_early = g->stream.kind == BACKLOG_WAITING && m->ready_ms > until_ms;
     if (!g->leader.is_trimmed || !backlog_has_message(g, stored->number))
         return is_early;
     struct backlog_head head = {stored->number, message_waiting_since_ms(m),
@@ -660,11 +693,12 @@ run_fetch(struct step *s,
     struct page_in_builder builder;
     struct stored_message stored;
     enum reader_result result;
+    uint32_t max_count = fetch->demand > 0 ? fetch->demand : UINT32_MAX;
     bool is_done = false;
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
     page_in_begin(&builder, g, limits.allowed_bytes);
     while ((result = backlog_reader_next(s->b, reader, g, &stored)) == READER_MESSAGE) {
-        is_done = is_too_early(s, g, &stored);
+        is_done = is_too_early(s, g, &stored) || builder.count == max_count;
         bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;
         if (!page_in_add(&builder, g, &stored, is_wanted) ||
@@ -675,8 +709,12 @@ run_fetch(struct step *s,
         g->leader.refused_bytes = (uint32_t)builder.refused_bytes;
     if (result == READER_UNREADABLE)
         g->leader.is_unreadable = s->lq->pager.has_had_unreadable = true;
-    fetch->quota_bytes =
-        is_done || result == READER_END ? 0 : excess_u64(fetch->quota_bytes, builder.memory_bytes);
+    is_done = is_done || result == READER_END || (fetch->demand > 0 && builder.count > 0);
+    fetch->quota_bytes = is_done ? 0 : excess_u64(fetch->quota_bytes, builder.memory_bytes);
+    if (is_done)
+        fetch->demand = 0;
+    if (reader->chunk_bytes >= LINGER_BYTES && has_spare_slots(s))
+        backlog_reader_read_ahead(s->b, reader, g, CHUNK_BYTES);
     if (page_in_has_effect(&builder, g)) {
         s->has_progress = true;
         g->leader.is_trimmed = false;
@@ -699,7 +737,7 @@ static bool
 may_linger(const struct step *s, const struct fetch *fetch)
 {
     return fetch->reader.chunk_bytes >= LINGER_BYTES && s->now_ms < fetch->used_ms + LINGER_MS &&
-           reads_free_slots(s->b, READ_PAGE_IN) > FETCHES_MAX * 2;
+           has_spare_slots(s);
 }
 
 /* Planning can use up the turn. The step then still pages in once, or all later steps would plan the
@@ -721,7 +759,6 @@ run_fetches(struct step *s)
         if (fetch->reader.segment == 0)
             continue;
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
-        g = g != NULL && is_behind_refused(s, g) ? NULL : g;
         struct page_in_limits limits =
             g == NULL ? (struct page_in_limits){0} : limits_of(s, fetch, g);
         if (limits.wanted_bytes > 0) {
@@ -766,7 +803,12 @@ page_in_on_demand(struct broker *b, struct leader_queue *lq)
          (!leader_queue_has_demand(lq) && lq->queue->totals.delivered < pq->check_at_delivered)))
         return;
     key_plan_repeat(lq->queue, KEY_WAIT_FETCH);
-    timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
+    /* A delay of 1 ms would limit the rate of a consumer with a small prefetch. */
+    if (backlog_first_shared(lq->queue, b->clock.time_ms) != NULL &&
+        b->clock.time_ms >= pq->look_ahead_until_ms && pager_is_starved(b, lq))
+        timer_set_due(b, queue_timer(lq, TIMER_PAGE_IN));
+    else
+        timer_advance(b, queue_timer(lq, TIMER_PAGE_IN), 0);
 }
 
 static bool
@@ -782,14 +824,6 @@ page_in_is_expected(const struct broker *b, const struct leader_queue *lq)
     const struct page_in *in = lq->pager.page_in;
     return may_have_due_segment(lq->queue, b->clock.time_ms) &&
            (in == NULL || !in->is_finished || keys_search_is_interrupted(lq->queue));
-}
-
-bool
-page_in_may_look_further(const struct broker *b, const struct leader_queue *lq)
-{
-    const struct page_in *in = lq->pager.page_in;
-    return may_have_due_segment(lq->queue, b->clock.time_ms) &&
-           (in == NULL || !in->is_finished || !in->was_starved);
 }
 
 bool
@@ -849,7 +883,7 @@ deliver(struct step *s, bool is_reading)
     else /* A longer time between two steps means that the leader was suspended. */
         in->stalled_ms += min_u64(s->now_ms - in->starved_ms, CHECK_EVERY_MS);
     /* A read that hangs must not hold an AMQP drain forever. */
-    in->is_finished = !is_reading || in->stalled_ms >= READER_UNAVAILABLE_MS;
+    in->is_finished = s->is_starved && (!is_reading || in->stalled_ms >= READER_UNAVAILABLE_MS);
     if (s->is_starved)
         in->is_exhausted = !is_reading;
     polls_after_page_in(s->b, s->lq);
@@ -881,7 +915,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     s.in->is_stepping = true;
     s.was_throttled = pager_is_throttled(b);
     polls_after_page_in(b, lq);
-    s.in->was_starved = s.is_starved = pager_is_starved(b, lq);
+    s.is_starved = pager_is_starved(b, lq);
     plan(&s);
     bool is_reading = run_fetches(&s);
     if (s.has_progress)
@@ -896,11 +930,13 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     uint64_t margin = (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
     lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
     uint64_t pause_ms = list_is_empty(&lq->pager.polls) ? CHECK_EVERY_MS : BLOCKED_MS;
-    continues = continues || s.q->totals.delivered != delivered;
+    continues = continues || s.q->totals.delivered != delivered ||
+                (!s.is_starved && pager_is_starved(b, lq));
     /* Receive requests and drains wait for the end of the search as they do for a page-in. */
     if (keys_search_is_interrupted(s.q)) {
         (void)waiting_ready(s.q, s.now_ms);
         continues = true;
     }
     timer_advance(b, timer, continues ? 0 : s.now_ms + pause_ms);
+    await_delayed_fronts(&s);
 }

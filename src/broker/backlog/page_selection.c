@@ -266,16 +266,16 @@ select_candidates(struct selector *s, struct candidates *c)
 /* --- The front --- */
 
 /* Returns true if m belongs to the front, which is the next messages to deliver and
- * stays resident. `bytes` is the size of the front before m. A queue with consumers
+ * stays resident. `bytes` is the size of the front before m. A key with consumers
  * keeps slightly more than window_bytes, the size of its read-ahead window, so that
- * page-in does not read the messages back at once. */
+ * page-in does not read the messages back at once. A shared stream has no window. */
 static bool
 front_takes(const struct selector *s,
             uint64_t bytes,
             const struct message *m,
             uint64_t window_bytes)
 {
-    if (pager_has_consumers(s->b, s->lq))
+    if (window_bytes > 0 && pager_has_consumers(s->b, s->lq))
         return bytes < window_bytes + window_bytes / 8;
     return bytes + message_cost_bytes(m) <= pager_min_bytes(s->b, s->q);
 }
@@ -288,7 +288,7 @@ queue_front_end(const struct selector *s, const struct backlog_segment *g)
     const struct message *m;
     uint64_t bytes = 0;
     while ((m = waiting_due(s->q, end, s->now_ms)) != NULL && !backlog_precedes(g, m) &&
-           front_takes(s, bytes, m, s->lq->pager.peak_bytes)) {
+           front_takes(s, bytes, m, 0)) {
         bytes += message_cost_bytes(m);
         end = m;
     }

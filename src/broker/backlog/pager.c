@@ -179,12 +179,7 @@ pager_measure(const struct broker *b, struct leader_queue *lq)
         count = 0;
     }
     count = min_u64(max_u64(count, pq->previous_count), PAGER_WINDOW_MAX_BYTES);
-    struct window window = pager_window_of(b, q, count * pager_average_bytes(q));
-    if (window.high_bytes >= pq->peak_bytes || now_ms >= pq->peak_ms + ACTIVE_MS) {
-        pq->peak_bytes = window.high_bytes;
-        pq->peak_ms = now_ms;
-    }
-    return window;
+    return pager_window_of(b, q, count * pager_average_bytes(q));
 }
 
 bool

@@ -6,7 +6,7 @@
  *   pager.c           thresholds, the read-ahead window, and the operator's view
  *   page_out.c        chooses the queue and writes PAGE_OUT records
  *   page_selection.c  chooses the messages of that queue
- *   page_in.c         reads ahead for consumers
+ *   page_in.c         pages messages in for consumers
  *   compaction.c      empties sparse and small segments
  *   page_records.c    writes PAGE_IN and SEGMENT_DROP records, also for scans
  *
@@ -24,7 +24,7 @@
 #define PAGER_WINDOW_MAX_BYTES (4u << 20)
 /* The size of one step of page-out or page-in while broker_is_contended(). */
 #define PAGER_CONTENDED_BYTES  (256u << 10)
-/* A segment of delayed messages is read when its first remaining message is due within this time. */
+/* A key segment of delayed messages is read when its first remaining message is due within this time. */
 #define PAGER_LEAD_MS          1000
 /* The number of size classes into which page-out sorts the queues. */
 #define PAGER_RANKS            48
@@ -44,7 +44,8 @@ struct pager_limits {
     /* 64 KiB: once the resident messages with one message key reach this size, they can
      * be paged out to key segments, which hold only that key's messages. */
     uint32_t key_bytes;
-    uint32_t append_bytes; /* 1 MiB: the smallest page-out below the budget. */
+    /* 1 MiB: the smallest page-out below the budget, and what look-ahead may always pass. */
+    uint32_t append_bytes;
     /* 256 MiB: if a queue has this many resident bytes, it stops paging in more
      * messages to find one that an idle consumer can receive. */
     uint64_t look_ahead_bytes;
@@ -128,9 +129,6 @@ struct pager_queue {
     uint64_t previous_count;  /* The messages consumed in the previous period. */
     uint64_t delivered;       /* totals.delivered at the last measurement. */
     uint64_t active_until_ms; /* Until when the queue counts as having consumers. */
-    /* The largest recent read-ahead window, and when it occurred. */
-    uint64_t peak_bytes;
-    uint64_t peak_ms;
 
     /* When the queue's totals.delivered reaches this value, a page-in step checks
      * whether the read-ahead window needs to be refilled. */
@@ -171,8 +169,8 @@ void pager_queue_init(struct broker *b, struct leader_queue *lq);
  * lq->pager.polls. */
 void pager_queue_fini(struct broker *b, struct leader_queue *lq);
 
-/* Returns the size of the smallest page-out, which is also the size of the messages that a queue
- * without consumers keeps resident. While memory is short, this is at most the memory of the
+/* Returns the size of the smallest page-out, which is also the size of the next messages that a
+ * queue keeps resident. While memory is short, this is at most the memory of the
  * queue's manifest. That bounds the sum over all queues, and still does not give each message a
  * segment. */
 uint64_t pager_min_bytes(const struct broker *b, const struct queue *q);
@@ -259,11 +257,6 @@ void page_in_on_demand(struct broker *b, struct leader_queue *lq);
 /* Returns true if a page-in may soon make more of the queue's messages deliverable, so
  * that a consumer must not be told that the queue is empty. */
 bool page_in_is_expected(const struct broker *b, const struct leader_queue *lq);
-
-/* Returns true if a page-in may still bring a message for a selective consumer that has
- * examined all resident messages. That is the case until the pager has read all due
- * messages from disk, or has reached the memory limit of pager_may_look_ahead(). */
-bool page_in_may_look_further(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if all paged-out messages are delayed or blocked by their keys, as far as the pager
  * knows. */

@@ -158,20 +158,48 @@ emit_all(struct broker *b, struct consumer *consumer)
         consumer->is_replay = false;
 }
 
-/* Returns true if a connected consumer has capacity and credit for another message,
- * regardless of its unsent bytes. */
+/* Returns how many more messages the capacity and the credit of a connected consumer allow. */
+static uint64_t
+free_credit(const struct consumer *consumer)
+{
+    const struct session *x = consumer->session;
+    const struct credit_fields *credit = &consumer->credit;
+    uint64_t count = excess_u64(consumer->stalls > 0 ? min_u64(x->capacity, 1) : x->capacity, x->unacked_count);
+    if (!consumer->policy->is_link)
+        return count;
+    if (credit->window != 0)
+        count = min_u64(count, excess_u64(credit->window, x->unacked_count));
+    return min_u64(count, excess_u64(credit->limit, consumer->client->delivered));
+}
+
+/* Returns true if a connected consumer may get another message, regardless of its unsent bytes. */
 static bool
 wants_more(const struct consumer *consumer)
 {
-    const struct session *x = consumer->session;
-    if ((consumer->restriction != RESTRICTION_NONE &&
-         consumer->restriction != RESTRICTION_UNSENT) ||
-        consumer->is_inactive || (consumer->stalls > 0 && x->unacked_count > 0))
-        return false;
-    return x->unacked_count < x->capacity &&
-           (!consumer->policy->is_link ||
-            (consumer->client->delivered < consumer->credit.limit &&
-             (consumer->credit.window == 0 || x->unacked_count < consumer->credit.window)));
+    return (consumer->restriction == RESTRICTION_NONE ||
+            consumer->restriction == RESTRICTION_UNSENT) &&
+           !consumer->is_inactive && free_credit(consumer) > 0;
+}
+
+uint64_t
+dispatch_demand(const struct broker *b, const struct leader_queue *lq, uint64_t max)
+{
+    const struct queue *q = lq->queue;
+    /* A selective consumer may have to examine more messages than its credit allows. */
+    uint64_t count = selective_is_starved(lq) ? max : polls_demand(lq, max);
+    for (const struct tree_node *n = tree_first(&lq->ready_consumers); n != NULL && count < max;
+         n = tree_next(n)) {
+        count += free_credit(CONTAINER_OF(n, struct consumer, in_ready));
+        work_charge(b, WORK_VISIT_STEPS);
+    }
+    /* A receive request that waits for a full reply leaves deliverable messages in the queue. */
+    const struct backlog_segment *g = backlog_first_shared(q, b->clock.time_ms);
+    const struct message *m = waiting_ready(q, b->clock.time_ms);
+    for (unsigned i = 0; i < API_ENTRIES && count > 1 && m != NULL && !backlog_precedes(g, m); i++) {
+        m = waiting_due(q, m, b->clock.time_ms);
+        count--;
+    }
+    return clamp_u64(count, 1, max);
 }
 
 bool
@@ -554,7 +582,7 @@ has_paged_out_message(const struct broker *b, const struct leader_queue *lq)
         return false;
     /* The messages on disk may be waiting for a message key that is in flight. */
     if (keys_are_active(q))
-        return page_in_may_look_further(b, lq);
+        return page_in_is_expected(b, lq);
     return backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL;
 }
 
@@ -564,7 +592,7 @@ static void
 end_drains(struct broker *b, struct leader_queue *lq)
 {
     bool is_empty = has_nothing_to_deliver(b, lq);
-    if (!is_empty && (!selective_is_starved(lq) || page_in_may_look_further(b, lq)))
+    if (!is_empty && (!selective_is_starved(lq) || page_in_is_expected(b, lq)))
         return;
     LIST_FOREACH_SAFE (node, &lq->draining) {
         struct consumer *consumer = CONTAINER_OF(node, struct consumer, in_draining);

@@ -71,6 +71,9 @@ void dispatch_pause(struct broker *b, struct leader_queue *lq);
 /* Restores the login order of the WebSocket consumers that are no longer served round-robin.
  * Call it after the queue's settings have changed. */
 void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
+/* Returns how many paged-out messages the waiting consumers and receive requests of a starved
+ * queue can take now, from 1 to max. */
+uint64_t dispatch_demand(const struct broker *b, const struct leader_queue *lq, uint64_t max);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
 /* The limits of the server that can keep messages from a link whose client would accept more. */

@@ -157,7 +157,7 @@ has_reading_consumer(const struct broker *b, const struct leader_queue *lq)
 static bool
 has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
 {
-    bool may_page_in = page_in_is_expected(b, lq) || page_in_may_look_further(b, lq);
+    bool may_page_in = page_in_is_expected(b, lq);
     if (lq->ready_selective > 0 &&
         (may_page_in || !selective_is_starved(lq) || delays_are_behind(b, lq)))
         return true;

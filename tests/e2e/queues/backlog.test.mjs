@@ -175,7 +175,7 @@ test("the problem ends when an operator restores the file, even if the queue has
   const consumer = await t.client("restored", "subscriber", { capacity: COUNT });
   await problem("segment-unreadable");
   consumer.drop();
-  await sleep(11000); // The leader stops reading ahead 10 seconds after the last consumer has left.
+  await sleep(11000); // The leader stops reading 10 seconds after the last consumer has left.
   writeFileSync(join(directory(1), file), intact, { flag: "r+" });
   await until(async () => (await t.json("problems")).problems.every((p) => p.kind !== "segment-unreadable"), 60000);
   assert.equal((await t.show("restored")).messages, COUNT);

@@ -172,7 +172,6 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         require_permission(object_named(l->words[1]),
                            object_named(l->words[1])->owner != NULL ? MAY_MANAGE : MAY_CONSUME);
         object_named(l->words[1])->used_ms = now_ms;
-        object_named(l->words[1])->has_had_sqs_receive |= l->by == BY_SQS;
     }
     if (l->by == BY_AMQP091 && (line_is(l, "receive") || line_is(l, "cancel")))
         object_named(l->words[1])->has_had_passive_link = true;

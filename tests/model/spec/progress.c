@@ -216,25 +216,11 @@ may_lack_memory(const struct object *q)
     return pinned_bytes(OBJECT_BYTES) + next_bytes > model.memory_bytes / 4 * 3;
 }
 
-/* What a receive has read ahead in another queue can fill a small budget for some seconds. A full SQS
- * reply stays resident while any reader is attached, which matters if q cannot use the reserve. */
-static bool
-may_await_page_out(const struct object *q)
-{
-    uint64_t bytes = 0;
-    EACH_OBJECT (other)
-        if (other != q && (model.now_ms < other->used_ms + GRACE_MS ||
-                           (other->has_had_sqs_receive && count_in(q, IN_FLIGHT) > 0)))
-            EACH_COPY (c, other)
-                bytes += c->content.m->size;
-    return bytes > model.memory_bytes / 2;
-}
-
 unsigned
 receivable_serial(const struct object *q)
 {
     if (q->is_paused || is_throttled(q) || model.has_shortage ||
-        (model.has_paging && (may_lack_memory(q) || may_await_page_out(q))))
+        (model.has_paging && may_lack_memory(q)))
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&

@@ -224,7 +224,7 @@ struct object {
     uint64_t
         moved_or_returned; /* The messages that either of these running tasks can have taken. */
     struct dedup_id dedup_ids[DEDUP_MAX];
-    bool has_changed_dedup_scope, has_had_sqs_receive;
+    bool has_changed_dedup_scope;
     uint64_t presettled_end_ms; /* The time at which a presettled consumer has last ended, or 0. */
     bool was_full;              /* It has been at a limit during the current line. */
     bool has_had_delays;        /* Its length limits are then approximate while it is deep. */

@@ -272,6 +272,48 @@ START_TEST(a_message_larger_than_a_read_is_paged_in)
 }
 END_TEST
 
+START_TEST(only_what_consumers_can_take_is_paged_in)
+{
+    begin(TINY_BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0, .size_bytes = 1000}, 100);
+    consume_in_order(0, 3);
+    run_for(1000, 10);
+    ck_assert_uint_eq(demo()->totals.paged_in, 3);
+    subscribe(&w, 7);
+    subscribe(&w, 8);
+    run_for(1000, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 20);
+    ck_assert_uint_eq(demo()->totals.paged_in, 23);
+}
+END_TEST
+
+/* A request waits 1 ms for its page-in, and another one if that needs a read. */
+START_TEST(a_steady_consumer_does_not_wait_for_reads)
+{
+    begin(BUDGET, 0, KEY_MODE_NONE);
+    publish_many((struct publication){0, .size_bytes = 10000}, 400);
+    uint64_t file_bytes = w.state->backlog_bytes;
+    unsigned reads = 0;
+    while (demo()->counts.paged > 0)
+        reads += consume(2).waited_ms > 1;
+    ck_assert_uint_le(reads, 6);
+    ck_assert_uint_lt(w.read_bytes, file_bytes / 4 * 5);
+}
+END_TEST
+
+START_TEST(a_paged_out_message_is_delivered_when_its_delay_ends)
+{
+    begin(TINY_BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0, .delay_secs = 2, .size_bytes = 4000}, 1);
+    run_for(200, 1);
+    subscribe(&w, 7);
+    run_for(1700, 1);
+    ck_assert_uint_eq(demo()->counts.paged, 1);
+    run_for(100, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 1);
+}
+END_TEST
+
 START_TEST(an_amqp_drain_waits_for_the_page_in)
 {
     begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
@@ -554,6 +596,9 @@ suite_paging(void)
     tcase_add_loop_test(c, a_transfer_with_a_pending_read_page_out_and_parked_request_loses_nothing,
                         0, 4);
     tcase_add_test(c, a_message_larger_than_a_read_is_paged_in);
+    tcase_add_test(c, only_what_consumers_can_take_is_paged_in);
+    tcase_add_test(c, a_steady_consumer_does_not_wait_for_reads);
+    tcase_add_test(c, a_paged_out_message_is_delivered_when_its_delay_ends);
     tcase_add_test(c, an_amqp_drain_waits_for_the_page_in);
     tcase_add_loop_test(c, corruption_that_the_store_repairs_is_invisible, 0, 12);
     tcase_add_test(c, a_body_that_is_corrupt_everywhere_becomes_a_dead_letter);

@@ -311,7 +311,9 @@ START_TEST(the_delay_of_an_ordered_queue_holds_back_no_ready_message)
         ck_assert_uint_eq(consume(1).count, 0);
     ck_assert_uint_le(demo()->totals.paged_in, count + 1);
     tick(3600000);
-    consume_in_order(0, count);
+    /* Each message counts as a key of its own, and the order between keys is approximate. */
+    for (uint32_t i = 0; i < count; i += 10)
+        ck_assert_uint_eq(consume(10).count, 10);
 }
 END_TEST
 

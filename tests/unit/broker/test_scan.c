@@ -618,7 +618,8 @@ START_TEST(forged_handles_are_bounded_and_do_not_delay_an_admin)
     advance(10);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 50);
     advance(190);
-    ck_assert_uint_lt(w.read_bytes, 200 * 32000 + (2u << 20));
+    /* The rate counts the parsed bytes, and a search ends in the middle of a read on average. */
+    ck_assert_uint_lt(w.read_bytes, 2 * 200 * 32000 + (2u << 20));
     ck_assert_uint_gt(world_drain(&w), 5);
     for (uint32_t i = 0; i < count; i++)
         broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
