@@ -3,7 +3,8 @@
  * A request that finds no message may become a long poll. The poll stays in its queue's
  * list until a message is ready, the poll times out, or its connection closes. While
  * deliveries to the client's node are paused (broker_pause_origin()), the poll waits in
- * a second list that dispatch ignores.
+ * a second list that dispatch ignores. A long poll also waits there for a second if the
+ * queue has too much in flight, because its client would repeat it at once.
  *
  * If the next messages are paged out, even a request without a wait time becomes a poll. It
  * waits in a third list until the pager has read enough for a full reply. It also waits there
@@ -134,9 +135,11 @@ has_backlog(const struct broker *b, const struct queue *q)
 {
     if (!list_is_empty(&leader_queue_of(q)->polls) || !throttle_allows(leader_queue_of(q)))
         return false;
-    return waiting_ready(q, b->clock.time_ms) != NULL ||
-           (q->counts.paged > 0 && (!keys_are_used(q) || keys_allow_overtaking(q)) &&
-            backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL);
+    const struct message *m = waiting_ready(q, b->clock.time_ms);
+    if (m != NULL)
+        return !dispatch_must_leave_memory(b, m);
+    return q->counts.paged > 0 && (!keys_are_used(q) || keys_allow_overtaking(q)) &&
+           backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL;
 }
 
 static uint64_t
@@ -149,7 +152,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
     struct message *m = NULL;
     while (has_reply_space(request) && throttle_allows(lq)) {
         m = expiry_next_ready(b, lq, m);
-        if (m == NULL)
+        if (m == NULL || dispatch_must_leave_memory(b, m))
             break;
         throttle_count_delivery(b, lq, m);
         uint64_t batch =
@@ -514,6 +517,15 @@ can_fill_reply(const struct broker *b, const struct queue *q, const struct api_r
     return true;
 }
 
+/* Returns true if the request would lease a message, but must leave the memory to publishers. */
+static bool
+is_at_memory_limit(const struct broker *b, const struct queue *q, const struct api_request *request)
+{
+    const struct message *m = waiting_ready(q, b->clock.time_ms);
+    return request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0 && m != NULL &&
+           dispatch_must_leave_memory(b, m);
+}
+
 /* Returns true if a page-in is likely to give the request more messages than it gets now. */
 static bool
 needs_page_in(const struct broker *b,
@@ -620,7 +632,12 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     struct tenant *t = tenant_of_key(b->state, request->key, q);
     uint64_t allowed_secs = may_long_poll(t) ? wait_secs : 0;
     bool is_early = !has_messages && allowed_secs == 0 && awaits_removal(b, lq, request);
-    if (is_early || (is_paged && needs_page_in(b, lq, request, has_messages)))
+    bool is_at_limit = has_messages && is_at_memory_limit(b, q, request);
+    if (is_at_limit && wait_secs > 0)
+        poll_begin(b, lq, request, &lq->paused_polls, 0);
+    else if (is_at_limit)
+        reply_empty(b, request);
+    else if (is_early || (is_paged && needs_page_in(b, lq, request, has_messages)))
         poll_begin(b, lq, request, &lq->pager.polls, allowed_secs);
     else if (has_messages && !origin_is_paused(b, request->rpc.origin))
         serve(b, q, request);

@@ -34,8 +34,6 @@
  * sends them. A requester that never reads its replies must not use up that tenant's
  * quota. */
 #define TEMPORARY_MEMORY_BYTES (64u << 20)
-/* The capacity of a link whose deliveries the memory does not limit (consumer_policy.leaves_memory). */
-#define UNCHECKED_CAPACITY     16384
 
 static void
 set_unless_configured(uint64_t *settings, enum setting_id id, uint64_t value)
@@ -203,9 +201,8 @@ static uint32_t
 capacity_of(const struct client *c)
 {
     uint32_t max = (uint32_t)session_max_capacity(c->lq->queue);
-    if (max < LIMIT_CAPACITY || !(c->link_options & LINK_MANY_UNSETTLED))
-        return max;
-    return c->policy->leaves_memory ? LIMIT_LINK_CAPACITY : UNCHECKED_CAPACITY;
+    return max < LIMIT_CAPACITY || !(c->link_options & LINK_MANY_UNSETTLED) ? max
+                                                                            : LIMIT_LINK_CAPACITY;
 }
 
 /* Creates or finds the queue for a link that asks for a temporary queue or a topic

@@ -32,7 +32,6 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
     },
     [CONSUMER_AMQP_091] = {
         .is_link = true,
-        .leaves_memory = true,
         .ends_at_timeout = true,
         .failed_keeps_position = true,
         .on_close = CLOSE_RESTORES,

@@ -41,9 +41,6 @@ struct consumer_policy {
      * It always takes turns, because the selectors and groups of other links need a turn too. It
      * may reject a message of durability 0, and its unsent messages keep their positions. */
     bool is_link;
-    /* The consumer's prefetch must leave memory for publishes. Its client would otherwise block in a
-     * publish, and never send the acks that free the memory. */
-    bool leaves_memory;
     /* An ack timeout ends the consumer, because its client cannot learn that one delivery has ended. */
     bool ends_at_timeout;
     /* The consumer's retries have a default back-off. They and its ack timeouts count towards

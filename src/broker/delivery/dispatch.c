@@ -164,7 +164,8 @@ free_credit(const struct consumer *consumer)
 {
     const struct session *x = consumer->session;
     const struct credit_fields *credit = &consumer->credit;
-    uint64_t count = excess_u64(consumer->stalls > 0 ? min_u64(x->capacity, 1) : x->capacity, x->unacked_count);
+    uint64_t count =
+        excess_u64(consumer->stalls > 0 ? min_u64(x->capacity, 1) : x->capacity, x->unacked_count);
     if (!consumer->policy->is_link)
         return count;
     if (credit->window != 0)
@@ -195,7 +196,8 @@ dispatch_demand(const struct broker *b, const struct leader_queue *lq, uint64_t 
     /* A receive request that waits for a full reply leaves deliverable messages in the queue. */
     const struct backlog_segment *g = backlog_first_shared(q, b->clock.time_ms);
     const struct message *m = waiting_ready(q, b->clock.time_ms);
-    for (unsigned i = 0; i < API_ENTRIES && count > 1 && m != NULL && !backlog_precedes(g, m); i++) {
+    for (unsigned i = 0; i < API_ENTRIES && count > 1 && m != NULL && !backlog_precedes(g, m);
+         i++) {
         m = waiting_due(q, m, b->clock.time_ms);
         count--;
     }
@@ -215,14 +217,15 @@ enum consumer_limit
 consumer_limit_of(const struct session *x)
 {
     const struct consumer *consumer = x == NULL ? NULL : consumer_of(x);
-    if (consumer == NULL || consumer->client == NULL || !consumer->policy->is_link ||
-        consumer->is_inactive || consumer_is_passive(consumer) ||
+    if (consumer == NULL || consumer->client == NULL)
+        return CONSUMER_UNLIMITED;
+    if (consumer->restriction == RESTRICTION_MEMORY)
+        return CONSUMER_AT_MEMORY;
+    if (!consumer->policy->is_link || consumer->is_inactive || consumer_is_passive(consumer) ||
         consumer->client->delivered >= consumer->credit.limit ||
         (consumer->credit.window != 0 && x->unacked_count >= consumer->credit.window))
         return CONSUMER_UNLIMITED;
-    return x->unacked_count >= x->capacity               ? CONSUMER_AT_COUNT
-           : consumer->restriction == RESTRICTION_MEMORY ? CONSUMER_AT_MEMORY
-                                                         : CONSUMER_UNLIMITED;
+    return x->unacked_count >= x->capacity ? CONSUMER_AT_COUNT : CONSUMER_UNLIMITED;
 }
 
 void
@@ -465,19 +468,26 @@ first_consumer(const struct leader_queue *lq)
     return CONTAINER_OF(first, struct consumer, in_ready);
 }
 
-/* Returns true if the consumer must not prefetch m, because the queue has twice as much in flight as
- * the publisher of m may still store. */
-static bool
-must_leave_memory(const struct broker *b, const struct consumer *consumer, const struct message *m)
+bool
+dispatch_must_leave_memory(const struct broker *b, const struct message *m)
 {
     const struct queue *q = m->queue;
-    if (!consumer->policy->leaves_memory || consumer->session->unacked_count == 0 ||
-        consumer_is_passive(consumer))
-        return false;
     uint64_t bytes =
         memory_queue_used_bytes(q) / (q->counts.messages - q->counts.paged) * q->counts.in_flight;
     return bytes > PREFETCH_MIN_BYTES &&
            bytes / 2 > memory_available(b, MEMORY_STORE, m->fields.account, q);
+}
+
+/* Restricts the consumer and returns true if it must settle a message before it gets m, which may
+ * be NULL. */
+static bool
+pace_prefetch(struct broker *b, struct consumer *consumer, const struct message *m)
+{
+    if (consumer->session->unacked_count == 0 || m == NULL || !dispatch_must_leave_memory(b, m))
+        return false;
+    consumer_restrict(b, consumer, RESTRICTION_MEMORY, b->clock.time_ms + MEMORY_RECHECK_MS);
+    consumer_update(b, consumer);
+    return true;
 }
 
 /* Restricts a presettled consumer and returns true if its next delivery must wait
@@ -500,6 +510,13 @@ pace_presettled(struct broker *b, struct consumer *consumer)
     return true;
 }
 
+/* Returns true if the consumer has been restricted instead of getting m, which may be NULL. */
+static bool
+pace(struct broker *b, struct consumer *consumer, const struct message *m)
+{
+    return consumer->is_presettled ? pace_presettled(b, consumer) : pace_prefetch(b, consumer, m);
+}
+
 /* Offers m, the first message of the queue, to a consumer or a long poll. */
 static void
 deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
@@ -508,15 +525,12 @@ deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
     if (consumer == NULL) {
         lq->prefers_polls = false;
         polls_serve(b, lq);
-    } else if (must_leave_memory(b, consumer, m)) {
-        consumer_restrict(b, consumer, RESTRICTION_MEMORY, b->clock.time_ms + MEMORY_RECHECK_MS);
-        consumer_update(b, consumer);
     } else if (m->fields.key_size > 0 && selective_needs_group(consumer, m)) {
         /* Another link may own the message group of m. From now on, this link must
          * search for messages that it may receive (broker/delivery/selective.h). */
         selective_begin(consumer);
         consumer_update(b, consumer);
-    } else if (!consumer->is_presettled || !pace_presettled(b, consumer)) {
+    } else if (!pace(b, consumer, m)) {
         deliver_to(b, consumer, m);
     }
 }
@@ -550,7 +564,7 @@ deliver_all(struct broker *b, struct leader_queue *lq)
             return false;
         if (searcher != NULL && m != NULL && !goes_first(searcher))
             searcher = NULL;
-        if (searcher != NULL && searcher->is_presettled && pace_presettled(b, searcher))
+        if (searcher != NULL && pace(b, searcher, waiting_first(lq->queue)))
             continue;
         if (searcher != NULL && (m = selective_search(b, searcher)) == NULL)
             continue;

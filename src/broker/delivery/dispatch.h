@@ -27,7 +27,7 @@ enum restriction {
     /* The consumer's only message is suspected of crashing consumers. */
     RESTRICTION_SOLO,
     RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/delivery/ack_timeout.h). */
-    RESTRICTION_MEMORY,    /* See consumer_policy.leaves_memory. A settlement ends it. */
+    RESTRICTION_MEMORY,    /* See dispatch_must_leave_memory(). A settlement ends it. */
     /* A presettled consumer waits for deliveries to be sent. This does not end its drain. */
     RESTRICTION_UNSENT,
 };
@@ -74,9 +74,13 @@ void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
 /* Returns how many paged-out messages the waiting consumers and receive requests of a starved
  * queue can take now, from 1 to max. */
 uint64_t dispatch_demand(const struct broker *b, const struct leader_queue *lq, uint64_t max);
+/* Returns true if the queue of the waiting message m has twice as much in flight as the publisher of
+ * m may still store (decision "memory for messages in flight"). m may then go only to a consumer
+ * that has nothing in flight. */
+bool dispatch_must_leave_memory(const struct broker *b, const struct message *m);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
-/* The limits of the server that can keep messages from a link whose client would accept more. */
+/* The limits of the server that can keep messages from a consumer whose client would accept more. */
 enum consumer_limit { CONSUMER_UNLIMITED, CONSUMER_AT_COUNT, CONSUMER_AT_MEMORY };
 
 /* Returns the limit that the session is at. x may be NULL. */

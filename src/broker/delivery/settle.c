@@ -253,8 +253,10 @@ void
 settle_record_response(struct broker *b, struct client *c)
 {
     c->consumer->settled_ms = b->clock.time_ms;
-    if (c->consumer->restriction == RESTRICTION_MEMORY)
+    if (c->consumer->restriction == RESTRICTION_MEMORY) {
         consumer_unrestrict(b, c->consumer);
+        dispatch_soon(b, c->lq);
+    }
     if (c->consumer->stalls > 0) {
         ack_timeout_end_stall(b, c->consumer);
         dispatch_soon(b, c->lq);

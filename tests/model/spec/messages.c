@@ -384,13 +384,12 @@ see_delivery(struct copy *c, const struct observation *o)
         c->held_until_ms =
             c->since_ms + (o->delay_ms != NEVER ? o->delay_ms : c->queue->settings[LEASE]);
     EACH_COPY (other, c->queue) {
-        if (other->holder == o->client && other->held_until_ms == UNLIMITED && !other->is_polled &&
-            other->unseen == 0) {
-            held++;
+        if (other->holder == o->client && other->unseen == 0) {
+            held += other->held_until_ms == UNLIMITED && !other->is_polled;
             held_bytes += other->content.m->size;
         }
     }
-    REQUIRE(consumer->by != BY_AMQP091 || held_bytes <= model.prefetch_max_bytes, "Live",
+    REQUIRE(held_bytes <= model.prefetch_max_bytes, "Live",
             "a consumer of %s leaves no memory for publishers", c->queue->name);
     /* A resumed session keeps its messages, including those that had not been sent. */
     REQUIRE(is_polled || is_repeated || c->since_ms < consumer->started_ms ||

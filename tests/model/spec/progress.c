@@ -220,6 +220,7 @@ unsigned
 receivable_serial(const struct object *q)
 {
     if (q->is_paused || is_throttled(q) || model.has_shortage ||
+        (model.has_memory_limit && count_in(q, IN_FLIGHT) > 0) ||
         (model.has_paging && may_lack_memory(q)))
         return 0;
     EACH_COPY (c, q)

@@ -314,19 +314,95 @@ END_TEST
 
 START_TEST(many_publishers_in_turn_leave_memory_for_page_in)
 {
+    enum { QUEUES = 5 };
+    unsigned sent = 0;
     begin();
     send_to("demo", 30, LARGE_BYTES / 10);
-    create_queue(w, "other");
+    for (unsigned i = 0; i < QUEUES; i++)
+        create_queue(w, name_of(i).text);
     for (unsigned i = 0; i < 30; i++) {
         tenant_set_key(w, name_of(i).text, QUOTA_AUTO);
-        /* Messages in flight stay resident. */
-        const char *queue = i == 0 ? "quiet" : "other";
-        while (tenant_send(w, name_of(i).text, queue, 4000, NULL) == 0)
-            ck_assert_uint_ne(lease(queue, HOUR_SECS).lease, 0);
+        /* Messages in flight stay resident, and each queue may always have 1 MiB of them. */
+        for (; tenant_send(w, name_of(i).text, name_of(sent % QUEUES).text, 4000, NULL) == 0;
+             sent++)
+            ck_assert_uint_ne(lease(name_of(sent % QUEUES).text, HOUR_SECS).lease, 0);
     }
     ck_assert_uint_gt(memory_used_bytes(w->b), BUDGET_BYTES / 16 * 15);
     ck_assert_uint_gt(world_queue(w)->counts.paged, 0);
     ck_assert_uint_eq(drain("demo"), 30);
+}
+END_TEST
+
+/* --- Messages in flight --- */
+
+enum taker { BY_RECEIVE, BY_WEBSOCKET, BY_LINK, BY_SELECTOR, BY_GET, TAKERS };
+
+/* Lets a consumer take up to `max` messages, of which it acknowledges none. */
+static void
+take(enum taker taker, const char *queue, uint32_t client, uint32_t max)
+{
+    if (taker == BY_RECEIVE) {
+        while (lease(queue, HOUR_SECS).lease != 0)
+            continue;
+        return;
+    }
+    uint64_t conn = taker == BY_WEBSOCKET ? 10 + client : rpc_client_id(9, 1 + client);
+    struct request *r = world_login(w, conn, ROLE_SUBSCRIBER);
+    r->login->queue = news_queue(&n, queue)->number;
+    if (taker == BY_WEBSOCKET) {
+        r->login->has_capacity = true;
+        r->login->capacity = max;
+        world_log_in(w, r, true);
+    } else {
+        r->login->link.name_size = (uint8_t)strlen(queue);
+        memcpy(r->login->link.name, queue, strlen(queue));
+        r->login->link.options = taker == BY_GET ? LINK_KEEPS_ORDER | LINK_IS_PASSIVE : 0;
+        if (taker == BY_SELECTOR)
+            r->login->link.selector = blob_copy(slice_from_text("color IS NULL"));
+        world_send(w, r);
+        r = world_request(RPC_CAPACITY, conn);
+        r->credit = (struct credit_fields){.limit = max};
+        world_send(w, r);
+    }
+    world_commit(w);
+    struct signal *has_read_all = world_signal(RPC_PROGRESS, conn);
+    has_read_all->bytes_sent = UINT32_MAX;
+    broker_handle(w->b, &has_read_all->rpc);
+    for (unsigned i = 0; i < 2 * max; i++)
+        tick(1);
+    world_drain(w);
+}
+
+START_TEST(messages_in_flight_leave_memory_to_publish_and_to_drain)
+{
+    enum { MESSAGES = 120 };
+    begin_with(4 * BUDGET_BYTES, RESIDENT_BYTES);
+    send_to("demo", 20, LARGE_BYTES);
+    for (unsigned i = 0; i < 2; i++) {
+        create_queue(w, name_of(i).text);
+        send_to(name_of(i).text, MESSAGES, LARGE_BYTES);
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        take((enum taker)_i, name_of(i).text, i, MESSAGES);
+        ck_assert_uint_gt(news_queue(&n, name_of(i).text)->counts.in_flight, MESSAGES / 6);
+    }
+    send_to("quiet", 20, LARGE_BYTES);
+    ck_assert_uint_eq(drain("demo"), 20);
+}
+END_TEST
+
+START_TEST(a_long_poll_at_the_limit_is_not_repeated_at_once)
+{
+    begin();
+    send_to("demo", 40, LARGE_BYTES);
+    take(BY_RECEIVE, "demo", 0, 0);
+    struct api_request *request = demo_request(API_RECEIVE, 2, 1);
+    uint64_t begun_ms = w->now_ms;
+    request->has_wait = true;
+    request->wait_secs = 20;
+    ck_assert_uint_eq(complete(request)->message_count, 0);
+    ck_assert_uint_eq(w->now_ms - begun_ms, 1000);
+    rpc_free(&request->rpc);
 }
 END_TEST
 
@@ -736,6 +812,8 @@ suite_memory(void)
     tcase_add_test(tc, old_handles_page_in_only_what_is_admitted);
     tcase_add_test(tc, idle_queues_give_up_their_first_messages_when_memory_is_short);
     tcase_add_test(tc, many_publishers_in_turn_leave_memory_for_page_in);
+    tcase_add_loop_test(tc, messages_in_flight_leave_memory_to_publish_and_to_drain, 0, TAKERS);
+    tcase_add_test(tc, a_long_poll_at_the_limit_is_not_repeated_at_once);
     tcase_add_test(tc, histories_grow_within_the_budget);
     tcase_add_test(tc, failed_messages_are_paged_out_into_the_space_that_page_in_has_freed);
     tcase_add_test(tc, a_failing_consumer_waits_while_no_disk_space_is_left);
