@@ -152,16 +152,14 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
         return false;
     if (c->stream.key_size > 0)
         return !m->is_read_ahead || s->lq->ready_selective == 0 || !keys_allow_overtaking(s->q);
-    bool is_due_soon = m->ready_ms <= s->now_ms + PAGER_LEAD_MS;
     /* Look-ahead in an `ordered` queue also reads messages that wait for its delay-secs. */
-    if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) && !is_due_soon)
+    if (s->scope == SELECT_BLOCKED && keys_keep_order(s->q) &&
+        m->ready_ms > s->now_ms + PAGER_LEAD_MS)
         return true;
-    /* A requeued message keeps its place in an `ordered` queue, so it is next once it is due. */
-    bool is_needed = m->is_read_ahead || (c->stream.kind == BACKLOG_ORDERED && is_due_soon &&
-                                          m->deliveries != m->delivery.deliveries_before);
     /* A message that waits behind a segment must not keep the memory that the segment needs. It is
      * not read again before a message has left that segment (page_in.c). */
-    return !is_needed || !pager_has_consumers(s->b, s->lq) || backlog_precedes(c->refused, m);
+    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq) ||
+           backlog_precedes(c->refused, m);
 }
 
 /* Returns true if the backward walk must stop at m, because no candidate remains. */
