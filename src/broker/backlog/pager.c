@@ -134,39 +134,13 @@ pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes)
     return (struct window){low_bytes, low_bytes + max_u64(low_bytes / 8, (min_bytes + 1) / 2)};
 }
 
-/* Returns true if memory is short, and the tenant of the queue's messages may not read ahead. Without
- * the second condition, the messages that page-out takes from the queue would be read back. */
-static bool
-lacks_spare_memory(const struct broker *b, const struct queue *q)
-{
-    if (!memory_is_short(b))
-        return false;
-    const struct backlog_segment *g = backlog_after(q, 0);
-    const struct message *m = waiting_first(q);
-    if (g == NULL && m == NULL)
-        return false;
-    uint64_t account = g != NULL ? charges_largest(g->charges) : m->fields.account;
-    return memory_available(b, MEMORY_SPARE, account, NULL) == 0;
-}
-
-/* Returns true if a connected consumer keeps messages resident. One that accepts no message must not
- * keep the memory that other queues need for their deliveries. */
-static bool
-has_connected_consumer(const struct broker *b, const struct leader_queue *lq)
-{
-    const struct queue *q = lq->queue;
-    return q->session_order.count > q->counts.saved_sessions &&
-           (leader_queue_has_demand(lq) || !list_is_empty(&lq->draining) ||
-            !lacks_spare_memory(b, q));
-}
-
 struct window
 pager_measure(const struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     struct pager_queue *pq = &lq->pager;
     uint64_t now_ms = b->clock.time_ms;
-    if (has_connected_consumer(b, lq) || lq->poll_count > 0 || pq->is_trimming ||
+    if (q->session_order.count > q->counts.saved_sessions || lq->poll_count > 0 || pq->is_trimming ||
         q->totals.delivered != pq->delivered)
         pq->active_until_ms = now_ms + ACTIVE_MS;
     pq->delivered = q->totals.delivered;
