@@ -91,7 +91,7 @@ struct step {
     struct queue *q;
     struct page_in *in;
     uint64_t now_ms;
-    struct window window; /* For trimming and for page_in.share_bytes. */
+    struct window window; /* The smallest read-ahead window. */
     bool is_starved;
     bool was_throttled; /* The result of pager_is_throttled() at the start of the step. */
     bool has_progress;
@@ -360,8 +360,7 @@ plan_first_shared(struct step *s)
 {
     struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     bool has_share = key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) && keys_are_active(s->q) &&
-                     s->in->share_bytes > 0 &&
-                     s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
+                     s->in->share_bytes > (int64_t)s->window.low_bytes / 4;
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
     bool is_at_limit = is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q);
@@ -425,7 +424,7 @@ static struct window
 share_window(const struct step *s, struct window window)
 {
     uint64_t bytes = s->b->pager.limits.look_ahead_bytes / 8 / s->q->segments.count + 1;
-    bool is_slow = window.low_bytes == pager_window_of(s->b, s->q, 0).low_bytes;
+    bool is_slow = window.low_bytes == s->window.low_bytes;
     return is_slow && bytes < window.low_bytes ? (struct window){bytes, bytes} : window;
 }
 
@@ -554,7 +553,7 @@ plan_trimmed(struct step *s)
 {
     SEGMENT_FOREACH (g, s->q) {
         if (g->leader.is_trimmed && !is_fetching(s->in, g))
-            (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, s->window);
+            (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, adapt_window(s, g));
         s->visits++;
     }
 }
@@ -577,10 +576,9 @@ plan(struct step *s)
 {
     struct page_in *in = s->in;
     uint64_t delivered = s->q->totals.delivered;
-    in->share_bytes += (int64_t)min_u64((delivered - in->delivered) * pager_average_bytes(s->q) / 2,
-                                        s->window.low_bytes);
-    if (in->share_bytes > (int64_t)s->window.low_bytes)
-        in->share_bytes = (int64_t)s->window.low_bytes;
+    in->share_bytes += (int64_t)((delivered - in->delivered) * pager_average_bytes(s->q) / 2);
+    if (in->share_bytes > s->b->pager.limits.append_bytes)
+        in->share_bytes = s->b->pager.limits.append_bytes;
     in->delivered = delivered;
     if (s->is_starved && keys_are_active(s->q))
         page_out_make_room(s->b, s->lq);
@@ -903,7 +901,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
         timer_set(b, timer, 0);
         return;
     }
-    s.window = pager_measure(b, lq);
+    pager_note_consumers(b, lq);
     if (!has_waiting_segments(s.q) || !pager_has_consumers(b, lq)) {
         page_in_stop(b, lq);
         lq->pager.check_at_delivered = s.q->totals.delivered + 1;
@@ -911,6 +909,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
         dispatch(b, lq);
         return;
     }
+    s.window = pager_window_of(b, s.q, 0);
     s.in = page_in_of(b, lq);
     s.in->is_stepping = true;
     s.was_throttled = pager_is_throttled(b);

@@ -592,7 +592,7 @@ selection_make(struct broker *b,
         .selection = ret_selection,
     };
     *ret_selection = (struct selection){.lq = NULL};
-    (void)pager_measure(b, lq);
+    pager_note_consumers(b, lq);
     if (!select_dead_letters(&s) && !select_waiting(&s))
         return false;
     ret_selection->lq = lq;

@@ -1,15 +1,12 @@
-/* Derives the pager's thresholds from the budget, and measures how fast each queue is
- * consumed.
+/* Derives the pager's thresholds from the budget, and notes which queues have consumers.
  *
- * The rate is computed from the queue's counters whenever the pager needs it, so a
- * delivery does no work for the pager. */
+ * The pager reads the queue's counters when it needs them, so a delivery does no work for it. */
 #include "broker/backlog/pager.h"
 
 #include "broker/delivery/forward.h"
 #include "broker/delivery/trim.h"
 #include "broker/internal.h"
 #include "queue/message/keys.h"
-#include "queue/message/ledger.h"
 #include "queue/message/waiting.h"
 
 #include <assert.h>
@@ -17,9 +14,6 @@
 #define DEFAULT_BUDGET_BYTES (64u << 20)
 #define LOOK_AHEAD_BYTES     (256u << 20)
 #define COMPACT_AFTER_MS     600000
-/* The read-ahead window is the size of the messages that the consumers take in this
- * time. */
-#define WINDOW_MS            200
 /* A queue counts as having consumers for this long after the pager last saw a connected
  * consumer, a waiting receive request or a delivery. */
 #define ACTIVE_MS            10000
@@ -60,18 +54,6 @@ pager_forget_queues(struct broker *b)
         list_init(&p->ranks[i]);
 }
 
-/* Counts expired, dropped and purged messages too, because they also empty the read-ahead
- * window. */
-static uint64_t
-consumed_count(const struct queue *q)
-{
-    return q->totals.delivered + q->totals.dead_for[DEAD_EXPIRED] +
-           q->totals.dead_for[DEAD_MAX_LENGTH] +
-           (trim_has_length_limit(q) ? ledger_removed(q, REMOVED_DISCARDED) : 0) +
-           ledger_removed(q, REMOVED_DELETED) + ledger_removed(q, REMOVED_EXPIRED) +
-           ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
-}
-
 void
 pager_queue_init(struct broker *b, struct leader_queue *lq)
 {
@@ -80,8 +62,6 @@ pager_queue_init(struct broker *b, struct leader_queue *lq)
     list_init(&pq->polls);
     list_push_back(&b->pager.queues, &pq->in_queues);
     b->pager.queue_count++;
-    pq->period_ms = b->clock.time_ms;
-    pq->period_consumed = consumed_count(q);
     pq->delivered = q->totals.delivered;
     SEGMENT_FOREACH (g, q)
         g->leader = (struct backlog_leader_fields){.used_ms = b->clock.time_ms};
@@ -134,26 +114,15 @@ pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes)
     return (struct window){low_bytes, low_bytes + max_u64(low_bytes / 8, (min_bytes + 1) / 2)};
 }
 
-struct window
-pager_measure(const struct broker *b, struct leader_queue *lq)
+void
+pager_note_consumers(const struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     struct pager_queue *pq = &lq->pager;
-    uint64_t now_ms = b->clock.time_ms;
-    if (q->session_order.count > q->counts.saved_sessions || lq->poll_count > 0 || pq->is_trimming ||
-        q->totals.delivered != pq->delivered)
-        pq->active_until_ms = now_ms + ACTIVE_MS;
+    if (q->session_order.count > q->counts.saved_sessions || lq->poll_count > 0 ||
+        pq->is_trimming || q->totals.delivered != pq->delivered)
+        pq->active_until_ms = b->clock.time_ms + ACTIVE_MS;
     pq->delivered = q->totals.delivered;
-
-    uint64_t count = consumed_count(q) - pq->period_consumed;
-    if (now_ms >= pq->period_ms + WINDOW_MS) {
-        pq->previous_count = count * WINDOW_MS / (now_ms - pq->period_ms);
-        pq->period_ms = now_ms;
-        pq->period_consumed = consumed_count(q);
-        count = 0;
-    }
-    count = min_u64(max_u64(count, pq->previous_count), PAGER_WINDOW_MAX_BYTES);
-    return pager_window_of(b, q, count * pager_average_bytes(q));
 }
 
 bool
@@ -207,10 +176,10 @@ broker_queue_paging(const struct queue *q)
     struct queue_paging paging = {.is_at_look_ahead_limit = false};
     if (lq == NULL)
         return paging;
-    /* period_ms serves as the current time here. It is recent, because pager_measure()
-     * runs at least twice a second for a queue that has consumers. */
+    /* active_until_ms serves as a clock here, because it is renewed twice a second. */
     paging.is_at_look_ahead_limit =
-        lq->pager.page_in != NULL && lq->pager.period_ms < lq->pager.look_ahead_until_ms;
+        lq->pager.page_in != NULL &&
+        lq->pager.active_until_ms < lq->pager.look_ahead_until_ms + ACTIVE_MS;
     for (struct tree_node *n = tree_first(&q->segments); n != NULL && lq->pager.has_had_unreadable;
          n = tree_next(n)) {
         const struct backlog_segment *g = CONTAINER_OF(n, struct backlog_segment, in_segments);

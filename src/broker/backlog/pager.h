@@ -123,11 +123,7 @@ struct pager_queue {
     uint64_t deep_floor_bytes;
     uint64_t dead_segment; /* The segment that last received dead letters, or 0. */
 
-    /* The measurement of the consumers' rate. */
-    uint64_t period_ms;       /* The start of the current period. */
-    uint64_t period_consumed; /* The number of consumed messages at that time. */
-    uint64_t previous_count;  /* The messages consumed in the previous period. */
-    uint64_t delivered;       /* totals.delivered at the last measurement. */
+    uint64_t delivered;       /* totals.delivered at the last pager_note_consumers(). */
     uint64_t active_until_ms; /* Until when the queue counts as having consumers. */
 
     /* When the queue's totals.delivered reaches this value, a page-in step checks
@@ -182,11 +178,10 @@ uint64_t pager_average_bytes(const struct queue *q);
  * range. */
 struct window pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes);
 
-/* Measures the queue's consumers, and returns the read-ahead window that their rate
- * requires. */
-struct window pager_measure(const struct broker *b, struct leader_queue *lq);
+/* Notes whether the queue has a consumer now, or has delivered a message since the last call. */
+void pager_note_consumers(const struct broker *b, struct leader_queue *lq);
 
-/* Returns true if pager_measure() has recently seen a consumer of the queue. */
+/* Returns true if pager_note_consumers() has recently seen a consumer of the queue. */
 bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if a receive request waits for a page-in, or if a consumer waits while
