@@ -526,10 +526,11 @@ export const ACTIONS = {
     }
   },
 
-  // Takes all the memory that the tenant can get. One queue alone would reach its own limit first.
+  // Takes all the memory that the tenant can get. One queue alone would reach its own limit first. Each message
+  // has its own link, because only a consumer with nothing in flight may take the memory that publishers need.
   async "consumer hoarding"({ tenant, name, fill }) {
     const [connection, sent] = [await tenant.amqp(), []];
-    for (const i of [0, 1]) await receive(connection, name(`hoard${i}`), 5000);
+    for (let i = 0; i < 200; i++) await receive(connection, name(`hoard${i % 2}`), 1);
     for (const size of [LARGE_BYTES, 20000])
       sent.push(...(await fill((i) => ({ to: name(`hoard${i % 2}`), body: data(size) }), 100)));
     return sent;
