@@ -176,7 +176,8 @@ open_net(struct rig *r, const struct rig_options *options)
     snprintf(cert, sizeof(cert), "%s/cert.pem", r->dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
-        "demo", "", OR_DEFAULT(options->allowed_origins, ""), NULL, {"self-hosted", "local"}, {0}};
+        "demo", "", OR_DEFAULT(options->allowed_origins, ""), NULL, {"self-hosted", "local", false},
+        {0}};
     struct net_listener protocols[] = {
         {"websocket", websocket_protocol(), &websocket, false, false, false, addresses, 1},
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},

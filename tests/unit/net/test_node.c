@@ -85,7 +85,7 @@ START_TEST(port_in_use_is_reported)
     snprintf(cert, sizeof(cert), "%s/cert.pem", rig.dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", rig.dir);
     addresses[0] = address;
-    const struct websocket_options websocket = {"", "", "", NULL, {"", ""}, {0}};
+    const struct websocket_options websocket = {"", "", "", NULL, {"", "", false}, {0}};
     const struct net_listener protocol = {
         .name = "",
         .protocol = websocket_protocol(),

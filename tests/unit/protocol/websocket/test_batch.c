@@ -27,7 +27,7 @@ static struct bytes out;
 static void
 set_up(void)
 {
-    static const struct websocket_options options = {"demo", "", "", NULL, {"", ""}, {0}};
+    static const struct websocket_options options = {"demo", "", "", NULL, {"", "", false}, {0}};
     sockets_open(&sockets, websocket_protocol(), &options);
 }
 
