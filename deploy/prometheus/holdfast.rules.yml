@@ -283,8 +283,9 @@ groups:
           description: A queue is full, or disk space or memory is short. holdfastctl problems names the queue, the limit and the remedy.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#publishes-are-rejected
 
+      # Celery broadcasts its events and control messages whether or not anybody listens.
       - alert: HoldfastMessagesUnroutable
-        expr: sum by (topic) (increase(holdfast_topic_unroutable_total[5m])) > 0 or sum by (topic) (increase(holdfast_builtin_unroutable_total[5m])) > 0
+        expr: sum by (topic) (increase(holdfast_topic_unroutable_total{topic!~"(.+[.])?(celeryev|celery[.]pidbox)"}[5m])) > 0 or sum by (topic) (increase(holdfast_builtin_unroutable_total[5m])) > 0
         labels: {severity: info}
         annotations:
           summary: Messages to the exchange {{ $labels.topic }} reach no queue
