@@ -100,6 +100,7 @@ include $(srcdir)/tests/model/files.mk
 include $(srcdir)/tests/fuzz/files.mk
 include $(srcdir)/tests/bench/files.mk
 include $(srcdir)/tests/clients/files.mk
+include $(srcdir)/tests/ordinary/files.mk
 include $(srcdir)/tests/cron/files.mk
 include $(srcdir)/tests/drills/files.mk
 include $(srcdir)/tests/checks.mk

@@ -1,4 +1,4 @@
-// Runs a real RabbitMQ beside the cluster of a framework test.
+// Runs a real RabbitMQ beside the cluster of a framework test, or as the control of tests/ordinary.
 import { randomUUID } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -10,20 +10,14 @@ const START_MS = 300000;
 
 export const RABBITMQ_URL = `amqp://127.0.0.1:${PORT}`;
 
-/** Starts the RabbitMQ that `install` has put into the fixture's directory, and kills it when the test `t` ends.
- * Returns a function that runs a shell script with the tools of both brokers. */
-export async function startRabbitMQ(t, fixture) {
-  const home = `${fixture.cluster.dir}/rabbitmq`;
-  const { access_key: key, ca } = fixture.cluster.info;
-  const tools = `${fixture.directory}/tools`;
+/** Writes a configuration with the additional lines `settings` into the directory `home`. Returns the environment for
+ * the programs `epmd` and `rabbitmq-server`, which `install` has put into the directory `tools`. */
+export function configureRabbitMQ(tools, home, settings = "") {
   const env = {
     PATH: `${tools}/lib/rabbitmq/sbin:${tools}/bin:${dirname(program("ctl", "holdfastctl"))}:${process.env.PATH}`,
     HOME: home,
     LANG: "C.UTF-8",
     XDG_CONFIG_HOME: home,
-    HOLDFAST_ADMIN_URL: fixture.node.admin,
-    HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
-    HOLDFAST_CA: ca,
     ERL_FLAGS: "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none", // Busy waiting takes minutes on a loaded machine.
     ERL_EPMD_ADDRESS: "127.0.0.1",
     ERL_EPMD_PORT: PORT + 1,
@@ -37,11 +31,27 @@ export async function startRabbitMQ(t, fixture) {
     RUNNING_UNDER_SYSTEMD: "true", // The start script then replaces itself with the server, which a kill must reach.
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
   };
-  mkdirSync(home);
   writeFileSync(`${home}/.erlang.cookie`, randomUUID(), { mode: 0o400 });
-  writeFileSync(env.RABBITMQ_CONFIG_FILE, `listeners.tcp.1 = 127.0.0.1:${PORT}\n`);
+  writeFileSync(env.RABBITMQ_CONFIG_FILE, `listeners.tcp.1 = 127.0.0.1:${PORT}\n${settings}`);
+  return env;
+}
+
+export const waitForRabbitMQ = () => until(() => connect(RABBITMQ_URL), START_MS, 500);
+
+/** Starts the RabbitMQ that `install` has put into the fixture's directory, and kills it when the test `t` ends.
+ * Returns a function that runs a shell script with the tools of both brokers. */
+export async function startRabbitMQ(t, fixture) {
+  const home = `${fixture.cluster.dir}/rabbitmq`;
+  const { access_key: key, ca } = fixture.cluster.info;
+  mkdirSync(home);
+  const env = {
+    ...configureRabbitMQ(`${fixture.directory}/tools`, home),
+    HOLDFAST_ADMIN_URL: fixture.node.admin,
+    HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
+    HOLDFAST_CA: ca,
+  };
   fixture.start(t, ["epmd"], env);
   fixture.start(t, ["rabbitmq-server"], env);
-  await until(() => connect(RABBITMQ_URL), START_MS, 500);
+  await waitForRabbitMQ();
   return (script) => fixture.run(["bash", "-ec", script], env).join("\n");
 }

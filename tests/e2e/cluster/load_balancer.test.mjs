@@ -1,21 +1,18 @@
 // Tests a cluster behind real HAProxy with the shipped configuration. See docs/operations/load-balancer.md.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, printed, root, until } from "../lib/harness.mjs";
+import { BALANCER, startHAProxy } from "../lib/haproxy.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, httpRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
-const [BALANCER, HTTP_PROXY, CLIENT, FORGED] = ["127.0.0.2", "127.0.0.3", "127.0.0.9", "192.0.2.66"];
-const LISTENERS = { 9443: "url", 9513: "sqs_tls", 5671: "amqps", 9523: "admin" };
+const [HTTP_PROXY, CLIENT, FORGED] = ["127.0.0.3", "127.0.0.9", "192.0.2.66"];
 const CHECK = "GET /readyz HTTP/1.1\r\nHost: any\r\n\r\n";
 const PROXY_HEADER = `PROXY TCP4 ${FORGED} 127.0.0.1 1 1\r\n`;
 const forged = { "x-forwarded-for": FORGED };
-const front = {}; // The URLs of HAProxy.
 let cluster, node, key, haproxy;
-let haproxyLog = "";
+let front; // The URLs of HAProxy.
 
 const from = (localAddress) => ({ ca: cluster.ca, localAddress, family: 4 });
 const ask = (url, request, address = CLIENT) => HttpConnection.once(url, request, from(address));
@@ -28,34 +25,13 @@ const addresses = (...names) => {
 };
 const logs = () => [1, 2, 3].map((id) => cluster.run("logs", String(id))).join("\n");
 
-/** Returns the shipped configuration with the addresses of the test. */
-function configuration() {
-  return readFileSync(join(root, "deploy/haproxy/haproxy.cfg"), "utf8")
-    .replace(/^ +(user|group) .*\n/gm, "")
-    .replace("log /dev/log local0", "log stderr local0\n    maxconn 100\n    nbthread 1")
-    .replace("mode tcp", `mode tcp\n    source ${BALANCER}`)
-    .replace("inter 2s", "inter 2s fastinter 100ms downinter 300ms")
-    .replace("option httpchk", "timeout check 20s\n    option httpchk")
-    .replaceAll("/etc/haproxy/holdfast-ca.pem", cluster.info.ca)
-    .replace(/bind :(\d+)/g, (_, port) => `bind 127.0.0.1:${new URL(front[LISTENERS[port]]).port}`)
-    .replace(
-      /node(\d)\.example\.net:(\d+)/g,
-      (_, id, port) => `127.0.0.1:${new URL(cluster.info.nodes[id - 1][LISTENERS[port]]).port}`,
-    );
-}
-
 before(async () => {
   // The second network includes the load balancer, which must not let its clients use X-Forwarded-For.
   const set = { "proxy-protocol-from": `2001:db8::/32, ${BALANCER}`, "forwarded-for-from": `${BALANCER}/31` };
   cluster = await Cluster.up({ set: { ...set, "sign-in-key": "sso", "sign-in-groups": "ops=local" } });
   [node, key] = [cluster.info.nodes[0], cluster.info.access_key];
-  for (const name of Object.values(LISTENERS))
-    front[name] = node[name].replace(/:(\d+)/, (_, port) => `:${Number(port) + 8}`);
-  const file = join(cluster.dir, "haproxy.cfg");
-  writeFileSync(file, configuration());
-  haproxy = spawn("/usr/sbin/haproxy", ["-db", "-f", file], { stdio: ["ignore", "ignore", "pipe"] });
-  haproxy.stderr.on("data", (data) => (haproxyLog += data));
-  await until(async () => (await ask(front.sqs_tls, CHECK)).status === 200).catch(() => assert.fail(haproxyLog));
+  haproxy = await startHAProxy(cluster);
+  front = haproxy.front;
 });
 after(() => {
   haproxy?.kill();
@@ -149,7 +125,7 @@ test("HAProxy avoids a stopped leader, and keeps the admin port available withou
   const leader = await cluster.waitLeader(2);
   const last = cluster.info.nodes.find(({ id }) => id !== 2 && id !== leader);
   await cluster.command("kill", String(leader));
-  await until(() => new RegExp(`ready/node${last.id} is DOWN.*code: 503`).test(haproxyLog));
+  await until(() => new RegExp(`ready/node${last.id} is DOWN.*code: 503`).test(haproxy.log));
   for (const url of [last.sqs, last.sqs_tls, front.admin])
     await until(async () => (await ask(url, CHECK)).text === "not ready\n");
   await cluster.command("start", "2");

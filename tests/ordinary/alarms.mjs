@@ -1,0 +1,79 @@
+// Watches `holdfastctl problems` and the shipped alert rules in a real Prometheus, and collects the false alarms.
+import { readFileSync, writeFileSync } from "node:fs";
+import { root, sleep } from "../e2e/lib/harness.mjs";
+import { get } from "../e2e/lib/monitoring.mjs";
+import { Program, log } from "./program.mjs";
+
+const EVERY_MS = 3000;
+const AFTER_RESTART_MS = 60000; // An alert lags behind its cause by a scrape and an evaluation.
+// Other tests share the machine, so these alarms can be true without any fault of the cluster. They are only printed.
+const OF_THE_MACHINE = [
+  ...["disk-slow", "disk-low", "disk-filling", "node-behind"],
+  ...["HoldfastDiskSlow", "HoldfastSyncSlow", "HoldfastCommitSlow", "HoldfastDiskFilling", "HoldfastDiskFullSoon"],
+];
+const OF_A_RESTART = ["node-down", "no-leader", "HoldfastNodeDown", "HoldfastPeerUnreachable"];
+
+export class Alarms {
+  /** Each source has its number of successful polls and the texts of its false alarms. */
+  sources = new Map();
+  restartEnded = Infinity;
+  #seen = new Set();
+
+  /** Watches until the process exits. `prometheus` is the path of that program. Without it, the alert rules are not evaluated. */
+  constructor(server, scenarios, prometheus) {
+    this.scenarios = scenarios;
+    this.#watch("problems", async () => (await server.ctl("problems")).problems);
+    if (!prometheus) return;
+    const url = startPrometheus(prometheus, server.cluster);
+    this.#watch("alert rules", async () => {
+      const { alerts } = JSON.parse((await get(`${url}/api/v1/alerts`)).text).data;
+      return alerts
+        .filter(({ state }) => state === "firing")
+        .map(({ labels, annotations }) => ({ kind: labels.alertname, queue: labels.queue, text: annotations.summary }));
+    });
+  }
+
+  async #watch(name, poll) {
+    const source = { polls: 0, falseAlarms: [] };
+    this.sources.set(name, source);
+    for (; ; await sleep(EVERY_MS)) {
+      try {
+        for (const alarm of await poll()) this.#judge(source, alarm);
+        source.polls++;
+      } catch (error) {
+        log("alarms", `${name}: ${error.message.trim()}`); // The node or Prometheus is starting.
+      }
+    }
+  }
+
+  #judge(source, { kind, queue, text }) {
+    if (OF_A_RESTART.includes(kind) && performance.now() < this.restartEnded + AFTER_RESTART_MS) return;
+    const subject = queue ? `${kind} of ${queue}` : kind;
+    if (this.#seen.has(subject)) return;
+    this.#seen.add(subject);
+    log("alarms", `${subject}: ${text}`);
+    const scenario = this.scenarios.find(({ name }) => name === queue);
+    // A failed scenario leaves its jobs in its queue.
+    if (scenario?.hasFailed || scenario?.explainedAlarms.includes(kind)) return;
+    if (OF_THE_MACHINE.includes(kind)) console.log(`note ${subject}: ${text}`);
+    else source.falseAlarms.push(`${subject}: ${text}`);
+  }
+}
+
+/** Starts Prometheus with the shipped configuration, and returns its URL. */
+function startPrometheus(path, cluster) {
+  const hosts = cluster.info.nodes.map(({ metrics }) => new URL(metrics).host);
+  const file = `${cluster.dir}/prometheus.yml`;
+  const configuration = readFileSync(`${root}/deploy/prometheus/prometheus.yml`, "utf8")
+    .replace(/node(\d)\.example\.net:9463/g, (_, id) => hosts[id - 1])
+    .replace("- holdfast.rules.yml", `- ${root}/deploy/prometheus/holdfast.rules.yml`);
+  writeFileSync(file, configuration);
+  const address = hosts[0].replace(/\d+$/, (port) => Number(port) + 8);
+  const options = [
+    `--config.file=${file}`,
+    `--storage.tsdb.path=${cluster.dir}/prometheus`,
+    `--web.listen-address=${address}`,
+  ];
+  new Program("prometheus", "prometheus", [path, ...options]);
+  return `http://${address}`;
+}

@@ -1,0 +1,7 @@
+module program
+
+go 1.21
+
+require holdfast.example/holdfast v0.0.0
+
+replace holdfast.example/holdfast => ../../../src/client/go
