@@ -49,12 +49,15 @@ async function prefetchDeeply(s, env = {}) {
   await s.waitUntilFinished(JOB_SECS);
 }
 
-/** The worker takes a second for each message, and the server may send it all others meanwhile. */
+/** The server may send the worker a whole backlog, whose first messages take a second each. These are so small that a
+ * worker which reads one at a time leaves its receive window closed for over a minute. */
 async function readSlowly(s, secs, env) {
-  s.explainedAlarms.push(...WAITING);
-  await s.start(env);
-  repeat(secs, () => s.submit(1, 500));
-  repeat(500, () => s.submit(0, 3000));
+  s.explainedAlarms.push("no-consumer", ...WAITING);
+  await s.startPublisher();
+  repeat(secs, () => s.submit(1, 200));
+  repeat(50, () => s.submit(0, 30000));
+  await s.waitUntilSent();
+  await s.startWorker(env);
   await s.waitUntilFinished(secs);
 }
 
