@@ -19,6 +19,7 @@
 #define PERIODIC_MS       25000 /* The time in which each queue has its periodic expiry step. */
 #define LEAPS             3
 #define DRAIN_ROUNDS      12
+#define LIMITED_ROUNDS    3 /* The rounds that still have the limits of memory, disk and keys. */
 #define FORWARDED_MAX     5000
 #define JUDGED_MAX        (2 * FORWARDED_MAX)
 
@@ -395,6 +396,17 @@ remove_obstacles(void)
             play_extra("ctl queue resume %s", q->name);
 }
 
+static void
+remove_limits(void)
+{
+    if (model.has_memory_limit)
+        play_extra("expand");
+    EACH_IN (k, model.keys)
+        if (k->exists && k->has_quota)
+            play_extra("ctl key set %s max-stored-bytes=unlimited max-publish-rate=unlimited",
+                       k->name);
+}
+
 /* Only a durable subscriber outlasts its consumers. */
 static void
 drain_subscriber(const struct object *q)
@@ -459,9 +471,6 @@ drain(const struct object *q, unsigned round)
     if (round > 0 && q->owner != NULL && consumer_count(q->owner) == 0)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
                    100 + (unsigned)(q->owner - model.objects), q->owner->name);
-    /* A redrive needs memory to page a message in, but a purge must always be possible. */
-    if (round > 0 && count_in(q, DEAD) > 0 && world_segments_block_redrive(q->name))
-        play_extra("ctl dlq purge --yes --queue %s", q->name);
     if (round > 0 && (q->owner != NULL || count_in(q, DEAD) > 0))
         play_extra("ctl dlq redrive --all --yes --queue %s",
                    q->owner != NULL ? q->owner->name : q->name);
@@ -486,6 +495,8 @@ finish(void)
          busy_rounds < DRAIN_ROUNDS && round < 20 * DRAIN_ROUNDS; round++) {
         uint64_t end_ms = 0;
         unsigned unread = count_unread();
+        if (round == LIMITED_ROUNDS && !model.is_ample)
+            remove_limits();
         EACH_OBJECT (q) {
             uint64_t queue_ms = q->exists && !script_is_topic(q->name) ? drain(q, round) : 0;
             end_ms = MAX_OF(end_ms, queue_ms);

@@ -171,8 +171,7 @@ may_be_purging(const struct object *q)
 static bool
 may_outlast_wait(const struct copy *c)
 {
-    return may_be_stuck(c) || c->queue->exchange->name[0] == 't' || model.has_shortage ||
-           has_quotas() ||
+    return may_be_stuck(c) || c->queue->exchange->name[0] == 't' || is_limited(c->queue) ||
            (c->unroutable_ms != 0 && model.now_ms < c->unroutable_ms + FORWARD_RETRY_MS);
 }
 
@@ -488,7 +487,7 @@ commands_count_moved(struct object *q, enum task_type type, uint64_t count)
 {
     struct task *task = &q->tasks[type];
     task->count += count;
-    REQUIRE(task->count_max == 0 || task->count <= task->count_max, "Permitted",
+    REQUIRE(task->count_max == 0 || task->count <= task->count_max, "Honest",
             "a move or return from %s has exceeded its count", q->name);
 }
 

@@ -88,8 +88,6 @@ require_permission(const struct object *o, unsigned permissions)
 static void
 set_key(struct key *k, const struct line *l)
 {
-    k->max_stored_bytes =
-        line_number(l, "max-stored-bytes", k->exists ? k->max_stored_bytes : UNLIMITED);
     k->exists = true;
     k->has_quota = k->has_quota || strstr(l->text, " max-") != NULL;
     if (line_has(l, "--allow")) {
@@ -580,7 +578,7 @@ restore_copy(struct object *q, const struct object *original)
     copy_schedules(q, original);
     q->has_had_delays = true;
     q->may_end = model.result->count == NEVER; /* The restore was cancelled. */
-    REQUIRE(!q->may_end || model.has_shortage || has_quotas(), "Live",
+    REQUIRE(!q->may_end || is_limited(original), "Live",
             "the restore of %s does not end", q->name);
 }
 

@@ -286,8 +286,7 @@ may_lack_space(const struct object *q)
 {
     return q == NULL || may_be_full(q, 1) ||
            MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES]) < UNLIMITED ||
-           model.has_shortage || model.has_memory_limit ||
-           (q->creator != NULL && q->creator->has_quota);
+           is_limited_key(q->creator);
 }
 
 /* With a wait limit of 0, the consumers get one chance when the message becomes ready or the limit
@@ -306,7 +305,7 @@ see_assignment(struct copy *c, const struct observation *o)
 {
     const struct object *q = c->queue;
     /* With exhaust-on=delivery, the limit applies now, unless the message is a job or cannot leave. */
-    bool is_limited = q->settings[EXHAUST_ON] == ON_DELIVERY && c->content.job == 0 &&
+    bool applies_limit = q->settings[EXHAUST_ON] == ON_DELIVERY && c->content.job == 0 &&
                       (!may_lack_space(q->dead_letter_queue) && q->dead_letter_queue != q);
     /* A late extension renews a lease, and delivers nothing. */
     bool is_renewed = c->is_polled && line_is(model.line, "extend");
@@ -314,7 +313,7 @@ see_assignment(struct copy *c, const struct observation *o)
             "Faithful", "message %u of %s was delivered while it had to wait", o->serial, q->name);
     REQUIRE(model.now_ms < latest_of(c, expiry_of(c)) || is_first_offer(c), "Faithful",
             "message %u of %s was delivered after its expiry", SERIAL(c), q->name);
-    REQUIRE(!is_limited || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
+    REQUIRE(!applies_limit || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
     c->is_for_active = q->settings[DISPATCH] == SINGLE_ACTIVE;
     if (c->content.m->key != '\0')

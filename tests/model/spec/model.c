@@ -105,17 +105,13 @@ static void
 start_cluster(const struct line *l)
 {
     model.has_small_disk = line_has(l, "disk");
-    model.disk_bytes = line_number(l, "disk", UNLIMITED);
-    model.memory_bytes = line_number(l, "memory", UNLIMITED);
-    model.segment_bytes = line_number(l, "segment", UNLIMITED);
-    model.archive_segment_bytes = line_number(l, "archive-segment", UNLIMITED);
     model.bulk_messages = line_number(l, "bulk", UNLIMITED);
     model.latency_ms = line_number(l, "latency", 0);
     model.has_paging = line_has(l, "resident");
-    model.can_shorten_queues =
-        model.has_paging && line_number(l, "short", UNLIMITED) >= line_number(l, "resident", 0) / 8;
     model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
-    model.prefetch_max_bytes = line_has(l, "prefetch-min") ? model.memory_bytes / 2 : UNLIMITED;
+    model.prefetch_max_bytes = line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;
+    model.is_ample = line_has(l, "ample");
+    model.may_lack_memory = line_has(l, "memory") && !model.is_ample;
 }
 
 void
@@ -158,10 +154,10 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         start_cluster(l);
     } else if (line_is(l, "credit")) {
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
+    } else if (line_is(l, "expand")) {
+        model.prefetch_max_bytes = UNLIMITED;
     } else if (line_is(l, "shortage")) {
         model.has_shortage = strcmp(l->words[1], "none") != 0;
-        model.disk_full_ms = model.has_full_disk ? model.disk_full_ms : now_ms;
-        model.has_full_disk = strcmp(l->words[1], "disk") == 0;
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {
         change_leader(l);
@@ -336,7 +332,7 @@ model_end_line(uint64_t now_ms)
     if (model.result->status != RESULT_UNKNOWN)
         model.owed = NULL;
     else if (!line_is(l, "publish") && now_ms >= model.line_ms + REPLY_MS)
-        REQUIRE(model.has_shortage || has_quotas(), "Live", "a request has got no reply");
+        REQUIRE(is_limited_key(key_named(l->key)), "Live", "a request has got no reply");
     EACH_OBJECT (q) {
         REQUIRE(q->presettled == 0, "Owed",
                 "a presettled message of %s has not reached its consumer", q->name);

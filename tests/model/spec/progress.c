@@ -4,17 +4,6 @@
 
 #include <string.h>
 
-/* The memory that a message needs besides its body, and for its history if it is durable. */
-#define OVERHEAD_BYTES        512
-#define HISTORY_BYTES         1024
-/* An upper bound for the memory that an empty queue or topic needs. */
-#define OBJECT_BYTES          16384
-/* The snapshot space that the server reserves for a binding or subscription with a short filter. */
-#define BINDING_BYTES         1536
-/* The memory that a segment of a backlog and of an archive needs. */
-#define SEGMENT_BYTES         768
-#define ARCHIVE_SEGMENT_BYTES 256
-
 unsigned
 consumer_count(const struct object *q)
 {
@@ -173,47 +162,11 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
-/* Returns true if the message may have a segment to itself, because the segments are tiny. */
+/* Returns true if the next message of a queue may be on disk, and may not fit into memory. */
 static bool
-fills_segment(const struct content *c, uint64_t segment_bytes)
+may_lack_page_in(void)
 {
-    return c->m->size + OVERHEAD_BYTES > segment_bytes / 2;
-}
-
-/* Returns an upper bound for the memory that cannot be paged out, with object_bytes for each object. */
-static uint64_t
-pinned_bytes(uint64_t object_bytes)
-{
-    uint64_t bytes = 0;
-    EACH_OBJECT (other) {
-        bytes += other->exists ? object_bytes : 0;
-        EACH_COPY (c, other) {
-            bytes += fills_segment(&c->content, model.segment_bytes) ? SEGMENT_BYTES : 0;
-            if (c->state == IN_FLIGHT || c->content.is_volatile || !model.has_paging ||
-                (model.has_full_disk && (c->state == DEAD || c->since_ms >= model.disk_full_ms)))
-                bytes += c->content.m->size + OVERHEAD_BYTES +
-                         (c->content.is_volatile ? 0 : HISTORY_BYTES);
-        }
-    }
-    EACH_ARCHIVED (a)
-        if (a->topic != NULL && fills_segment(&a->content, model.archive_segment_bytes))
-            bytes += ARCHIVE_SEGMENT_BYTES;
-    return bytes;
-}
-
-/* Returns true if messages that cannot be paged out may leave no memory for the next message of q.
- * A queue with nothing in flight may use a reserve, which lasts until 3/4 of the budget is in use.
- * Any other queue is certain of only a quarter, within which it also reads past blocked keys. */
-static bool
-may_lack_memory(const struct object *q)
-{
-    uint64_t next_bytes = 0;
-    if (count_in(q, IN_FLIGHT) > 0)
-        return pinned_bytes(0) > model.memory_bytes / 4;
-    EACH_COPY (c, q)
-        if (c->state == WAITING && model.has_paging)
-            next_bytes = MAX_OF(next_bytes, c->content.m->size);
-    return pinned_bytes(OBJECT_BYTES) + next_bytes > model.memory_bytes / 4 * 3;
+    return model.has_paging && model.may_lack_memory;
 }
 
 unsigned
@@ -221,7 +174,7 @@ receivable_serial(const struct object *q)
 {
     if (q->is_paused || is_throttled(q) || model.has_shortage ||
         (model.has_memory_limit && count_in(q, IN_FLIGHT) > 0) ||
-        (model.has_paging && may_lack_memory(q)))
+        may_lack_page_in())
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&
@@ -245,73 +198,38 @@ has_space(const struct object *q, bool is_forwarded)
 }
 
 bool
-has_quotas(void)
+is_limited_key(const struct key *k)
 {
-    EACH_IN (key, model.keys)
-        if (key->has_quota)
-            return true;
-    return model.has_memory_limit;
+    return model.has_shortage || model.has_memory_limit || (k != NULL && k->has_quota);
 }
 
-/* Returns true if the stored messages may have taken the key to twice its quota or disk share.
- * Every key has such a share, and so has the operator, for whom k is NULL. The shares shrink as the
- * next snapshot grows, which also contains the bindings. */
-static bool
-may_be_overdrawn(const struct key *k)
+bool
+is_limited(const struct object *q)
 {
-    uint64_t bytes = 0, binding_bytes = 0;
-    EACH_OBJECT (q)
-        EACH_COPY (c, q)
-            bytes += c->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES;
-    EACH_ARCHIVED (a)
-        bytes += a->topic != NULL ? a->content.m->size + OVERHEAD_BYTES + HISTORY_BYTES : 0;
-    EACH_IN (b, model.bindings)
-        binding_bytes += b->from != NULL ? BINDING_BYTES : 0;
-    return bytes + binding_bytes > model.disk_bytes / 2 ||
-           (k != NULL && bytes / 2 > k->max_stored_bytes);
-}
-
-/* Returns true if a quota may stop a dead letter of q that has several of these
- * destinations, because one of them could multiply it again (decision "forwarding"). */
-static bool
-may_stop_growth(const struct object *q, uint32_t queues)
-{
-    bool may_loop = false;
-    EACH_OBJECT (to)
-        may_loop |= (queues & to->bit) && (to->exchange != NULL || to->dead_letter_queue != NULL);
-    const struct key *payer =
-        q->target_creator != NULL && q->target_creator->exists ? q->target_creator : q->creator;
-    return may_loop && (queues & (queues - 1)) != 0 && may_be_overdrawn(payer);
-}
-
-/* Returns true if a dead letter of q may not fit into 7/8 of the memory, at which the reserve for
- * forwarding ends. The later ones wait behind it. */
-static bool
-may_lack_reserve(const struct object *q)
-{
-    uint64_t next_bytes = 0;
     EACH_COPY (c, q)
-        if (c->state == DEAD)
-            next_bytes = MAX_OF(next_bytes, c->content.m->size);
-    return pinned_bytes(OBJECT_BYTES) + next_bytes > model.memory_bytes / 8 * 7;
+        if (is_limited_key(c->content.payer))
+            return true;
+    return is_limited_key(q->creator) || is_limited_key(q->target_creator);
 }
 
-/* While memory or a quota is exhausted, only destinations with few messages accept dead letters. */
+/* A limit may stop a dead letter unless it has only one destination, which is empty. */
 static void
 check_forwarding(const struct object *q)
 {
     uint32_t blocked = 0;
-    if (q->exchange == NULL || may_lack_reserve(q) ||
+    bool may_stop = is_limited(q);
+    if (q->exchange == NULL || model.may_lack_memory ||
         model.now_ms < MAX_OF(model.request_ms, q->changed_ms) + FORWARD_RETRY_MS)
         return;
     EACH_OBJECT (to)
-        if (to->exists && (!has_space(to, true) || (has_quotas() && to->copies != NULL)))
+        if (to->exists && (!has_space(to, true) || (may_stop && to->copies != NULL)))
             blocked |= to->bit;
     EACH_COPY (c, q) {
         uint32_t queues =
             c->state == DEAD && c->is_forwarded && must_forward(c) ? forward_destinations(c) : 0;
         REQUIRE(queues == 0 || (queues & blocked) ||
-                    (q->exchange->name[0] == 't' && blocked != 0) || may_stop_growth(q, queues),
+                    (q->exchange->name[0] == 't' && blocked != 0) ||
+                    (may_stop && !model.is_ample && (queues & (queues - 1)) != 0),
                 "Live", "%s does not forward message %u", q->name, c->content.m->serial);
     }
 }
@@ -342,15 +260,10 @@ check_consumer(const struct consumer *consumer)
     /* Without a waiting message, the consumer is certainly starved and may use the whole limit. */
     if (!has_space(q, false) || (is_half_full && count_in(q, WAITING) > 0))
         return;
-    /* The subscription also needs time to catch up after the last dead letter has left. */
-    const struct object *dlq = q->dead_letter_queue;
-    bool may_have_full_dlq =
-        (model.has_small_disk || (model.has_memory_limit && !model.can_shorten_queues)) &&
-        q->name[0] == 's' && dlq != NULL &&
-        (dlq->copies != NULL || model.now_ms < dlq->changed_ms + GRACE_MS);
+    if ((is_limited(q) && q->copies != NULL) || (model.has_memory_limit && !model.is_ample))
+        return;
     EACH_IN (b, model.bindings)
-        REQUIRE(b->to != q || b->is_paused || !has_old_lag(b) ||
-                    (has_quotas() && q->copies != NULL) || may_have_full_dlq || may_lack_memory(q),
+        REQUIRE(b->to != q || b->is_paused || !has_old_lag(b),
                 "Live", "%s does not catch up with %s", q->name, b->from->name);
 }
 
@@ -399,7 +312,7 @@ check_queue(const struct object *q)
                 consumer_count(q) > 0 || model.has_shortage,
             "Honest", "%s stays beyond its length limit", q->name);
     check_forwarding(q);
-    bool may_wait = has_quotas();
+    bool may_wait = is_limited(q) || is_limited_key(q->tasks[DO_RETURN].caller);
     EACH_COPY (c, q)
         may_wait = may_wait || (commands_may_return(c) &&
                                 (!has_space(origin_of_copy(c), false) ||
@@ -409,7 +322,8 @@ check_queue(const struct object *q)
     for (enum task_type type = DO_REDRIVE; type <= DO_MOVE; type++) {
         const struct object *target = type == DO_MOVE ? q->tasks[type].other : q;
         REQUIRE(!q->tasks[type].is_running || target == NULL || !has_space(target, false) ||
-                    has_quotas() || target->settings[MAX_LENGTH] != UNLIMITED,
+                    is_limited(q) || is_limited(target) ||
+                    target->settings[MAX_LENGTH] != UNLIMITED,
                 "Live", "a task of %s does not end", q->name);
     }
 }
@@ -432,7 +346,7 @@ check_schedule(const struct schedule *s)
     EACH_COPY (c, q)
         if (s->skips && c->content.m == s->m && c->state != DEAD)
             return;
-    REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q, false) || has_quotas() ||
+    REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q, false) || is_limited(q) ||
                 q->settings[DELAY] >= retention_of(q) ||
                 model.now_ms < since_ms + s->every_ms + GRACE_MS,
             "Live", "the schedule %s does not run", s->name);
@@ -451,8 +365,7 @@ model_check_progress(void)
                 "Honest", "an ack timeout has left an AMQP 0-9-1 channel open");
         if (q == NULL || !q->exists)
             continue;
-        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) &&
-            !(model.has_paging && may_lack_memory(q)))
+        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) && !may_lack_page_in())
             check_consumer(consumer);
         if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->stalls >= 2)
             check_standby(consumer);

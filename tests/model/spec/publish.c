@@ -162,6 +162,7 @@ successor_of(const struct copy *c)
                             forward_route(c),
                             UNLIMITED,
                             UNLIMITED,
+                            c->queue->target_creator,
                             .died_in = c->content.died_in,
                             .has_new_route =
                                 c->content.has_new_route || c->queue->dead_letter_key[0] != '\0'};
@@ -499,6 +500,7 @@ content_of(const struct script_message *m, const struct object *target)
                                                  : target->name,
         .ttl_ms = MIN_OF(m->ttl_ms, UNLIMITED),
         .expiration_ms = MIN_OF(m->expiration_ms, UNLIMITED),
+        .payer = key_named(model.line->key),
         .job = m->job,
         .is_volatile = durability == 0 && !script_is_topic(target->name) && m->job == 0 &&
                        m->dedup == 0 && !line_has(model.line, "transaction") &&
@@ -623,13 +625,12 @@ publish_see_deletion(struct object *q)
 static bool
 may_be_rejected(const struct script_message *m, const struct object *target)
 {
-    const struct key *key = key_named(model.line->key);
     struct content c = content_of(m, target);
     uint64_t delay_ms =
         delay_of(m, target) == NEVER ? target->settings[DELAY] : delay_of(m, target);
     uint32_t visited = 0, queues = destinations(target, &c, m->route, &visited);
     if (!target->exists || !has_permission(target, MAY_PUBLISH) || target->exclusive_to != 0 ||
-        model.has_shortage || model.has_memory_limit || (key != NULL && key->has_quota) ||
+        is_limited_key(c.payer) ||
         m->size + ARCHIVED_EXTRA_BYTES > target->settings[MAX_MESSAGE_BYTES] ||
         delay_ms >= c.ttl_ms ||
         (!script_is_topic(target->name) && delay_ms >= retention_of(target)))

@@ -72,7 +72,6 @@ struct key {
     char name[NAME_BYTES];
     unsigned on_all, on[OBJECT_MAX]; /* Masks of permissions. */
     bool exists, has_quota;
-    uint64_t max_stored_bytes;
 };
 
 /* One forwarding of a message by a dead-letter exchange. */
@@ -88,6 +87,7 @@ struct content {
     const struct script_message *m;
     const char *route;              /* The routing key of AMQP 0-9-1, or NULL if it has none yet. */
     uint64_t ttl_ms, expiration_ms; /* UNLIMITED if the message has none. */
+    const struct key *payer;        /* The key that is charged for it, or NULL. */
     unsigned job;
     uint32_t died_in;    /* The queues to which a dead-letter exchange must not return it. */
     bool is_volatile;    /* It has durability 0. */
@@ -315,14 +315,10 @@ extern struct model {
     bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
     uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
 
-    bool has_shortage, has_full_disk, has_small_disk, has_paging;
-    /* True if the first messages of a queue, which page-out leaves, are within the option `short`. */
-    bool can_shorten_queues;
+    bool has_shortage, has_small_disk, has_paging;
     bool has_memory_limit; /* Also true for a small disk. */
-    uint64_t disk_full_ms; /* With has_full_disk, the time since which nothing is paged out. */
-    uint64_t memory_bytes; /* The memory budget. */
-    uint64_t disk_bytes;
-    uint64_t segment_bytes, archive_segment_bytes;
+    bool is_ample;         /* The script states that its limits leave space for all due work. */
+    bool may_lack_memory;  /* The script limits the memory, and does not state that. */
     uint64_t bulk_messages;      /* The messages in a step of a bulk operation. */
     uint64_t latency_ms;         /* The time that a commit takes. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
@@ -492,8 +488,10 @@ void commands_see_task_end(struct object *q, const struct observation *o);
 /* Returns true if a consumer is certain to be able to take the message now, and none of its
  * deliveries was settled or has ended since since_ms. */
 bool has_ready_consumer(const struct copy *c, uint64_t since_ms);
-/* Returns true if the node has a memory limit, or if any access key has a quota. */
-bool has_quotas(void);
+/* Returns true if a limit of the node, or a quota of k, may hold work back. k may be NULL. */
+bool is_limited_key(const struct key *k);
+/* Works like is_limited_key() for all keys that are charged for q or its messages. */
+bool is_limited(const struct object *q);
 /* Returns true if the consumer has lost a message to an ack timeout that may close its channel. */
 bool is_closing(const struct consumer *consumer);
 /* Returns true if an ack timeout may have closed the consumer's AMQP 0-9-1 channel. */

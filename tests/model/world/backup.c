@@ -9,7 +9,6 @@
 #include "broker/admin/import.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/delivery/trim.h"
-#include "broker/memory.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -406,17 +405,6 @@ fill_target(const struct bytes *keys, const struct bytes *streams, const struct 
     return code;
 }
 
-/* Returns true if the placeholders of the committed queues do not fit. Each needs its memory before
- * its queue has released any. */
-static bool
-lacks_memory_for_placeholders(void)
-{
-    uint64_t bytes = 0;
-    EACH_QUEUE (q, world->leader)
-        bytes += q->fence.phase == FENCE_COMMITTED ? QUEUE_COST_BYTES : 0;
-    return memory_available(world->broker, MEMORY_DELETE, 0, NULL) < bytes;
-}
-
 /* Replaces the queues of the source cluster with placeholders. */
 static void
 finish_source(const struct migration *m, struct world *source)
@@ -430,7 +418,7 @@ finish_source(const struct migration *m, struct world *source)
     for (size_t i = 0; is_committed && !is_moved && i <= LENGTH(uint64_t, &m->roots); i++)
         is_moved = fence_all(m, "moved", &result);
     if (!is_committed || (!is_moved && (strstr(result.text, "memory is full") == NULL ||
-                                        !lacks_memory_for_placeholders())))
+                                        !cluster_may_lack_memory())))
         fail_run("Live", "the source cannot finish a move: %s", result.text);
     world_flush();
     observer_mute(false);

@@ -28,6 +28,7 @@
 #define FUTILE_MAX         2000 /* The entries and reads that may pass without any progress. */
 #define SCANS_MAX          4    /* The scans that may each read every file in addition. */
 #define SPINS_MAX          10000
+#define EXPANDED_BYTES     (UINT64_C(1) << 36)
 #define SNAPSHOT_OBJECTS   2 /* The step of a snapshot in each iteration that is not idle. */
 
 struct frame {
@@ -46,6 +47,7 @@ struct world_limits world_limits;
 static struct broker_options options;
 static uint64_t now_ms = START_MS;
 static uint64_t latency_ms, work_divisor, disk_bytes;
+static bool is_ample;
 static bool has_input;      /* True if the gateway may have a request that the leader lacks. */
 static bool has_output;     /* True if the last iteration was not idle. */
 static unsigned futile;     /* The entries and reads since the last progress. */
@@ -76,20 +78,19 @@ world_committed_state(void)
     return world->follower;
 }
 
-bool
-world_segments_block_redrive(const char *name)
+void
+cluster_expand(void)
 {
-    const struct queue *q = state_queue_or_topic(world->leader, slice_from_text(name));
-    const uint64_t *bytes = world->leader->accounts.sum.bytes;
-    if (q == NULL || bytes[ACCOUNT_SEGMENTS] + bytes[ACCOUNT_QUEUES] <=
-                         world->broker->memory.budget_bytes / 8 * 5)
-        return false;
-    for (struct backlog_segment *g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
-        if (g->stream.kind == BACKLOG_DEAD &&
-            pager_available(world->broker, g, MEMORY_STORE) <
-                message_max_cost_bytes(g->left.memory_bytes, true))
-            return true;
-    return false;
+    if (options.messages_bytes != 0)
+        world->broker->memory.budget_bytes = EXPANDED_BYTES;
+    if (disk_bytes != 0)
+        disk_bytes = EXPANDED_BYTES;
+}
+
+bool
+cluster_may_lack_memory(void)
+{
+    return options.messages_bytes != 0 && !is_ample;
 }
 
 /* --- The log and the files --- */
@@ -500,6 +501,7 @@ world_start(const struct line *node)
     };
     latency_ms = line_number(node, "latency", 0);
     disk_bytes = line_number(node, "disk", 0);
+    is_ample = line_has(node, "ample");
     work_divisor = max_u64(line_number(node, "work", 1), 1);
     world_limits = (struct world_limits){
         .bulk = (uint16_t)line_number(node, "bulk", 10000),

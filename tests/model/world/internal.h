@@ -94,6 +94,12 @@ uint64_t cluster_next_ms(void);
 /* Records that the broker's work has had an effect on a message or a client. */
 void cluster_note_progress(void);
 
+/* Raises the limits `memory` and `disk` of the line `node` beyond what any script can use. */
+void cluster_expand(void);
+
+/* Returns true if the line `node` has the option `memory`, but not `ample`. */
+bool cluster_may_lack_memory(void);
+
 /* --- leader.c --- */
 
 /* Starts a leader epoch on world->leader, and waits until the clients are reattached. */

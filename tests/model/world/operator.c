@@ -14,8 +14,6 @@
 #include <string.h>
 
 #define RECOVERY_MS 10000
-#define RESUME_MS   300 /* The time for a recovery to use memory that has become free. */
-#define BLOB_MAX    (BODY_MAX + 4096) /* A body with its attributes. */
 #define WORD_BYTES  160
 
 /* The commands that holdfastctl implements with an admin request of the base protocol. */
@@ -253,18 +251,8 @@ is_recovered_cb(void *ctx)
     return p == NULL || p->stage != RECOVERY_READING;
 }
 
-/* Returns true if the next message of the segment that is being recovered may not fit into memory. */
-static bool
-lacks_memory(const struct recovery_progress *p)
-{
-    const struct queue *q = state_queue(world->leader, p->queue);
-    const struct backlog_segment *g = q != NULL ? backlog_find(q, p->segment) : NULL;
-    return g != NULL && pager_available(world->broker, g, MEMORY_DELIVER) <
-                            message_max_cost_bytes(min_u64(g->left.memory_bytes, BLOB_MAX), true);
-}
-
 /* Does what `backlog drop` does, with a segment that is intact. The command fails and deletes nothing
- * if it has had too little memory until shortly before its deadline. */
+ * if it has too little memory. */
 static void
 recover(const struct queue *q, struct result *ret_result)
 {
@@ -273,12 +261,9 @@ recover(const struct queue *q, struct result *ret_result)
         return;
     uint64_t number = q->number;
     broker_recovery_start(world->broker, number, g->id);
-    uint64_t deadline_ms = world_now_ms() + RECOVERY_MS;
-    bool has_ended = world_run(deadline_ms - RESUME_MS, is_recovered_cb, NULL);
-    bool has_lacked_memory = !has_ended && lacks_memory(broker_recovery_progress(world->broker));
-    has_ended = world_run(deadline_ms, is_recovered_cb, NULL);
+    bool has_ended = world_run(world_now_ms() + RECOVERY_MS, is_recovered_cb, NULL);
     const struct recovery_progress *p = broker_recovery_progress(world->broker);
-    if (!has_ended && !has_lacked_memory && !lacks_memory(p))
+    if (!has_ended && !cluster_may_lack_memory())
         fail_run("Live", "the recovery of a segment does not end");
     if (has_ended && (p == NULL || p->stage != RECOVERY_DONE))
         fail_run("Owed", "the recovery of an intact segment has failed");
@@ -308,6 +293,9 @@ world_operate(const struct line *l, struct result *ret_result)
         recover(find_queue(l->words[1]), ret_result);
     } else if (line_is(l, "shortage")) {
         set_shortage(l->words[1]);
+        ret_result->status = RESULT_DONE;
+    } else if (line_is(l, "expand")) {
+        cluster_expand();
         ret_result->status = RESULT_DONE;
     } else if (line_is(l, "snapshot")) {
         leader_begin_snapshot();

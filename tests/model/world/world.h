@@ -33,11 +33,6 @@ bool world_run(uint64_t end_ms, bool (*is_done_cb)(void *ctx), void *ctx);
 /* Commits every entry and passes all output to the clients, without advancing the time. */
 void world_flush(void);
 
-/* Returns true if the queues and their lists of segments alone take more than 5/8 of the memory budget,
- * which the tiny segments of a script make possible, and leave too little for a segment with dead
- * letters of the named queue. */
-bool world_segments_block_redrive(const char *name);
-
 /* Runs a line of the cluster other than `node` and `wait`, or a line of the operator. */
 void world_operate(const struct line *l, struct result *ret_result);
 
