@@ -12,6 +12,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/generator/traffic.c \
 	tests/model/spec/commands.c \
 	tests/model/spec/definitions.c \
+	tests/model/spec/delivery.c \
 	tests/model/spec/messages.c \
 	tests/model/spec/model.c tests/model/spec/model.h \
 	tests/model/spec/progress.c \
@@ -53,6 +54,7 @@ tests_model_holdfast_model_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_page_in,--wrap=backlog_drop,--wrap=backlog_delete_message \
 	-Wl,--wrap=backup_load,--wrap=backup_segment_offset,--wrap=backup_first_archive_segment,--wrap=queue_set_settings \
 	-Wl,--wrap=subscription_set,--wrap=subscription_edit,--wrap=subscription_delete,--wrap=metadata_set \
+	-Wl,--wrap=schedule_apply \
 	-Wl,--whole-archive,tests/model/libsmall.a,--no-whole-archive
 tests_model_holdfast_model_LDADD = tests/model/libsmall.a $(SERVER_LIBS)
 

@@ -15,23 +15,40 @@
 #define KINDS_MAX      128
 #define COVERAGE_SEEDS 1000 /* A run of fewer seeds need not exercise everything. */
 
+/* The reports, of one kind and in all, that fail a search of up to SEARCH_SEEDS (tests/README.md). */
+#define SEARCH_SEEDS   100000
+#define KIND_REPORTS   10
+#define ALL_REPORTS    25
+
 static struct {
     uint64_t from, step, seeds, seconds, jobs, failures, reductions;
     const char *only; /* Only the failures whose message contains this text are reduced. */
-} options = {.from = 1, .step = 1, .failures = NEVER, .reductions = 1, .only = ""};
+    bool is_search;
+} options = {.from = 1, .step = 1, .failures = NEVER, .reductions = NEVER, .only = ""};
 
 static struct {
     const char *format;
     unsigned count, reductions;
 } kinds[KINDS_MAX];
 
-static uint64_t passed, failed, played;
+static uint64_t passed, failed, reported, played;
 
 static void
 print_script(const struct run *run)
 {
     for (unsigned i = 0; i < run->count; i++)
         printf("    %s\n", run->lines[i]);
+}
+
+/* Returns true if a single failure of this kind fails a search. A sanitizer's report is a crash. */
+static bool
+is_serious(const struct run *run)
+{
+    static const char *const properties[] = {"Crash:", "Hang:", "Invariant:", "Snapshot:", "Permitted:"};
+    for (size_t i = 0; i < COUNT_OF(properties); i++)
+        if (strncmp(run->failure, properties[i], strlen(properties[i])) == 0)
+            return true;
+    return false;
 }
 
 /* Reduces only the first failures of each kind, because a defect usually fails many seeds. */
@@ -42,7 +59,9 @@ report_seed(struct run *run, uint64_t seed)
     while (i + 1 < KINDS_MAX && kinds[i].format != NULL && strcmp(kinds[i].format, run->kind) != 0)
         i++;
     kinds[i].format = run->kind;
-    printf("FAIL seed %llu: %s\n", (unsigned long long)seed, run->failure);
+    bool is_report = options.is_search && !is_serious(run);
+    ++*(is_report ? &reported : &failed);
+    printf("%s seed %llu: %s\n", is_report ? "note" : "FAIL", (unsigned long long)seed, run->failure);
     kinds[i].count++;
     if (verbosity > 0 || strstr(run->failure, options.only) == NULL ||
         kinds[i].reductions++ >= options.reductions)
@@ -50,6 +69,21 @@ report_seed(struct run *run, uint64_t seed)
     run_reduce(run);
     printf("    # %s\n", run->failure);
     print_script(run);
+}
+
+/* A longer search may have more reports, in proportion to its seeds. */
+static void
+judge_reports(uint64_t seeds)
+{
+    uint64_t scale = seeds > SEARCH_SEEDS ? seeds : SEARCH_SEEDS, most = 0;
+    for (unsigned i = 0; i < KINDS_MAX; i++)
+        most = kinds[i].count > most ? kinds[i].count : most;
+    bool has_failed = most * SEARCH_SEEDS >= KIND_REPORTS * scale ||
+                      reported * SEARCH_SEEDS >= ALL_REPORTS * scale;
+    failed += has_failed;
+    printf("%s the search has %llu reports in %llu seeds, and at most %llu failures of one kind\n",
+           has_failed ? "FAIL" : "note", (unsigned long long)reported, (unsigned long long)seeds,
+           (unsigned long long)most);
 }
 
 static double
@@ -90,9 +124,9 @@ play_seeds(void)
             job++;
         job->child = 0;
         played += job->run->played;
-        bool has_passed = run_end(job->run, status);
-        ++*(has_passed ? &passed : &failed);
-        if (!has_passed)
+        if (run_end(job->run, status))
+            passed++;
+        else
             report_seed(job->run, job->seed);
     }
     for (unsigned i = 0; i < KINDS_MAX && kinds[i].format != NULL; i++)
@@ -102,6 +136,8 @@ play_seeds(void)
            (unsigned long long)options.from,
            (unsigned long long)(options.from + options.step * (started - 1)),
            (unsigned long long)played, secs, (double)played / secs);
+    if (options.is_search)
+        judge_reports(started);
     if (started >= COVERAGE_SEEDS && options.step == 1)
         ++*(coverage_report() == 0 ? &passed : &failed);
 }
@@ -163,6 +199,10 @@ parse_options(int argc, char **argv)
             verbosity++;
             continue;
         }
+        if (strcmp(argv[at], "--search") == 0) {
+            options.is_search = true;
+            continue;
+        }
         if (strcmp(argv[at], "--only") == 0 && at + 1 < argc) {
             options.only = argv[++at];
             continue;
@@ -174,7 +214,7 @@ parse_options(int argc, char **argv)
             (void)fprintf(
                 stderr, "usage: holdfast-model [--from SEED] [--step N] [--seeds N] [--seconds N] "
                         "[--jobs N] [--failures N] [--reductions N] [--only TEXT] [--verbose] "
-                        "[SCRIPT...]\n");
+                        "[--search] [SCRIPT...]\n");
             exit(2);
         }
     }
@@ -189,7 +229,9 @@ main(int argc, char **argv)
     if (options.jobs == 0)
         options.jobs = verbosity > 0 || cpus < 1 ? 1 : cpus < JOBS_MAX ? (uint64_t)cpus : JOBS_MAX;
     if (options.seeds == 0)
-        options.seeds = options.seconds > 0 ? NEVER : first_file < argc ? 0 : 1;
+        options.seeds = options.seconds > 0 ? NEVER : options.is_search ? SEARCH_SEEDS : first_file < argc ? 0 : 1;
+    if (options.reductions == NEVER)
+        options.reductions = options.is_search ? KIND_REPORTS : 1;
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     coverage_init();
     clients_init();

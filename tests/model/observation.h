@@ -22,6 +22,7 @@ enum observation_type {
     SAW_DEPARTURE, /* It has left the queue. `removal` is the reason that the ledger has counted. */
     SAW_DELETION,  /* The queue or topic is gone. Its messages have no departures. */
     SAW_TASK_END,  /* Has `task`, is_finished, `count` and `remaining`. */
+    SAW_OCCURRENCE, /* A schedule of `queue` has published. Has `serial` and `publication`. */
     SAW_DEFINITION, /* A setting, the metadata or a binding of `queue` has changed. Has `unbound`. */
     /* --- From the clients. All have `client` --- */
     /* Has `queue`, `id`, `color`, is_polled, and serial 0 if the body is not a published one. For an
@@ -85,6 +86,7 @@ struct observation {
     /* A number for the forwarding that has produced the message, or 0. The departure of a forwarded
      * dead letter has the number of its successor. */
     uint64_t forwarding;
+    uint64_t publication; /* From the observer: a number that all copies of one publish share. */
     uint64_t count, remaining;
     char unbound[NAME_BYTES]; /* The destination of a binding that was deleted, or empty. */
     char color[NAME_BYTES];   /* "?" if the client's protocol shows no attributes. */

@@ -63,7 +63,7 @@ print_observation(const struct observation *o)
 {
     static const char *const types[] = {
         "arrival",       "assignment",   "return",    "reschedule", "death",    "revival",
-        "departure",     "deletion",     "task-end",  "definition", "delivery", "settlement",
+        "departure",     "deletion",     "task-end", "occurrence", "definition", "delivery", "settlement",
         "confirmed-ack", "consumer-end", "purge-end", "retry-limit"};
     static const char *const removals[] = {"deleted", "expired", "discarded", "merged",
                                            "lost",    "acked",   "moved"};

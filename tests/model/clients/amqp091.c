@@ -531,23 +531,33 @@ static void
 settle(struct client *c, const struct settling *s)
 {
     struct amqp091_client *a = amqp091_of(c);
+    uint64_t last_tag = 0;
+    for (size_t i = 0; i < s->count; i++)
+        last_tag = max_u64(last_tag, s->deliveries[i].tag);
     for (size_t i = 0; i < s->count; i++) {
         uint64_t tag = s->deliveries[i].tag;
+        if (s->is_multiple && tag != last_tag)
+            continue;
         if (s->settlement == SETTLE_ACK)
-            SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = tag);
-        else if (s->settlement == SETTLE_REJECT)
+            SEND(a, CHANNEL_MAIN, BASIC_ACK, .delivery_tag = tag, .multiple = s->is_multiple);
+        else if (s->settlement == SETTLE_REJECT && !s->is_multiple)
             SEND(a, CHANNEL_MAIN, BASIC_REJECT, .delivery_tag = tag);
         else
-            SEND(a, CHANNEL_MAIN, BASIC_NACK, .delivery_tag = tag, .requeue = true);
+            SEND(a, CHANNEL_MAIN, BASIC_NACK, .delivery_tag = tag, .multiple = s->is_multiple,
+                 .requeue = s->settlement == SETTLE_FAIL);
     }
     if (a->is_transacted[CHANNEL_MAIN]) {
         REQUEST(a, CHANNEL_MAIN, TX_COMMIT);
-        if (await(a) && s->settlement == SETTLE_ACK)
-            for (size_t i = 0; i < s->count; i++)
-                client_confirm_ack(c, &s->deliveries[i]);
-    } else if (!s->is_automatic) {
+        (void)await(a);
+    } else if (s->is_automatic) {
+        return;
+    } else {
         await_settlements(a);
     }
+    /* An ack that the server cannot apply closes the channel. */
+    for (size_t i = 0; s->settlement == SETTLE_ACK && i < s->count; i++)
+        if (c->result->status == RESULT_DONE)
+            client_confirm_ack(c, &s->deliveries[i]);
 }
 
 static bool
@@ -585,9 +595,9 @@ static const struct operation operations[] = {
     {"unbind", " from route color ", change_binding},
     {"delete", " if-unused if-empty ", destroy},
     {"purge", "", destroy},
-    {"ack", "", NULL},
-    {"reject", "", NULL},
-    {"fail", "", NULL},
+    {"ack", " multiple ", NULL},
+    {"reject", " multiple ", NULL},
+    {"fail", " multiple ", NULL},
     {"close", "", NULL},
     {"drop", "", NULL},
     {NULL, NULL, NULL}};

@@ -287,12 +287,16 @@ settle(struct client *c, const struct line *l)
     struct settling s = {.delay_secs = line_number(l, "delay", NEVER),
                          .is_batch = line_has(l, "batch"),
                          .is_for_others = line_has(l, "elsewhere"),
+                         .is_multiple = line_has(l, "multiple"),
                          .deliveries = selected};
     size_t kept = 0;
+    uint64_t last_tag = 0;
     while (!line_is(l, settlement_verbs[s.settlement]))
         s.settlement++;
+    for (size_t i = 0; s.is_multiple && i < c->held_count; i++)
+        last_tag = selects(l, c->held[i].serial) ? max_u64(last_tag, c->held[i].tag) : last_tag;
     for (size_t i = 0; i < c->held_count; i++) {
-        bool is_selected = selects(l, c->held[i].serial);
+        bool is_selected = s.is_multiple ? c->held[i].tag <= last_tag : selects(l, c->held[i].serial);
         if (is_selected)
             selected[s.count++] = c->held[i];
         if (!is_selected || s.settlement == SETTLE_EXTEND)

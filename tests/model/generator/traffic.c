@@ -413,6 +413,8 @@ settle_messages(void)
         add("%u", c->content.m->serial);
     if (by == BY_SQS && below(3) == 0)
         add("batch");
+    if (by == BY_AMQP091 && chance(ALWAYS, 35))
+        add("multiple");
     if (by == BY_AMQP10 && verb[0] == 'f' && chance(COLORS, 25))
         add("elsewhere");
     if (strcmp(verb, "snooze") == 0 || strcmp(verb, "extend") == 0 || (has_jitter && by <= BY_BASE))

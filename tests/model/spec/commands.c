@@ -268,6 +268,7 @@ restore_messages(struct object *q, struct object *original)
                               .due_ms = c->due_ms,
                               .retention_from_ms = c->retention_from_ms,
                               .is_direct = c->is_direct,
+                              .is_unordered = true,
                               .attempts_max = c->attempts_max,
                               .losses = c->losses + 1,
                               .ttl_end_ms = c->ttl_end_ms,
@@ -352,8 +353,10 @@ commands_begin(const struct line *l)
     if (line_has(l, "pending")) {
         q->purges++;
         q->purged_ms = model.now_ms;
-        EACH_COPY (c, q)
+        EACH_COPY (c, q) {
             c->promises |= c->state != DEAD ? TO_PURGE : 0;
+            q->purged_copy = MAX_OF(q->purged_copy, c->number);
+        }
         EACH_IN (id, q->dedup_ids)
             id->until_ms = 0;
         return;
@@ -438,6 +441,8 @@ commands_end(const struct line *l)
     bool is_purge = line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
     uint64_t count = model.result->count;
     REQUIRE(model.awaited_task == NULL, "Honest", "a task has started beside one of the same kind");
+    REQUIRE(!is_purge || model.deleted_min <= line_number(l, "--count", NEVER), "Excused",
+            "a purge has deleted more messages than its count");
     if (line_is(l, "purge") && model.result->status != RESULT_DONE)
         REQUIRE(model.deleted_min == 0 || !queue_of(l)->exists, "Excused",
                 "a failed purge has deleted messages of %s, which still exists", queue_of(l)->name);

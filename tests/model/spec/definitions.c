@@ -40,8 +40,11 @@ static const struct {
     [DISPATCH] = {"dispatch", NULL, 1, AUTO, false},
     [KEY_MODE] = {"key-mode", NULL, 1, OTHER_WORD, false},
     [KEY_LIMIT] = {"key-limit", NULL, 1, 1, false},
+    [MAX_PRIORITY] = {"max-priority", "x-max-priority", 1, UNLIMITED, false},
     [RATE] = {"delivery-rate", NULL, 1, UNLIMITED, false},
+    [BURST] = {"delivery-burst", NULL, 1, 0, false},
     [KEY_RATE] = {"key-delivery-rate", NULL, 1, UNLIMITED, false},
+    [KEY_BURST] = {"key-delivery-burst", NULL, 1, 0, false},
     [DEDUP_WINDOW] = {"dedup-window-secs", NULL, 1000, 300000, false},
     [DEDUP_SCOPE] = {"dedup-scope", NULL, 1, OTHER_WORD, false},
     [DEFAULT_DURABILITY] = {"default-durability", NULL, 1, 2, false},
@@ -183,6 +186,11 @@ change_settings(struct object *o, const struct line *l)
     o->ttl_set_ms = line_has(l, "message-ttl-ms") ? model.now_ms : o->ttl_set_ms;
     o->has_changed_dedup_scope |= line_is(l, "queue set") && line_has(l, "dedup-scope");
     o->operator_ms = 0;
+    o->has_used_keys |= (line_has(l, "key-mode") && strstr(l->text, "key-mode=none") == NULL) ||
+                        o->settings[KEY_RATE] != UNLIMITED;
+    memset(o->buckets, 0, sizeof o->buckets);
+    EACH_COPY (c, o)
+        c->is_unordered |= line_has(l, "max-priority");
 }
 
 static void
@@ -234,6 +242,7 @@ declare(struct object *o, const struct line *l)
     bool is_unlimited = strstr(l->text, " x-delivery-limit=-1") != NULL;
     o->has_delivery_limit = line_has(l, "x-delivery-limit") && !is_unlimited;
     o->is_quorum = strstr(l->text, " x-queue-type=quorum") != NULL;
+    o->settings[MAX_PRIORITY] = 0;
     if (is_unlimited)
         o->settings[MAX_DELIVERIES] = UNLIMITED;
     else if (o->has_delivery_limit || o->is_quorum)
@@ -322,6 +331,7 @@ create_unless_present(struct object *o, const struct line *l)
         require_permission(o, MAY_ADMIN);
     if (l->by == BY_SQS)
         o->settings[RETENTION] = 4 * DAY_MS;
+    o->has_used_keys = l->by == BY_SQS;
     if (line_is(l, "subscription"))
         dedicate(o);
     change_settings(o, l);
@@ -572,14 +582,14 @@ restore_copy(struct object *q, const struct object *original)
     q->has_delivery_limit = original->has_delivery_limit;
     q->is_quorum = original->is_quorum;
     q->stops_ttl = original->stops_ttl;
+    q->has_used_keys = original->has_used_keys;
     if (original->has_lost_destination || original->exchange != NULL ||
         original->dead_letter_queue != NULL)
         keep_failures(q);
     copy_schedules(q, original);
     q->has_had_delays = true;
     q->may_end = model.result->count == NEVER; /* The restore was cancelled. */
-    REQUIRE(!q->may_end || is_limited(original), "Live",
-            "the restore of %s does not end", q->name);
+    REQUIRE(!q->may_end || is_limited(original), "Live", "the restore of %s does not end", q->name);
 }
 
 static void

@@ -106,7 +106,7 @@ restart(struct copy *c, uint64_t due_ms)
     set_due_time(c, MAX_OF(due_ms, model.now_ms));
     c->ttl_end_ms = c->due_ms + c->content.ttl_ms;
     c->is_expiration_stopped = false;
-    c->content.died_in = c->attempts_min = c->attempts_max = c->losses = 0;
+    c->content.died_in = c->attempts_min = c->attempts_max = c->losses = c->retries = 0;
     c->is_operator_work = c->content.is_renewed = true;
 }
 
@@ -214,6 +214,11 @@ see_arrival(struct object *q, const struct observation *o)
                     !(is_counted && exceeds_length(q, true)),
                 "Honest", "%s has accepted message %u beyond its limit", q->name, o->serial);
     }
+    if (c->cause <= COPIED && c->entry == NULL && is_published(&c->content)) {
+        REQUIRE(o->serial > q->last_serial, "Faithful",
+                "message %u has entered %s behind message %u", o->serial, q->name, q->last_serial);
+        q->last_serial = o->serial;
+    }
     REQUIRE(!o->is_volatile || c->content.is_volatile, "Honest", "message %u is not durable in %s",
             o->serial, q->name);
     c->content.is_volatile = o->is_volatile;
@@ -233,6 +238,7 @@ see_arrival(struct object *q, const struct observation *o)
     REQUIRE(o->is_dead == (c->state == DEAD), "Faithful",
             "message %u has entered %s in the wrong state", o->serial, q->name);
     append(c);
+    order_enter(c, c->entry != NULL ? o->ready_ms : MAX_OF(o->ready_ms, model.now_ms));
     if (!o->is_dead)
         start_waiting(c, o, c->due_ms,
                       c->cause == RESTORED ? UNLIMITED
@@ -257,6 +263,7 @@ see_reschedule(struct copy *c, const struct observation *o)
         c->ttl_end_ms = MIN_OF(c->ttl_end_ms, c->due_ms + c->content.ttl_ms);
     c->is_operator_work = !line_is(model.line, "job reschedule");
     start_waiting(c, o, c->due_ms, model.now_ms + delay_ms);
+    order_enter(c, c->ready_ms);
 }
 
 /* --- Deliveries --- */
@@ -306,7 +313,7 @@ see_assignment(struct copy *c, const struct observation *o)
     const struct object *q = c->queue;
     /* With exhaust-on=delivery, the limit applies now, unless the message is a job or cannot leave. */
     bool applies_limit = q->settings[EXHAUST_ON] == ON_DELIVERY && c->content.job == 0 &&
-                      (!may_lack_space(q->dead_letter_queue) && q->dead_letter_queue != q);
+                         (!may_lack_space(q->dead_letter_queue) && q->dead_letter_queue != q);
     /* A late extension renews a lease, and delivers nothing. */
     bool is_renewed = c->is_polled && line_is(model.line, "extend");
     REQUIRE(c->state == WAITING && (is_renewed || (!q->is_paused && model.now_ms >= c->ready_ms)),
@@ -318,6 +325,11 @@ see_assignment(struct copy *c, const struct observation *o)
     c->is_for_active = q->settings[DISPATCH] == SINGLE_ACTIVE;
     if (c->content.m->key != '\0')
         check_key(c);
+    if (!is_renewed) {
+        order_check_next(c, true);
+        rate_count_delivery(c->queue, c->content.m->key);
+    }
+    c->assignment = ++model.assignments;
     set_state(c, IN_FLIGHT);
     for (struct copy *owed = model.owed; owed != NULL;
          owed = owed->next) /* A job in flight is not replaced. */
@@ -363,6 +375,12 @@ see_delivery(struct copy *c, const struct observation *o)
     REQUIRE(consumer->overdue != c, "Faithful",
             "message %u of %s has returned to the channel on which it timed out", SERIAL(c),
             c->queue->name);
+    if (!is_polled && c->unseen == 1 && c->since_ms >= consumer->started_ms) {
+        REQUIRE(c->assignment > consumer->assignment, "Faithful",
+                "message %u of %s has reached its consumer out of order", SERIAL(c),
+                c->queue->name);
+        consumer->assignment = c->assignment;
+    }
     /* Only the delivery shows which channel an earlier ack timeout is closing. */
     if (consumer->by == BY_AMQP091)
         consumer->overdue_ms = MAX_OF(consumer->overdue_ms, c->overdue_ms);
@@ -420,6 +438,7 @@ see_settlement(struct copy *c, const struct observation *o)
         if (o->settlement == SETTLE_ACK && twin->id == c->id)
             twin->has_last_ack = twin == c;
     c->snooze_ms = o->delay_ms;
+    c->is_unordered |= line_has(model.line, "elsewhere");
     if (o->settlement != SETTLE_EXTEND)
         return;
     uint64_t end_ms = o->at_ms + o->delay_ms;
@@ -553,8 +572,10 @@ static void
 see_return(struct copy *c, const struct observation *o)
 {
     const uint64_t *settings = c->queue->settings;
-    uint64_t min_ms = model.now_ms,
-             max_ms = model.now_ms + MAX_OF(settings[RETRY_DELAY], settings[RETRY_DELAY_MAX]);
+    unsigned holder = c->holder;
+    enum actor_type by = model.consumers[holder].by;
+    bool has_default = by != BY_AMQP091 && !c->is_polled && !line_has(model.line, "elsewhere");
+    uint64_t min_ms = model.now_ms, max_ms = min_ms + back_off_ms(c, c->attempts_max, true, true);
     forget_overtaken_delay(c, o);
     /* The observation shows whether the command or something else has returned a doubtful message. */
     if (MIN_OF(settings[MESSAGE_TTL], c->content.expiration_ms) < UNLIMITED &&
@@ -562,17 +583,24 @@ see_return(struct copy *c, const struct observation *o)
          (line_is(model.line, "consumer end") && o->expires_ms > latest_of(c, expiry_of(c)))))
         set_due_time(c, o->ready_ms);
     end_delivery(c);
+    bool has_failed = is_plain_retry(c) && model.now_ms < c->since_ms + settings[ACK_TIMEOUT];
+    c->retries += has_failed && has_default;
     if (HAS_SENT(c, SETTLE_SNOOZE)) {
         set_due_time(c, min_ms = max_ms = model.now_ms + c->snooze_ms);
     } else if (is_plain_retry(c) && !c->is_polled) {
         REQUIRE(c->attempts_min < settings[MAX_DELIVERIES] || settings[EXHAUST_ON] == ON_DELIVERY,
                 "Honest", "message %u of %s is retried beyond max-deliveries", SERIAL(c),
                 c->queue->name);
-        min_ms += settings[RETRY_DELAY];
+        /* One immediate retry precedes the default back-off of AMQP 1.0. */
+        unsigned failures = !has_default ? c->attempts_min
+                                         : c->retries - (by == BY_AMQP10 &&
+                                                         settings[RETRY_DELAY] == 0 && has_failed);
+        min_ms += back_off_ms(c, failures, has_default && has_failed, false);
     }
     if (HAS_SENT(c, SETTLE_FAIL) && !c->is_polled && c->snooze_ms > 0) /* It has named a delay. */
         min_ms = max_ms = model.now_ms + c->snooze_ms;
     start_waiting(c, o, min_ms, max_ms);
+    order_return(c, holder, has_failed);
 }
 
 /* --- Failures: WHERE A FAILED MESSAGE GOES in holdfast-retries(7) --- */
@@ -621,6 +649,7 @@ may_be_dropped(const struct copy *c)
                 !line_is(model.line, "consumer end") || line_has(model.line, "--force") ||
                 q->has_had_delays,
             "Honest", "consumer end has made %s drop message %u", q->name, SERIAL(c));
+    order_check_next(c, false);
     EACH_COPY (other, q) /* A delay that has ended since then explains the surplus. */
         if (other->state == WAITING && !other->is_operator_work &&
             other->ready_ms > other->since_ms && other->ready_ms <= model.now_ms &&
@@ -650,14 +679,16 @@ check_expiry(struct copy *c, uint64_t end_ms)
             SERIAL(c), q->name);
 }
 
-/* The dead letters of two queues are never twins, because each must return to its own source. */
-/* In its own queue, a waiting message cannot give way to a dead letter. */
+/* The dead letters of two queues are never twins, because each must return to its own source. In its
+ * own queue, a waiting message cannot give way to a dead letter. If source is not NULL, the twin must
+ * be a dead letter of that queue. */
 static bool
-has_twin(const struct object *q, const struct copy *c)
+has_twin(const struct object *q, const struct copy *c, const struct object *source)
 {
     for (const struct copy *other = q != NULL ? q->copies : NULL; other != NULL;
          other = other->next)
         if (other != c && other->first_id == c->first_id &&
+            (source == NULL || other->source == source) &&
             (q != c->queue || c->state != WAITING || other->state != DEAD) &&
             (q != c->queue || other->source == c->source || !other->source || !c->source))
             return true;
@@ -671,8 +702,9 @@ see_death(struct copy *c, const struct observation *o)
     if (o->death == DIED_REJECTED || o->death == DIED_EXHAUSTED) {
         enum fate fate = fate_of(c);
         /* Ids are unique within a queue, so a second copy of a topic's message may stay too. */
-        REQUIRE(fate == KEPT || (fate == SENT_TO_QUEUE && (may_lack_space(q->dead_letter_queue) ||
-                                                           has_twin(q->dead_letter_queue, c))),
+        REQUIRE(fate == KEPT ||
+                    (fate == SENT_TO_QUEUE && (may_lack_space(q->dead_letter_queue) ||
+                                               has_twin(q->dead_letter_queue, c, NULL))),
                 "Honest", "message %u has become a dead letter of %s against its settings",
                 SERIAL(c), q->name);
     } else if (o->death == DIED_EXPIRED) {
@@ -708,7 +740,7 @@ see_revival(struct copy *c, const struct observation *o)
     restart(c, 0);
     c->is_expiration_stopped = is_stopped;
     c->ttl_end_ms = is_stopped ? UNLIMITED : c->ttl_end_ms;
-
+    order_enter(c, model.now_ms);
     start_waiting(c, o, model.now_ms, model.now_ms);
 }
 
@@ -786,7 +818,10 @@ see_ack(struct copy *c, const struct observation *o)
         c->queue->presettled += !has_ended;
         return;
     }
-    c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */
+    if (is_presettled && c->state == WAITING) { /* It may have gone either way. */
+        c->unseen++;
+        c->assignment = ++model.assignments;
+    }
     REQUIRE(HAS_SENT(c, SETTLE_ACK), "Excused", "message %u of %s was acknowledged by nobody",
             SERIAL(c), c->queue->name);
     if (line_number(l, "ack", 0) != SERIAL(c) || c->holder != l->client)
@@ -835,7 +870,13 @@ count_deletion(const struct copy *c)
     bool has_run = model.result->status == RESULT_DONE || line_is(model.line, "purge");
     bool by_line = (c->marks & TO_DELETE) ||
                    (has_run && !line_has(model.line, "--dry-run") && commands_delete(c));
-    bool by_earlier = c->state != DEAD && may_be_purging(c->queue);
+    bool by_earlier = c->state != DEAD && may_be_purging(c->queue) &&
+                      (c->cause != PUBLISHED || c->number <= c->queue->purged_copy);
+    EACH_COPY (older, c->queue) /* A purge with a count takes the oldest messages. */
+        if (!by_earlier && line_has(model.line, "--count") && c->cause == PUBLISHED &&
+            older->cause == PUBLISHED && older->number < c->number &&
+            older->since_ms < model.line_ms)
+            older->promises |= older->marks & TO_DELETE;
     model.deleted_min += !by_earlier;
     model.deleted_max += by_line;
     return by_line || by_earlier;
@@ -877,9 +918,10 @@ see_departure(struct copy *c, const struct observation *o)
         is_excused = may_be_discarded(c) ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
     else if (o->removal == LEFT_MERGED)
-        is_excused = has_twin(q, c) || has_twin(target_of(c, TO_REDRIVE), c) ||
-                     has_twin(target_of(c, TO_MOVE), c) || has_twin(target_of(c, TO_RETURN), c) ||
-                     has_twin(q->dead_letter_queue, c) || await_replacement(c);
+        is_excused = has_twin(q, c, NULL) || has_twin(target_of(c, TO_REDRIVE), c, NULL) ||
+                     has_twin(target_of(c, TO_MOVE), c, NULL) ||
+                     has_twin(target_of(c, TO_RETURN), c, NULL) ||
+                     has_twin(q->dead_letter_queue, c, q) || await_replacement(c);
     else
         is_excused = c->content.is_volatile && model.leader_ms >= model.line_ms;
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",

@@ -18,6 +18,8 @@ start_consumer(const struct line *l)
     (void)snprintf(consumer->color, NAME_BYTES, "%s",
                    line_has(l, "color") ? line_text(l, "color") : "");
     consumer->queue->has_been_used = true;
+    consumer->queue->has_had_selector |= line_has(l, "color");
+    consumer->queue->has_used_keys |= l->by == BY_AMQP10; /* It treats keys as message groups. */
     EACH_COPY (c, consumer->queue)
         c->resumed_by = line_has(l, "resume") && c->holder == l->client ? l->client : 0;
     for (struct copy *c = model.gone; c != NULL; c = c->next)
@@ -94,6 +96,8 @@ change_leader(const struct line *l)
     if (model.leader_ms != 0 && model.now_ms < model.leader_ms + ROUNDING_MS)
         model.disrupted_until_ms = MAX_OF(model.disrupted_until_ms, model.now_ms + ROUNDING_MS);
     model.leader_ms = model.now_ms;
+    EACH_OBJECT (q)
+        memset(q->buckets, 0, sizeof q->buckets);
     if (line_is(l, "failover")) {
         model.is_repeated_failover =
             model.failover_ms != 0 && model.now_ms < model.failover_ms + ROUNDING_MS;
@@ -109,7 +113,8 @@ start_cluster(const struct line *l)
     model.latency_ms = line_number(l, "latency", 0);
     model.has_paging = line_has(l, "resident");
     model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
-    model.prefetch_max_bytes = line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;
+    model.prefetch_max_bytes =
+        line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;
     model.is_ample = line_has(l, "ample");
     model.may_lack_memory = line_has(l, "memory") && !model.is_ample;
 }
@@ -130,8 +135,10 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         line_is(l, "shortage"))
         excuse_missed_messages(); /* The line may change the settings that excuse them. */
     if (line_is(l, "publish")) {
-        EACH_OBJECT (q)
+        EACH_OBJECT (q) {
             q->was_full = may_be_full(q, at_once());
+            q->last_serial = 0;
+        }
         publish_begin(l);
     }
     /* These lines can fail after a part of their work. */
@@ -264,6 +271,8 @@ model_observe(const struct observation *o)
         publish_see_deletion(q);
     else if (o->type == SAW_PURGE_END)
         commands_see_purge_end(q, o);
+    else if (o->type == SAW_OCCURRENCE)
+        publish_see_occurrence(q, o);
     else if (o->type == SAW_TASK_END)
         commands_see_task_end(q, o);
     else

@@ -10,7 +10,7 @@
  *   Honest     A command reports what it has done, and an accepted setting takes effect.
  *   Live       Work that is due is done, and a request is rejected only for a reason.
  *
- * Read state.h first, then definitions.c, publish.c, messages.c, commands.c and progress.c. The model
+ * Read state.h first, then definitions.c, publish.c, messages.c, delivery.c, commands.c and progress.c. The model
  * has no paging, log or budgets, and includes no header of the server. */
 #ifndef HF_TESTS_MODEL_MODEL_H
 #define HF_TESTS_MODEL_MODEL_H

@@ -263,8 +263,8 @@ check_consumer(const struct consumer *consumer)
     if ((is_limited(q) && q->copies != NULL) || (model.has_memory_limit && !model.is_ample))
         return;
     EACH_IN (b, model.bindings)
-        REQUIRE(b->to != q || b->is_paused || !has_old_lag(b),
-                "Live", "%s does not catch up with %s", q->name, b->from->name);
+        REQUIRE(b->to != q || b->is_paused || !has_old_lag(b), "Live",
+                "%s does not catch up with %s", q->name, b->from->name);
 }
 
 static bool
@@ -341,14 +341,17 @@ check_standby(const struct consumer *hung)
 static void
 check_schedule(const struct schedule *s)
 {
-    const struct object *q = s->target;
-    uint64_t since_ms = MAX_OF(model.request_ms, q->changed_ms);
-    EACH_COPY (c, q)
-        if (s->skips && c->content.m == s->m && c->state != DEAD)
+    uint64_t since_ms = model.request_ms;
+    uint32_t queues = schedule_destinations(s) | s->target->bit;
+    EACH_OBJECT (q) {
+        if (!(queues & q->bit))
+            continue;
+        if (!has_space(q, false) || is_limited(q) || q->settings[DELAY] >= retention_of(q))
             return;
-    REQUIRE(s->is_paused || script_is_topic(q->name) || !has_space(q, false) || is_limited(q) ||
-                q->settings[DELAY] >= retention_of(q) ||
-                model.now_ms < since_ms + s->every_ms + GRACE_MS,
+        since_ms = MAX_OF(since_ms, q->changed_ms);
+    }
+    REQUIRE(s->is_paused || model.now_ms < since_ms + s->every_ms + GRACE_MS ||
+                (s->skips && is_unfinished(s, false)),
             "Live", "the schedule %s does not run", s->name);
 }
 

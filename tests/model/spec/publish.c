@@ -329,11 +329,12 @@ lag_of(const struct object *q, const struct object *topic)
     return count;
 }
 
-/* A message and its successors have one serial number. */
+/* A message and its successors have one serial number, and so have all messages of a schedule. */
 static bool
 is_source_of(const struct archived *a, const struct observation *o)
 {
-    return a->content.m->serial == o->serial && a->content.forwarding == o->forwarding;
+    return a->content.m->serial == o->serial && a->content.forwarding == o->forwarding &&
+           (a->content.occurrence == 0 || a->content.occurrence == o->publication);
 }
 
 /* Returns the oldest entry for the message that q must receive, or that it may, or NULL. If several
@@ -372,10 +373,10 @@ take_from_topic(struct object *q, const struct observation *o)
     a->allowed &= ~q->bit;
     a->received |= q->bit;
     for (struct archived *earlier = model.archive; earlier < a; earlier++) {
-        /* The model does not know the order of a publish and a forwarding during that publish. */
+        /* The model does not know the order of a publish and other messages during that publish. */
         if (earlier->topic != a->topic || !(earlier->owed & q->bit) ||
             (earlier->line_ms == a->line_ms &&
-             !earlier->content.forwarding != !a->content.forwarding))
+             is_published(&earlier->content) != is_published(&a->content)))
             continue;
         commands_skip_lags();
         excuse_missed_messages();
@@ -406,22 +407,55 @@ take_replayed(struct object *q, const struct observation *o)
 
 /* --- Schedules --- */
 
-static void
-publish_occurrence(struct schedule *s)
+uint32_t
+schedule_destinations(const struct schedule *s)
 {
+    uint32_t visited = 0;
+    return destinations(s->target, &(struct content){.m = s->m}, "", &visited);
+}
+
+bool
+is_unfinished(const struct schedule *s, bool is_certain)
+{
+    uint32_t queues = is_certain ? schedule_destinations(s) : UINT32_MAX, found = 0;
+    EACH_OBJECT (q) {
+        queues &= script_is_subscriber(q->name) ? ~q->bit : UINT32_MAX;
+        EACH_COPY (c, q)
+            if (c->content.m == s->m && c->state != DEAD &&
+                (!is_certain || (c->content.occurrence == s->occurrence && c->cause <= COPIED &&
+                                 model.now_ms < expiry_of(c))))
+                found |= q->bit;
+    }
+    excuse_missed_messages();
+    EACH_ARCHIVED (a)
+        if (a->topic == s->target && a->content.occurrence == s->occurrence)
+            found |= is_certain ? a->owed : a->allowed;
+    return s->occurrence != 0 && (found & queues) != 0;
+}
+
+void
+publish_see_occurrence(struct object *target, const struct observation *o)
+{
+    struct schedule *s = model.schedules;
+    while (s->target != target || s->m->serial != o->serial)
+        REQUIRE(++s < model.schedules + COUNT_OF(model.schedules), "Faithful",
+                "a deleted schedule of %s has run", target->name);
     bool is_manual = line_is(model.line, "schedule run");
     REQUIRE(is_manual || (!s->is_paused && model.now_ms >= s->next_ms), "Faithful",
             "the schedule %s has run although it was not due", s->name);
-    EACH_COPY (c, s->target)
-        REQUIRE(is_manual || !s->skips || c != s->previous || c->state == DEAD ||
-                    model.now_ms >= expiry_of(c),
-                "Honest", "the schedule %s overlaps its previous message", s->name);
+    REQUIRE(is_manual || !s->skips || !is_unfinished(s, true), "Honest",
+            "the schedule %s overlaps its previous message", s->name);
     while (!is_manual && s->next_ms + s->every_ms <= model.now_ms - GRACE_MS)
         s->next_ms += s->every_ms;
     s->next_ms += is_manual ? 0 : s->every_ms;
-    distribute(s->target, &(struct content){s->m, NULL, UNLIMITED, .expiration_ms = UNLIMITED}, "",
-               NEVER, true);
+    s->occurrence = o->publication;
+    distribute(target,
+               &(struct content){s->m, NULL, UNLIMITED, UNLIMITED, target->creator,
+                                 .occurrence = s->occurrence},
+               "", NEVER, true);
 }
+
+/* --- Arrivals --- */
 
 /* Several obligations can have one serial number. The highest rank is the most likely one. */
 static unsigned
@@ -473,13 +507,6 @@ take_obligation(struct object *q, const struct observation *o)
     is_awaited[o->serial] &= o->forwarding != 0;
     if (c == NULL)
         c = o->is_replayed ? take_replayed(q, o) : take_from_topic(q, o);
-    EACH_IN (s, model.schedules) {
-        if (c == NULL && s->target != NULL && s->m->serial == o->serial &&
-            (s->target == q || script_is_topic(s->target->name))) {
-            publish_occurrence(s);
-            s->previous = c = take_owed(q, o);
-        }
-    }
     REQUIRE(c != NULL, "Faithful", "message %u has entered %s without a reason", o->serial,
             q->name);
     return c;
@@ -611,7 +638,7 @@ publish_see_deletion(struct object *q)
     for (unsigned i = first; i < end; i++)
         is_certain[i] = is_awaited[i] && withdraw(script_message(i));
     EACH_ARCHIVED (a) /* A message is not part of a lag until its topic has accepted it. */
-        if (line_is(l, "publish") && a->line_ms == model.line_ms && !a->content.forwarding &&
+        if (line_is(l, "publish") && a->line_ms == model.line_ms && is_published(&a->content) &&
             is_awaited[a->content.m->serial] && a->content.m->result_ms >= model.now_ms)
             a->owed &= ~q->bit;
     definitions_see_deletion(q);

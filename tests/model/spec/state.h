@@ -44,8 +44,11 @@ enum setting {
     DISPATCH,
     KEY_MODE,
     KEY_LIMIT,
+    MAX_PRIORITY,
     RATE,
+    BURST,
     KEY_RATE,
+    KEY_BURST,
     DEDUP_WINDOW,
     DEDUP_SCOPE,
     DEFAULT_DURABILITY,
@@ -89,6 +92,7 @@ struct content {
     uint64_t ttl_ms, expiration_ms; /* UNLIMITED if the message has none. */
     const struct key *payer;        /* The key that is charged for it, or NULL. */
     unsigned job;
+    uint64_t occurrence; /* If a schedule has published it, its observation.publication. */
     uint32_t died_in;    /* The queues to which a dead-letter exchange must not return it. */
     bool is_volatile;    /* It has durability 0. */
     uint64_t forwarding; /* See observation.forwarding. */
@@ -135,6 +139,10 @@ struct copy {
     uint64_t retention_from_ms, ttl_end_ms;
     bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
+    /* Its priority in its queue, and the bounds of its place among the messages of that priority. */
+    uint64_t priority, first_place, last_place;
+    unsigned assignment; /* The number of its last assignment, among all of the run. */
+    bool is_unordered;   /* The model does not know when it is its turn. */
 
     unsigned holder;          /* The client that has it in flight, or 0. */
     unsigned unseen;          /* Its assignments that have not reached a client yet. */
@@ -153,6 +161,7 @@ struct copy {
     bool is_polled;          /* It came in the reply to a receive, and not to a consumer. */
     /* Whether a delivery uses an attempt depends on details, so the model keeps two bounds. */
     unsigned attempts_min, attempts_max, losses;
+    unsigned retries; /* The failures that have certainly lengthened its back-off. */
 
     unsigned marks;    /* What running commands may do to it. */
     unsigned promises; /* The marks that a command must act on or report. */
@@ -216,6 +225,7 @@ struct object {
     uint64_t ttl_set_ms;   /* The last time at which a command has set message-ttl-ms, or 0. */
     unsigned purges;       /* Its pending purges that have had no reply. */
     uint64_t purged_ms;    /* The start of the last of them. */
+    unsigned purged_copy;  /* The number of the last copy that had arrived by then. */
     uint64_t takeover_ms;  /* The time by which the server has ended its last consumer's session. */
     uint64_t changed_ms;   /* The time of its last observation. */
 
@@ -224,7 +234,9 @@ struct object {
     uint64_t
         moved_or_returned; /* The messages that either of these running tasks can have taken. */
     struct dedup_id dedup_ids[DEDUP_MAX];
-    bool has_changed_dedup_scope;
+    bool has_changed_dedup_scope, has_used_keys, has_had_selector;
+    uint64_t buckets[27]; /* Those of delivery-rate and of each key. See take_token(). */
+    unsigned last_serial; /* The last message that a publisher has added during the current line. */
     uint64_t presettled_end_ms; /* The time at which a presettled consumer has last ended, or 0. */
     bool was_full;              /* It has been at a limit during the current line. */
     bool has_had_delays;        /* Its length limits are then approximate while it is deep. */
@@ -269,7 +281,8 @@ struct consumer {
      * as the single active consumer since its last settlement, late or not. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
-    uint64_t freed_ms; /* The time at which the server has last ended one of its deliveries. */
+    unsigned assignment; /* That of the last message that it has received. */
+    uint64_t freed_ms;   /* The time at which the server has last ended one of its deliveries. */
     /* While `timeouts` is not 0, the time by which any suspension has ended. Afterwards, the time by
      * which the server has the settlement that ends the stall. */
     uint64_t recovery_ms;
@@ -283,7 +296,7 @@ struct schedule {
     char name[NAME_BYTES];
     struct object *target; /* NULL if the struct is unused. */
     const struct script_message *m;
-    const struct copy *previous; /* The copy that it has published last. */
+    uint64_t occurrence; /* That of its last message, or 0. */
     uint64_t every_ms, next_ms;
     bool skips, is_paused;
 };
@@ -311,16 +324,17 @@ extern struct model {
     struct archived archive[ARCHIVE_MAX];
     unsigned archive_count;
     struct copy *owed, *gone;
+    unsigned assignments;
 
     bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
     uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
 
     bool has_shortage, has_small_disk, has_paging;
-    bool has_memory_limit; /* Also true for a small disk. */
-    bool is_ample;         /* The script states that its limits leave space for all due work. */
-    bool may_lack_memory;  /* The script limits the memory, and does not state that. */
-    uint64_t bulk_messages;      /* The messages in a step of a bulk operation. */
-    uint64_t latency_ms;         /* The time that a commit takes. */
+    bool has_memory_limit;  /* Also true for a small disk. */
+    bool is_ample;          /* The script states that its limits leave space for all due work. */
+    bool may_lack_memory;   /* The script limits the memory, and does not state that. */
+    uint64_t bulk_messages; /* The messages in a step of a bulk operation. */
+    uint64_t latency_ms;    /* The time that a commit takes. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
     uint64_t failover_ms;        /* The time of the last line `failover`, or 0. */
@@ -362,6 +376,13 @@ origin_of_copy(const struct copy *c)
 {
     struct object *origin = c->content.last_step != NULL ? c->content.last_step->origin : NULL;
     return origin != c->queue && c->source == NULL && c->state != DEAD ? origin : NULL;
+}
+
+/* Returns true if a client has published the message, and not a schedule or a dead-letter exchange. */
+static inline bool
+is_published(const struct content *c)
+{
+    return c->forwarding == 0 && c->occurrence == 0;
 }
 
 /* Returns the routing key of c, which is the earlier one if an operator has returned it. */
@@ -426,6 +447,11 @@ void excuse_missed_messages(void);
 /* Returns the number of messages that topics owe q. `topic` may be NULL. */
 unsigned lag_of(const struct object *q, const struct object *topic);
 void publish_begin(const struct line *l);
+void publish_see_occurrence(struct object *target, const struct observation *o);
+/* Returns true if the last message of s is certainly unfinished, or if it may be. */
+bool is_unfinished(const struct schedule *s, bool is_certain);
+/* Returns the set of queues that the next message of s would reach. */
+uint32_t schedule_destinations(const struct schedule *s);
 /* Works like definitions_see_deletion(), and routes the pending messages of a publish again. */
 void publish_see_deletion(struct object *q);
 /* If the current line is a publish, records that it may have accepted the message only now. */
@@ -455,6 +481,19 @@ bool exceeds_length(const struct object *q, bool is_certain);
 /* Takes the message out of its queue. */
 void remove_copy(struct copy *c);
 void messages_observe(struct object *q, const struct observation *o);
+
+/* --- delivery.c --- */
+
+/* Puts a message behind those of its priority that are ready by ready_ms. */
+void order_enter(struct copy *c, uint64_t ready_ms);
+/* Places a message that has returned. has_failed is true if its holder has asked for a retry. */
+void order_return(struct copy *c, unsigned holder, bool has_failed);
+/* Fails the run if another message had to be delivered, or else dropped, before this one. */
+void order_check_next(const struct copy *c, bool is_delivery);
+/* Fails the run if a delivery of a message with this key, which may be 0, exceeds a rate. */
+void rate_count_delivery(struct object *q, char key);
+/* Returns a bound of the delay after this many failures at a consumer with a default back-off, or at another. */
+uint64_t back_off_ms(const struct copy *c, unsigned failures, bool has_default, bool is_longest);
 
 /* --- commands.c --- */
 

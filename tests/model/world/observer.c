@@ -11,6 +11,7 @@
 #include "queue/admin.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/import.h"
+#include "queue/jobs/schedule.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
 #include "queue/metadata.h"
@@ -32,6 +33,7 @@ WRAP(subscription_set);
 WRAP(subscription_edit);
 WRAP(subscription_delete);
 WRAP(task_set);
+WRAP(schedule_apply);
 WRAP(import_message);
 WRAP(backlog_page_out);
 WRAP(backlog_page_in);
@@ -43,6 +45,7 @@ static struct bytes merges;  /* The changes in which a muted import has discarde
 static bool is_muted, has_volatile;
 static struct bytes paged_in;    /* The messages that the current page-in has made resident. */
 static struct uuid published_id; /* The id of the last message that was published. */
+static size_t published_at;      /* The size of `changes` before that publish. */
 static struct ledger counted;    /* The last addition to a ledger for paged-out messages. */
 
 /* --- Reporting --- */
@@ -199,6 +202,7 @@ __wrap_message_move(struct state *s,
 struct uuid
 __wrap_clock_message_id(struct clock *c)
 {
+    published_at = changes.size;
     return published_id = __real_clock_message_id(c);
 }
 
@@ -301,6 +305,27 @@ __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
         add(c);
     }
     __real_task_set(s, q, task);
+}
+
+/* A schedule logs its progress after its message, but the model must learn of it first. */
+void
+__wrap_schedule_apply(struct state *s, struct queue *q, const struct record *record)
+{
+    const struct schedule_progress *p = &record->schedule.progress;
+    const struct schedule *x = schedule_find(q, record->schedule.name);
+    if (is_leader(s) && !is_muted && record->type == RECORD_SCHEDULE_PROGRESS &&
+        p->published > x->fields.progress.published) {
+        size_t at = uuid_compare(&p->last_id, &published_id) == 0 ? published_at : changes.size;
+        struct change c = change_of(SAW_OCCURRENCE, q, NULL, NULL);
+        c.observation.serial =
+            script_serial_of(x->fields.definition.body.data, x->fields.definition.body.size);
+        c.observation.publication = forwarding_number_of(&p->last_id);
+        c.batch = batch_open_number(world->broker);
+        APPEND(&changes, &c);
+        memmove(changes.data + at + sizeof c, changes.data + at, changes.size - at - sizeof c);
+        memcpy(changes.data + at, &c, sizeof c);
+    }
+    __real_schedule_apply(s, q, record);
 }
 
 /* --- Messages that are not resident --- */
