@@ -40,7 +40,7 @@ export class Work {
 // --- WebSocket ---
 
 /** Passes each frame to take(). All responses to one read are sent in one write, as a fast client would do. */
-export function onFrames({ socket, frames }, take) {
+function onFrames({ socket, frames }, take) {
   const stream = socket._socket;
   for (const frame of frames.splice(0)) take(frame);
   socket.removeAllListeners("message").on("message", (data) => {
