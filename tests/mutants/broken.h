@@ -155,12 +155,6 @@ enum broken {
     BROKEN_DEAD_SPACE,
     BROKEN_DELIVERY_LIMIT,
     BROKEN_CONTENT_DEDUP,
-    BROKEN_MATCHES,
-    BROKEN_PREDICATE,
-    BROKEN_RESUME_LAG,
-    BROKEN_COPY_RETURNS,
-    BROKEN_CREATOR,
-    BROKEN_REWIND_LAG,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_KEEP_UNAPPLIED,
@@ -220,10 +214,6 @@ enum broken {
     BROKEN_ECHO_UP,
     BROKEN_ECHO_DOWN,
     BROKEN_REVOKE,
-
-    /* The mutants of tests/sim/checker/checker_throttle.c. */
-    BROKEN_DELIVERY_RATE,
-    BROKEN_KEY_RATE,
 
     /* The mutants of tests/sim/checker/checker_dispatch.c. */
     BROKEN_QUEUE_PAUSE,

@@ -6,7 +6,6 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/archive.c tests/sim/archive.h tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
 	tests/sim/checker/checker.c tests/sim/checker/checker.h \
 	tests/sim/checker/checker_backlog.c tests/sim/backlog.h \
-	tests/sim/checker/checker_bindings.c tests/sim/bindings.h \
 	tests/sim/checker/checker_clock.c \
 	tests/sim/checker/checker_dispatch.c \
 	tests/sim/checker/checker_segments.c \
@@ -25,7 +24,6 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker/checker_state.c \
 	tests/sim/checker/checker_failover.c \
 	tests/sim/checker/checker_replies.c \
-	tests/sim/checker/checker_throttle.c \
 	tests/sim/checker/checker_topics.c \
 	tests/sim/checker/checker_transactions.c tests/sim/transactions.h \
 	tests/sim/checker/checker_unresponsive.c \
@@ -34,7 +32,6 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client/client.c tests/sim/client/client.h \
 	tests/sim/client/client_admin.c \
 	tests/sim/client/client_backlog.c \
-	tests/sim/client/client_bindings.c \
 	tests/sim/client/client_copy.c \
 	tests/sim/client/client_links.c tests/sim/links.h \
 	tests/sim/client/client_move.c \
@@ -100,9 +97,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=producer_outcome,--wrap=attempts_lease_value,--wrap=attempts_extend,--wrap=expiry_next_ready \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
 	-Wl,--wrap=predicate_matches,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
-	-Wl,--wrap=topic_publish,--wrap=topic_set_matches,--wrap=subscription_predicate,--wrap=subscription_move \
 	-Wl,--wrap=topic_needed_from_except,--wrap=archiving_eviction \
-	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults,--wrap=subscription_edit \
+	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults \
 	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \
 	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach,--wrap=outbox_probe \
@@ -119,7 +115,6 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=backlog_delay_before,--wrap=expiry_drop,--wrap=trim_spares \
 	-Wl,--wrap=admin_revoke,--wrap=pager_drop_segments \
 	-Wl,--wrap=key_plan_touch,--wrap=pending_job_change,--wrap=job_index_is_taken \
-	-Wl,--wrap=throttle_is_open,--wrap=keys_set_throttled \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
 	-Wl,--wrap=ledger_add,--wrap=message_uncount,--wrap=outcomes_undo_add \

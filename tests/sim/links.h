@@ -175,11 +175,4 @@ void windows_check_assignment(struct sim *s, const struct session *to);
 /* Applies the mutants that lose a part of a link's state in a failover. */
 void windows_mutate(struct reattach_state *state);
 
-/* checker_throttle.c */
-
-/* In some worlds, lets the leader n set or remove the delivery rates of queues. */
-void throttle_operate(struct sim *s, struct sim_node *n);
-/* Checks a delivery against those rates. */
-void throttle_check_delivery(struct sim *s, const struct message *m);
-
 #endif

@@ -226,9 +226,6 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->moved, (unsigned long long)c->linked);
     (void)printf("topics: %llu messages received, %llu of them replayed\n",
                  (unsigned long long)c->of_topics, (unsigned long long)c->replayed);
-    (void)printf("bound queues: %llu messages received, %llu of them checked against "
-                 "their subscription\n",
-                 (unsigned long long)c->of_bindings, (unsigned long long)c->bindings_checked);
     (void)printf("client batches: %llu with %llu entries, %llu recovered from the log, "
                  "%llu retried\n",
                  (unsigned long long)c->batches, (unsigned long long)c->batch_entries,

@@ -134,7 +134,6 @@ struct sim_counts {
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
-    uint64_t of_bindings, bindings_checked;
     uint64_t routed, forwarded;
     uint64_t transactions, transactions_rejected;
     uint64_t batches, batch_entries, batches_recovered, batches_retried;
@@ -381,8 +380,6 @@ struct sim {
     uint64_t linked_count;
     /* The state of the topic checks (topics.h), or NULL. */
     struct news *news;
-    /* The state of the checks of bound queues (bindings.h). A run has either this or `news`. */
-    struct bound *bound;
     struct routed *routed;   /* NULL unless the run has exchanges (routing.h). */
     struct move_world *move; /* NULL unless a queue moves (client_move.c). */
     struct transaction_ledger

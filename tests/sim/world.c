@@ -291,7 +291,6 @@ close_world(struct sim *s)
     mem_free(s->linked);
     mem_free(s->news);
     mem_free(s->move);
-    mem_free(s->bound);
     mem_free(s->ledger);
     mem_free(s->deep);
     segment_model_close(s);

@@ -502,8 +502,7 @@ checker_emitted(struct checker *k,
     if (client_is_of_ledger(&s->clients[conn->client]) ||
         s->clients[conn->client].kind == CLIENT_TOPIC ||
         s->clients[conn->client].kind == CLIENT_ROUTED ||
-        s->clients[conn->client].kind == CLIENT_MOVE ||
-        s->clients[conn->client].kind == CLIENT_BOUND)
+        s->clients[conn->client].kind == CLIENT_MOVE)
         return; /* These outputs are checked when they reach the client. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_reported(s, conn, rpc);

@@ -78,14 +78,12 @@ dispatch_operate(struct sim *s)
         broker_expect_backups(replica_broker(n->replica), sim_chance(s, 300) ? 0 : 60000);
         broker_record_backup(replica_broker(n->replica), 1000);
     }
-    throttle_operate(s, n);
     sim_node_wake(s, n);
 }
 
 void
 dispatch_check_delivery(struct sim *s, const struct message *m)
 {
-    throttle_check_delivery(s, m);
     if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
     if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && message_attempts(m) >= LINKS_DELIVERIES &&

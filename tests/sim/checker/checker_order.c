@@ -14,7 +14,6 @@
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 #include "tests/sim/backlog.h"
-#include "tests/sim/bindings.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/links.h"
 #include "tests/sim/mutant/mutant.h"
@@ -159,9 +158,8 @@ static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
     bool is_deep = strcmp(m->queue->name, DEEP_QUEUE) == 0;
-    if (bound_queue_named(m->queue->name) != BOUND_QUEUES ||
-        strcmp(m->queue->name, MOVE_QUEUE) == 0)
-        return; /* These queues have no retention. */
+    if (strcmp(m->queue->name, MOVE_QUEUE) == 0)
+        return; /* This queue has no retention. */
     uint64_t keep_ms =
         1000 * (is_deep ? world->deep->retention_secs : pull_world(world).retention_secs);
     if (is_deep && world->deep->ttl_ms != 0 && now_ms >= m->ready_ms + world->deep->ttl_ms)

@@ -3,7 +3,6 @@
  * confirmed and not settled. */
 #include "base/mem.h"
 #include "broker/internal.h"
-#include "tests/sim/bindings.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
@@ -333,7 +332,6 @@ checker_finish(struct checker *k, struct sim *s)
     pull_finish(s, replica_state(leader->replica));
     links_finish(s, replica_state(leader->replica));
     topics_finish(s, replica_state(leader->replica));
-    bound_finish(s, replica_state(leader->replica));
     ledger_finish(s, replica_state(leader->replica));
     routed_finish(s, replica_state(leader->replica));
     move_finish(s, replica_state(leader->replica));

@@ -150,8 +150,6 @@ take_api_reply(struct sim *s, struct sim_client *c, const struct api_request *re
         topics_got(s, c, reply);
     else if (c->kind == CLIENT_MOVE)
         move_got(s, c, reply);
-    else if (c->kind == CLIENT_BOUND)
-        bound_got(s, c, reply);
     else if (c->kind == CLIENT_BACKLOG)
         deep_got(s, c, reply);
     else
@@ -220,7 +218,7 @@ must_avoid_sync(const struct sim *s, const struct sim_client *c)
 {
     bool needs_sync = c->kind == CLIENT_LEDGER || c->kind == CLIENT_PULL ||
                       c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC ||
-                      c->kind == CLIENT_BACKLOG || c->kind == CLIENT_BOUND ||
+                      c->kind == CLIENT_BACKLOG ||
                       c->kind == CLIENT_ROUTED || c->kind == CLIENT_MOVE;
     return needs_sync && sim_durability(s, 2) < 2;
 }
@@ -264,8 +262,6 @@ wake(struct sim *s, struct sim_client *c)
         routed_wake(s, c);
     } else if (c->kind == CLIENT_MOVE) {
         move_wake(s, c);
-    } else if (c->kind == CLIENT_BOUND) {
-        bound_wake(s, c);
     } else if (client_is_of_ledger(c)) {
         ledger_wake(s, c);
     } else if (c->kind == CLIENT_BACKLOG) {
@@ -353,20 +349,13 @@ sim_clients_open(struct sim *s)
     open_one(s, CLIENT_LINK);
     if (s->options.world / 4 % 2 == 0)
         s->news = mem_calloc(1, sizeof *s->news);
-    else
-        s->bound = mem_calloc(1, sizeof *s->bound);
-    for (int i = 0; s->bound != NULL && i < 4; i++) {
-        s->clients[s->client_count].bound.is_publisher = i == 0;
-        open_one(s, CLIENT_BOUND);
-    }
     for (enum news_role role = 0; s->news != NULL && role <= NEWS_PUBLISHER; role++) {
         s->clients[s->client_count].topic.role = role;
         open_one(s, CLIENT_TOPIC);
     }
     if (s->options.world / 2 % 2 == 0)
         open_ledger(s);
-    /* The checker of bound queues expects no other topics. */
-    if (s->bound == NULL && s->options.world % 2 == 1) {
+    if (s->news != NULL && s->options.world % 2 == 1) {
         s->routed = mem_calloc(1, sizeof *s->routed);
         open_one(s, CLIENT_ROUTED);
     }

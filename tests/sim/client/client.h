@@ -4,7 +4,6 @@
 
 #include "tests/sim/backlog.h"
 #include "tests/sim/batches.h"
-#include "tests/sim/bindings.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/conn.h"
 #include "tests/sim/links.h"
@@ -28,7 +27,6 @@ enum client_kind {
     CLIENT_LINK,
     CLIENT_TOPIC,
     CLIENT_BACKLOG,
-    CLIENT_BOUND,
     CLIENT_LEDGER, /* A coordinator of transactions. */
     CLIENT_LEDGER_LINK,
     CLIENT_ROUTED,
@@ -108,7 +106,6 @@ struct sim_client {
     struct link_client link;
     struct topic_client topic;
     struct deep_client deep;
-    struct bound_client bound;
     struct ledger_client ledger;
     /* The number of copy messages published on this connection. */
     uint64_t copy_number;

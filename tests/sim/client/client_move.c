@@ -272,11 +272,6 @@ __wrap_fence_postpones(struct broker *b, struct timer *timer)
 void
 __wrap_api_handle(struct broker *b, struct api_request *request)
 {
-    if (request->operation == API_DELETE && checker_world()->bound != NULL &&
-        mutant_breaks(BROKEN_COPY_RETURNS)) {
-        api_reply(b, request, BATCH_NONE);
-        return;
-    }
     struct queue *q =
         mutant_breaks(BROKEN_FENCE_SEND) && request->operation == API_SEND
             ? state_queue_by_name(b->state, slice_of(request->queue, request->queue_size))

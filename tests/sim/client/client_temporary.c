@@ -68,7 +68,7 @@ create(struct sim *s, struct sim_client *c)
     r->login->link = (struct link_fields){sizeof TEMPORARY_QUEUE_PREFIX - 1, TEMPORARY_QUEUE_PREFIX,
                                           .options = LINK_CREATES_NODE};
     r->login->node.request = NODE_TEMPORARY;
-    if (s->bound == NULL && sim_chance(s, 500)) {
+    if (sim_chance(s, 500)) {
         r->login->link = (struct link_fields){sizeof TOPIC - 1, .name = TOPIC};
         r->login->node.request = NODE_NAMED;
     }
@@ -136,8 +136,7 @@ temporary_wake(struct sim *s, struct sim_client *c)
     if (c->is_gone)
         return;
     struct sim_node *n = sim_leader(s);
-    /* The checker of bound queues expects no other topics. */
-    if (s->bound == NULL && n != NULL && s->has_queue && replica_accepts_requests(n->replica)) {
+    if (n != NULL && s->has_queue && replica_accepts_requests(n->replica)) {
         operate(s, n);
         sim_node_wake(s, n);
     }

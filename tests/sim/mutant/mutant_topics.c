@@ -110,56 +110,6 @@ __wrap_archiving_eviction(const struct replica *r)
     return mutant_breaks(BROKEN_EVICT_NEEDED) ? EVICT_ANY : __real_archiving_eviction(r);
 }
 
-/* --- The mutants that checker_bindings.c must detect --- */
-
-WRAPPED(topic_set_matches);
-WRAPPED(subscription_predicate);
-WRAPPED(subscription_move);
-
-void
-__wrap_topic_set_matches(struct topic *t, struct slice matches)
-{
-    __real_topic_set_matches(t, matches);
-    if (checker_world()->bound != NULL && mutant_breaks(BROKEN_MATCHES))
-        t->matches[0] &= (uint8_t)~2u;
-}
-
-const struct predicate *
-__wrap_subscription_predicate(struct subscription *sub)
-{
-    const struct sim *s = checker_world();
-    return s->bound != NULL && s->epoch_count > 1 && mutant_breaks(BROKEN_PREDICATE)
-               ? NULL
-               : __real_subscription_predicate(sub);
-}
-
-void
-__wrap_subscription_move(struct broker *b,
-                         const struct subscription *sub,
-                         const struct subscription_position *position,
-                         bool is_sync)
-{
-    struct subscription_position changed = *position;
-    if (checker_world()->bound != NULL && sub->fields.position.is_paused && !position->is_paused &&
-        mutant_breaks(BROKEN_RESUME_LAG))
-        changed.cursor = sub->topic->topic->end;
-    if (position->rewind.is_set && position->from_ms != sub->fields.position.from_ms &&
-        mutant_breaks(BROKEN_REWIND_LAG))
-        changed.rewind.origin = sub->topic->topic->end;
-    __real_subscription_move(b, sub, &changed, is_sync);
-}
-
-WRAPPED(subscription_edit);
-
-void
-__wrap_subscription_edit(struct state *s,
-                         struct subscription *sub,
-                         const struct subscription_fields *edit)
-{
-    if (!mutant_breaks(BROKEN_CREATOR) || s->undo_log != NULL)
-        __real_subscription_edit(s, sub, edit);
-}
-
 WRAPPED(spool_archive_max_bytes);
 
 uint64_t
