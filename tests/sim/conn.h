@@ -70,7 +70,7 @@ struct sim_conn {
     /* True if a leader has dropped the gateway through which the connection's node
      * forwards its clients' requests. */
     bool was_dropped;
-    bool has_hung;    /* True if a message has timed out at it in a single-active queue. */
+    bool has_hung;    /* True from an ack timeout in a single-active queue until it works again. */
     bool was_ended;   /* True if an operator has ended the connection's consumer. */
     bool is_from_log; /* True if the output being checked was recovered from the log. */
 };

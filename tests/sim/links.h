@@ -123,6 +123,12 @@ void dispatch_operate(struct sim *s);
 /* Checks a waiting message that a record is about to assign or lease. */
 void dispatch_check_delivery(struct sim *s, const struct message *m);
 
+/* Ends the excuses of a hung connection if the newest leader assigns a message to its consumer, and
+ * that is no longer stalled. The consumer must have a client. */
+struct consumer;
+void
+dispatch_note_assignment(struct sim *s, const struct state *state, const struct consumer *consumer);
+
 /* Checks a RETURN record with the timestamp now_ms before it is applied. */
 void dispatch_check_return(struct sim *s,
                            const struct message *m,

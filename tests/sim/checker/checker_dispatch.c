@@ -93,6 +93,16 @@ dispatch_check_delivery(struct sim *s, const struct message *m)
 }
 
 void
+dispatch_note_assignment(struct sim *s, const struct state *state, const struct consumer *consumer)
+{
+    const struct sim_node *leader = sim_leader(s);
+    struct sim_conn *conn = sim_conn_find(s, consumer->client->id);
+    if (conn != NULL && consumer->stalls == 0 && leader != NULL &&
+        replica_state(leader->replica) == state)
+        conn->has_hung = false;
+}
+
+void
 dispatch_check_return(struct sim *s,
                       const struct message *m,
                       const struct record_return *back,

@@ -82,8 +82,10 @@ __wrap_message_assign(struct state *s, struct message *m, struct session *to, ui
     }
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
         sim_violation(world, "not-late: a message is delivered after its time to live");
-    if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)
+    if (consumer_of(to) != NULL && consumer_of(to)->client != NULL) {
         unresponsive_check_delivery(world, s, consumer_of(to)->client->origin);
+        dispatch_note_assignment(world, s, consumer_of(to));
+    }
     dispatch_check_delivery(world, m);
     __real_message_assign(s, m, to, now_ms);
 }
