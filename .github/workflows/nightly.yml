@@ -1,4 +1,4 @@
-# Runs the random searches with new seeds. The log of a failure names its seed.
+# Runs the random searches with new seeds. tests/README.md states when they pass. The log has their reports.
 name: Nightly
 
 on:

@@ -123,7 +123,7 @@ void dispatch_operate(struct sim *s);
 /* Checks a waiting message that a record is about to assign or lease. */
 void dispatch_check_delivery(struct sim *s, const struct message *m);
 
-/* Ends the excuses of a hung connection if the newest leader assigns a message to its consumer, and
+/* Ends the excuses of a hung connection if a serving leader assigns a message to its consumer, and
  * that is no longer stalled. The consumer must have a client. */
 struct consumer;
 void

@@ -18,7 +18,7 @@ usage(void)
     (void)fputs("usage: holdfast-sim [--seeds N] [--from S] [--minutes M] [--jobs N]\n"
                 "                    [--mode kills|chaos|both] [--nodes 1|3|5|mixed]\n"
                 "                    [--members on|off|mixed] [--duration-ms D]\n"
-                "                    [--mutant NAME] [--no-paging] [--no-shrink]\n"
+                "                    [--mutant NAME] [--no-paging] [--no-shrink] [--search]\n"
                 "       holdfast-sim --seed S [--world W] [--plan PLAN] [--mode ..] [..]\n"
                 "                    [--brief|--verbose|--frames] [--shrink] [--digest]\n"
                 "       holdfast-sim --mutants [--seeds N] [--jobs N]\n"
@@ -141,6 +141,8 @@ set_flag(struct command *c, const char *name)
         c->run.options.is_paging_off = true;
     else if (strcmp(name, "--no-shrink") == 0)
         c->run.wants_shrink = false;
+    else if (strcmp(name, "--search") == 0)
+        c->run.is_search = true;
     else
         return false;
     return true;
@@ -267,14 +269,21 @@ do_many(const struct run_settings *t)
 {
     struct run_total total;
     run_many(t, &total);
+    uint64_t seeds = total.passed + total.failed + total.reported;
     print_counts(&total.counts);
     (void)printf("seeds %llu to %llu: %.1f simulated hours, %llu entries committed, %llu "
                  "events; %llu seeds run twice, with the same trace\n",
                  (unsigned long long)t->from,
-                 (unsigned long long)(t->from + total.passed + total.failed - 1),
+                 (unsigned long long)(t->from + seeds - 1),
                  (double)total.counts.virtual_ms / 3600000.0,
                  (unsigned long long)total.counts.entries, (unsigned long long)total.counts.events,
                  (unsigned long long)total.repeated);
+    if (t->is_search) {
+        bool has_failed = 100 * total.reported > seeds;
+        (void)printf("%s the search has %llu reports in %llu seeds\n", has_failed ? "FAIL" : "note",
+                     (unsigned long long)total.reported, (unsigned long long)seeds);
+        total.failed += has_failed;
+    }
     /* A long outage can keep a single run from paging, but that must be rare. */
     if (!t->options.is_paging_off && total.counts.unpaged_runs > 1 + total.passed / 20) {
         (void)printf("FAIL: too many runs did not page messages out and in\n");

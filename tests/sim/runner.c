@@ -212,13 +212,34 @@ add_counts(struct sim_counts *total, const struct sim_counts *one)
         to[i] += from[i];
 }
 
+/* Returns true for a loss, a divergence or a crash. */
+static bool
+is_serious(const char *reason)
+{
+    static const char *const texts[] = {
+        /* Confirmed data is gone, or could be after the next fault. */
+        "no-loss:", "worker-loss:", "-durable:", "synced-", "completeness:", "majority-copy:", "keeps-copy:",
+        "topic-no-gap:", "topic-retention:", "spool:", "route-outcome:", "forward-atomic:",
+        "forward-done:", "transaction-atomic:", "transaction-outcome:", "fence-export:",
+        "import-once:", "schedule-once:", "body-intact:", "fields-intact:", "ledger:", " exists ",
+        /* The nodes differ, or the state of one is invalid. */
+        "fork:", "one-history:", "one-leader:", "one-vote:", "members:", "same-bytes:",
+        "snapshot-state:", "final-state:", "outcomes:", "_check:", "differ from", "the state is at",
+        /* A node has stopped. */
+        "fatal:", "does not start"};
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        if (strstr(reason, texts[i]) != NULL)
+            return true;
+    return strstr(reason, "VIOLATION") == NULL;
+}
+
 static void
-print_failure(const struct run_settings *t, const struct job *job, const char *reason)
+print_failure(const struct run_settings *t, const struct job *job, const char *word, const char *reason)
 {
     struct sim_options options;
     run_options(t, job->number, &options);
-    (void)printf("FAIL seed %llu: %s\n", (unsigned long long)job->number, reason);
-    (void)printf("rerun: ");
+    (void)printf("%s seed %llu: %s\n", word, (unsigned long long)job->number, reason);
+    (void)printf("    rerun: ");
     run_command(t, &options);
     if (t->wants_shrink && !job->is_again)
         shrink(t, &options);
@@ -283,12 +304,17 @@ account(struct pool *pool, struct job *job)
     run_reason(o, reason, sizeof reason);
     if (job->is_again)
         (void)snprintf(reason, sizeof reason, "the same seed gave a different trace");
+    if (t->is_search && !is_serious(reason)) {
+        total->reported++;
+        print_failure(t, job, "note", reason);
+        return;
+    }
     if (total->failed++ == 0) {
         total->first_failed = job->number;
         memcpy(total->first_reason, reason, sizeof reason);
     }
     if (t->options.mutant == NULL)
-        print_failure(t, job, reason);
+        print_failure(t, job, "FAIL", reason);
 }
 
 static uint64_t

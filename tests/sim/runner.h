@@ -24,6 +24,7 @@ struct run_settings {
     /* If set, every run uses options.seed, and only the world seed varies. */
     bool is_seed_fixed;
     bool wants_shrink;
+    bool is_search; /* If set, only a serious failure counts as one (tests/README.md). */
 };
 
 struct run_outcome {
@@ -50,6 +51,7 @@ void run_command(const struct run_settings *t, const struct sim_options *options
 struct run_total {
     uint64_t passed;
     uint64_t failed;
+    uint64_t reported; /* The other failures of a search. */
     uint64_t repeated; /* The runs that were repeated and gave the same trace. */
     /* The seed of the first failed run, or its world seed if the plan is fixed. */
     uint64_t first_failed;

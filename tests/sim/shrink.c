@@ -142,7 +142,7 @@ static void
 report(struct shrinker *k)
 {
     char line[160];
-    (void)printf("the smallest plan found (%u runs):\n", k->runs);
+    (void)printf("    the smallest plan found (%u runs):\n", k->runs);
     for (uint32_t i = 0; i < k->plan.count; i++) {
         fault_print(&k->plan.faults[i], line, sizeof line);
         (void)printf("    %s\n", line);
