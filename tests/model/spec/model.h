@@ -1,4 +1,5 @@
-/* The reference model: what may and must happen to each message, written from the manuals.
+/* The model is a test oracle. It judges what happens to each message by the manuals, which are the
+ * specification, and tolerates whatever it cannot decide.
  *
  * The model does not predict which consumer is served or when background work runs. It follows the
  * lines of a script and the observations, and fails the run if one of these properties is violated:
