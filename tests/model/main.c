@@ -16,9 +16,9 @@
 #define COVERAGE_SEEDS 1000 /* A run of fewer seeds need not exercise everything. */
 
 /* The reports, of one kind and in all, that fail a search of up to SEARCH_SEEDS (tests/README.md). */
-#define SEARCH_SEEDS   100000
-#define KIND_REPORTS   10
-#define ALL_REPORTS    25
+#define SEARCH_SEEDS 100000
+#define KIND_REPORTS 10
+#define ALL_REPORTS  25
 
 static struct {
     uint64_t from, step, seeds, seconds, jobs, failures, reductions;
@@ -44,7 +44,8 @@ print_script(const struct run *run)
 static bool
 is_serious(const struct run *run)
 {
-    static const char *const properties[] = {"Crash:", "Hang:", "Invariant:", "Snapshot:", "Permitted:"};
+    static const char *const properties[] = {
+        "Crash:", "Hang:", "Invariant:", "Snapshot:", "Permitted:"};
     for (size_t i = 0; i < COUNT_OF(properties); i++)
         if (strncmp(run->failure, properties[i], strlen(properties[i])) == 0)
             return true;
@@ -61,7 +62,8 @@ report_seed(struct run *run, uint64_t seed)
     kinds[i].format = run->kind;
     bool is_report = options.is_search && !is_serious(run);
     ++*(is_report ? &reported : &failed);
-    printf("%s seed %llu: %s\n", is_report ? "note" : "FAIL", (unsigned long long)seed, run->failure);
+    printf("%s seed %llu: %s\n", is_report ? "note" : "FAIL", (unsigned long long)seed,
+           run->failure);
     kinds[i].count++;
     if (verbosity > 0 || strstr(run->failure, options.only) == NULL ||
         kinds[i].reductions++ >= options.reductions)
@@ -229,7 +231,10 @@ main(int argc, char **argv)
     if (options.jobs == 0)
         options.jobs = verbosity > 0 || cpus < 1 ? 1 : cpus < JOBS_MAX ? (uint64_t)cpus : JOBS_MAX;
     if (options.seeds == 0)
-        options.seeds = options.seconds > 0 ? NEVER : options.is_search ? SEARCH_SEEDS : first_file < argc ? 0 : 1;
+        options.seeds = options.seconds > 0 ? NEVER
+                        : options.is_search ? SEARCH_SEEDS
+                        : first_file < argc ? 0
+                                            : 1;
     if (options.reductions == NEVER)
         options.reductions = options.is_search ? KIND_REPORTS : 1;
     (void)setvbuf(stdout, NULL, _IOLBF, 0);

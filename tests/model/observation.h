@@ -1,7 +1,6 @@
 /* Defines what the model learns about the server: the result of each line, and observations.
  *
- * The clients report what they send and receive, and the gateway reports its retry limit.
- * The observer (world/observer.c) reports each change
+ * The clients report what they send and receive. The observer (world/observer.c) reports each change
  * that an operator could see by listing the messages of a queue. It reports a change exactly once,
  * only after its commit, and before the replies and deliveries that depend on it. If a message passes
  * from one queue to others, its departure comes before its arrivals. Paging, leader changes and a
@@ -34,8 +33,6 @@ enum observation_type {
      * channel or consumer. Has is_connection and is_by_server. */
     SAW_CONSUMER_END,
     SAW_PURGE_END, /* The reply to a pending purge has come. Has `queue` and is_finished. */
-    /* --- From the gateway --- */
-    SAW_RETRY_LIMIT, /* It has logged `client.retry_limit`, and is about to close a connection. */
     OBSERVATION_TYPES
 };
 

@@ -61,10 +61,10 @@ fail_run(const char *property, const char *format, ...)
 static void
 print_observation(const struct observation *o)
 {
-    static const char *const types[] = {
-        "arrival",       "assignment",   "return",    "reschedule", "death",    "revival",
-        "departure",     "deletion",     "task-end", "occurrence", "definition", "delivery", "settlement",
-        "confirmed-ack", "consumer-end", "purge-end", "retry-limit"};
+    static const char *const types[] = {"arrival",    "assignment",    "return",       "reschedule",
+                                        "death",      "revival",       "departure",    "deletion",
+                                        "task-end",   "occurrence",    "definition",   "delivery",
+                                        "settlement", "confirmed-ack", "consumer-end", "purge-end"};
     static const char *const removals[] = {"deleted", "expired", "discarded", "merged",
                                            "lost",    "acked",   "moved"};
     static const char *const deaths[] = {"rejected", "exhausted", "operator",

@@ -273,8 +273,7 @@ do_many(const struct run_settings *t)
     print_counts(&total.counts);
     (void)printf("seeds %llu to %llu: %.1f simulated hours, %llu entries committed, %llu "
                  "events; %llu seeds run twice, with the same trace\n",
-                 (unsigned long long)t->from,
-                 (unsigned long long)(t->from + seeds - 1),
+                 (unsigned long long)t->from, (unsigned long long)(t->from + seeds - 1),
                  (double)total.counts.virtual_ms / 3600000.0,
                  (unsigned long long)total.counts.entries, (unsigned long long)total.counts.events,
                  (unsigned long long)total.repeated);

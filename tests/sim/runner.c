@@ -218,10 +218,11 @@ is_serious(const char *reason)
 {
     static const char *const texts[] = {
         /* Confirmed data is gone, or could be after the next fault. */
-        "no-loss:", "worker-loss:", "-durable:", "synced-", "completeness:", "majority-copy:", "keeps-copy:",
-        "topic-no-gap:", "topic-retention:", "spool:", "route-outcome:", "forward-atomic:",
-        "forward-done:", "transaction-atomic:", "transaction-outcome:", "fence-export:",
-        "import-once:", "schedule-once:", "body-intact:", "fields-intact:", "ledger:", " exists ",
+        "no-loss:", "worker-loss:", "-durable:", "synced-",
+        "completeness:", "majority-copy:", "keeps-copy:", "topic-no-gap:", "topic-retention:",
+        "spool:", "route-outcome:", "forward-atomic:", "forward-done:", "transaction-atomic:",
+        "transaction-outcome:", "fence-export:", "import-once:", "schedule-once:", "body-intact:",
+        "fields-intact:", "ledger:", " exists ",
         /* The nodes differ, or the state of one is invalid. */
         "fork:", "one-history:", "one-leader:", "one-vote:", "members:", "same-bytes:",
         "snapshot-state:", "final-state:", "outcomes:", "_check:", "differ from", "the state is at",
@@ -234,7 +235,10 @@ is_serious(const char *reason)
 }
 
 static void
-print_failure(const struct run_settings *t, const struct job *job, const char *word, const char *reason)
+print_failure(const struct run_settings *t,
+              const struct job *job,
+              const char *word,
+              const char *reason)
 {
     struct sim_options options;
     run_options(t, job->number, &options);

@@ -296,7 +296,8 @@ settle(struct client *c, const struct line *l)
     for (size_t i = 0; s.is_multiple && i < c->held_count; i++)
         last_tag = selects(l, c->held[i].serial) ? max_u64(last_tag, c->held[i].tag) : last_tag;
     for (size_t i = 0; i < c->held_count; i++) {
-        bool is_selected = s.is_multiple ? c->held[i].tag <= last_tag : selects(l, c->held[i].serial);
+        bool is_selected =
+            s.is_multiple ? c->held[i].tag <= last_tag : selects(l, c->held[i].serial);
         if (is_selected)
             selected[s.count++] = c->held[i];
         if (!is_selected || s.settlement == SETTLE_EXTEND)

@@ -464,7 +464,9 @@ change_schedule(void)
         add("ctl schedule %s %s", s->is_paused ? "resume" : one_of("run run show pause delete"),
             name);
     } else {
-        const char *target = chance(EXCHANGES, 30) ? "x1" : chance(TOPICS, 40) ? "t1" : some_plain_queue();
+        const char *target = chance(EXCHANGES, 30) ? "x1"
+                             : chance(TOPICS, 40)  ? "t1"
+                                                   : some_plain_queue();
         char body[16] = {0};
         script_write_body(&(struct script_message){draw.next_serial++, .size = 8}, body);
         add("ctl schedule create %s --%s %s --body %s", name,

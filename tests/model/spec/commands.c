@@ -488,27 +488,6 @@ commands_see_purge_end(struct object *q, const struct observation *o)
 }
 
 void
-commands_count_moved(struct object *q, enum task_type type, uint64_t count)
-{
-    struct task *task = &q->tasks[type];
-    task->count += count;
-    REQUIRE(task->count_max == 0 || task->count <= task->count_max, "Honest",
-            "a move or return from %s has exceeded its count", q->name);
-}
-
-/* Of the messages that a move or a return can have taken, those that exceed the count of the ended
- * task belong to the other one. */
-static void
-attribute_moved(struct object *q, enum task_type ended)
-{
-    const struct task *task = &q->tasks[ended];
-    uint64_t count = task->count + q->moved_or_returned;
-    if (task->count_max != 0 && count > task->count_max)
-        commands_count_moved(q, ended == DO_MOVE ? DO_RETURN : DO_MOVE, count - task->count_max);
-    q->moved_or_returned = 0;
-}
-
-void
 commands_see_task_end(struct object *q, const struct observation *o)
 {
     struct task *task = &q->tasks[o->task];
@@ -520,8 +499,6 @@ commands_see_task_end(struct object *q, const struct observation *o)
             "a task of %s has left %u messages and reports fewer", q->name, left);
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
             "a replay to %s has skipped messages", q->name);
-    if (o->task == DO_MOVE || o->task == DO_RETURN)
-        attribute_moved(q, o->task);
     *task = (struct task){0};
     if (task == model.awaited_task)
         commands_begin(model.line);

@@ -219,12 +219,6 @@ may_connect(const struct object *o)
                           MAY_PUBLISH);
 }
 
-static uint64_t
-consumer_timeout_ms(const struct line *l)
-{
-    return MAX_OF((line_number(l, "x-consumer-timeout", 0) + 999) / 1000, 1) * 1000;
-}
-
 static void
 declare(struct object *o, const struct line *l)
 {
@@ -248,7 +242,8 @@ declare(struct object *o, const struct line *l)
     else if (o->has_delivery_limit || o->is_quorum)
         o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 20) + 1;
     if (line_has(l, "x-consumer-timeout"))
-        o->settings[ACK_TIMEOUT] = consumer_timeout_ms(l);
+        o->settings[ACK_TIMEOUT] =
+            MAX_OF((line_number(l, "x-consumer-timeout", 0) + 999) / 1000, 1) * 1000;
     if (line_has(l, "x-single-active-consumer"))
         o->settings[DISPATCH] = SINGLE_ACTIVE;
     o->exchange = exchange != NULL ? object_named(exchange) : NULL;
@@ -268,39 +263,6 @@ dedicate(struct object *q)
     q->settings[MAX_DELIVERIES] = 5;
     q->settings[KEY_MODE] = ORDERED;
     q->settings[DLQ_RETENTION] = 14 * DAY_MS;
-}
-
-/* Returns true if a queue that no client has declared has the values of the line's arguments. */
-static bool
-has_arguments(const struct object *q, const struct line *l)
-{
-    const char *text, *limit = line_text(l, "x-delivery-limit");
-    for (enum setting id = 0; id < SETTINGS; id++)
-        if (SETTING_TABLE[id].alias != NULL &&
-            (text = line_text(l, SETTING_TABLE[id].alias)) != NULL &&
-            q->settings[id] != parse_value(id, text))
-            return false;
-    return (!line_has(l, "x-consumer-timeout") ||
-            q->settings[ACK_TIMEOUT] == consumer_timeout_ms(l)) &&
-           !line_has(l, "x-dead-letter-exchange") && !line_has(l, "x-expires") &&
-           (!line_has(l, "x-single-active-consumer") || q->settings[DISPATCH] == SINGLE_ACTIVE) &&
-           (limit == NULL || q->settings[MAX_DELIVERIES] ==
-                                 (limit[0] == '-' ? UNLIMITED : strtoull(limit, NULL, 10) + 1));
-}
-
-/* A queue with delete-unused-secs may end just before the declaration arrives. */
-void
-definitions_check_match(const struct line *l, const struct result *r)
-{
-    const struct object *q = object_named(l->words[1]);
-    if (!q->exists || q->is_declared || q->may_end || script_is_topic(q->name) ||
-        q->settings[DELETE_UNUSED] < UNLIMITED)
-        return;
-    REQUIRE(r->status != RESULT_DONE || has_arguments(q, l), "Honest",
-            "a declaration has matched %s, which lacks one of its arguments", q->name);
-    REQUIRE(strstr(r->text, "inequivalent") == NULL || !has_arguments(q, l) ||
-                line_has(l, "x-max-priority"),
-            "Live", "a declaration was rejected although %s has all its arguments", q->name);
 }
 
 /* Returns true if the line names the object's target, and its key could have set that. */

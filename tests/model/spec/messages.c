@@ -7,7 +7,6 @@
 #define HAS_SENT(c, which) (((c)->settlements >> (which)) & 1)
 #define AUTO_FAILURES      20
 #define AUTO_LOSSES        3
-#define DOUBLINGS_MAX      4   /* The suspension of a stalled consumer doubles this often. */
 #define EXTRA_BYTES        256 /* A job or an AMQP 1.0 message counts with more than its body. */
 
 /* --- Counts and limits --- */
@@ -492,17 +491,6 @@ closes_channel(const struct copy *c, bool is_settled)
     return is_closing(consumer);
 }
 
-/* A stall suspends a consumer of q if q has another one, even if that one leaves afterwards. */
-static void
-allow_suspension(struct consumer *consumer, const struct object *q)
-{
-    uint64_t suspension_ms = q->settings[ACK_TIMEOUT]
-                             << MIN_OF(consumer->timeouts - 1, DOUBLINGS_MAX);
-    if (consumer_count(q) > 1 || q->has_had_passive_link || model.now_ms < q->takeover_ms)
-        consumer->recovery_ms =
-            MAX_OF(consumer->recovery_ms, model.now_ms + suspension_ms + GRACE_MS);
-}
-
 /* Returns true if only the current `consumer end` can have taken the message from its consumer. */
 static bool
 is_ended_by_operator(const struct copy *c)
@@ -543,7 +531,6 @@ end_delivery(struct copy *c)
         c->attempts_min++;
     if (is_timeout && !is_settled && !c->is_polled && consumer->timeout_ms != model.now_ms) {
         consumer->timeouts++;
-        allow_suspension(consumer, q);
         /* With a small work budget, one timeout returns its messages in several steps. */
         if (c->is_for_active && consumer->queue == q && c->since_ms >= consumer->stalled_ms &&
             c->since_ms >= MAX_OF(consumer->started_ms, consumer->settled_ms)) {
@@ -773,12 +760,13 @@ pass_on(struct copy *c, const struct observation *o)
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));
         publish_successor(c, o->forwarding);
     } else if (target != NULL && o->death == DIED_OTHERWISE) {
-        if (!is_redrive && !is_move && target_of(c, TO_MOVE) == target)
-            q->moved_or_returned++;
-        else if (!is_redrive)
-            commands_count_moved(q, is_move ? DO_MOVE : DO_RETURN, 1);
         commands_check_expiry(q, target, c);
         target->used_ms = MAX_OF(target->used_ms, model.now_ms);
+        /* If a move and a return have the same target, either can have taken the message. */
+        struct task *task = &q->tasks[is_move ? DO_MOVE : DO_RETURN];
+        task->count += !is_redrive && (is_move || target_of(c, TO_MOVE) != target);
+        REQUIRE(task->count_max == 0 || task->count <= task->count_max, "Honest",
+                "a move or return from %s has exceeded its count", q->name);
         struct copy *moved = owe(target, &c->content, MOVED);
         moved->moved_from = c;
         moved->first_id = c->first_id;

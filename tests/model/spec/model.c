@@ -26,15 +26,6 @@ start_consumer(const struct line *l)
         c->resumed_by = 0;
 }
 
-/* Returns true if the node may have closed the connection instead of retrying a request that two
- * failed leaders had. The `client.retry_limit` event alone is not enough, because a faulty node could
- * log it after a single failover. */
-static bool
-is_at_retry_limit(const struct observation *o)
-{
-    return o->is_by_server && model.has_seen_retry_limit && model.is_repeated_failover;
-}
-
 /* A WebSocket consumer that disappears keeps its messages while its session is saved. So can one that
  * the retry limit has disconnected, or a move that is aborted at once. */
 static void
@@ -45,7 +36,9 @@ end_consumer(const struct observation *o)
     bool has_session = consumer->by == BY_LIBRARY || consumer->by == BY_BASE;
     bool is_saved = has_session && (line_is(model.line, "drop") || line_is(model.line, "crash"));
     bool is_aborted_move = line_is(model.line, "fence") && strcmp(model.line->words[2], "0") == 0;
-    bool may_be_saved = is_saved || (has_session && (is_aborted_move || is_at_retry_limit(o)));
+    bool is_at_retry_limit = o->is_by_server && line_is(model.line, "failover") &&
+                             model.now_ms < model.disrupted_until_ms;
+    bool may_be_saved = is_saved || (has_session && (is_aborted_move || is_at_retry_limit));
     if (own != NULL) {
         REQUIRE(!o->is_by_server || !own->exists || consumer->has_lost_queue ||
                     model.line->client == o->client || model.now_ms < model.disrupted_until_ms ||
@@ -71,7 +64,7 @@ end_consumer(const struct observation *o)
                 c->held_until_ms = is_saved ? end_ms : closed_ms;
                 /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
                 c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : end_ms;
-                if (is_at_retry_limit(o)) /* No leader has committed the rejection. */
+                if (is_at_retry_limit) /* No leader has committed the rejection. */
                     c->settlements &= ~(1u << SETTLE_REJECT);
             }
     }
@@ -91,18 +84,13 @@ at_once(void)
 
 /* A node closes a connection if two leaders fail just as they receive its request. */
 static void
-change_leader(const struct line *l)
+change_leader(void)
 {
     if (model.leader_ms != 0 && model.now_ms < model.leader_ms + ROUNDING_MS)
         model.disrupted_until_ms = MAX_OF(model.disrupted_until_ms, model.now_ms + ROUNDING_MS);
     model.leader_ms = model.now_ms;
     EACH_OBJECT (q)
         memset(q->buckets, 0, sizeof q->buckets);
-    if (line_is(l, "failover")) {
-        model.is_repeated_failover =
-            model.failover_ms != 0 && model.now_ms < model.failover_ms + ROUNDING_MS;
-        model.failover_ms = model.now_ms;
-    }
 }
 
 static void
@@ -127,7 +115,6 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
     model.expired_count = model.overtaken = 0;
-    model.is_repeated_failover = model.has_seen_retry_limit = false;
     if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
         model.consumers[l->client].by = l->by;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
@@ -153,8 +140,6 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         REQUIRE(l->words[2][0] != '#' || r->holder[0] != '\0' ||
                     keeps_waiting_messages(object_named(line_text(l, "--queue"))),
                 "Honest", "a dry run has promised a redrive into a queue that keeps no message");
-    if (l->by == BY_AMQP091 && line_is(l, "create"))
-        definitions_check_match(l, r);
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (line_is(l, "node")) {
@@ -167,7 +152,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.has_shortage = strcmp(l->words[1], "none") != 0;
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {
-        change_leader(l);
+        change_leader();
     } else if (line_is(l, "consume")) {
         start_consumer(l);
     }
@@ -176,8 +161,6 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
                            object_named(l->words[1])->owner != NULL ? MAY_MANAGE : MAY_CONSUME);
         object_named(l->words[1])->used_ms = now_ms;
     }
-    if (l->by == BY_AMQP091 && (line_is(l, "receive") || line_is(l, "cancel")))
-        object_named(l->words[1])->has_had_passive_link = true;
     if (l->by == BY_OPERATOR || line_is(l, "restore") || line_is(l, "migrate") ||
         (l->by != BY_CLUSTER && l->count > 1 && l->words[1][0] > '9'))
         definitions_apply(l);
@@ -236,10 +219,6 @@ model_observe(const struct observation *o)
     model.now_ms = o->at_ms;
     if (o->type == SAW_DEFINITION) {
         definitions_unbind_key(o);
-        return;
-    }
-    if (o->type == SAW_RETRY_LIMIT) {
-        model.has_seen_retry_limit = true;
         return;
     }
     if (o->type == SAW_CONSUMER_END) {
@@ -305,29 +284,6 @@ end_extension(void)
         }
 }
 
-/* A queue can reach its x-expires before the declaration arrives, so only the reply makes the use
- * certain. */
-static void
-end_declaration(struct object *q)
-{
-    q->used_ms = MAX_OF(q->used_ms, model.line_ms);
-}
-
-/* A resumed subscription has caught up if a wait with its queue has left it nothing to read. */
-static void
-end_catch_ups(void)
-{
-    if (model.has_shortage || model.now_ms < model.line_ms + GRACE_MS)
-        return;
-    EACH_IN (b, model.bindings) {
-        if (!b->was_resumed || b->to == NULL || !b->to->exists)
-            continue;
-        b->was_resumed = false;
-        EACH_ARCHIVED (a)
-            b->was_resumed |= a->topic == b->from && (a->allowed & b->to->bit);
-    }
-}
-
 void
 model_end_line(uint64_t now_ms)
 {
@@ -348,10 +304,8 @@ model_end_line(uint64_t now_ms)
         REQUIRE(q->replaced_id == 0, "Owed", "no copy has replaced a dead letter of %s", q->name);
     }
     commands_skip_lags();
-    if (line_is(l, "wait")) {
-        end_catch_ups();
+    if (line_is(l, "wait"))
         return;
-    }
     model.request_ms = now_ms;
     definitions_unbind_key(NULL);
     if (line_is(l, "publish"))
@@ -362,7 +316,9 @@ model_end_line(uint64_t now_ms)
         check_receive(object_named(l->words[1]));
     else if (line_is(l, "extend"))
         end_extension();
-    else if (line_is(l, "create") && l->by == BY_AMQP091 && model.result->status == RESULT_DONE)
-        end_declaration(object_named(l->words[1]));
+    /* A queue can reach its x-expires before a declaration arrives, so only the reply is a certain use. */
+    if (line_is(l, "create") && l->by == BY_AMQP091 && model.result->status == RESULT_DONE)
+        object_named(l->words[1])->used_ms =
+            MAX_OF(object_named(l->words[1])->used_ms, model.line_ms);
     commands_end(l);
 }

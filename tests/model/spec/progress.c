@@ -67,19 +67,6 @@ is_key_free(const struct copy *c)
     return true;
 }
 
-/* Returns true if a stall may keep every message from the consumer. An AMQP 1.0 receiver that has
- * sent a late outcome is still stalled, but must get a message if it has none in flight. */
-static bool
-is_blocked_by_stall(const struct consumer *consumer)
-{
-    if (consumer->timeouts == 0)
-        return false;
-    EACH_COPY (c, consumer->queue)
-        if (c->state == IN_FLIGHT && &model.consumers[c->holder] == consumer)
-            return true;
-    return consumer->by != BY_AMQP10 || consumer->settled_ms < consumer->timeout_ms;
-}
-
 /* A consumer gets fewer messages than its prefetch if memory is short, or to isolate a lost message. */
 static bool
 is_idle(const struct consumer *consumer)
@@ -99,7 +86,7 @@ is_idle(const struct consumer *consumer)
     if (model.now_ms < consumer->recovery_ms ||
         (consumer->by == BY_AMQP10 && model.now_ms < consumer->settled_ms + ROUNDING_MS))
         return false;
-    return consumer->is_ready && !is_blocked_by_stall(consumer) && held < limit && !q->is_paused &&
+    return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
             (consumer_count(q) == 1 && model.now_ms >= session_end_of(q) + GRACE_MS &&
              model.now_ms >= q->takeover_ms));
@@ -149,8 +136,7 @@ has_ready_consumer(const struct copy *c, uint64_t since_ms)
         return false;
     EACH_IN (consumer, model.consumers)
         if (consumer->queue == c->queue &&
-            MAX_OF(consumer->settled_ms, consumer->freed_ms) < since_ms &&
-            (consumer->timeouts == 0 || consumer->recovery_ms < since_ms) && is_idle(consumer) &&
+            MAX_OF(consumer->settled_ms, consumer->freed_ms) < since_ms && is_idle(consumer) &&
             can_take(consumer, c) && !may_have_closed(consumer) && !is_getting_ready(consumer))
             return true;
     return false;
@@ -162,19 +148,11 @@ has_been_ready_for(const struct copy *c, uint64_t ms)
     return c->state == WAITING && c->ready_ms + ms <= model.now_ms && model.now_ms < expiry_of(c);
 }
 
-/* Returns true if the next message of a queue may be on disk, and may not fit into memory. */
-static bool
-may_lack_page_in(void)
-{
-    return model.has_paging && model.may_lack_memory;
-}
-
 unsigned
 receivable_serial(const struct object *q)
 {
     if (q->is_paused || is_throttled(q) || model.has_shortage ||
-        (model.has_memory_limit && count_in(q, IN_FLIGHT) > 0) ||
-        may_lack_page_in())
+        (model.has_paging && model.may_lack_memory))
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&
@@ -368,7 +346,8 @@ model_check_progress(void)
                 "Honest", "an ack timeout has left an AMQP 0-9-1 channel open");
         if (q == NULL || !q->exists)
             continue;
-        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) && !may_lack_page_in())
+        if (model.now_ms >= q->changed_ms + GRACE_MS && is_idle(consumer) &&
+            !(model.has_paging && model.may_lack_memory))
             check_consumer(consumer);
         if (q->settings[DISPATCH] == SINGLE_ACTIVE && consumer->stalls >= 2)
             check_standby(consumer);

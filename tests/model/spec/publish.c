@@ -337,29 +337,14 @@ is_source_of(const struct archived *a, const struct observation *o)
            (a->content.occurrence == 0 || a->content.occurrence == o->publication);
 }
 
-/* Returns the oldest entry for the message that q must receive, or that it may, or NULL. If several
- * topics have one, prefers the observed ready time, and then a topic that owes q nothing earlier and
- * whose subscription is not paused. */
+/* Returns the oldest entry for the message that q must receive, or that it may, or NULL. */
 static struct archived *
-find_archived(struct object *q, const struct observation *o, bool is_owed)
+find_archived(const struct object *q, const struct observation *o, bool is_owed)
 {
-    struct archived *found = NULL;
-    uint32_t behind = 0;
-    unsigned best = 0;
-    EACH_IN (b, model.bindings)
-        behind |= b->to == q && b->is_paused ? b->from->bit : 0;
-    EACH_ARCHIVED (a) {
-        if (a->topic == NULL || !((is_owed ? a->owed : a->allowed) & q->bit))
-            continue;
-        unsigned rank = is_source_of(a, o)
-                            ? 1 + 2u * (copy_of_archived(a, q).due_ms == o->ready_ms) +
-                                  !(behind & a->topic->bit)
-                            : 0;
-        found = rank > best ? a : found;
-        best = MAX_OF(best, rank);
-        behind |= a->topic->bit;
-    }
-    return found;
+    EACH_ARCHIVED (a)
+        if (a->topic != NULL && ((is_owed ? a->owed : a->allowed) & q->bit) && is_source_of(a, o))
+            return a;
+    return NULL;
 }
 
 static struct copy *
@@ -592,51 +577,26 @@ publish_one(const struct script_message *m, struct object *target)
     distribute_published(m, target, is_certain);
 }
 
-/* x-overflow=reject-publish does not tell a publisher without confirms. */
-static void
-excuse_silent_rejections(const struct line *l)
-{
-    for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
-        c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
-}
-
 void
 publish_begin(const struct line *l)
 {
     unsigned first = (unsigned)line_number(l, "first", 0);
     for (unsigned i = 0; i < line_number(l, "count", 1); i++)
         publish_one(script_message(first + i), object_named(l->words[1]));
-    excuse_silent_rejections(l);
-}
-
-/* Takes back the obligations of a message. Returns true if one of them was not optional. */
-static bool
-withdraw(const struct script_message *m)
-{
-    bool was_certain = false;
-    for (struct copy **at = &model.owed; *at != NULL;) {
-        if ((*at)->content.m == m && !(*at)->content.forwarding) {
-            was_certain |= !(*at)->is_optional;
-            *at = (*at)->next;
-        } else {
-            at = &(*at)->next;
-        }
-    }
-    return was_certain;
+    /* x-overflow=reject-publish does not tell a publisher without confirms. */
+    for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
+        c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
 }
 
 /* A deletion changes the route of the messages that an exchange has not accepted yet. They may now go
- * to an alternate exchange. A message that had no certain destination may have been accepted before. */
+ * to an alternate exchange. */
 void
 publish_see_deletion(struct object *q)
 {
-    static bool is_certain[SERIAL_MAX];
     const struct line *l = model.line;
     bool is_routed = line_is(l, "publish") && l->words[1][0] == 'x';
     unsigned first = is_routed ? (unsigned)line_number(l, "first", 0) : 0;
     unsigned end = is_routed ? first + (unsigned)line_number(l, "count", 1) : 0;
-    for (unsigned i = first; i < end; i++)
-        is_certain[i] = is_awaited[i] && withdraw(script_message(i));
     EACH_ARCHIVED (a) /* A message is not part of a lag until its topic has accepted it. */
         if (line_is(l, "publish") && a->line_ms == model.line_ms && is_published(&a->content) &&
             is_awaited[a->content.m->serial] && a->content.m->result_ms >= model.now_ms)
@@ -644,9 +604,7 @@ publish_see_deletion(struct object *q)
     definitions_see_deletion(q);
     for (unsigned i = first; i < end; i++)
         if (is_awaited[i])
-            distribute_published(script_message(i), object_named(l->words[1]), is_certain[i]);
-    if (is_routed)
-        excuse_silent_rejections(l);
+            distribute_published(script_message(i), object_named(l->words[1]), false);
 }
 
 static bool

@@ -215,8 +215,6 @@ struct object {
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
     bool is_quorum, is_auto_delete, has_been_used;
     bool accepts_expiry; /* The current line or a running task may expose its messages to expiry. */
-    /* It has had a basic.get or a basic.cancel, whose link can suspend a stalled consumer. */
-    bool has_had_passive_link;
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool has_lost_owner;   /* That connection has ended. */
     bool may_end;          /* A request deletes it. */
@@ -231,8 +229,6 @@ struct object {
 
     struct copy *copies; /* In order of arrival. */
     struct task tasks[TASK_TYPES];
-    uint64_t
-        moved_or_returned; /* The messages that either of these running tasks can have taken. */
     struct dedup_id dedup_ids[DEDUP_MAX];
     bool has_changed_dedup_scope, has_used_keys, has_had_selector;
     uint64_t buckets[27]; /* Those of delivery-rate and of each key. See take_token(). */
@@ -253,7 +249,7 @@ struct binding {
     const struct key *creator;
     unsigned first; /* The first entry of the archive that a subscription can receive. */
     bool is_paused, outlives_queue;
-    bool was_resumed; /* It may still be behind because of a pause. */
+    bool was_resumed; /* It may be behind because of an earlier pause. */
 };
 
 /* A message that a topic has accepted. Its subscriptions may receive it much later. */
@@ -281,11 +277,9 @@ struct consumer {
      * as the single active consumer since its last settlement, late or not. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
-    unsigned assignment; /* That of the last message that it has received. */
-    uint64_t freed_ms;   /* The time at which the server has last ended one of its deliveries. */
-    /* While `timeouts` is not 0, the time by which any suspension has ended. Afterwards, the time by
-     * which the server has the settlement that ends the stall. */
-    uint64_t recovery_ms;
+    unsigned assignment;  /* That of the last message that it has received. */
+    uint64_t freed_ms;    /* The time at which the server has last ended one of its deliveries. */
+    uint64_t recovery_ms; /* The time by which the server has the settlement that ends a stall. */
     /* The time at which an ack timeout has closed its AMQP 0-9-1 channel, or 0, and the message. That
      * is NULL if a settlement may have come before the timeout. */
     uint64_t overdue_ms;
@@ -337,9 +331,6 @@ extern struct model {
     uint64_t latency_ms;    /* The time that a commit takes. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
-    uint64_t failover_ms;        /* The time of the last line `failover`, or 0. */
-    bool is_repeated_failover;   /* True if the current line is a failover soon after another. */
-    bool has_seen_retry_limit;   /* True if the current line has had SAW_RETRY_LIMIT. */
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
     bool is_restored; /* A migration has made new copies, which earlier handles do not name. */
@@ -408,8 +399,6 @@ bool has_permission(const struct object *o, unsigned permissions);
 bool key_has_permission(const struct key *k, const struct object *o, unsigned permissions);
 /* Applies a successful line that changes objects, bindings, keys or schedules. */
 void definitions_apply(const struct line *l);
-/* Checks the result of an AMQP 0-9-1 declaration of a queue that was created in another way. */
-void definitions_check_match(const struct line *l, const struct result *r);
 /* If the current line deletes a key with --unbind, removes the route that the server has removed in
  * this step, or all of the key's remaining routes if step is NULL. */
 void definitions_unbind_key(const struct observation *step);
@@ -519,7 +508,6 @@ void commands_skip_lags(void);
 void commands_end(const struct line *l);
 /* Checks the reply to a pending purge, which excuses no deletion afterwards. */
 void commands_see_purge_end(struct object *q, const struct observation *o);
-void commands_count_moved(struct object *q, enum task_type type, uint64_t count);
 void commands_see_task_end(struct object *q, const struct observation *o);
 
 /* --- progress.c --- */

@@ -217,8 +217,6 @@ event_cb(void *ctx, const char *event, const char *fields)
     (void)ctx;
     if (verbosity >= 2)
         printf("      %s %s\n", event, fields);
-    if (strcmp(event, "client.retry_limit") == 0)
-        observe(&(struct observation){.type = SAW_RETRY_LIMIT, .at_ms = now_ms});
 }
 
 static struct gateway *

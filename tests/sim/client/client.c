@@ -218,8 +218,8 @@ must_avoid_sync(const struct sim *s, const struct sim_client *c)
 {
     bool needs_sync = c->kind == CLIENT_LEDGER || c->kind == CLIENT_PULL ||
                       c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC ||
-                      c->kind == CLIENT_BACKLOG ||
-                      c->kind == CLIENT_ROUTED || c->kind == CLIENT_MOVE;
+                      c->kind == CLIENT_BACKLOG || c->kind == CLIENT_ROUTED ||
+                      c->kind == CLIENT_MOVE;
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
