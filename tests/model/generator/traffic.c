@@ -607,6 +607,8 @@ remove_messages(void)
     } else if (kind == 6 && chance(USES_BASE, 70)) {
         play_new_line("%s purge %s", some_client(BY_BASE), q->name);
         return;
+    } else if (count_in(q, WAITING) > 1 && below(2) == 0) {
+        add("ctl msg purge --count %u", 1 + below(count_in(q, WAITING) - 1));
     } else {
         add("ctl msg purge");
         add_selection(NULL, true, below(2) == 0 ? "--all" : "--yes");
