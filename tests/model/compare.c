@@ -349,9 +349,6 @@ watch_change(const struct copy *c, const struct observation *o)
         (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED)))
         compare_end_if(q->settings[KEY_MODE] == ORDERED && trims(q) && is_unsorted(q),
                        "the head of an ordered queue depends on paging");
-    /* See "Priorities" in the table. */
-    compare_end_if(c->state == WAITING && q->is_quorum && is_unsorted(q),
-                   "the turns of a quorum queue depend on paging and on the leader");
     if (o->type == SAW_DEATH)
         watch_death(q, o);
     if (o->type == SAW_DEATH && count_in(q, DEAD) == 0)

@@ -131,7 +131,7 @@ parse_value(enum setting id, const char *text)
 {
     static const char *const words[] = {"unlimited", "auto",          "discard",
                                         "drop-head", "delivery",      "ordered",
-                                        "limit",     "single-active", "key"};
+                                        "limit",     "single-active", "key", "quorum"};
     uint64_t number = strtoull(text, NULL, 10);
     if (text[0] >= '0' && text[0] <= '9')
         return number == 0 && SETTING_TABLE[id].zero_is_unlimited
@@ -235,11 +235,11 @@ declare(struct object *o, const struct line *l)
         o->settings[ON_OVERFLOW] = DROP_HEAD;
     bool is_unlimited = strstr(l->text, " x-delivery-limit=-1") != NULL;
     o->has_delivery_limit = line_has(l, "x-delivery-limit") && !is_unlimited;
-    o->is_quorum = strstr(l->text, " x-queue-type=quorum") != NULL;
-    o->settings[MAX_PRIORITY] = 0;
+    bool is_quorum = strstr(l->text, " x-queue-type=quorum") != NULL;
+    o->settings[MAX_PRIORITY] = is_quorum ? QUORUM : 0;
     if (is_unlimited)
         o->settings[MAX_DELIVERIES] = UNLIMITED;
-    else if (o->has_delivery_limit || o->is_quorum)
+    else if (o->has_delivery_limit || is_quorum)
         o->settings[MAX_DELIVERIES] = line_number(l, "x-delivery-limit", 20) + 1;
     if (line_has(l, "x-consumer-timeout"))
         o->settings[ACK_TIMEOUT] =
@@ -542,7 +542,6 @@ restore_copy(struct object *q, const struct object *original)
     q->is_paused = original->is_paused;
     q->is_declared = original->is_declared;
     q->has_delivery_limit = original->has_delivery_limit;
-    q->is_quorum = original->is_quorum;
     q->stops_ttl = original->stops_ttl;
     q->has_used_keys = original->has_used_keys;
     if (original->has_lost_destination || original->exchange != NULL ||

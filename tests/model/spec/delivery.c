@@ -26,6 +26,8 @@ priority_in(const struct object *q, const struct script_message *m)
                    : m->by <= BY_BASE ? 12 - m->priority
                                       : m->priority;
     if (cap == UNLIMITED)
+        return m->by == BY_AMQP091 ? DEFAULT_PRIORITY + m->priority : own;
+    if (cap == QUORUM)
         return own;
     return MIN_OF(m->by == BY_AMQP091 ? m->priority : own > DEFAULT_PRIORITY ? own : 0, cap);
 }
@@ -33,9 +35,9 @@ priority_in(const struct object *q, const struct script_message *m)
 void
 order_enter(struct copy *c, uint64_t ready_ms)
 {
+    c->is_unordered |= c->priority == TOP_PRIORITY;
     c->first_place = c->last_place = new_place(ready_ms);
     c->priority = priority_in(c->queue, c->content.m);
-    c->is_unordered |= c->queue->is_quorum || c->moved_from != NULL || c->content.last_step != NULL;
 }
 
 /* See CONSUMERS in holdfast-retries(7). In any other case, the message can have either position. */
@@ -47,9 +49,14 @@ order_return(struct copy *c, unsigned holder, bool has_failed)
     bool is_amqp = by == BY_AMQP091 || (by == BY_AMQP10 && !c->is_polled);
     bool is_close =
         by == BY_AMQP091 && line_is(model.line, "close") && model.line->client == holder;
-    bool keeps_failed = is_amqp && !(q->is_quorum && q->settings[MAX_DELIVERIES] >= UNLIMITED);
-    bool is_delayed = c->ready_ms > model.now_ms;
-    if (!is_delayed && (has_failed ? keeps_failed : is_close))
+    bool is_quorum = q->settings[MAX_PRIORITY] == QUORUM;
+    bool has_limit = q->settings[MAX_DELIVERIES] < UNLIMITED, is_delayed = c->ready_ms > model.now_ms;
+    bool is_kept = !is_delayed && (has_failed ? is_amqp && (!is_quorum || has_limit) : is_close);
+    if (is_quorum && has_limit) {
+        c->priority = TOP_PRIORITY;
+        c->is_unordered |= !is_kept;
+    }
+    if (is_kept)
         return;
     c->last_place = new_place(c->ready_ms);
     if (is_delayed || (has_failed && q->settings[EXHAUST_ON] != ON_DELIVERY))

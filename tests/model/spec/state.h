@@ -67,7 +67,8 @@ enum setting {
 #define LIMITED       WORD(6)
 #define SINGLE_ACTIVE WORD(7)
 #define PER_KEY       WORD(8)
-#define OTHER_WORD    WORD(9)
+#define QUORUM        WORD(9)
+#define OTHER_WORD    WORD(10)
 
 enum permission { MAY_PUBLISH = 1, MAY_CONSUME = 2, MAY_MANAGE = 4, MAY_ADMIN = 8 };
 
@@ -213,7 +214,7 @@ struct object {
     bool is_delayed_exchange;
 
     bool is_declared, has_delivery_limit; /* It was declared through AMQP 0-9-1, and with that. */
-    bool is_quorum, is_auto_delete, has_been_used;
+    bool is_auto_delete, has_been_used;
     bool accepts_expiry; /* The current line or a running task may expose its messages to expiry. */
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool has_lost_owner;   /* That connection has ended. */
