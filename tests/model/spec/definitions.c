@@ -129,9 +129,9 @@ object_named(const char *name)
 static uint64_t
 parse_value(enum setting id, const char *text)
 {
-    static const char *const words[] = {"unlimited", "auto",          "discard",
-                                        "drop-head", "delivery",      "ordered",
-                                        "limit",     "single-active", "key", "quorum"};
+    static const char *const words[] = {"unlimited", "auto",    "discard", "drop-head",
+                                        "delivery",  "ordered", "limit",   "single-active",
+                                        "key",       "quorum"};
     uint64_t number = strtoull(text, NULL, 10);
     if (text[0] >= '0' && text[0] <= '9')
         return number == 0 && SETTING_TABLE[id].zero_is_unlimited

@@ -20,7 +20,7 @@ count_in(const struct object *q, enum copy_state state)
     return count;
 }
 
-static unsigned
+unsigned
 count_all(const struct object *q)
 {
     return count_in(q, WAITING) + count_in(q, IN_FLIGHT) + count_in(q, DEAD);
@@ -806,10 +806,8 @@ see_ack(struct copy *c, const struct observation *o)
         c->queue->presettled += !has_ended;
         return;
     }
-    if (is_presettled && c->state == WAITING) { /* It may have gone either way. */
-        c->unseen++;
-        c->assignment = ++model.assignments;
-    }
+    c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */
+    c->assignment = c->state == WAITING ? ++model.assignments : c->assignment;
     REQUIRE(HAS_SENT(c, SETTLE_ACK), "Excused", "message %u of %s was acknowledged by nobody",
             SERIAL(c), c->queue->name);
     if (line_number(l, "ack", 0) != SERIAL(c) || c->holder != l->client)

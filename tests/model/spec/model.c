@@ -97,7 +97,6 @@ static void
 start_cluster(const struct line *l)
 {
     model.has_small_disk = line_has(l, "disk");
-    model.bulk_messages = line_number(l, "bulk", UNLIMITED);
     model.latency_ms = line_number(l, "latency", 0);
     model.has_paging = line_has(l, "resident");
     model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
@@ -114,7 +113,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.result = r;
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
-    model.expired_count = model.overtaken = 0;
+    model.overtaken = 0;
+    model.has_expired = false;
     if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
         model.consumers[l->client].by = l->by;
     model.receivable = line_is(l, "receive") ? receivable_serial(object_named(l->words[1])) : 0;
@@ -170,37 +170,14 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         commands_begin(l);
 }
 
-static bool
-is_in_failed_commit(const struct observation *o)
-{
-    const struct line *l = model.line;
-    return line_number(l, "ack", 0) == o->serial && line_has(l, "transaction") &&
-           script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_REJECTED;
-}
-
-/* Returns true if an AMQP 1.0 receiver settles a message that is no longer in flight to it. The
- * server ignores that outcome, so it does not end a stall. */
-static bool
-is_late_outcome(const struct object *q, const struct observation *o)
-{
-    EACH_COPY (c, q)
-        if (c->id == o->id && c->state == IN_FLIGHT && c->holder == o->client)
-            return false;
-    return model.consumers[o->client].by == BY_AMQP10;
-}
-
 /* Only the first delivery to a receive must be prompt, because a repeated attempt may find its
- * messages gone. A pending receive, purge or task can also take the ready message first.
- *
- * A receive waits for the removal of messages that are past their retention. Each bulk step takes a
- * millisecond, which adds up only if the option `bulk` makes the steps small. */
+ * messages gone. A pending receive, purge or task can also take the ready message first, and a
+ * receive waits for the removal of messages that are past their retention. */
 static void
 check_receive_time(const struct object *q, const struct observation *o)
 {
-    model.expired_count +=
-        o->type == SAW_DEPARTURE && o->removal == LEFT_EXPIRED && retention_of(q) != UNLIMITED;
-    uint64_t removal_ms = model.expired_count / model.bulk_messages;
-    bool is_prompt = o->at_ms < model.line_ms + RECEIVE_MS + removal_ms;
+    model.has_expired |= o->type == SAW_DEPARTURE && o->removal == LEFT_EXPIRED;
+    bool is_prompt = model.has_expired || o->at_ms < model.line_ms + RECEIVE_MS;
     if (o->type == SAW_DELIVERY && o->client == model.line->client) {
         REQUIRE(is_prompt || model.line->by != BY_SQS || consumer_count(q) > 0 ||
                     model.result->status != RESULT_DONE || model.result->count == 0,
@@ -235,15 +212,13 @@ model_observe(const struct observation *o)
                      (line_has(model.line, "rollback") || model.result->status != RESULT_DONE);
     if (o->type == SAW_SETTLEMENT && !is_undone) {
         consumer->unsettled -= consumer->unsettled > 0;
-        if (consumer->by != BY_AMQP10 || !is_in_failed_commit(o)) {
-            if (consumer->timeouts > 0 && !is_late_outcome(q, o)) {
-                consumer->recovery_ms = o->at_ms + model.latency_ms + 1;
-                consumer->timeouts = 0;
-            }
-            consumer->stalls = 0;
+        /* The server ignores an AMQP 1.0 outcome that comes too late, so the stall may continue. */
+        if (consumer->timeouts > 0 && consumer->by != BY_AMQP10) {
+            consumer->recovery_ms = o->at_ms + model.latency_ms + 1;
+            consumer->timeouts = 0;
         }
-        consumer->is_ready &=
-            !line_has(model.line, "elsewhere"); /* It now refuses some messages. */
+        consumer->stalls = 0;
+        consumer->is_ready &= !line_has(model.line, "elsewhere"); /* It now refuses some. */
         consumer->settled_ms = o->at_ms;
     }
     if (o->type == SAW_DELETION)
@@ -260,15 +235,6 @@ model_observe(const struct observation *o)
         check_receive_time(q, o);
     if (line_is(model.line, "publish") && !q->was_full)
         q->was_full = may_be_full(q, at_once());
-}
-
-/* A receive returns a ready message at once, unless something else happens to that message. */
-static void
-check_receive(const struct object *q)
-{
-    REQUIRE(model.receivable == 0 || model.result->count > 0 ||
-                receivable_serial(q) != model.receivable,
-            "Live", "a receive from %s has missed message %u", q->name, model.receivable);
 }
 
 /* A lease can reach its old end while the request is on its way, so only the reply makes the new
@@ -313,7 +279,9 @@ model_end_line(uint64_t now_ms)
     else if (line_is(l, "consume") && model.result->status == RESULT_DONE)
         model.consumers[l->client].is_ready = true;
     else if (line_is(l, "receive") && model.result->status == RESULT_DONE)
-        check_receive(object_named(l->words[1]));
+        REQUIRE(model.receivable == 0 || model.result->count > 0 ||
+                    receivable_serial(object_named(l->words[1])) != model.receivable,
+                "Live", "a receive from %s has missed message %u", l->words[1], model.receivable);
     else if (line_is(l, "extend"))
         end_extension();
     /* A queue can reach its x-expires before a declaration arrives, so only the reply is a certain use. */

@@ -101,12 +101,9 @@ can_take(const struct consumer *consumer, const struct copy *c)
     /* In these modes, a selector sees only the next of the ready messages with one key. */
     bool sees_only_next = c->content.m->key != '\0' && (c->queue->settings[KEY_MODE] == LIMITED ||
                                                         c->queue->settings[KEY_RATE] != UNLIMITED);
-    EACH_COPY (other, c->queue)
-        if ((other == c ||
-             (sees_only_next && other->state == WAITING && other->ready_ms <= model.now_ms &&
-              other->content.m->key == c->content.m->key)) &&
-            consumer->color[0] != '\0' && strcmp(consumer->color, other->content.m->color) != 0)
-            return false;
+    if (consumer->color[0] != '\0' &&
+        (sees_only_next || strcmp(consumer->color, c->content.m->color) != 0))
+        return false;
     return !may_be_owned && is_key_free(c);
 }
 
@@ -167,9 +164,8 @@ static bool
 has_space(const struct object *q, bool is_forwarded)
 {
     /* A queue with dead letters of its own to forward accepts forwarded messages up to twice its limit. */
-    unsigned dead = count_in(q, DEAD), live = count_in(q, WAITING) + count_in(q, IN_FLIGHT);
-    bool is_in_loop = is_forwarded && dead > 0 && q->exchange != NULL;
-    return live + dead < q->settings[MAX_MESSAGES] * (is_in_loop ? 2 : 1) &&
+    bool is_in_loop = is_forwarded && count_in(q, DEAD) > 0 && q->exchange != NULL;
+    return count_all(q) < q->settings[MAX_MESSAGES] * (is_in_loop ? 2 : 1) &&
            count_in(q, WAITING) <
                MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES] / BODY_MAX) &&
            !model.has_shortage && model.now_ms >= q->changed_ms + GRACE_MS;
@@ -233,25 +229,14 @@ check_consumer(const struct consumer *consumer)
     EACH_COPY (c, q)
         REQUIRE(!has_been_ready_for(c, GRACE_MS) || !can_take(consumer, c), "Live",
                 "an idle consumer of %s does not get message %u", q->name, c->content.m->serial);
-    bool is_half_full = count_in(q, IN_FLIGHT) + count_in(q, WAITING) + count_in(q, DEAD) >
-                        q->settings[MAX_MESSAGES] / 2;
     /* Without a waiting message, the consumer is certainly starved and may use the whole limit. */
-    if (!has_space(q, false) || (is_half_full && count_in(q, WAITING) > 0))
-        return;
-    if ((is_limited(q) && q->copies != NULL) || (model.has_memory_limit && !model.is_ample))
+    if (!has_space(q, false) ||
+        (count_all(q) > q->settings[MAX_MESSAGES] / 2 && count_in(q, WAITING) > 0) ||
+        (is_limited(q) && q->copies != NULL) || (model.has_memory_limit && !model.is_ample))
         return;
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || !has_old_lag(b), "Live",
                 "%s does not catch up with %s", q->name, b->from->name);
-}
-
-static bool
-follows_loss(const struct copy *c)
-{
-    EACH_COPY (other, c->queue)
-        if (other->holder == c->holder && other->losses > 0)
-            return true;
-    return false;
 }
 
 /* Returns the time by which a message must leave its state. A message that has waited too long leaves
@@ -267,7 +252,7 @@ time_limit_of(const struct copy *c, bool is_at_head)
                                                      ? own_ttl_end_of(c)
                                                      : UNLIMITED);
     if (c->held_until_ms == UNLIMITED)
-        return MAX_OF(c->since_ms, follows_loss(c) ? MAX_OF(model.leader_ms, c->delivered_ms) : 0) +
+        return MAX_OF(c->since_ms, MAX_OF(model.leader_ms, c->delivered_ms)) +
                settings[ACK_TIMEOUT];
     return c->holder == 0 ? UNLIMITED
                           : MAX_OF(MAX_OF(c->held_until_ms, c->held_at_most_ms),

@@ -273,9 +273,8 @@ struct consumer {
     bool is_ready, is_presettled;
     bool has_lost_queue; /* Another queue may have taken the name since. */
     unsigned unsettled;  /* Its deliveries, including those whose message it has lost since. */
-    /* How often it has reached the ack timeout since a settlement last ended its stall, which a late
-     * AMQP 1.0 outcome does not. `stalls` counts only the timeouts of deliveries that it has received
-     * as the single active consumer since its last settlement, late or not. */
+    /* How often it has reached the ack timeout since a settlement last ended its stall. `stalls` counts
+     * only the timeouts as the single active consumer since its last settlement. */
     unsigned timeouts, stalls;
     uint64_t timeout_ms, stalled_ms, started_ms, settled_ms;
     unsigned assignment;  /* That of the last message that it has received. */
@@ -302,11 +301,11 @@ extern struct model {
     const struct result *result;
     /* The earlier task that must end before the task of the current line starts, or NULL. */
     const struct task *awaited_task;
-    uint64_t line_ms;       /* The time at which the current line began. */
-    uint64_t request_ms;    /* The time at which the last line other than `wait` ended. */
-    unsigned receivable;    /* A message that the current receive could get when it began, or 0. */
-    unsigned expired_count; /* The messages that have expired in its queue since then. */
-    unsigned overtaken;     /* A message that has timed out before the line delayed it, or 0. */
+    uint64_t line_ms;    /* The time at which the current line began. */
+    uint64_t request_ms; /* The time at which the last line other than `wait` ended. */
+    unsigned receivable; /* A message that the current receive could get when it began, or 0. */
+    bool has_expired;    /* A message has expired in its queue since then. */
+    unsigned overtaken;  /* A message that has timed out before the line delayed it, or 0. */
     /* The messages that the current line has certainly deleted, and those that it may have. */
     uint64_t deleted_min, deleted_max;
 
@@ -325,11 +324,10 @@ extern struct model {
     uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
 
     bool has_shortage, has_small_disk, has_paging;
-    bool has_memory_limit;  /* Also true for a small disk. */
-    bool is_ample;          /* The script states that its limits leave space for all due work. */
-    bool may_lack_memory;   /* The script limits the memory, and does not state that. */
-    uint64_t bulk_messages; /* The messages in a step of a bulk operation. */
-    uint64_t latency_ms;    /* The time that a commit takes. */
+    bool has_memory_limit; /* Also true for a small disk. */
+    bool is_ample;         /* The script states that its limits leave space for all due work. */
+    bool may_lack_memory;  /* The script limits the memory, and does not state that. */
+    uint64_t latency_ms;   /* The time that a commit takes. */
     uint64_t prefetch_max_bytes; /* What AMQP 0-9-1 consumers may take from the publishers. */
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
@@ -452,6 +450,7 @@ void publish_end(const struct line *l);
 
 /* Returns the number of q's messages in this state. */
 unsigned count_in(const struct object *q, enum copy_state state);
+unsigned count_all(const struct object *q);
 /* Returns true if a limit of q may reject this many further messages. */
 bool may_be_full(const struct object *q, uint64_t more);
 /* Returns the earliest time at which the message reaches its retention. */
