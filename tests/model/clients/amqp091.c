@@ -546,7 +546,8 @@ settle(struct client *c, const struct settling *s)
             SEND(a, CHANNEL_MAIN, BASIC_NACK, .delivery_tag = tag, .multiple = s->is_multiple,
                  .requeue = s->settlement == SETTLE_FAIL);
     }
-    if (a->is_transacted[CHANNEL_MAIN]) {
+    bool is_transacted = a->is_transacted[CHANNEL_MAIN];
+    if (is_transacted) {
         REQUEST(a, CHANNEL_MAIN, TX_COMMIT);
         (void)await(a);
     } else if (s->is_automatic) {
@@ -554,10 +555,11 @@ settle(struct client *c, const struct settling *s)
     } else {
         await_settlements(a);
     }
-    /* An ack that the server cannot apply closes the channel. */
-    for (size_t i = 0; s->settlement == SETTLE_ACK && i < s->count; i++)
-        if (c->result->status == RESULT_DONE)
-            client_confirm_ack(c, &s->deliveries[i]);
+    /* An ack that the server cannot apply closes the channel. Only a commit confirms it. */
+    if (s->settlement != SETTLE_ACK || c->result->status != RESULT_DONE)
+        return;
+    for (size_t i = 0; i < s->count; i++)
+        (is_transacted ? client_confirm_ack : client_report_ack)(c, &s->deliveries[i]);
 }
 
 static bool

@@ -102,6 +102,9 @@ void client_hold(struct client *c, const struct held *delivery);
  * Returns false if the line has no such option. */
 bool client_take_ack(struct client *c, const struct line *l, struct held *ret_delivery);
 
+/* Reports that the server has applied the ack of this delivery, which need not be synced yet. */
+void client_report_ack(const struct client *c, const struct held *delivery);
+
 /* Reports that the server has confirmed the ack of this delivery. */
 void client_confirm_ack(const struct client *c, const struct held *delivery);
 

@@ -440,8 +440,6 @@ publish_see_occurrence(struct object *target, const struct observation *o)
                "", NEVER, true);
 }
 
-/* --- Arrivals --- */
-
 /* Several obligations can have one serial number. The highest rank is the most likely one. */
 static unsigned
 rank_of(const struct copy *owed, const struct observation *o)
