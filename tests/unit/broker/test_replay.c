@@ -490,6 +490,21 @@ START_TEST(a_subscription_whose_queue_keeps_no_message_catches_up)
 }
 END_TEST
 
+START_TEST(a_rewind_keeps_the_messages_by_which_the_subscription_lags)
+{
+    broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
+    news_publish_many(&n, 2);
+    news_advance(&n, 5);
+    uint64_t from_ms = n.w.b->clock.time_ms;
+    news_advance(&n, 5);
+    news_publish_many(&n, 1);
+    rewind_start(n.w.b, news_subscription(&n, "demo"), from_ms, 0);
+    broker_set_paused(n.w.b, news_subscription(&n, "demo"), false);
+    news_advance(&n, 10);
+    ck_assert_str_eq(news_consume(&n), "1 2 3");
+}
+END_TEST
+
 START_TEST(a_rewind_fails_if_its_queue_stops_keeping_messages)
 {
     archive(20);
@@ -596,6 +611,7 @@ suite_replay(void)
     tcase_add_test(tc, a_replay_keeps_space_for_the_delayed_messages_that_it_has_added);
     tcase_add_test(tc, a_publish_during_a_replay_displaces_nothing);
     tcase_add_loop_test(tc, a_replay_or_rewind_fails_if_the_queue_keeps_no_message, 0, 6);
+    tcase_add_test(tc, a_rewind_keeps_the_messages_by_which_the_subscription_lags);
     tcase_add_loop_test(tc, a_rewind_fails_if_its_queue_stops_keeping_messages, 0, 6);
     tcase_add_test(tc, a_failed_rewind_misses_only_the_messages_before_its_end_time);
     tcase_add_loop_test(tc, a_subscription_whose_queue_keeps_no_message_catches_up, 0, 3);
