@@ -222,7 +222,8 @@ is_serious(const char *reason)
         "completeness:", "majority-copy:", "keeps-copy:", "topic-no-gap:", "topic-retention:",
         "spool:", "route-outcome:", "forward-atomic:", "forward-done:", "transaction-atomic:",
         "transaction-outcome:", "fence-export:", "import-once:", "schedule-once:", "body-intact:",
-        "fields-intact:", "ledger:", " exists ",
+        "fields-intact:", "ledger:", " exists ", "topic-one-queue:", "route-exact:",
+        "transaction-once:", "max-length:", "tag-valid:", "fence-frozen:", "import-finished:",
         /* The nodes differ, or the state of one is invalid. */
         "fork:", "one-history:", "one-leader:", "one-vote:", "members:", "same-bytes:",
         "snapshot-state:", "final-state:", "outcomes:", "_check:", "differ from", "the state is at",
