@@ -148,12 +148,12 @@ report(struct shrinker *k)
         (void)printf("    %s\n", line);
     }
     k->options.plan = &k->plan;
+    (void)printf("    replay: ");
+    run_command(k->settings, &k->options);
     k->options.detail = DETAIL_ALL;
     run_one(&k->options, &k->outcome);
     (void)printf("its last lines:\n");
     print_last_lines(k->outcome.text, 40);
-    (void)printf("replay: ");
-    run_command(k->settings, &k->options);
 }
 
 void
