@@ -140,7 +140,7 @@ play_seeds(void)
            (unsigned long long)played, secs, (double)played / secs);
     if (options.is_search)
         judge_reports(started);
-    if (started >= COVERAGE_SEEDS && options.step == 1)
+    else if (started >= COVERAGE_SEEDS && options.step == 1)
         ++*(coverage_report() == 0 ? &passed : &failed);
 }
 
