@@ -45,7 +45,7 @@ static bool
 is_serious(const struct run *run)
 {
     static const char *const properties[] = {
-        "Crash:", "Hang:", "Invariant:", "Snapshot:", "Permitted:"};
+        "Crash:", "Hang:", "Invariant:", "Snapshot:", "Permitted:", "Durable:"};
     for (size_t i = 0; i < COUNT_OF(properties); i++)
         if (strncmp(run->failure, properties[i], strlen(properties[i])) == 0)
             return true;
