@@ -9,10 +9,13 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pika
+from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
 from program import HAS_ACKS, HAS_CONFIRMS, PREFETCH, QUEUE, input_lines, job_id, main, reconnecting, report, run_job
 
 IS_THREADED = "THREADED" in os.environ
+# pika does not convert the errors of a TLS handshake, which a stopping node can interrupt.
+CONNECTION_ERRORS = (pika.exceptions.AMQPError, AMQPConnectorException, OSError)
 
 
 def open_channel(heartbeat=None):
@@ -43,7 +46,7 @@ def work():
         report("ready")
         channel.start_consuming()
 
-    reconnecting(consume, pika.exceptions.AMQPError)
+    reconnecting(consume, CONNECTION_ERRORS)
 
 
 def publish():
@@ -67,7 +70,7 @@ def publish():
             unconfirmed = None
 
     threading.Thread(target=lambda: [bodies.put(body) for body in input_lines()], daemon=True).start()
-    reconnecting(send_all, pika.exceptions.AMQPError)
+    reconnecting(send_all, CONNECTION_ERRORS)
 
 
 main(work, publish)
