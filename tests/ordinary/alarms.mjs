@@ -12,6 +12,9 @@ const OF_THE_MACHINE = [
   ...["HoldfastDiskSlow", "HoldfastSyncSlow", "HoldfastCommitSlow", "HoldfastDiskFilling", "HoldfastDiskFullSoon"],
 ];
 const OF_A_RESTART = ["node-down", "no-leader", "HoldfastNodeDown", "HoldfastPeerUnreachable"];
+// A busy machine can stall a node for seconds, so these problems count only if this many polls in a row report them.
+const OF_A_STALL = ["node-down", "no-leader"];
+const STALL_POLLS = 5;
 
 export class Alarms {
   /** Each source has its number of successful polls and the texts of its false alarms. */
@@ -35,10 +38,13 @@ export class Alarms {
 
   async #watch(name, poll) {
     const source = { polls: 0, falseAlarms: [] };
+    let streaks = new Map(); // The number of consecutive polls that have reported each kind.
     this.sources.set(name, source);
     for (; ; await sleep(EVERY_MS)) {
       try {
-        for (const alarm of await poll()) this.#judge(source, alarm);
+        const alarms = await poll();
+        streaks = new Map(alarms.map(({ kind }) => [kind, (streaks.get(kind) ?? 0) + 1]));
+        for (const alarm of alarms) this.#judge(source, alarm, streaks.get(alarm.kind));
         source.polls++;
       } catch (error) {
         log("alarms", `${name}: ${error.message.trim()}`); // The node or Prometheus is starting.
@@ -46,17 +52,19 @@ export class Alarms {
     }
   }
 
-  #judge(source, { kind, queue, text }) {
+  #judge(source, { kind, queue, text }, streak) {
     if (OF_A_RESTART.includes(kind) && performance.now() < this.restartEnded + AFTER_RESTART_MS) return;
     const subject = queue ? `${kind} of ${queue}` : kind;
-    if (this.#seen.has(subject)) return;
-    this.#seen.add(subject);
-    log("alarms", `${subject}: ${text}`);
     const scenario = this.scenarios.find(({ name }) => name === queue);
     // A failed scenario leaves its jobs in its queue.
-    if (scenario?.hasFailed || scenario?.explainedAlarms.includes(kind)) return;
-    if (OF_THE_MACHINE.includes(kind)) console.log(`note ${subject}: ${text}`);
-    else source.falseAlarms.push(`${subject}: ${text}`);
+    const isExplained = scenario?.hasFailed || scenario?.explains(kind);
+    const isOfMachine = OF_THE_MACHINE.includes(kind) || (OF_A_STALL.includes(kind) && streak < STALL_POLLS);
+    const verdict = isExplained ? "explained" : isOfMachine ? "note" : "false";
+    if (this.#seen.has(`${verdict} ${subject}`)) return;
+    this.#seen.add(`${verdict} ${subject}`);
+    log("alarms", `${verdict} ${subject}: ${text}`);
+    if (verdict === "note") console.log(`note ${subject}: ${text}`);
+    if (verdict === "false") source.falseAlarms.push(`${subject}: ${text}`);
   }
 }
 

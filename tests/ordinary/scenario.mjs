@@ -5,6 +5,9 @@ import { CLIENTS } from "./clients.mjs";
 import { PATIENCE_SECS, Program, log } from "./program.mjs";
 
 const STARTING_MAX = 3; // More interpreters and JVMs that start at once would delay the heartbeats of the others.
+// Each of these alarms is false unless a job has taken about this many seconds since its submission.
+const ALARM_AGE_SECS = { "no-consumer": 55, growing: 55, backlog: 295, HoldfastBacklogOld: 295, "stuck-consumer": 895 };
+const CLEAR_MS = 30000; // By then, the alarm about a missing consumer has noticed a new worker.
 let starting = 0;
 const waitingToStart = [];
 
@@ -77,6 +80,7 @@ export class Scenario {
 
   async startWorker(env = {}) {
     this.worker = await this.#startClient("worker", "work", env);
+    this.worker.readyAt = performance.now();
   }
 
   async startPublisher(env = {}) {
@@ -102,12 +106,20 @@ export class Scenario {
     const job = this.jobs[words[0]];
     if (event === "ready") program.readyWords = words;
     else if (event === "sent") job.isSent = true;
-    else if (event === "finished") job.isFinished = true;
+    else if (event === "finished") Object.assign(job, { isFinished: true, finishedAt: performance.now() });
     else if (event === "started" && ++job.starts > job.startsMax)
       this.fail(`job ${job.id} has started ${job.starts} times`);
     else if (event === "disconnected" && this.isRestarting) this.disconnections++;
     else if (event === "disconnected" && this.mayTimeOut && this.isLibrary) console.log(`note ${this.name}: ${line}`);
     else if (["disconnected", "session-lost", "failed"].includes(event)) this.fail(`the ${label} reports: ${line}`);
+  }
+
+  /** Returns true if the habit expects this alarm for its queue, and the alarm can be true by now. */
+  explains(kind) {
+    const now = performance.now();
+    const hasWorker = this.worker && !this.worker.isTerminated && now > this.worker.readyAt + CLEAR_MS;
+    if (!this.explainedAlarms.includes(kind) || (kind === "no-consumer" && hasWorker)) return false;
+    return this.jobs.some((job) => (job.finishedAt ?? now) - job.submittedAt >= 1000 * (ALARM_AGE_SECS[kind] ?? 0));
   }
 
   fail(text) {
@@ -117,7 +129,7 @@ export class Scenario {
 
   /** Passes a job to the publisher, and returns its record. The job takes `secs`, and its message has `bytes`. */
   submit(secs = 0, bytes = 100) {
-    const job = { id: this.jobs.length, starts: 0, startsMax: 1 };
+    const job = { id: this.jobs.length, starts: 0, startsMax: 1, submittedAt: performance.now() };
     this.jobs.push(job);
     this.publisher.child.stdin.write(`${`${job.id} ${secs} `.padEnd(bytes, "x")}\n`);
     return job;
