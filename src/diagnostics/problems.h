@@ -13,7 +13,8 @@
 /* A series of failed logins ends after this time without a failure. */
 #define PROBLEM_LOGINS_MS        (UINT64_C(5) * 60 * 1000)
 #define PROBLEM_SKEW_MS          2000
-#define PROBLEM_STUCK_MS         (UINT64_C(15) * 60 * 1000)
+/* The server cannot tell a hung handler from a long job, and ordinary jobs can take half an hour. */
+#define PROBLEM_STUCK_MS         (UINT64_C(60) * 60 * 1000)
 
 /* Problems of equal severity are displayed in the order of this list. */
 /* clang-format off */

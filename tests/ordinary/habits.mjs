@@ -20,8 +20,6 @@ async function startJob(s, secs) {
 
 /** Runs one job, during which the nodes may restart. */
 async function runJob(s, secs, restart) {
-  // The server cannot distinguish a long job from a hung handler, so it warns after 15 minutes.
-  if (secs === LONG_JOB_SECS) s.explainedAlarms.push("stuck-consumer");
   await s.start();
   await startJob(s, secs);
   if (restart) {

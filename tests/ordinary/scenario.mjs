@@ -6,7 +6,7 @@ import { PATIENCE_SECS, Program, log } from "./program.mjs";
 
 const STARTING_MAX = 3; // More interpreters and JVMs that start at once would delay the heartbeats of the others.
 // Each of these alarms is false unless a job has taken about this many seconds since its submission.
-const ALARM_AGE_SECS = { "no-consumer": 55, growing: 55, backlog: 295, HoldfastBacklogOld: 295, "stuck-consumer": 895 };
+const ALARM_AGE_SECS = { "no-consumer": 55, growing: 55, backlog: 295, HoldfastBacklogOld: 295 };
 const CLEAR_MS = 30000; // By then, the alarm about a missing consumer has noticed a new worker.
 let starting = 0;
 const waitingToStart = [];

@@ -173,10 +173,10 @@ START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
     expect("[{'kind':'growing'");
     expect("The only consumer is at full capacity.");
     expect("'problem_count':1");
-    pass(15 * MINUTE_MS);
+    pass(3 * HOUR_MS);
     report_problems(new_report(), NULL, NULL);
     expect("[{'kind':'backlog'");
-    expect("has had a message in flight for 16 minutes.");
+    expect("has had a message in flight for 3 hours.");
 }
 END_TEST
 
