@@ -12,6 +12,10 @@
 #include "base/text/virtual_host.h"
 #include "rpc/api_request.h"
 
+/* The names of the stored arguments that correspond to message-ttl-ms and on-overflow. */
+#define DECLARATION_MESSAGE_TTL "x-message-ttl"
+#define DECLARATION_OVERFLOW    "x-overflow"
+
 /* Clients cannot create a name with this prefix. */
 #define STANDARD_NAME_PREFIX  "amq."
 #define GENERATED_NAME_PREFIX STANDARD_NAME_PREFIX "gen-"

@@ -11,6 +11,7 @@
 #include "queue/message/capacity.h"
 #include "queue/metadata.h"
 #include "queue/tenant/tenant.h"
+#include "rpc/declaration.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -287,8 +288,8 @@ static void
 keep_forwarded(const struct queue *q, struct bytes *map, struct record_settings_set *set)
 {
     remove_attribute(map, METADATA_EXPIRES_MS);
-    remove_attribute(map, "x-message-ttl");
-    remove_attribute(map, "x-overflow");
+    remove_attribute(map, DECLARATION_MESSAGE_TTL);
+    remove_attribute(map, DECLARATION_OVERFLOW);
     metadata_edit(map,
                   &(struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text(METADATA_STOPS_TTL),
                                            slice_from_text("true")},
