@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/admin/operate.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/delivery/roles.h"
 #include "broker/delivery/selective.h"
 #include "broker/delivery/session.h"
@@ -109,6 +110,13 @@ protocol_of(const struct session *x, const struct client_identity *identity)
     return identity->via == VIA_SMQ ? SETTING_IN_SMQ : SETTING_IN_SQS;
 }
 
+static bool
+ends_with_forwarded(const struct queue *q)
+{
+    const struct tree_node *newest = tree_last(&q->messages);
+    return newest != NULL && forwarded_is_failure(CONTAINER_OF(newest, struct message, in_ids));
+}
+
 unsigned
 consumer_protocols_of(const struct queue *q)
 {
@@ -122,6 +130,8 @@ consumer_protocols_of(const struct queue *q)
     }
     for (; p != NULL && scanned < PROTOCOLS_SCANNED; scanned++, p = poller_next(q, p))
         used |= 1u << protocol_of(NULL, &p->identity);
+    if (used == 0 && ends_with_forwarded(q))
+        used = 1u << SETTING_IN_AMQP091;
     if (used == 0 || n != NULL || p != NULL)
         return (1u << SETTING_PROTOCOLS) - 1;
     if (used >> SETTING_IN_WEBSOCKET & 1)

@@ -33,7 +33,8 @@ struct consumer_row consumer_row_of(const struct session *x);
 struct poller_rows consumer_find_pollers(const struct queue *q, uint64_t now_ms) MUST_USE;
 
 /* Returns the protocols that q uses, with a bit for each enum setting_protocol. They are those of its
- * consumers, and AMQP 0-9-1 if it was declared. If there are none, all bits are set. */
+ * consumers, and AMQP 0-9-1 if it was declared. If there are none, the result is AMQP 0-9-1 if
+ * its newest message is a forwarded dead letter, and otherwise all protocols. */
 unsigned consumer_protocols_of(const struct queue *q);
 
 /* Returns "websocket", "amqp", "amqp091", "sqs" or "smq". */

@@ -723,6 +723,19 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   assert.match(onFailure("both"), /a rejection, a message goes to the exchange x\. An expired or dropped message goes/);
 });
 
+test("queue show explains only AMQP 0-9-1 for an undeclared queue with forwarded dead letters", async () => {
+  const ch = await channel("/");
+  const onFailure = () => ctl("queue", "show", "parked").on_failure;
+  ok("queue", "create", "parked");
+  assert.match(onFailure(), /WebSocket/);
+  await ch.assertQueue("parking", { deadLetterExchange: "", deadLetterRoutingKey: "parked" });
+  await publish(ch, "", "parking", "rejected");
+  ch.reject(await until(() => ch.get("parking")), false);
+  await until(() => ctl("queue", "show", "parked").messages === 1);
+  assert.match(onFailure(), /^There is no delivery limit\./);
+  for (const name of ["parking", "parked"]) ok("queue", "delete", name, "--yes");
+});
+
 test("queue show gives the stored name of a dead-letter destination, and says if it is missing", async () => {
   const shop = await channel("shop");
   const onFailure = (name) => ctl("queue", "show", `shop.${name}`).on_failure;
