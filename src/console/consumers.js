@@ -11,14 +11,27 @@ const genericName = ({ session, protocol }) => (session ? `Consumer ${session}` 
 
 export function confirmEndSession(queue, consumer) {
   const { session, in_flight, client_name } = consumer;
+  const title = `End consumer ${session}${client_name ? ` of ${client_name}` : ""}?`;
+  async function end(confirmation) {
+    await runCommand("consumer/end", { queue, id: session, ...confirmation });
+    return `Consumer ${session} has ended.`;
+  }
+  const forced = {
+    title,
+    text: `Warning: ${queue} cannot keep all in-flight messages of this consumer, and deletes some if you end it. To keep them, first raise max-length, max-length-bytes or message-ttl-ms.`,
+    verb: "End it and lose messages",
+    work: () => end({ force: true }),
+  };
   confirmAction({
-    title: `End consumer ${session}${client_name ? ` of ${client_name}` : ""}?`,
+    title,
     text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
     verb: `End it and requeue ${number(in_flight)}`,
-    async work() {
-      await runCommand("consumer/end", { queue, id: session });
-      return `Consumer ${session} has ended.`;
-    },
+    work: () =>
+      end().catch((error) => {
+        if (!error.isRejection || !error.message.includes("--force")) throw error;
+        confirmAction(forced);
+        return null;
+      }),
   });
 }
 

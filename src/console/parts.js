@@ -134,11 +134,13 @@ export function form(verb, submit, ...fields) {
 
 /**
  * Opens a confirmation dialog for an irreversible action. The cancel button has the focus. work() performs the action
- * and returns the text of the toast.
+ * and returns the text of the toast, or null if it has opened another dialog instead.
  */
 export function confirmAction({ title, text, verb, work }) {
-  const proceed = action(async () => {
+  const proceed = action(async (event) => {
+    if (event.detail > 1) return; // A double click must not answer a dialog that its first click has opened.
     const outcome = await work();
+    if (outcome === null) return;
     closeDialog();
     showToast(outcome);
   });
