@@ -35,6 +35,9 @@ const REASONS = {
   maxlen: "Dropped by a length limit",
 };
 
+/** The advice for a forwarded dead letter that was rejected. Only its reason is recorded, and no error text. */
+export const SEE_CONSUMER_LOG = "Look for the error in the consumer's log.";
+
 export const describeReason = (reason) => REASONS[reason] ?? "Unknown reason";
 
 /** Returns the reason text that the consumer gave for a group or message, or a generic description if it gave none. */
@@ -366,7 +369,11 @@ export function heldDeadLetters({ queue, forwarded, tasks }, problem, showMessag
     problem?.severity,
     "Failed in other queues",
     mayAct && forwarded.top.some(isReturnable) && mainButton("Redrive all", redriveHandler(queue, ALL_ORIGINS)),
-    h("p", "A dead-letter exchange has forwarded these messages. A redrive returns each one to its origin."),
+    h(
+      "p",
+      "A dead-letter exchange has forwarded these messages. A redrive returns each one to its origin.",
+      forwarded.top.some(({ reason }) => reason === "nack") && ` ${SEE_CONSUMER_LOG}`,
+    ),
     table({
       label: "Dead letters by origin and reason",
       columns: [

@@ -1,6 +1,6 @@
 // The message screen, which shows the state, history and content of one message.
 import { ApiError, sendAdminRequest, runCommand, may } from "./api.js";
-import { describeReason, reasonText } from "./dead-letters.js";
+import { SEE_CONSUMER_LOG, describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { clock, count, date, duration, route, size } from "./format.js";
 import { formatJson } from "./json.js";
@@ -116,6 +116,7 @@ export function describeState(message) {
           " The message was dead-lettered in ",
           queueLink(message.origin),
           `: ${describeReason(message.reason)}.`,
+          message.reason === "nack" && ` ${SEE_CONSUMER_LOG}`,
         ];
       return message.events.at(-1).event === "dead"
         ? [mark("critical"), ` The message was dead-lettered and is waiting in ${message.queue}.`]
@@ -250,7 +251,7 @@ function jobButtons(message) {
 function crumbs({ id, queue }) {
   const position = lastListed.findIndex((other) => other.id === id && other.queue === queue);
   const link = (other, rel, text) =>
-    position >= 0 && other && h("a", { href: route("message", other.id, queue), rel }, text);
+    position >= 0 && other && h("a", { href: route("message", other.id, other.queue), rel }, text);
   return head(
     h("p.soft", queueLink(queue), " / message"),
     link(lastListed[position - 1], "prev", "Previous"),

@@ -105,6 +105,7 @@ test("the queue's page starts with the failed tasks, has one number for them, an
 
   await tab.link("failed").click();
   await tab.sees(`celery Rejected by a consumer ${total}`);
+  await tab.sees("Look for the error in the consumer's log.");
   await tab.examine("celery-destination");
   await assertOnFirstScreen(tab.button("Redrive all"));
 });
@@ -167,6 +168,25 @@ test("an operator returns single tasks, then ten and then all, and their retries
   await until(() => lengthOf("celery") + lengthOf("failed") === 0, WAIT_MS);
   await tab.sees(/Dead 0 /);
   assert.deepEqual(tab.errors, []);
+});
+
+test("ending a consumer requires a second confirmation if its queue would delete messages", async () => {
+  const channel = await openChannel(await connect(cluster.info.nodes[0].amqp));
+  await channel.assertQueue("short", { maxLength: 1 });
+  let received = 0;
+  await channel.consume("short", () => received++);
+  for (const sent of [1, 2]) {
+    channel.sendToQueue("short", Buffer.from("job"));
+    await until(() => received === sent, WAIT_MS);
+  }
+  await tab.visit("queue/short", "In flight 2");
+  await tab.click(/^End consumer \d+$/);
+  await tab.click("End it and requeue 2");
+  await tab.sees("short cannot keep all in-flight messages");
+  assert.equal(lengthOf("short"), 2);
+  await tab.answer("End it and lose messages");
+  await until(() => lengthOf("short") === 1, WAIT_MS);
+  await closeAll();
 });
 
 test("a redrive reports the dead letters that cannot return", async () => {
