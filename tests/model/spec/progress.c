@@ -309,7 +309,8 @@ check_schedule(const struct schedule *s)
     EACH_OBJECT (q) {
         if (!(queues & q->bit))
             continue;
-        if (!has_space(q, false) || is_limited(q) || q->settings[DELAY] >= retention_of(q))
+        if (!has_space(q, false) || is_limited_key(q->creator) ||
+            q->settings[DELAY] >= retention_of(q))
             return;
         since_ms = MAX_OF(since_ms, q->changed_ms);
     }
