@@ -263,15 +263,16 @@ enum failure_kind {
     X(FAILURE_TARGET_EXPIRES, 619, 1, CONFLICT,                                        \
       "The target queue has a message-ttl-ms or a length limit of 0, so it cannot "    \
       "keep the messages. Raise that setting with queue set first.")                   \
-    X(FAILURE_MAY_EXPIRE, 629, 1, CONFLICT,                                            \
-      "A time to live would delete the messages that no consumer takes in time. It is " \
-      "the target queue's message-ttl-ms or the message's own. Accept that with --yes.") \
     /* Links */                                                                        \
     X(FAILURE_MAX_TASKS, 620, 1, FULL,                                                 \
       "The queue has reached its client limit (max-tasks).")                           \
     X(FAILURE_NAME, 621, 1, REQUEST,                                                   \
       "A queue name must have 1 to 120 letters, digits, hyphens, underscores or "      \
       "periods. A topic name can have up to 256.")                                                                      \
+    /* Redrives, moves and replays */                                                  \
+    X(FAILURE_MAY_EXPIRE, 629, 1, CONFLICT,                                            \
+      "A time to live would delete the messages that no consumer takes in time. It is " \
+      "the target queue's message-ttl-ms or the message's own. Accept that with --yes.") \
     /* Topics */                                                                       \
     X(FAILURE_NO_TOPIC, 630, 1, ABSENT, "There is no such topic.")                     \
     X(FAILURE_NO_SUBSCRIPTION, 631, 1, ABSENT, "There is no such subscription.")       \
