@@ -388,6 +388,7 @@ see_delivery(struct copy *c, const struct observation *o)
     c->resumed_by = is_repeated ? 0 : c->resumed_by;
     if (c->state == GONE && c->queue->presettled > 0)
         c->queue->presettled--;
+    c->was_taken_from[o->client] &= c->state != IN_FLIGHT && c->state != GONE;
     if (c->state != IN_FLIGHT)
         return;
     c->holder = o->client;
@@ -395,7 +396,6 @@ see_delivery(struct copy *c, const struct observation *o)
     c->is_polled = is_polled;
     c->held_until_ms = UNLIMITED;
     c->held_at_most_ms = is_repeated ? c->held_at_most_ms : 0;
-    c->was_taken_from[o->client] = false;
     if (o->is_leased)
         c->held_until_ms =
             c->since_ms + (o->delay_ms != NEVER ? o->delay_ms : c->queue->settings[LEASE]);
