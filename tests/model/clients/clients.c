@@ -235,15 +235,17 @@ client_take_ack(struct client *c, const struct line *l, struct held *ret_deliver
 void
 client_report_ack(const struct client *c, const struct held *delivery)
 {
-    const struct observation o = observation_of(c, SAW_CONFIRMED_ACK, delivery);
+    struct observation o = observation_of(c, SAW_CONFIRMED_ACK, delivery);
+    o.is_unconfirmed = true;
     observe(&o);
 }
 
 void
 client_confirm_ack(const struct client *c, const struct held *delivery)
 {
+    const struct observation o = observation_of(c, SAW_CONFIRMED_ACK, delivery);
     world_confirms_ack(delivery->queue, delivery->id);
-    client_report_ack(c, delivery);
+    observe(&o);
 }
 
 void

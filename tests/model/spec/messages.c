@@ -827,8 +827,8 @@ see_ack(struct copy *c, const struct observation *o)
 static void
 see_confirmed_ack(const struct copy *c, const struct observation *o)
 {
-    REQUIRE(c == NULL || !c->has_last_ack, "Honest", "message %u is in %s after a confirmed ack",
-            o->serial, o->queue);
+    REQUIRE(c == NULL || !c->has_last_ack || (o->is_unconfirmed && c->death == DIED_BY_OPERATOR),
+            "Honest", "message %u is in %s after a confirmed ack", o->serial, o->queue);
     for (c = model.gone; c != NULL && (c->id != o->id || strcmp(c->queue->name, o->queue) != 0);)
         c = c->next;
     /* A late ack applies to a new delivery that is on its way to the same client. */
