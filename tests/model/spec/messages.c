@@ -856,8 +856,9 @@ count_deletion(const struct copy *c)
     bool has_run = model.result->status == RESULT_DONE || line_is(model.line, "purge");
     bool by_line = (c->marks & TO_DELETE) ||
                    (has_run && !line_has(model.line, "--dry-run") && commands_delete(c));
+    bool is_restarted = model.leader_ms >= c->queue->purged_ms;
     bool by_earlier = c->state != DEAD && may_be_purging(c->queue) &&
-                      (c->cause != PUBLISHED || c->number <= c->queue->purged_copy);
+                      (c->cause != PUBLISHED || c->number <= c->queue->purged_copy || is_restarted);
     EACH_COPY (older, c->queue) /* A purge with a count takes the oldest messages. */
         if (!by_earlier && line_has(model.line, "--count") && c->cause == PUBLISHED &&
             older->cause == PUBLISHED && older->number < c->number &&
