@@ -396,6 +396,7 @@ commands_begin(const struct line *l)
         start_replay(l, q);
     } else if (line_is(l, "consumer end") || line_is(l, "fence") || line_is(l, "migrate")) {
         model.disrupted_until_ms = model.now_ms + GRACE_MS + 1000 * strtoull(l->words[2], NULL, 10);
+        model.has_migrated |= line_is(l, "migrate");
         model.is_restored |= model.result->is_restore;
     }
 }

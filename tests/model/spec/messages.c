@@ -859,9 +859,10 @@ count_deletion(const struct copy *c)
     bool is_restarted = model.leader_ms >= c->queue->purged_ms;
     bool by_earlier = c->state != DEAD && may_be_purging(c->queue) &&
                       (c->cause != PUBLISHED || c->number <= c->queue->purged_copy || is_restarted);
-    EACH_COPY (older, c->queue) /* A purge with a count takes the oldest messages. */
-        if (!by_earlier && line_has(model.line, "--count") && c->cause == PUBLISHED &&
-            older->cause == PUBLISHED && older->number < c->number &&
+    /* A purge with a count takes the lowest ids, which show the age only within one cluster. */
+    EACH_COPY (older, c->queue)
+        if (!by_earlier && !model.has_migrated && line_has(model.line, "--count") &&
+            c->cause == PUBLISHED && older->cause == PUBLISHED && older->number < c->number &&
             older->since_ms < model.line_ms)
             older->promises |= older->marks & TO_DELETE;
     model.deleted_min += !by_earlier;

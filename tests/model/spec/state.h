@@ -332,6 +332,7 @@ extern struct model {
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
+    bool has_migrated;
     bool is_restored; /* A migration has made new copies, which earlier handles do not name. */
 } model;
 
