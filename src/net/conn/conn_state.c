@@ -42,7 +42,7 @@
  * whenever the socket accepts some. */
 #define FLUSH_MS           10000
 /* A client whose queue is unknown gets a second more to authenticate for each multiple of this that it
- * has sent, because an HTTP request's signature covers its body. */
+ * has sent of a long message, because an HTTP request's signature covers its body. */
 #define LOGIN_SECOND_BYTES (16u << 10)
 /* If a client's credential is revoked, its connection may spend at most this long in
  * CONN_FLUSH and CONN_LINGER together. */
@@ -151,8 +151,9 @@ login_deadline(const struct conn *c)
     uint64_t secs =
         limit_load(c->queue == NULL ? &d->longest_login_secs : &c->queue->login_timeout_secs);
     uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
+    uint64_t uploaded_bytes = min_u64(c->socket_read, c->stream.partial.max_bytes);
     if (c->queue == NULL)
-        at += min_u64(c->socket_read / LOGIN_SECOND_BYTES * MS_A_SECOND, LIMIT_HTTP_REQUEST_MS);
+        at += min_u64(uploaded_bytes / LOGIN_SECOND_BYTES * MS_A_SECOND, LIMIT_HTTP_REQUEST_MS);
     /* A login that arrived in time gets its reply, even if verification is slow. */
     uint64_t reply = c->login_ms + LIMIT_LOGIN_REPLY_MS;
     return c->login_ms != 0 && at < reply ? reply : at;
