@@ -368,21 +368,34 @@ read_definition(struct command *command, const uint64_t *settings, struct schedu
     return false;
 }
 
+/* Returns false if the leader lacks even a zone that every version of tzdata has. */
+static bool
+has_zone_data(const struct command *command)
+{
+    const struct schedule_definition d = {.zone = slice_from_text("Etc/UTC")};
+    return occurrence_has_zone(command_broker(command), &d);
+}
+
 static bool
 check_cron(struct command *command, const struct schedule_definition *d)
 {
     struct bytes error = {0};
     struct cron cron;
+    struct slice zone = utf8_prefix(d->zone, ZONE_NAME_MAX_BYTES);
     if (d->every_secs == 0 && cron_parse(d->cron, &cron, &error) != ST_OK)
         command_fail(command, EXIT_USAGE, "%.*s", (int)error.size, (const char *)error.data);
-    else if (!occurrence_has_zone(command_broker(command), d))
+    else if (occurrence_has_zone(command_broker(command), d))
+        return true;
+    else if (has_zone_data(command))
         command_fail(command, EXIT_USAGE,
                      "unknown time zone '%.*s': use the name of a zone in the leader's tzdata, "
                      "such as Europe/Berlin or UTC",
-                     (int)utf8_prefix(d->zone, ZONE_NAME_MAX_BYTES).size,
-                     (const char *)d->zone.data);
+                     (int)zone.size, (const char *)zone.data);
     else
-        return true;
+        command_fail(command, EXIT_USAGE,
+                     "cannot load the time zone '%.*s', because the leader has no time zone data: "
+                     "install the package tzdata on all nodes, or use UTC",
+                     (int)zone.size, (const char *)zone.data);
     bytes_fini(&error);
     return false;
 }
