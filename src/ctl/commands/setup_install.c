@@ -1,10 +1,11 @@
 /* Implements `holdfastctl setup install`, which turns a bundle into a running node.
  *
  * The command first checks the bundle, the machine and the peers, and changes nothing if a
- * check fails. It then writes the configuration, the first admin key or the data from a backup, and the certificates, and starts the service. Each step is atomic and is skipped if its result exists,
- * so the same command resumes an interrupted installation. The configuration is written
- * first, because its node id and cluster token mark the other files as belonging to this
- * bundle.
+ * check fails. It then creates the service's user, writes the configuration, the first admin
+ * key or the data from a backup, and the certificates, and starts the service. Each step is atomic
+ * and is skipped if its result exists, so the same command resumes an interrupted installation.
+ * The configuration is the first file, because its node id and cluster token mark the other files
+ * as belonging to this bundle.
  *
  * Without a backup, the node initializes its own data directory (auto-init). Unlike `data init`, that is
  * safe if the bundle is installed again on a machine that has lost its disk. The only member of a
@@ -54,7 +55,7 @@ struct install {
     char etc[SETUP_PATH_BYTES + 32];
     char state[SETUP_PATH_BYTES + 32];
     char data[SETUP_PATH_BYTES + 32];
-    const struct passwd *user; /* The service's user, or NULL with --root. */
+    const struct passwd *user; /* The service's user, or NULL with --root and in the checks. */
     bool uses_systemd;
     struct bytes config; /* The existing configuration file, or empty. */
     bool is_configured;  /* True if that file belongs to the bundle's node. */
@@ -139,11 +140,6 @@ find_machine(struct install *in)
         return CTL_DONE;
     if (geteuid() != 0)
         return ctl_fail(o, CTL_DENIED, "this command writes to %s: run it as root", in->etc);
-    in->user = getpwnam("holdfast");
-    if (in->user == NULL)
-        return ctl_fail(o, CTL_NOT_FOUND,
-                        "there is no user holdfast: install the package, or run "
-                        "systemd-sysusers after 'make install'");
     in->uses_systemd = !o->has_no_start;
     /* The output of a renewal also reaches the user of `setup renew`, which has no --no-start. */
     const char *advice = o->is_renewal ? "run 'setup renew --no-install', add --no-start to the "
@@ -152,9 +148,14 @@ find_machine(struct install *in)
     if (in->uses_systemd && !setup_exists("/run/systemd", "system"))
         return ctl_fail(o, CTL_FAILED, "systemd is not running: %s", advice);
     char line[OPTIONS_ERROR_BYTES];
-    if (in->uses_systemd && !setup_run("systemctl cat holdfast.service", "", 0, line))
+    /* Older versions of systemd notice a new directory of units only at a reload. */
+    const char *find_unit = "systemctl cat holdfast.service || "
+                            "{ systemctl daemon-reload && systemctl cat holdfast.service; }";
+    if (in->uses_systemd && !setup_run(find_unit, "", 0, line))
         return ctl_fail(o, CTL_NOT_FOUND,
-                        "there is no holdfast.service: install the package, or %s", advice);
+                        "there is no holdfast.service: install the package, unpack the "
+                        "archive into /usr/local, or %s",
+                        advice);
     in->is_running =
         in->uses_systemd && setup_run("systemctl is-active holdfast.service", "", 0, line);
     return CTL_DONE;
@@ -496,6 +497,27 @@ check_backup(struct install *in)
 
 /* --- Files --- */
 
+/* Sets in->user. The Debian package creates the user and its directories, but the archive and
+ * `make install` only have the files that describe them. */
+static enum ctl_exit
+ensure_user(struct install *in)
+{
+    const char *create =
+        "systemd-sysusers holdfast-users.conf && systemd-tmpfiles --create holdfast-data.conf";
+    char line[OPTIONS_ERROR_BYTES] = "";
+    if (in->o->root != NULL)
+        return CTL_DONE;
+    in->user = getpwnam("holdfast");
+    if (in->user == NULL && setup_run(create, "", 0, line))
+        in->user = getpwnam("holdfast");
+    if (in->user != NULL)
+        return CTL_DONE;
+    return ctl_fail(in->o, CTL_NOT_FOUND,
+                    "cannot create the user holdfast (%s): run 'useradd --system --user-group "
+                    "holdfast', and run this command again",
+                    line);
+}
+
 /* Writes a file that only root and the service can read. An existing file is replaced only
  * if may_replace is true. */
 static enum ctl_exit
@@ -793,7 +815,9 @@ ctl_setup_install(const struct options *o, char **argv)
     if (code == CTL_DONE && !o->is_renewal)
         code = check_lost_data(&in);
     if (code == CTL_DONE && !o->is_dry_run) {
-        code = write_files(&in);
+        code = ensure_user(&in);
+        if (code == CTL_DONE)
+            code = write_files(&in);
         if (code == CTL_DONE)
             erase_key(&in, input_fd);
         if (code == CTL_DONE && in.uses_systemd)

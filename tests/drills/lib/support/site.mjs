@@ -41,7 +41,8 @@ export async function must(command, input) {
 export const on = (id, command) => `enter ${name(id)} '${command}'`;
 export const install = (id, bundle = id, from = "holdfast-cluster") =>
   `ssh root@${name(id)} holdfastctl setup install - <${from}/${name(bundle)}.bundle`;
-export const files = (id) => must(on(id, "find /etc/holdfast /var/lib/holdfast -ls; cat /etc/holdfast/* | sha256sum"));
+export const files = (id) =>
+  must(on(id, "exec 2>&1; find /etc/holdfast /var/lib/holdfast -ls; cat /etc/holdfast/* | sha256sum"));
 
 export async function step(title, action) {
   const began = Date.now();
@@ -78,13 +79,25 @@ function prepare() {
     execFileSync("dpkg-deb", ["--extract", process.env.DRILL_DEB, join(work, "package")]);
     copy(join(work, "package/usr/bin/holdfastctl"), "bin/holdfastctl", 0o755);
     copy(join(work, "package/usr/sbin/holdfastd"), "bin/holdfastd", 0o755);
+  } else if (process.env.DRILL_ARCHIVE) {
+    mkdirSync(join(work, "files/usr/local"), { recursive: true });
+    execFileSync("tar", [
+      "-xzf",
+      process.env.DRILL_ARCHIVE,
+      "-C",
+      join(work, "files/usr/local"),
+      "--strip-components=1",
+    ]);
+    for (const name of ["holdfastctl", "holdfastd"])
+      copy(join(work, "files/usr/local/bin", name), `bin/${name}`, 0o755);
   } else {
     copy(program("ctl", "holdfastctl"), "bin/holdfastctl", 0o755);
     copy(program("server", "holdfastd"), "bin/holdfastd", 0o755);
     copy(program("ctl", "holdfastctl"), "files/usr/local/bin/holdfastctl", 0o755);
     copy(program("server", "holdfastd"), "files/usr/local/sbin/holdfastd", 0o755);
     copy(join(root, "deploy/systemd/holdfast.service"), "files/etc/systemd/system/holdfast.service");
-    copy(join(root, "deploy/systemd/holdfast-users.conf"), "files/etc/sysusers.d/holdfast.conf");
+    copy(join(root, "deploy/systemd/holdfast-users.conf"), "files/usr/local/lib/sysusers.d/holdfast-users.conf");
+    copy(join(root, "deploy/systemd/holdfast-data.conf"), "files/usr/local/lib/tmpfiles.d/holdfast-data.conf");
     copy(join(root, "deploy/holdfast.conf"), "files/etc/holdfast/holdfast.conf");
   }
   put(
@@ -110,7 +123,6 @@ function prepare() {
     "HostKey /etc/drill/key\nAuthorizedKeysFile /etc/drill/key.pub\nStrictModes no\nKexAlgorithms curve25519-sha256\n",
   );
   put("files/root/.bashrc", "");
-  put("files/etc/sysusers.d/sshd.conf", "u sshd -\n");
   put("known-hosts", `* ${readFileSync(join(work, "ssh-key.pub"))}`);
   const ssh = execFileSync("sh", ["-c", "command -v ssh"], { encoding: "utf8" }).trim();
   put(
@@ -145,13 +157,17 @@ export async function boot(id) {
   await must(
     `ip link add host${id} type veth peer name eth0 address 02:00:00:00:01:0${id} netns ${pid} && ip link set host${id} master lan up`,
   );
-  await must(
-    on(id, `ip address add 10.98.0.${id}/24 dev eth0 && ip link set eth0 up && ip link set lo up && systemd-sysusers`),
-  );
+  await must(on(id, `ip address add 10.98.0.${id}/24 dev eth0 && ip link set eth0 up && ip link set lo up`));
   await until(async () => (await run(on(id, "systemctl is-active multi-user.target"))).status === 0);
   if (process.env.DRILL_DEB && id !== BALANCER)
     await must(on(id, "command -v holdfastd || dpkg --install /holdfast.deb"));
-  if (sshd) await must(on(id, `mkdir -p /run/sshd && usermod -p x root && ${sshd} -f /etc/drill/sshd.conf`));
+  if (sshd)
+    await must(
+      on(
+        id,
+        `echo u sshd | systemd-sysusers - && mkdir -p /run/sshd && usermod -p x root && ${sshd} -f /etc/drill/sshd.conf`,
+      ),
+    );
 }
 
 export async function powerOff(id) {

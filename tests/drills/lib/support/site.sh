@@ -2,7 +2,8 @@
 # systemd. The drill's process acts as the operator's machine. Needs root, iproute2, systemd, overlayfs and cgroup v2.
 #
 # The hosts run sshd if it is installed. Otherwise a script named ssh enters the host's namespaces instead, and the drill
-# says so. If DRILL_DEB names the holdfast package, it replaces the programs in the build directory.
+# says so. If DRILL_DEB names the holdfast package, or DRILL_ARCHIVE names an archive of deploy/packaging/archive, that
+# file replaces the programs in the build directory.
 
 skip() {
     echo "skipped: $1"
