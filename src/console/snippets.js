@@ -50,7 +50,7 @@ function javascript(target) {
   const { name, publishes, consumes } = target;
   const variable = handle(target);
   return lines(
-    'import { connect } from "holdfast";',
+    'import { connect } from "holdfast-mq";',
     "",
     "const client = await connect();",
     `const ${variable} = client.${variable}("${name}");`,
@@ -172,7 +172,7 @@ const CLIENTS = {
     code: python,
   },
   JavaScript: {
-    needs: "Holdfast's JavaScript library",
+    needs: "the holdfast-mq package",
     install: fromClone('npm init -y && npm install "./$(npm pack --silent "$clone/src/client/js")"'),
     listeners: WEBSOCKET,
     setup: environment,

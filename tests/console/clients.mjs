@@ -75,7 +75,7 @@ export async function runSnippet(cluster, { setup, code, isPython }, isDone) {
   const file = join(cluster.dir, isPython ? "snippet.py" : "snippet.mjs");
   writeFileSync(file, code);
   if (!isPython && !existsSync(join(cluster.dir, "node_modules"))) {
-    cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast"), { recursive: true });
+    cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast-mq"), { recursive: true });
     for (const name of ["ws", "amqplib"])
       symlinkSync(join(root, "tests/e2e/node_modules", name), join(cluster.dir, "node_modules", name));
   }

@@ -36,5 +36,5 @@ export const CLIENTS = {
 
 /** Adds our JavaScript library to the packages that npm has installed. */
 export function installJavaScriptLibrary() {
-  cpSync(`${root}/src/client/js`, `${BUILT}/javascript/node_modules/holdfast`, { recursive: true });
+  cpSync(`${root}/src/client/js`, `${BUILT}/javascript/node_modules/holdfast-mq`, { recursive: true });
 }

@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { HoldfastError, Reject, Retry, Snooze, connect } from "holdfast";
+import { HoldfastError, Reject, Retry, Snooze, connect } from "holdfast-mq";
 
-/** @typedef {import("holdfast").Client} Client */
-/** @typedef {import("holdfast").Message} Message */
+/** @typedef {import("holdfast-mq").Client} Client */
+/** @typedef {import("holdfast-mq").Message} Message */
 
 const [job, ...pairs] = process.argv.slice(2);
 const args = Object.fromEntries(pairs.map((pair) => pair.split(/=(.*)/)));
@@ -70,7 +70,7 @@ async function call(client) {
   }
 }
 
-/** @returns {import("holdfast").PublishOptions} */
+/** @returns {import("holdfast-mq").PublishOptions} */
 function publishOptions() {
   const attributes = Object.fromEntries(args.attribute ? [args.attribute.split(":")] : []);
   if (args.traceparent) attributes.traceparent = args.traceparent;
@@ -184,7 +184,7 @@ async function handleBatch(messages) {
   if (failing) throw new DriverError(failing.text());
 }
 
-/** @param {import("holdfast").Queue} queue */
+/** @param {import("holdfast-mq").Queue} queue */
 async function consumeOne(queue) {
   const options = { concurrency: number("concurrency"), timeout: number("timeout"), manualAck: Boolean(args.manual) };
   const consumer = args.batch

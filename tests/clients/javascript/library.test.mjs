@@ -7,8 +7,8 @@ import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Code, Retry, connect } from "holdfast";
-import { Tls } from "./node_modules/holdfast/tls.js";
+import { Code, Retry, connect } from "holdfast-mq";
+import { Tls } from "./node_modules/holdfast-mq/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
 
 async function open(t, options) {
@@ -175,7 +175,7 @@ test("a handler can cancel a job during the grace period", async (t) => {
 });
 
 test("an idle control connection does not keep the process running", async () => {
-  const script = `const client = await (await import("holdfast")).connect({ heartbeat: 600, connectTimeout: 80 });
+  const script = `const client = await (await import("holdfast-mq")).connect({ heartbeat: 600, connectTimeout: 80 });
     const queue = await client.declareQueue("js-job-exit");
     console.log(await queue.cancelJob("a"));`;
   const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script]);

@@ -93,9 +93,9 @@ class Load {
 async function startLibraryLoad(cluster) {
   // The library is copied to a directory in which it finds its dependency.
   const modules = join(cluster.dir, "node_modules");
-  cpSync(join(root, "src/client/js"), join(modules, "holdfast"), { recursive: true });
+  cpSync(join(root, "src/client/js"), join(modules, "holdfast-mq"), { recursive: true });
   symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(modules, "ws"));
-  const { connect } = await import(join(modules, "holdfast/index.js"));
+  const { connect } = await import(join(modules, "holdfast-mq/index.js"));
   const load = new Load("the Holdfast library");
   const logger = { info() {}, warn() {}, error: (text) => load.fail(new Error(text)) };
   const client = await connect({

@@ -58,7 +58,7 @@ export class Reader {
     this.language = language;
     this.home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
     this.cwd = this.home;
-    cpSync(join(root, "src/client/js"), join(this.home, "node_modules/holdfast"), { recursive: true });
+    cpSync(join(root, "src/client/js"), join(this.home, "node_modules/holdfast-mq"), { recursive: true });
     cpSync(join(root, "src/client/python/holdfast"), join(this.home, "holdfast"), { recursive: true });
     symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(this.home, "node_modules/ws"));
     symlinkSync("/usr/bin/python3", join(this.home, "python3")); // This Python has Debian's packages.

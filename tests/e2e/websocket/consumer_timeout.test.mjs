@@ -12,7 +12,7 @@ const TIMEOUT_SECS = 3;
 
 // The worker prints a line when it is ready and for each job that it starts. Its handlers run until it gets SIGUSR2.
 const WORKER = `
-import { connect } from "holdfast";
+import { connect } from "holdfast-mq";
 const released = new Promise((done) => process.once("SIGUSR2", done));
 const client = await connect();
 await client.queue("demo").consume(async (message) => {
@@ -67,7 +67,7 @@ before(async () => {
     "saved-session-timeout-secs=3600",
   );
   publisher = await cluster.publisher({ node: leader - 1 });
-  cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast"), { recursive: true });
+  cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast-mq"), { recursive: true });
   symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(cluster.dir, "node_modules/ws"));
   writeFileSync(join(cluster.dir, "worker.mjs"), WORKER);
 });

@@ -1,5 +1,5 @@
 // Our JavaScript library.
-import { connect } from "holdfast";
+import { connect } from "holdfast-mq";
 import { IS_WORKER, PREFETCH, QUEUE, inputLines, jobId, report, runJob } from "./program.mjs";
 
 const client = await connect({ listener: ({ type, error }) => type === "connected" || report(`${type} ${error}`) });

@@ -4,7 +4,7 @@
 //   node outbox.js register ada@example.org    # stores a user and a job, without contacting Holdfast
 //   node outbox.js relay                       # publishes the stored jobs; run it periodically
 import { randomUUID } from "node:crypto";
-import { connect } from "holdfast";
+import { connect } from "holdfast-mq";
 import sqlite from "node-sqlite3-wasm";
 
 const db = new sqlite.Database(process.env.DATABASE ?? "shop.db");

@@ -4,7 +4,7 @@
 //   curl -d '{"to": "ada@example.org"}' http://127.0.0.1:8080/emails
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
-import { connect } from "holdfast";
+import { connect } from "holdfast-mq";
 
 const MAX_REQUEST_BYTES = 10000;
 

@@ -2,7 +2,7 @@
 //
 //   node worker.js
 import { setTimeout as sleep } from "node:timers/promises";
-import { Reject, Snooze, connect } from "holdfast";
+import { Reject, Snooze, connect } from "holdfast-mq";
 
 /** Simulates a mail service. It throttles busy@... for two seconds, and fails once for flaky@... */
 async function sendEmail(to, { deliveries, receivedAt, signal }) {
@@ -11,7 +11,7 @@ async function sendEmail(to, { deliveries, receivedAt, signal }) {
   return Date.now() - receivedAt.getTime() < 2000 && to.startsWith("busy@") ? "rate-limited" : "sent";
 }
 
-/** @param {import("holdfast").Message<{ to: string }>} message */
+/** @param {import("holdfast-mq").Message<{ to: string }>} message */
 async function handle(message) {
   const { to } = message.json();
   // A retry cannot fix an invalid address, so the job becomes a dead letter at once.
