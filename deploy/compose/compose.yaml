@@ -7,15 +7,17 @@
 name: holdfast
 
 x-container: &container
-  image: ${HOLDFAST_IMAGE:-holdfast:0.1.0}
+  image: ${HOLDFAST_IMAGE:-localhost/holdfast:0.1.0}
+  # if unpublished
+  # The service `setup` builds the image, so no registry is asked for it.
+  pull_policy: never
+  # end
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
 
 x-node: &node
   <<: *container
-  # The service `setup` builds the image, so no registry is asked for it.
-  pull_policy: never
   depends_on:
     setup: {condition: service_completed_successfully}
   restart: unless-stopped
@@ -40,10 +42,11 @@ services:
   # to the volume `secrets`. The private keys of the certificate authorities are not among those files.
   setup:
     <<: *container
+    # if unpublished
     build:
       context: ../..
       dockerfile: deploy/container/Containerfile
-    pull_policy: never
+    # end
     network_mode: none
     healthcheck: {disable: true}
     working_dir: /var/lib/holdfast

@@ -195,6 +195,7 @@ def language_tabs(match):
 
 
 def on_page_markdown(markdown, page, config, files):
+    markdown = markdown_page.visible(markdown)
     if page.file.src_uri == HOME:  # Each subsection becomes a tab.
         return re.sub(r"^### (.*)\n((?:(?!##).*\n)*)", lambda match: tab(*match.groups()), markdown, flags=re.M)
     blocks = (rf"(?P<{language}>^```{language}\n(?:(?!```).*\n)*```\n)" for language in TAB_TITLES)
@@ -204,8 +205,8 @@ def on_page_markdown(markdown, page, config, files):
 def home_content(content, config):
     """Returns the README in the sections that site.css lays out, with the repository added to its row of links."""
     introduction, *sections = re.split(r"(?=<h2)", content)
-    repository = f' · <a href="{html.escape(config.repo_url)}">Repository</a></p>'
-    introduction = re.sub(r"<p>(<a [^\n]*? ·.*?)</p>", rf'<p class="buttons">\1{repository}', introduction, 1, re.S)
+    repository = f' · <a href="{html.escape(config.repo_url)}">Repository</a>' if config.repo_url else ""
+    introduction = re.sub(r"<p>(<a [^\n]*? ·.*?)</p>", rf'<p class="buttons">\1{repository}</p>', introduction, 1, re.S)
     sections = "".join(f"<section>{section}</section>" for section in sections)
     return f'<div class="home"><header>{introduction.replace(" ·", "")}</header>{sections}</div>'
 

@@ -3,9 +3,14 @@ import posixpath
 import re
 
 
+def visible(text):
+    """Returns the text with the comments that begin a line blanked, so that line numbers stay the same."""
+    return re.sub(r"^<!--.*?-->", lambda comment: "\n" * comment[0].count("\n"), text, flags=re.S | re.M)
+
+
 def prose(text):
-    """Returns the text with its code blocks blanked, so that line numbers stay the same."""
-    return re.sub(r"^ *```.*?^ *```", lambda block: "\n" * block[0].count("\n"), text, flags=re.S | re.M)
+    """Returns the text with its comments and code blocks blanked, so that line numbers stay the same."""
+    return re.sub(r"^ *```.*?^ *```", lambda block: "\n" * block[0].count("\n"), visible(text), flags=re.S | re.M)
 
 
 def slug(heading, separator="-"):
@@ -27,5 +32,5 @@ def resolve(page, link):
 def links(text):
     """Yields the line number and the address of each relative link."""
     for number, line in enumerate(prose(text).splitlines(), 1):
-        for link in re.findall(r"\]\((?![a-z]+:)([^)\s]+)\)", re.sub(r"`[^`]*`", "", line)):
+        for link in re.findall(r"(?:\]\(|^\[[\w-]+\]: )(?![a-z]+:)([^)\s]+)(?:\)|$)", re.sub(r"`[^`]*`", "", line)):
             yield number, link

@@ -1,9 +1,11 @@
 # The configuration of the documentation site, which deploy/build-docs builds.
 # It has no list of pages, because hooks.py derives the navigation from the lists in docs/README.md.
 site_name: Holdfast
-site_url: https://holdfast.example/docs/
-repo_url: https://holdfast.example
-repo_name: Repository
+# if published
+#~ site_url: https://holdfast.example/docs/
+#~ repo_url: https://holdfast.example
+#~ repo_name: Repository
+# end
 edit_uri: ""
 docs_dir: ../../docs
 site_dir: ../../build/site

@@ -43,12 +43,7 @@ export function connectionCode(name, kind, ports) {
     missing
       ? h("p.empty", "This node has no listener for this client. Set ", h("code", missing), " in holdfast.conf.")
       : [
-          install &&
-            codeBlock(
-              "Installation",
-              "Install the library from a clone of Holdfast. It is in no registry yet.",
-              install,
-            ),
+          install && codeBlock("Installation", "Install the library in your project's directory.", install),
           codeBlock("Setup", "Create an access key, then insert its secret and the path of the cluster's CA.", setup),
           codeBlock("Program", `Run this program, which needs ${needs}.`, code),
         ],

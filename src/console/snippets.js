@@ -154,8 +154,20 @@ const amqp091Environment = (target, url) =>
 const amqpEnvironment = (target) =>
   lines(keyCommand(target), "export HOLDFAST_ACCESS_KEY=my-app:SECRET", "export HOLDFAST_CA=ca.pem");
 
-// The libraries are in no registry, where their names may belong to other projects.
-const fromClone = (...commands) => lines("clone=/path/to/holdfast", commands);
+// deploy/packaging/sync-project switches between these two definitions.
+// if published
+//~ const INSTALL = {
+//~   python: "python3 -m venv venv && venv/bin/pip install holdfast-client",
+//~   javascript: "npm init -y && npm install holdfast-mq",
+//~ };
+// end
+// if unpublished
+const CLONE = "clone=/path/to/holdfast  # The library is in no registry yet, so it comes from a clone.";
+const INSTALL = {
+  python: lines(CLONE, 'python3 -m venv venv && venv/bin/pip install "$clone/src/client/python"'),
+  javascript: lines(CLONE, 'npm init -y && npm install "./$(npm pack --silent "$clone/src/client/js")"'),
+};
+// end
 
 const WEBSOCKET = { "websocket-listen": "wss" };
 
@@ -163,17 +175,14 @@ const WEBSOCKET = { "websocket-listen": "wss" };
 const CLIENTS = {
   Python: {
     needs: "the holdfast-client package",
-    install: fromClone(
-      'python3 -m venv venv && venv/bin/pip install "$clone/src/client/python"',
-      ". venv/bin/activate",
-    ),
+    install: lines(INSTALL.python, ". venv/bin/activate"),
     listeners: WEBSOCKET,
     setup: environment,
     code: python,
   },
   JavaScript: {
     needs: "the holdfast-mq package",
-    install: fromClone('npm init -y && npm install "./$(npm pack --silent "$clone/src/client/js")"'),
+    install: INSTALL.javascript,
     listeners: WEBSOCKET,
     setup: environment,
     code: javascript,

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
@@ -127,7 +127,11 @@ test("the home page leads to the tutorial, whose lessons remember the chosen lan
   await page.goto(`${site}index.html`);
   const links = page.locator("article .buttons a");
   const names = await links.allInnerTexts();
-  for (const name of ["Tutorial", "Install", "Repository"]) assert.ok(names.includes(name), `${name} is missing`);
+  for (const name of ["Tutorial", "Install"]) assert.ok(names.includes(name), `${name} is missing`);
+  assert.equal(
+    names.includes("Repository"),
+    /^repo_url:/m.test(readFileSync(`${root}/deploy/site/mkdocs.yml`, "utf8")),
+  );
   await links.getByText("Tutorial").click();
   await page.locator("article").getByRole("link", { name: "A first message" }).click();
   await page.locator("article label").getByText("JavaScript").first().click();

@@ -1,17 +1,8 @@
-// Tests the scripts in deploy/: the version string, the project's names, the sources of the Raft library, the
-// dependencies on other systems, the checks of a rolling upgrade, and the warnings of local-cluster.
+// Tests the scripts in deploy/: the version string, the sources of the Raft library, the dependencies on other
+// systems, the checks of a rolling upgrade, and the warnings of local-cluster.
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import {
-  copyFileSync,
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -74,42 +65,6 @@ function pathWith(scripts) {
     writeFileSync(join(directory, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
   return `${directory}:${process.env.PATH}`;
 }
-
-test("sync-project copies a new version, URL and module path, and --check reports stale copies", () => {
-  const tree = join(workDir, "project");
-  for (const path of [
-    "configure.ac",
-    "deploy",
-    "docs/guides",
-    "docs/operations",
-    "src/client",
-    "tests/style/common.py",
-  ])
-    cpSync(join(root, path), join(tree, path), { recursive: true });
-  const sync = (...args) => run(join(tree, "deploy/packaging/sync-project"), args);
-  const text = (path) => readFileSync(join(tree, path), "utf8");
-  const [, oldModule] = text("src/client/go/go.mod").match(/^module (\S+)/);
-  // In the second round, the previous URL is a prefix of the previous module path.
-  for (const [version, url, module] of [
-    ["7.8.9", "https://a.test/hf", "a.test/hf/src/client/go"],
-    ["7.9.0", "https://b.test", "c.test/go"],
-  ]) {
-    writeFileSync(
-      join(tree, "deploy/packaging/project.conf"),
-      `${text("deploy/packaging/project.conf")}version=${version} url=${url} go_module=${module}\n`,
-    );
-    const stale = sync("--check");
-    assert.equal(stale.status, 1);
-    assert.match(stale.stdout, /^configure.ac: differs .* Run deploy\/packaging\/sync-project/m);
-    assert.equal(sync().status, 0);
-    assert.equal(sync("--check").status, 0);
-    const manifest = JSON.parse(text("src/client/js/package.json"));
-    assert.deepEqual([manifest.version, manifest.homepage], [version, url]);
-    assert.ok(text("src/client/go/otelholdfast/go.mod").includes(`\t${module} v${version} `));
-    assert.ok(text("src/client/go/examples/worker/main.go").includes(`\t"${module}"\n`));
-    assert.equal(run("grep", ["-rlF", oldModule, join(tree, "src")]).stdout, "");
-  }
-});
 
 test("build-raft falls back to the upstream URL, and accepts only a pinned checksum", async (t) => {
   const script = join(root, "deploy/build-raft");

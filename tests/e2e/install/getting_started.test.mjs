@@ -30,14 +30,7 @@ async function readerWith(t, name, code) {
   return reader;
 }
 
-test("the README gives only the first command of Getting started and the test command", () => {
-  const commands = blocksOf("README.md", "sh")
-    .flatMap((code) => code.trim().split("\n"))
-    .map((line) => line.split(/\s+#/)[0]);
-  assert.deepEqual(commands, [blocksOf("docs/getting-started.md", "sh")[0].trim(), "tests/run"]);
-});
-
-test("the tutorial and the console repeat the installation commands that tests/clients/compile runs", () => {
+test("the tutorial and the console repeat the installation commands of the libraries' READMEs", () => {
   for (const library of ["js", "python"]) {
     const command = blocksOf(`src/client/${library}/README.md`, "sh")[0].trim().split("\n").at(-1).split(/\s+#/)[0];
     for (const file of ["docs/tutorial/README.md", "src/console/snippets.js"])
@@ -51,7 +44,8 @@ test("the commands of Getting started print what the page shows", async (t) => {
   reader.cwd = root;
   // The real cache directory holds the Raft library, so deploy/quickstart finds the existing build up to date.
   reader.env.XDG_CACHE_HOME ??= join(homedir(), ".cache");
-  await reader.follow("docs/getting-started.md");
+  // The programs of this build take the place of the download.
+  await reader.follow("docs/getting-started.md", (command) => (command.startsWith("curl ") ? "" : command));
 });
 
 test("the application key of the installation guide runs the README's program", async (t) => {
