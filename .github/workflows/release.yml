@@ -75,6 +75,44 @@ jobs:
           REGISTRY_USER: ${{ github.actor }}
           REGISTRY_PASSWORD: ${{ github.token }}
 
+  # PyPI and npm accept the identity of these two jobs in place of a password. The jobs run other people's tools, so their
+  # environment is not that of the signing key. Each job skips what an earlier attempt has uploaded.
+  pypi:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: libraries
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: release
+      - run: python3 -m venv venv && venv/bin/pip install 'twine>=7,<8'
+      - run: venv/bin/twine upload --non-interactive --skip-existing holdfast_client-*
+
+  npm:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: libraries
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: release
+      # Trusted publishing needs npm 11.5.1 or later.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - run: |
+          version=${GITHUB_REF_NAME#v}
+          file=./holdfast-mq-$version.tgz
+          uploaded=$(npm view "holdfast-mq@$version" dist.shasum 2>/dev/null) || true
+          [[ "$uploaded  $file" == "$(sha1sum "$file")" ]] || npm publish "$file"
+
   site:
     needs: publish
     runs-on: ubuntu-24.04
