@@ -38,6 +38,8 @@ static const int SIGNALS[] = {SIGABRT, FAULT_SIGNALS};
 
 static struct {
     char build_id[2 * BUILD_ID_MAX_BYTES + 1];
+    uintptr_t base;       /* The address at which the program is loaded. */
+    uintptr_t code_bytes; /* The distance from base to the end of the program's code. */
     _Atomic pid_t thread; /* The first thread that has crashed, or 0. It sets the other fields. */
     _Atomic int signal;   /* Also set by crash_log_prepare_abort(). */
     void *frames[FRAMES_MAX];
@@ -46,14 +48,17 @@ static struct {
 
 static _Thread_local char signal_stack[STACK_BYTES];
 
-/* Copies the build id from the notes of the first object, which is the program. */
+/* Records the addresses and the build id of the first object, which is the program. */
 static int
-find_build_id_cb(struct dl_phdr_info *program, size_t size, void *ctx)
+inspect_program_cb(struct dl_phdr_info *program, size_t size, void *ctx)
 {
     (void)size;
     (void)ctx;
+    crash.base = program->dlpi_addr;
     for (size_t i = 0; i < program->dlpi_phnum; i++) {
         const ElfW(Phdr) *segment = &program->dlpi_phdr[i];
+        if (segment->p_type == PT_LOAD && (segment->p_flags & PF_X) != 0)
+            crash.code_bytes = segment->p_vaddr + segment->p_memsz;
         /* NOLINTNEXTLINE(performance-no-int-to-ptr): The loader reports addresses as integers. */
         const uint8_t *notes = (const uint8_t *)(program->dlpi_addr + segment->p_vaddr);
         size_t padding = segment->p_align == 8 ? 7 : 3;
@@ -101,19 +106,17 @@ collect_frames(const siginfo_t *info, ucontext_t *context)
 static void
 format_frame(const char *frame, char ret_text[FRAME_TEXT_BYTES])
 {
-    Dl_info object;
-    Dl_info program;
-    if (dladdr(frame, &object) == 0 || dladdr(SIGNALS, &program) == 0) {
-        (void)snprintf(ret_text, FRAME_TEXT_BYTES, "? ");
-        return;
-    }
+    Dl_info library;
     /* A return address follows the call, and can belong to the next source line. */
-    size_t offset = (size_t)(frame - (char *)object.dli_fbase) - ((uintptr_t)frame != crash.fault);
-    if (object.dli_fbase == program.dli_fbase)
-        (void)snprintf(ret_text, FRAME_TEXT_BYTES, "%#zx ", offset);
+    uintptr_t address = (uintptr_t)frame - ((uintptr_t)frame != crash.fault);
+    /* dladdr() knows no address of a statically linked program. */
+    if (address - crash.base < crash.code_bytes)
+        (void)snprintf(ret_text, FRAME_TEXT_BYTES, "%#zx ", address - crash.base);
+    else if (dladdr(frame, &library) != 0)
+        (void)snprintf(ret_text, FRAME_TEXT_BYTES, "%.24s+%#zx ", basename(library.dli_fname),
+                       address - (uintptr_t)library.dli_fbase);
     else
-        (void)snprintf(ret_text, FRAME_TEXT_BYTES, "%.24s+%#zx ", basename(object.dli_fname),
-                       offset);
+        (void)snprintf(ret_text, FRAME_TEXT_BYTES, "? ");
 }
 
 static void
@@ -185,7 +188,7 @@ crash_log_init(void)
     /* These calls load the unwinder and the time zone, which allocates memory only once. */
     (void)backtrace(&frame, 1);
     tzset();
-    (void)dl_iterate_phdr(find_build_id_cb, NULL);
+    (void)dl_iterate_phdr(inspect_program_cb, NULL);
     crash_log_prepare_thread();
     for (size_t i = 0; i < SIGNAL_COUNT; i++)
         (void)sigaction(SIGNALS[i], &action, NULL);
