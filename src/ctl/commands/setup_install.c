@@ -502,20 +502,21 @@ check_backup(struct install *in)
 static enum ctl_exit
 ensure_user(struct install *in)
 {
-    const char *create =
-        "systemd-sysusers holdfast-users.conf && systemd-tmpfiles --create holdfast-data.conf";
     char line[OPTIONS_ERROR_BYTES] = "";
     if (in->o->root != NULL)
         return CTL_DONE;
     in->user = getpwnam("holdfast");
-    if (in->user == NULL && setup_run(create, "", 0, line))
+    if (in->user == NULL && setup_run("systemd-sysusers holdfast-users.conf", "", 0, line))
         in->user = getpwnam("holdfast");
-    if (in->user != NULL)
-        return CTL_DONE;
-    return ctl_fail(in->o, CTL_NOT_FOUND,
-                    "cannot create the user holdfast (%s): run 'useradd --system --user-group "
-                    "holdfast', and run this command again",
-                    line);
+    if (in->user == NULL)
+        return ctl_fail(in->o, CTL_NOT_FOUND,
+                        "cannot create the user holdfast (%s): create a system user and a group "
+                        "with that name, and run this command again",
+                        line);
+    /* Only the backup timer needs this step, and a system without systemd has no timer. */
+    bool has_directories = setup_run("systemd-tmpfiles --create holdfast-data.conf", "", 0, line);
+    (void)has_directories;
+    return CTL_DONE;
 }
 
 /* Writes a file that only root and the service can read. An existing file is replaced only
