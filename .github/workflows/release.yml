@@ -44,6 +44,7 @@ jobs:
       - uses: actions/upload-pages-artifact@v4
         with:
           path: build/site
+          retention-days: 30 # The job `site` may be repeated after a failure.
 
   # This job has the signing key, so it uses no container image, and only GitHub's own actions.
   publish:
