@@ -62,9 +62,13 @@ test(
 
     await t.json("queue create hourly");
     await t.json("schedule create hourly --queue hourly --cron @hourly --body x");
+    const startTime = await metric(1, "process_start_time_seconds");
     setClock(cluster, 1, OUTAGE_SECS);
     // The cluster holds a message, so only an operator may step cluster time.
     await until(async () => (await problems()).some((p) => JSON.stringify(p).includes("cluster step-time")));
+    await context.test("the start time of the process stays the same, so no alert takes it for a restart", async () =>
+      assert.equal(await metric(1, "process_start_time_seconds"), startTime),
+    );
     await context.test("a replay from a wall clock time allows for the time offset", () => replay(from, 2));
     await context.test("a cron schedule follows the corrected clocks without a step", () =>
       until(async () => (await t.json("schedule show hourly")).next_ms > Date.parse(from)),
