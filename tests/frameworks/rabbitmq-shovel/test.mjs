@@ -35,8 +35,9 @@ async function sizeError(channel) {
 }
 
 test("the guide moves the definitions, and each message once and in order, through a failover", async (t) => {
-  const [copyDefinitions, createKey, replacePolicies, raiseLimit, startShovel, listQueues, removeShovel] = BLOCKS;
-  assert.equal(BLOCKS.length, 7);
+  const [copyDefinitions, createKey, createExchange, keepRejected, ...shovel] = BLOCKS;
+  const [raiseLimit, startShovel, listQueues, removeShovel] = shovel;
+  assert.equal(BLOCKS.length, 8);
   const { cluster, node } = fixture;
   t.after(closeAll);
   const shell = await startRabbitMQ(t, fixture);
@@ -50,7 +51,8 @@ test("the guide moves the definitions, and each message once and in order, throu
 
   shell(copyDefinitions);
   const key = { id: "shop", secret: /id shop +secret (\S+)/.exec(shell(createKey))[1] };
-  shell(replacePolicies);
+  shell(createExchange);
+  shell(keepRejected);
   shell(raiseLimit);
   shell(
     startShovel
