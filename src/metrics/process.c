@@ -80,17 +80,6 @@ boot_ms(void)
     return ms < 0 ? 0 : (uint64_t)ms;
 }
 
-/* Returns the start time of the process in UNIX milliseconds. It is computed only once, because
- * boot_ms() varies, and monitors take every change for a restart. */
-static uint64_t
-start_ms(uint64_t ms_after_boot)
-{
-    static _Atomic uint64_t first_ms;
-    if (first_ms == 0)
-        first_ms = boot_ms() + ms_after_boot;
-    return first_ms;
-}
-
 static uint64_t
 count_fds(void)
 {
@@ -160,7 +149,7 @@ process_read(struct process_status *ret_status)
     if (read_fields(fields) == FIELDS && ticks > 0) {
         ret_status->cpu_us = (fields[FIELD_UTIME] + fields[FIELD_STIME]) * US_PER_SECOND / ticks;
         ret_status->threads = fields[FIELD_THREADS];
-        ret_status->start_ms = start_ms(fields[FIELD_START] * MS_PER_SECOND / ticks);
+        ret_status->start_ms = boot_ms() + fields[FIELD_START] * MS_PER_SECOND / ticks;
     }
     ret_status->open_fds = count_fds();
     ret_status->max_fds = process_max_fds();

@@ -12,7 +12,7 @@ struct process_status {
     uint64_t open_fds;
     uint64_t max_fds;
     uint64_t threads;
-    uint64_t start_ms; /* UNIX time. */
+    uint64_t start_ms; /* UNIX time. It follows the wall clock, so two readings can differ. */
 };
 
 /* Raises the soft limit on open files to the hard limit, but not beyond 2^20. Logs a

@@ -19,7 +19,7 @@
 #define CODE_UNAVAILABLE 503
 
 struct endpoints {
-    struct node *node; /* Core thread only, except for node->wakeup. */
+    struct node *node; /* Core thread only, except for node->wakeup and node->started_ms. */
     struct metrics_http *http;
     struct metrics_rows *rows; /* Core thread only, like is_collecting. */
     bool is_collecting;
@@ -111,11 +111,14 @@ status_cb(void *ctx, const void *snapshot, struct bytes *out)
 static int
 metrics_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
+    const struct endpoints *p = ctx;
     const struct metrics *m = snapshot;
     struct process_status process;
     if (m == NULL)
         return respond_no_snapshot(ctx, out);
     process_read(&process);
+    /* Monitors take every change of this value for a restart. */
+    process.start_ms = p->node->started_ms;
     metrics_text(m, &process, out);
     return CODE_OK;
 }
