@@ -6,7 +6,7 @@ import { head, section, table } from "./parts.js";
 
 /** Returns the section of a queue or exchange that says which values come from which policy. */
 export function policySection(shown) {
-  const { policy, operator_policy, policy_values: values = [], policy_note: note } = shown;
+  const { user_policy: policy, operator_policy, policy_values: values = [], policy_note: note } = shown;
   const names = [policy && `the policy ${policy}`, operator_policy && `the operator policy ${operator_policy}`];
   const item = ({ argument, value, source, replaced_by }) =>
     h(

@@ -10,10 +10,12 @@
 #include <string.h>
 
 static const struct {
-    const char *attribute, *member, *noun;
+    const char *attribute, *api_member, *noun;
+    const char *member; /* In the reply of a show command, "policy" is a subscription's filter. */
 } KINDS[POLICY_KINDS] = {
-    [POLICY_OF_USER] = {METADATA_POLICY_NAME, "policy", "policy"},
-    [POLICY_OF_OPERATOR] = {METADATA_OPERATOR_POLICY_NAME, "operator_policy", "operator policy"},
+    [POLICY_OF_USER] = {METADATA_POLICY_NAME, "policy", "policy", "user_policy"},
+    [POLICY_OF_OPERATOR] = {METADATA_OPERATOR_POLICY_NAME, "operator_policy", "operator policy",
+                            "operator_policy"},
 };
 
 struct slice
@@ -82,7 +84,7 @@ policy_put_applied(struct json_writer *w, const struct queue *q)
 {
     for (enum policy_kind kind = POLICY_OF_USER; kind < POLICY_KINDS; kind++)
         if (applied_name(q, kind).size > 0)
-            json_put_text(w, KINDS[kind].member, applied_name(q, kind));
+            json_put_text(w, KINDS[kind].api_member, applied_name(q, kind));
 }
 
 void
@@ -177,10 +179,10 @@ policy_report(struct json_writer *w, struct bytes *out, const struct queue *q)
 {
     const struct slice note = note_of(metadata_slice(q->metadata));
     const size_t size = out->size;
-    policy_put_applied(w, q);
     for (enum policy_kind kind = POLICY_OF_USER; kind < POLICY_KINDS; kind++) {
         if (applied_name(q, kind).size == 0)
             continue;
+        json_put_text(w, KINDS[kind].member, applied_name(q, kind));
         bytes_printf(out, "%s%s ", out->size > size ? ", " : "\n", KINDS[kind].noun);
         put_quoted(out, applied_name(q, kind));
     }

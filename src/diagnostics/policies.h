@@ -14,7 +14,7 @@ void policy_put_definition(struct json_writer *w, const struct record_policy *f)
 /* Works like policy_put_definition(), and also writes the name and the host. */
 void policy_put_members(struct json_writer *w, const struct record_policy *f);
 
-/* Writes "policy" and "operator_policy" if q has such policies. */
+/* Writes "policy" and "operator_policy" of the management API if q has such policies. */
 void policy_put_applied(struct json_writer *w, const struct queue *q);
 /* Writes "effective_policy_definition", which has the combined keys of those policies. */
 void policy_put_effective(struct json_writer *w, const struct queue *q);

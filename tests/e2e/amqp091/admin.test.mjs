@@ -413,7 +413,7 @@ test("a policy that may delete messages warns, is audited and logged, and spares
     readLog(cluster.info.nodes[0]).some((l) => l.event === "policy.may_delete" && l.queue === "declared"),
   );
   ok("policy", "delete", "short");
-  assert.equal((await new Api(cluster, 1).ok("queue/show", { name: "declared" })).policy, undefined);
+  assert.equal((await new Api(cluster, 1).ok("queue/show", { name: "declared" })).user_policy, undefined);
   await publish(ch, "", "declared", "c");
   for (const queue of ["declared", "plain"]) assert.equal((await ch.purgeQueue(queue)).messageCount, 2);
 });
@@ -465,7 +465,7 @@ test("the default exchange of a policy needs no permission, and leads only to de
   await until(() => lengthOf("work") === 1);
   assert.deepEqual(["plain", "shop.orders"].map(lengthOf), [0, 0]);
   ok("key", "delete", "app", "--unbind", "--yes");
-  assert.equal(ctl("queue", "show", "mine").policy, "back");
+  assert.equal(ctl("queue", "show", "mine").user_policy, "back");
   assert.match(ok("policy", "delete", "back"), /is deleted\n$/);
   assert.equal(ctl("queue", "show", "mine").dead_letter, 2);
   for (const name of ["mine", "work"]) ok("queue", "delete", name, "--yes");
@@ -489,7 +489,7 @@ test("a key for one host creates nothing in another, whose policies would give i
   for (const name of ["a", ""]) await (await open(tenant, "shop")).assertQueue(name, { exclusive: !name });
   for (const name of ["orders.new", "shop.b"]) {
     await (await open(mixed, "/")).assertQueue(name);
-    assert.equal(ctl("queue", "show", name).policy, "all");
+    assert.equal(ctl("queue", "show", name).user_policy, "all");
   }
 });
 
