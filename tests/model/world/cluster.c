@@ -25,7 +25,7 @@
 
 #define INSTANT_ITERATIONS 8    /* Time advances after this many iterations in one millisecond. */
 #define ROUNDS_MAX         16   /* The rounds of one iteration. */
-#define FUTILE_MAX         2000 /* The entries and reads that may pass without any progress. */
+#define FUTILE_MAX         2000 /* The entries and passes that may occur without progress. */
 #define SCANS_MAX          4    /* The scans that may each read every file in addition. */
 #define SPINS_MAX          10000
 #define EXPANDED_BYTES     (UINT64_C(1) << 36)
@@ -50,7 +50,7 @@ static uint64_t latency_ms, work_divisor, disk_bytes;
 static bool is_ample;
 static bool has_input;      /* True if the gateway may have a request that the leader lacks. */
 static bool has_output;     /* True if the last iteration was not idle. */
-static unsigned futile;     /* The entries and reads since the last progress. */
+static unsigned futile;     /* The entries and the passes over files since the last progress. */
 static uint64_t skip_reads; /* The largest result of reads_to_skip() since then. */
 
 uint64_t
@@ -194,7 +194,7 @@ run_reads(void)
         if (verbosity >= 2)
             printf("      read of %u bytes, queue %llu\n", r.request.size_bytes,
                    (unsigned long long)r.request.queue);
-        futile += !files_count_periodic_read(&r.request);
+        futile += !files_continues_pass(&r.request) && !files_count_periodic_read(&r.request);
         skip_reads = max_u64(skip_reads, reads_to_skip(r.request.queue));
         broker_segment_was_read(world->broker, r.request.id, files_read(&r.request));
         has_read = true;

@@ -86,6 +86,17 @@ files_archive(const struct record *record)
 }
 
 bool
+files_continues_pass(const struct segment_read *read)
+{
+    struct segment_file *f = find(read->store, read->queue, read->segment);
+    if (f == NULL)
+        return false;
+    bool is_further = read->offset > f->read_offset;
+    f->read_offset = read->offset;
+    return is_further;
+}
+
+bool
 files_count_periodic_read(const struct segment_read *read)
 {
     struct segment_file *f = find(read->store, read->queue, read->segment);

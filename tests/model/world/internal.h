@@ -127,6 +127,7 @@ struct segment_file {
     uint64_t backup_offset; /* The offset in the last backup. */
     uint64_t periodic_ms;   /* The start of the minute in which it has had read_count reads. */
     unsigned read_count;
+    uint32_t read_offset; /* The offset of the last read. */
 };
 
 /* Returns a file, which is empty if it is new. The pointer is valid until the next call. */
@@ -137,6 +138,10 @@ void files_change_cb(void *ctx, const struct backlog_change *change);
 
 /* Updates the archives for a record of the entry that the follower has just applied. */
 void files_archive(const struct record *record);
+
+/* Notes a read, and returns true if it continues a pass over its file. The option `read` divides a
+ * pass into many reads, but they are as much work as one. */
+bool files_continues_pass(const struct segment_read *read);
 
 /* Counts a read, and returns true if it may belong to the periodic pass over dead letters without a
  * destination. If a queue forwards, that pass may read a file once a minute for each of its dead
