@@ -10,13 +10,14 @@ const fixture = new Fixture("rabbitmq-differential");
 test("random methods have the same results as on RabbitMQ, except for accepted differences", async (t) => {
   await startRabbitMQ(t, fixture, { hasApi: true });
   await closeAll(); // The comparison blocks this process, so that it sends no heartbeats.
-  const compare = (...options) =>
-    t.diagnostic(
-      fixture.run(["venv/bin/python", "differential.py", RABBITMQ_URL, fixture.node.amqp, ...options]).join("\n"),
-    );
-  compare("--seeds", "1-250", "--with", "quorum");
-  compare("--seeds", "251-500", "--with", "quorum");
-  compare("--seeds", "501-700", "--without", "quorum");
+  const compare = (seeds, ...options) =>
+    t.test(`seeds ${seeds}`, (part) => {
+      const command = ["venv/bin/python", "differential.py", RABBITMQ_URL, fixture.node.amqp, "--seeds", seeds];
+      part.diagnostic(fixture.run([...command, ...options]).join("\n"));
+    });
+  await compare("1-250", "--with", "quorum");
+  await compare("251-500", "--with", "quorum");
+  await compare("501-700", "--without", "quorum");
   const holdfastctl = `${program("ctl", "holdfastctl")} --socket ${fixture.node.socket}`;
-  compare("--seeds", "701-800", "--policies", RABBITMQ_API_URL, holdfastctl);
+  await compare("701-800", "--policies", RABBITMQ_API_URL, holdfastctl);
 });
