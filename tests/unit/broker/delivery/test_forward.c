@@ -919,7 +919,7 @@ static void
 subscribe_with(enum filter_language language, const char *filter)
 {
     const struct slice name = slice_from_text(SUBSCRIBER);
-    const struct subscription_options options = {.language = language,
+    const struct subscription_options options = {.language = (uint8_t)language,
                                                  .filter = slice_from_text(filter)};
     struct queue_spec spec;
     world_spec(&spec, "x");
