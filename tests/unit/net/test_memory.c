@@ -211,7 +211,6 @@ START_TEST(largest_backlog_is_evicted_at_the_output_budget)
 }
 END_TEST
 
-/* Stored messages (_i == 1) count only under memory pressure. */
 /* The bodies count because of copy mode, memory pressure, or a revocation. */
 START_TEST(unsent_bodies_are_limited_and_a_shared_body_counts_once)
 {
@@ -223,7 +222,9 @@ START_TEST(unsent_bodies_are_limited_and_a_shared_body_counts_once)
         rig_set_tenant(&rig, KEY_FIRST + (i == 0));
         conns[i] = subscribe(&clients[i], "");
     }
-    for (int i = 0; i < 4; i++)
+    /* The shared bodies stay well below half of the budget. Otherwise both tenants are equally large
+     * when the second one reaches the budget, and an eviction at that moment may choose either. */
+    for (int i = 0; i < 3; i++)
         rig_deliver_body(&rig, conns + 1, COUNT - 1, MIB, true);
     for (int i = 0; i < 14; i++)
         rig_deliver_body(&rig, conns, 1, MIB, _i == 0);
