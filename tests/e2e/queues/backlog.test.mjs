@@ -12,6 +12,7 @@ import { Topics } from "../lib/subscriptions.mjs";
 const ALL = [1, 2, 3];
 const COUNT = 300;
 const BUDGET = 32768;
+const HEADER_BYTES = 40;
 const t = new Topics();
 
 const each = (command) => Promise.all(ALL.map((id) => t.cluster.command(command, String(id))));
@@ -20,9 +21,12 @@ const directory = (id) => join(t.cluster.dir, `node${id}`, "data", "backlog");
 const body = (i) => `<${i}>`.padEnd(1000, ".");
 const numbers = (messages) => messages.map((m) => Number(/\d+/.exec(m.body)));
 const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i);
+const isVictim = (n, i, all) => n >= COUNT / 2 && all[i - 1] === n - 1 && all[i + 1] === n + 1;
+const allExcept = (missing) => range(0, COUNT).filter((n) => !missing.includes(n));
 
-/** Creates a queue with COUNT messages, and waits until most of them are in equal files on all nodes. Returns the name of
- * the file that contains message 150. */
+/** Creates a queue with COUNT messages, and waits until most of them are in equal files on all nodes. Returns a file
+ * and a victim, which is the number of a message in the second half of the queue. The file also has both neighbours of
+ * the victim, because segments can overlap, and a corrupt header after a gap holds back the messages of that gap too. */
 async function fill(queue) {
   await t.json(`queue create ${queue}`);
   await t.publish(
@@ -37,17 +41,28 @@ async function fill(queue) {
       status.nodes.map((node) => node.file_bytes),
       ALL.map(() => status.disk_bytes),
     );
-    return readdirSync(directory(1)).find((name) => parseInt(name, 10) === number && read(1, name).includes("<150>"));
+    return readdirSync(directory(1))
+      .filter((file) => parseInt(file, 10) === number)
+      .map((file) => ({ file, victim: stored(file).find(isVictim) }))
+      .filter(({ victim }) => victim)
+      .sort((a, b) => tail(b.file, b.victim).length - tail(a.file, a.victim).length)[0];
   });
 }
 
 const read = (id, file) => readFileSync(join(directory(id), file));
 
-/** Destroys the header of message 150, which lies between the body of message 149 and its own. */
-function corrupt(id, file) {
-  const bytes = read(id, file);
-  const end = bytes.indexOf("<150>");
-  writeFileSync(join(directory(id), file), bytes.fill(0xff, end - 40, end), { flag: "r+" });
+/** Returns the numbers of the messages in a file of node 1. */
+const stored = (file) => [...String(read(1, file)).matchAll(/<(\d+)>\.{10}/g)].map((match) => Number(match[1]));
+
+/** Returns the numbers of the victim and of the later messages in its file. */
+const tail = (file, victim) => stored(file).filter((n) => n >= victim);
+
+/** Returns the offset of the last HEADER_BYTES of the victim's header, which lies just before its body. */
+const headerOffset = (id, file, victim) => read(id, file).indexOf(body(victim)) - HEADER_BYTES;
+
+function corrupt(id, file, victim) {
+  const offset = headerOffset(id, file, victim);
+  writeFileSync(join(directory(id), file), read(id, file).fill(0xff, offset, offset + HEADER_BYTES), { flag: "r+" });
 }
 
 /** Starts a consumer that acknowledges every message. Returns the growing list of its messages. */
@@ -124,19 +139,19 @@ test("a backlog on disk is visible, survives a restart of all nodes, and drains 
 });
 
 test("a corrupt segment is repaired from a peer", async () => {
-  const file = await fill("repaired");
+  const { file, victim } = await fill("repaired");
   const node = await leader();
-  corrupt(node.id, file);
+  corrupt(node.id, file, victim);
   assert.deepEqual(numbers(await t.consume("repaired", COUNT)), range(0, COUNT));
   await until(async () => value(await scrape(node), "holdfast_backlog_damaged_total") > 0);
 });
 
 test("without an intact copy, a problem names the queue, other queues go on, and backlog drop resolves it", async () => {
-  const file = await fill("broken");
-  for (const id of ALL) corrupt(id, file);
+  const { file, victim } = await fill("broken");
+  for (const id of ALL) corrupt(id, file, victim);
   const received = await consume("broken");
   const found = await problem("segment-unreadable");
-  await until(() => received.length === 150);
+  await until(() => received.length === victim);
   const [listed] = (await t.json("backlog status")).unreadable;
   assert.deepEqual([found.queue, found.severity, listed.queue, listed.file], ["broken", "critical", "broken", file]);
   assert.match(
@@ -152,14 +167,14 @@ test("without an intact copy, a problem names the queue, other queues go on, and
   await fill("healthy");
   assert.equal(await search, 503);
   assert.deepEqual(numbers(await t.consume("healthy", COUNT)), range(0, COUNT));
-  assert.equal(received.length, 150);
+  assert.equal(received.length, victim);
 
   await t.refused(2, /use --yes/, `backlog drop ${file}`);
   assert.equal((await t.json(`backlog drop ${file} --dry-run`)).messages, listed.messages);
   const result = await t.json(`backlog drop ${file} --yes`);
   assert.deepEqual([result.recovered, result.dropped], [listed.messages - 1, 1]);
   await until(() => received.length === COUNT - 1);
-  assert.deepEqual(numbers(received), [...range(0, 150), ...range(151, COUNT)]);
+  assert.deepEqual(numbers(received), allExcept([victim]));
   assert.match(
     (await t.ctl("audit broken")).out,
     new RegExp(`backlog.drop.*count\\W+1\\W+recovered\\W+${result.recovered}`),
@@ -169,9 +184,9 @@ test("without an intact copy, a problem names the queue, other queues go on, and
 });
 
 test("the problem ends when an operator restores the file, even if the queue has no consumer", async () => {
-  const file = await fill("restored");
+  const { file, victim } = await fill("restored");
   const intact = read(1, file);
-  for (const id of ALL) corrupt(id, file);
+  for (const id of ALL) corrupt(id, file, victim);
   const consumer = await t.client("restored", "subscriber", { capacity: COUNT });
   await problem("segment-unreadable");
   consumer.drop();
@@ -183,12 +198,16 @@ test("the problem ends when an operator restores the file, even if the queue has
 });
 
 test("backlog drop deletes nothing while a stopped node may have the segment, and recovers a truncated one", async () => {
-  const file = await fill("cut");
+  const { file, victim } = await fill("cut");
   const { id } = await leader();
   const stopped = (id % 3) + 1;
+  // A backup forces a snapshot. Otherwise the restarted node would rewrite the whole file from its log.
+  t.node = stopped - 1;
+  await t.json("backup --queue demo --yes", join(t.cluster.dir, "for-a-snapshot"));
   t.node = id - 1;
   await t.cluster.command("stop", String(stopped));
-  for (const node of ALL) truncateSync(join(directory(node), file), read(node, file).indexOf("<150>"));
+  const lost = tail(file, victim);
+  for (const node of ALL) truncateSync(join(directory(node), file), headerOffset(node, file, victim));
   // The first attempt can fail for another reason, because a leader that lacks a segment transfers its leadership.
   await until(() =>
     t
@@ -199,6 +218,6 @@ test("backlog drop deletes nothing while a stopped node may have the segment, an
 
   await t.cluster.command("start", String(stopped));
   const { dropped } = await until(() => t.json(`backlog drop ${file} --yes`));
-  const received = numbers(await t.consume("cut", COUNT - dropped));
-  assert.deepEqual(received, [...range(0, 150), ...range(150 + dropped, COUNT)]);
+  assert.equal(dropped, lost.length);
+  assert.deepEqual(numbers(await t.consume("cut", COUNT - dropped)), allExcept(lost));
 });
