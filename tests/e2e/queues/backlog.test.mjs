@@ -27,7 +27,8 @@ const allExcept = (missing) => range(0, COUNT).filter((n) => !missing.includes(n
 /** Creates a queue with COUNT messages, and waits until most of them are in equal files on all nodes. Returns a file
  * and a victim, which is the number of a message in the second half of the queue. The file also has both neighbours of
  * the victim, because segments can overlap, and a corrupt header after a gap holds back the messages of that gap too.
- * Of several files, it chooses the longest tail, or a consumer would page in the next segment and keep it resident. */
+ * It chooses the file with the most messages after the victim. Otherwise a consumer would page in the next segment and
+ * keep it resident. */
 async function fill(queue) {
   await t.json(`queue create ${queue}`);
   await t.publish(
