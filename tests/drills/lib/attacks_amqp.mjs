@@ -119,12 +119,14 @@ export const amqpAttacks = {
   },
 
   "amqp-links": {
-    growthMiB: 512, // The maximum number of links, plus 128 MiB for the rejected ones.
+    // The maximum number of links needs 380 MiB. A node closes connections if their rejected links exceed 128 MiB.
+    // With overhead, those links were measured to add about 220 MiB, however many connections there are.
+    growthMiB: 680,
     async run(t) {
       const attaches = times(4, (i) =>
         join(times(LINKS, (handle) => (i ? sender(handle, { queue: `q${handle % 50}` }) : receiver(handle)))),
       );
-      const all = await connect(t, 200);
+      const all = await connect(t, 800);
       all.forEach((p, i) => p.send(attaches[i % 4]));
       await until(() => all.every((p) => p.socket.destroyed || p.heard.attach === LINKS), 100000);
       for (const p of all) p.drop();
