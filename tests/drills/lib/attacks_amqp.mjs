@@ -119,8 +119,8 @@ export const amqpAttacks = {
   },
 
   "amqp-links": {
-    // The maximum number of links needs 380 MiB. A node closes connections if their rejected links exceed 128 MiB.
-    // With overhead, those links were measured to add about 220 MiB, however many connections there are.
+    // The maximum number of links needs 380 MiB. Rejected links count towards a node's budget for pending output.
+    // With overhead, they were measured to add at most about 230 MiB, with up to 1,600 connections.
     growthMiB: 680,
     async run(t) {
       const attaches = times(4, (i) =>
