@@ -111,7 +111,7 @@ struct config {
     char *boot_id_file;
     char *instance_type;
     char *region;
-    uint64_t network_threads; /* If 0, the count is derived from the number of CPUs. */
+    uint64_t network_threads; /* If 0, the count is memory_default_threads(). */
     uint64_t election_ms;
     uint64_t heartbeat_ms;
     uint64_t recovery_grace_secs;

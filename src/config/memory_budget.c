@@ -42,6 +42,11 @@
 #define OUTPUT_MAX       (32 * MIB)
 #define PENDING_MAX      (8 * MIB)
 #define PARTS_MIN        4
+/* A node gets one network thread by default for each such part of its memory limit. Whatever its
+ * share, a thread must admit whole messages, so large uploads can take about 100 MiB on each. */
+#define THREAD_BYTES     (512 * MIB)
+/* The core thread cannot keep more network threads busy. */
+#define AUTO_THREADS_MAX 8
 #define CONNECTION_BYTES (20 << 10) /* The memory of an idle TLS connection. */
 #define HANDSHAKE_BYTES  (64 << 10) /* The memory of a connection during its TLS handshake. */
 #define PREAUTH_MAX      (32 * MIB)
@@ -215,10 +220,15 @@ machine_bytes(void)
     return (uint64_t)info.totalram * info.mem_unit;
 }
 
+uint32_t
+memory_default_threads(uint64_t limit_bytes, uint64_t cores)
+{
+    return (uint32_t)clamp_u64(min_u64(cores / 2, limit_bytes / THREAD_BYTES), 1, AUTO_THREADS_MAX);
+}
+
 void
 memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory)
 {
-    uint64_t parts = threads < PARTS_MIN ? PARTS_MIN : threads;
     uint64_t machine = machine_bytes();
     uint64_t cgroup = memory_cgroup_limit(proc);
     uint64_t data = resource_limit(RLIMIT_DATA);
@@ -228,6 +238,9 @@ memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_mem
     consider(&m, cgroup, cgroup, "cgroup");
     consider(&m, without_overhead(data), data, "data");
     consider(&m, without_overhead(m.address_bytes), m.address_bytes, "address-space");
+    m.network_threads =
+        threads != 0 ? threads : memory_default_threads(m.limit_bytes, (uint64_t)get_nprocs());
+    uint64_t parts = max_u64(m.network_threads, PARTS_MIN);
     m.messages_bytes = m.limit_bytes / 5 * 2;
     m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
     m.net = (struct net_memory){

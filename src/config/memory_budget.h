@@ -22,12 +22,15 @@ struct memory {
     uint64_t address_bytes;  /* RLIMIT_AS, or UINT64_MAX if it is unlimited. */
     uint64_t messages_bytes; /* The budget for the messages of all queues. */
     uint64_t connections;    /* The maximum number of client connections. */
+    uint32_t network_threads;
     struct net_memory net;
 };
 
 /* Computes the memory limit and the budgets. proc is "/proc/self" except in tests.
- * threads is the number of network threads. */
+ * threads is the number of network threads, or 0 for memory_default_threads(). */
 void memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory);
+/* Returns the default number of network threads, which is at least 1. */
+uint32_t memory_default_threads(uint64_t limit_bytes, uint64_t cores);
 /* Returns the lowest cgroup memory limit of the process in bytes, or UINT64_MAX if
  * there is none. */
 uint64_t memory_cgroup_limit(const char *proc);

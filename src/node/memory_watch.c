@@ -34,16 +34,16 @@ void
 node_init_memory(struct node *n)
 {
     const struct memory *m = &n->memory;
-    memory_budget_compute("/proc/self", node_network_threads(n), &n->memory);
+    memory_budget_compute("/proc/self", (uint32_t)n->config->network_threads, &n->memory);
     if (m->limit_bytes < POOLS_FROM_BYTES)
         mem_limit_pools(POOLS_LIMITED);
     mem_limit_retention(m->limit_bytes / RETENTION_DIVISOR);
     log_event(LOG_INFO, "memory.limit",
               "limit_bytes=%" PRIu64 " limited_by=%s messages_bytes=%" PRIu64
               " pending_output_bytes=%" PRIu64 " pending_request_bytes=%" PRIu64
-              " preauth_bytes=%" PRIu64,
+              " preauth_bytes=%" PRIu64 " network_threads=%" PRIu32,
               m->limit_bytes, m->limited_by, m->messages_bytes, m->net.pending_output_bytes,
-              m->net.pending_request_bytes, m->net.preauth_bytes);
+              m->net.pending_request_bytes, m->net.preauth_bytes, m->network_threads);
 }
 
 static void

@@ -1,11 +1,9 @@
-/* Provides the node's clocks, its default queue settings and its number of network
- * threads. */
+/* Provides the node's clocks and its default queue settings. */
 #include "node/node.h"
 
 #include "node/parts.h"
 
 #include <time.h>
-#include <unistd.h>
 
 uint64_t
 node_now_ms(void)
@@ -29,15 +27,4 @@ node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_se
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
     ret_settings[SETTING_LOG_LEVEL] = n->config->log_level;
-}
-
-uint32_t
-node_network_threads(const struct node *n)
-{
-    if (n->config->network_threads != 0)
-        return (uint32_t)n->config->network_threads;
-    long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    if (cores > 2 * CONFIG_NETWORK_THREADS_MAX)
-        return CONFIG_NETWORK_THREADS_MAX;
-    return cores > 2 ? (uint32_t)cores / 2 : 1;
 }

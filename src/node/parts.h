@@ -23,9 +23,6 @@ void node_watch_disk(struct node *n);
 uint64_t node_snapshot_bytes(const struct node *n);
 /* Returns the default settings of a queue that this node creates. */
 void node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_settings);
-/* Returns the number of network threads. This is network-threads, or by default half of
- * the CPUs and at least 1. */
-uint32_t node_network_threads(const struct node *n);
 /* Computes and logs the memory budgets. Call it at startup before creating threads. */
 void node_init_memory(struct node *n);
 

@@ -343,7 +343,7 @@ open_cluster(struct node *n)
 static uint64_t
 max_sockets(const struct node *n)
 {
-    uint64_t descriptors = process_client_descriptors(node_network_threads(n));
+    uint64_t descriptors = process_client_descriptors(n->memory.network_threads);
     return descriptors < n->memory.connections ? descriptors : n->memory.connections;
 }
 
@@ -356,7 +356,7 @@ open_net(struct node *n)
         .key_file = c->tls_key,
         .client_ca_file = c->amqp_client_ca,
         .cluster_token = c->cluster_token,
-        .threads = node_network_threads(n),
+        .threads = n->memory.network_threads,
         .max_sockets = max_sockets(n),
         .memory = n->memory.net,
         .core_box = &n->box,

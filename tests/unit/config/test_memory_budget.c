@@ -79,6 +79,21 @@ START_TEST(machine_memory_applies_without_a_cgroup)
 }
 END_TEST
 
+START_TEST(default_threads_follow_the_cores_and_the_memory)
+{
+    struct memory m;
+    ck_assert_uint_eq(memory_default_threads(65536 * MIB, 1), 1);
+    ck_assert_uint_eq(memory_default_threads(65536 * MIB, 6), 3);
+    ck_assert_uint_eq(memory_default_threads(65536 * MIB, 128), 8);
+    ck_assert_uint_eq(memory_default_threads(2048 * MIB, 128), 4);
+    ck_assert_uint_eq(memory_default_threads(256 * MIB, 128), 1);
+    memory_budget_compute(root, 0, &m);
+    ck_assert(m.network_threads >= 1 && m.network_threads <= 8);
+    memory_budget_compute(root, 20, &m);
+    ck_assert_uint_eq(m.network_threads, 20);
+}
+END_TEST
+
 START_TEST(memory_pressure_has_hysteresis)
 {
     const struct memory m = {.limit_bytes = 800, .address_bytes = UINT64_MAX};
@@ -113,6 +128,7 @@ memory_suite(void)
     tcase_add_test(t, lowest_cgroup_v1_limit_applies);
     tcase_add_test(t, cgroup_path_is_relative_to_the_container_mount);
     tcase_add_test(t, machine_memory_applies_without_a_cgroup);
+    tcase_add_test(t, default_threads_follow_the_cores_and_the_memory);
     tcase_add_test(t, memory_pressure_has_hysteresis);
     tcase_add_test(t, a_load_stops_below_the_cgroup_limit_and_estimates_its_need);
     suite_add_tcase(s, t);
