@@ -92,7 +92,10 @@ class Bench {
 
   static async up({ nodes, size }) {
     const set = { "election-timeout-ms": 1000, ...Object.fromEntries(arg.set.map((pair) => pair.split("="))) };
-    const bench = Object.assign(new Bench(), { size, cluster: await Cluster.up({ nodes, set }) });
+    const bench = Object.assign(new Bench(), {
+      size,
+      cluster: await Cluster.up({ nodes, set: { "network-threads": 0, ...set } }),
+    });
     bench.sampler = setInterval(() => bench.sample(), 100);
     cleanups.add(bench.down);
     await bench.findLeader();

@@ -60,7 +60,7 @@ const quantile = (values, share) => [...values].sort((a, b) => a - b)[Math.floor
 const median = (values) => quantile(values, 0.5);
 const row = (name, ...cells) => console.log(name.padEnd(30) + cells.map((cell) => String(cell).padStart(11)).join(""));
 
-const cluster = await Cluster.up();
+const cluster = await Cluster.up({ set: { "network-threads": 0 } });
 const leader = await cluster.waitLeader();
 const node = cluster.info.nodes.find(({ id }) => (id === leader) === Boolean(options.leader));
 const ctl = (...args) => cluster.ctl(leader, ...args);

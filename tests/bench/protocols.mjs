@@ -48,7 +48,9 @@ const queueCommand = (site, verb, ...more) => site.cluster.ctl(site.node.id, "qu
 
 /** Runs use() on a new cluster without snapshots, which would distort one client's measurement. */
 async function withSite(use) {
-  const cluster = await Cluster.up({ set: { "max-tasks": 10 * CONNECTIONS, "snapshot-min-bytes": 2 ** 33 } });
+  const cluster = await Cluster.up({
+    set: { "network-threads": 0, "max-tasks": 10 * CONNECTIONS, "snapshot-min-bytes": 2 ** 33 },
+  });
   try {
     const node = cluster.info.nodes[(await cluster.waitLeader()) - 1];
     const site = {

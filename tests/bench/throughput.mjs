@@ -49,7 +49,7 @@ async function startCluster(bin) {
     "max-messages-memory": 2 ** 32,
     ...Object.fromEntries(arg.set.map((pair) => pair.split("="))),
   };
-  const cluster = await Cluster.up({ nodes: 3, set });
+  const cluster = await Cluster.up({ nodes: 3, set: { "network-threads": 0, ...set } });
   cleanups.add(() => cluster.down());
   return cluster;
 }

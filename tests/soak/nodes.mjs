@@ -9,7 +9,7 @@ export const PATIENCE_MS = 180000; // Only a defect exceeds this, and a busy mac
 // The nodes are small, so that everything that has a bound reaches it in the first third of a run.
 export const SMALL_NODES = {
   dataKiB: 512 << 10,
-  set: { "snapshot-min-bytes": 4 << 20, "resident-bytes": 1 << 20, "network-threads": 2, "election-timeout-ms": 2000 },
+  set: { "snapshot-min-bytes": 4 << 20, "resident-bytes": 1 << 20, "election-timeout-ms": 2000 },
 };
 const OUTCOMES = 110000; // More than such a node retains.
 

@@ -141,6 +141,7 @@ class Holdfast(Broker):
 
     def launch(self):
         options = ["--nodes", len(self.ports), "--base-port", self.ports[0], "--json"]
+        options += ["--set", "network-threads=0"]  # The server's default, which local-cluster replaces.
         options += [word for setting in self.settings for word in ("--set", setting)]
         self.cleanup.callback(self.local_cluster, "down")
         cluster = json.loads(self.local_cluster("up", *options))
