@@ -62,8 +62,7 @@ bool
 caller_require_shared(struct command *command, uint8_t permissions, const struct queue *q) MUST_USE;
 
 /* Returns the tenant that is charged for the command (queue/tenant/tenant.h), without adding a
- * reference. Returns NULL for the operator, or if the caller's access key or queue no longer
- * exists. */
+ * reference. Returns NULL for the operator, or if the caller's access key no longer exists. */
 struct tenant *command_tenant(const struct command *command);
 
 /* Returns true if a command may continue. Its credential must still be valid on this

@@ -237,11 +237,17 @@ option_read_term(const char *terms, char *ret_term)
 }
 
 const char *
-option_filter_text(const char *filter)
+option_find_term(const char *filter, const char *prefix)
 {
-    while (filter != NULL && strncmp(filter, FILTER_TEXT, strlen(FILTER_TEXT)) != 0) {
+    while (filter != NULL && strncmp(filter, prefix, strlen(prefix)) != 0) {
         filter += option_term_size(filter);
         filter = *filter == ',' ? filter + 1 : NULL;
     }
     return filter;
+}
+
+const char *
+option_filter_text(const char *filter)
+{
+    return option_find_term(filter, FILTER_TEXT);
 }

@@ -116,6 +116,8 @@ enum unit parameter_unit(const struct parameter *p);
  * it. Returns NULL if `filter` is NULL or has no such term. The term extends to the end
  * of the filter, so its value may contain commas. */
 const char *option_filter_text(const char *filter);
+/* Returns the first term of a filter that begins with `prefix`, or NULL. filter may be NULL. */
+const char *option_find_term(const char *filter, const char *prefix);
 
 /* Checks text against the type, range and choices of p. If it is invalid, writes a
  * message to ret_error and returns false. */

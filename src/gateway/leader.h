@@ -91,18 +91,15 @@ bool gateway_leader_forward_remote(struct gateway_leader *h);
 
 /* Returns true if a message is ready for the broker or a gateway must be dropped. */
 bool gateway_leader_has_requests(const struct gateway_leader *h);
-/* Routes the broker's output to the gateways at the end of an iteration. Two kinds of
- * output are appended to `out` for the caller instead: replies to operator commands,
- * which have no gateway, and admin commands that the node must run outside the broker
- * (admin/json_request.h). `committed` is the broker's commit index, or 0 while its
- * output is paused. */
+/* Routes the broker's output to the gateways at the end of an iteration. Replies to the
+ * operator's requests have no gateway, and are appended to `out` for the caller instead.
+ * `committed` is the broker's commit index, or 0 while its output is paused. */
 void gateway_leader_flush(struct gateway_leader *h,
                           uint64_t committed,
                           uint64_t now_ms,
                           struct mail_list *out);
-/* Sends an RPC message to the gateway that rpc->origin identifies, for example the
- * reply to an admin command that the node ran outside the broker. Takes ownership of
- * rpc. May be called at any time. */
+/* Sends an RPC message to the gateway that rpc->origin identifies, and takes ownership of it. May be
+ * called at any time. */
 void gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc);
 
 /* Sets the time within which this node, as the leader, should reply to a request. May be called at

@@ -152,19 +152,6 @@ access_permissions(const struct access_key *key, struct slice queue)
 }
 
 void
-access_grant_only(struct access_key *key, struct slice name, uint8_t granted)
-{
-    struct slice plain = name_plain(name);
-    key->rule_count = 1;
-    key->rules[0] = (struct access_rule){
-        .pattern_size = (uint16_t)plain.size,
-        .scope = name_is_topic(name) ? ACCESS_ONLY_TOPICS : ACCESS_ONLY_QUEUES,
-        .permissions = granted,
-    };
-    memcpy(key->patterns, plain.data, plain.size);
-}
-
-void
 access_copy_rules(struct access_key *to, const struct access_key *from)
 {
     to->rule_count = from->rule_count;

@@ -137,9 +137,6 @@ access_credential(const struct access_key *key, unsigned which)
 /* Returns the union of the permissions of all rules that match the stored name of a queue or topic.
  * The names "*" and "" stand for the whole cluster, and only the pattern * matches them. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
-/* Replaces the key's rules with one rule that grants the permissions in `granted` on exactly one
- * queue or topic. `name` is its stored name. */
-void access_grant_only(struct access_key *key, struct slice name, uint8_t granted);
 /* Replaces the rules of `to` with those of `from`. */
 void access_copy_rules(struct access_key *to, const struct access_key *from);
 

@@ -187,7 +187,7 @@ code_query(struct codec *c, struct event_query *q)
 static void
 code_admin(struct codec *c, struct admin_fields *a)
 {
-    CODE_UP_TO(c, a->command, ADMIN_REMOTE);
+    CODE_UP_TO(c, a->command, ADMIN_NOTIFICATIONS);
     CODE(c, a->has_subscribe);
     CODE_TEXT(c, a->address.text, a->address.size);
     CODE(c, a->subscribe_secs);
@@ -209,7 +209,6 @@ code_admin(struct codec *c, struct admin_fields *a)
     }
     code_bulk(c, &a->bulk);
     code_query(c, &a->events);
-    code_blob(c, &a->remote.request);
 }
 
 /* Encodes or decodes the number of elements of an array. When decoding, also allocates the zeroed

@@ -162,8 +162,6 @@ code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
     if (CODE_ARRAY(c, r->history_report, 1))
         code_history_report(c, r->history_report);
     code_buffer(c, &admin->members);
-    code_blob(c, &admin->remote.result);
-    code_blob(c, &admin->remote.text);
     if (r->rows == NULL && (r->history == NULL || r->is_detailed || r->has_names))
         r->row_count = 0;
 }

@@ -351,7 +351,8 @@ enum failure_kind {
     X(FAILURE_NOT_NOW, 662, 1, CONFLICT,                                               \
       "The command is not possible in the current state.")                             \
     X(FAILURE_NEEDS_TASK, 663, 1, REQUEST,                                             \
-      "Use the command dlq redrive for a queue that has a dead-letter queue.")         \
+      "The queue has a dead-letter queue. Use the command dlq redrive on the admin "   \
+      "port.")                                                                         \
     /* Tags and stored attributes */                                                   \
     X(FAILURE_TAG, 664, 1, REQUEST,                                                    \
       "A tag's name must have 1 to 128 characters and its value at most 256, without " \

@@ -118,7 +118,6 @@ rpc_copy(const struct rpc_msg *asked)
     } else if (asked->kind == RPC_ADMIN) {
         r->admin = mem_copy(from->admin, sizeof *r->admin);
         share(r->admin->publish.body);
-        share(r->admin->remote.request);
     } else if (asked->kind == RPC_PUBLISH) {
         share(r->publish.body);
     } else if (asked->kind == RPC_SETTLE) {
@@ -147,12 +146,8 @@ clear_reply(struct request *r)
     mem_free(reply->config);
     mem_free(reply->history_report);
     *reply = (struct reply){.code = 0};
-    if (r->rpc.kind != RPC_ADMIN || r->admin == NULL)
-        return;
-    bytes_fini(&r->admin->members);
-    blob_put_secret(r->admin->remote.result);
-    blob_put_secret(r->admin->remote.text);
-    r->admin->remote.result = r->admin->remote.text = NULL;
+    if (r->rpc.kind == RPC_ADMIN && r->admin != NULL)
+        bytes_fini(&r->admin->members);
 }
 
 void
@@ -176,8 +171,6 @@ free_request(struct request *r)
         mem_free_secret(r->login);
     } else if (r->rpc.kind == RPC_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);
-        blob_put(r->admin->remote.request);
-        mem_free(r->admin->remote.caller);
         mem_free(r->admin);
     } else if (r->rpc.kind == RPC_PUBLISH) {
         blob_put(r->publish.body);

@@ -298,7 +298,6 @@ enum admin_command {
     ADMIN_HISTORY,
     ADMIN_AUDIT,
     ADMIN_NOTIFICATIONS,
-    ADMIN_REMOTE, /* A holdfastctl command (admin/json_request.h). */
 };
 
 enum bulk_scope {
@@ -323,26 +322,8 @@ struct admin_bulk {
     struct uuid after;
 };
 
-struct access_key;
 struct client_batch;
 struct transaction;
-
-/* A holdfastctl command from a client with an admin login. */
-struct admin_remote {
-    struct blob *request; /* The JSON object as received. */
-    /* The broker fills in the next five fields. They contain the client's permissions
-     * (a copy that the request owns), the client's credential, its identity for the
-     * audit log, and the number and name of the queue to which the client logged in. */
-    struct access_key *caller;
-    struct credential credential;
-    struct actor actor;
-    uint64_t queue_number;
-    char queue[STORED_NAME_BYTES + 1];
-    /* The node that runs the command stores its output in the next two fields. The
-     * output may contain passwords. */
-    struct blob *result; /* A JSON object. */
-    struct blob *text;   /* Human-readable output or the error text. May be NULL. */
-};
 
 struct admin_fields {
     enum admin_command command;
@@ -383,7 +364,8 @@ struct admin_fields {
     struct admin_bulk bulk;
     struct event_query events; /* For ADMIN_AUDIT and ADMIN_NOTIFICATIONS. */
     struct bytes members;      /* The JSON members of a REPLY_MEMBERS reply. */
-    struct admin_remote remote;
+    /* The caller of broker_admin_request(), for authz_allow_parked(). It is not encoded. */
+    struct credential credential;
     struct actor_address address; /* For the audit log. */
 };
 
@@ -491,7 +473,6 @@ enum reply_shape {
     REPLY_STATS,           /* {"status":"Success.","csv":"rows"} of getstats */
     REPLY_USAGE,           /* Like REPLY_STATS, for getusage. */
     REPLY_BULK,            /* {"status":"Success.","count":N,"more":..,"last":..} */
-    REPLY_RESULT,          /* {"status":"Success.","result":{..}} */
     REPLY_MESSAGE_HISTORY, /* {"status":"Success.","id":..,..,"csv":"rows"} */
     REPLY_MEMBERS,         /* {"status":"Success.",..} with JSON that the broker wrote */
 };
@@ -539,6 +520,7 @@ struct reply {
      * - The login of an AMQP link: the maximum size of a message with all its sections.
      * - The start of a subscription to notifications: the last event number plus 1.
      * - FAILURE_JSON: 1 if the request was a malformed binary batch, and otherwise 0.
+     * - FAILURE_COMMAND: 1 if the command belongs to the admin port, and otherwise 0.
      * - FAILURE_NO_DATA: the time of the earliest data in ms.
      * - FAILURE_FLAG and FAILURE_COUNT: set by the parser, and not 0 if the field was
      *   present but invalid. */
@@ -621,12 +603,6 @@ struct request {
  * bytes. For RPC_LOGIN and RPC_ADMIN, also allocates the zeroed login or admin fields.
  * Returns NULL if memory is exhausted. */
 struct request *request_new(enum rpc_kind kind, uint64_t conn, struct slice context) MUST_USE;
-
-static inline bool
-request_is_remote(const struct request *r)
-{
-    return r->rpc.kind == RPC_ADMIN && r->admin->command == ADMIN_REMOTE;
-}
 
 struct signal {
     struct rpc_msg rpc;

@@ -23,17 +23,15 @@ done_cb(void *ctx, struct command *command)
     require(utf8_is_valid(slice_of(command->text.data, command->text.size)));
 }
 
-/* own_queue is NULL for a control connection. */
 static void
-read_request(struct slice request, const char *own_queue)
+read_request(struct slice request)
 {
     static struct node node = {.command_handlers = &COMMAND_HANDLERS};
     struct command *command = command_new(&node, done_cb, NULL);
-    command->own_queue = own_queue;
     if (!json_request_read(command, request))
         return;
     const struct command_def *def = command_definition(command);
-    require(own_queue != NULL ? def->allows_websocket : def->allows_control);
+    require(def->allows_control);
     for (size_t i = 0; i < command->argc; i++) {
         uint64_t ms = 0;
         require(utf8_is_valid(slice_from_text(command->argv[i])));
@@ -48,7 +46,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (!utf8_is_valid(slice_of(data, size)))
         return 0;
-    read_request(slice_of(data, size), "demo");
-    read_request(slice_of(data, size), NULL);
+    read_request(slice_of(data, size));
     return 0;
 }

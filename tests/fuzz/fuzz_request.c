@@ -218,8 +218,7 @@ static void
 check_admin(const struct input *m, const struct request *r)
 {
     const struct admin_fields *f = r->admin;
-    require(f->command <= ADMIN_REMOTE);
-    require(f->command != ADMIN_REMOTE || slice_equal(blob_slice(f->remote.request), m->payload));
+    require(f->command <= ADMIN_NOTIFICATIONS);
     check_settings(&f->settings);
     require((f->publish.body != NULL) == (f->command == ADMIN_ADDMSG && r->code == 0));
     check_publish(m, &f->publish);

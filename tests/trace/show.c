@@ -201,7 +201,6 @@ show_success(struct show *show, const struct reply *reply)
     switch (reply->shape) {
     case REPLY_STATUS:
     case REPLY_PRODUCER:
-    case REPLY_RESULT:
         bytes_put_text(out, "ok");
         break;
     case REPLY_ID:

@@ -76,7 +76,7 @@ handle_admin_request(struct command *command)
         return;
     }
     if (r->rpc.kind == RPC_ADMIN) /* See authz_allow_parked(). */
-        r->admin->remote.credential = command->grant.credential;
+        r->admin->credential = command->grant.credential;
     r->rpc.conn = command_wait_reply(command);
     enum status st = broker_admin_request(command_broker(command), slice_from_text(q->name), r);
     if (st != ST_OK)

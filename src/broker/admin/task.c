@@ -126,7 +126,7 @@ task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_ta
     task_runner->lq = lq;
     task_runner->kind = task->kind;
     task_runner->source = task_source(b->state, lq->queue, task_scan_kind(task))->number;
-    admin_op_begin(b, &task_runner->op, admin_op_task_tenant(b, lq->queue, task->credential));
+    admin_op_begin(b, &task_runner->op, admin_op_task_tenant(b, task->credential));
     task_runner->backfill = (struct backfill){.lq = lq,
                                               .topic = task->topic,
                                               .timer = &task_runner->timer,
@@ -840,12 +840,6 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .max = spec->max,
         .forbids_expiry = spec->forbids_expiry && !task_has_cursor(spec->kind),
     };
-    /* A client can start a task on NAME.dlq with the password of the dedicated queue
-     * NAME. A task ends if the password's generation (a counter of revocations)
-     * changes, and each queue has its own counter. Store the generation of the queue on
-     * which the task runs. */
-    if (task.credential.key == KEY_NONE && task.credential.generation != 0)
-        task.credential.generation = login_generation(q, ROLE_ADMIN);
     copy_filters(spec, &task);
     enum failure code =
         task_is_replay(task.kind) ? plan_replay(b, q, spec, &task) : plan_move(b, q, spec, &task);
@@ -864,7 +858,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     /* A redrive or move stores nothing new, and may be the only way to drain a full disk. */
     if (b->is_full && task_is_replay(task.kind))
         return FAILURE_NO_DISK_SPACE;
-    code = admin_op_admit(b, admin_op_task_tenant(b, q, spec->credential));
+    code = admin_op_admit(b, admin_op_task_tenant(b, spec->credential));
     if (code != FAILURE_NONE)
         return code;
     const struct queue *limited = limited_queue(b, q, task.kind);

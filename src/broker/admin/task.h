@@ -21,7 +21,7 @@ struct task_runner;
  * no rate limit. */
 struct task_spec {
     enum task_kind kind;
-    struct credential credential; /* The task is cancelled if this is revoked. */
+    struct credential credential; /* Never a queue password. Its revocation cancels the task. */
     uint32_t rate;                /* The maximum number of messages per second. */
     /* For TASK_MOVE, the name of the target queue. If it is empty, each message returns
      * to the queue that it came from. For TASK_REDRIVE, see task_returns_forwarded(). */

@@ -34,12 +34,9 @@ admin_op_tenant(const struct broker *b, const struct queue *q)
 }
 
 struct tenant *
-admin_op_task_tenant(const struct broker *b, const struct queue *q, struct credential credential)
+admin_op_task_tenant(const struct broker *b, struct credential credential)
 {
-    if (credential_pack(credential) == 0)
-        return NULL;
-    struct tenant *t = tenant_of_key(b->state, credential.key, q);
-    return credential.key != KEY_NONE ? unless_operator(t) : t;
+    return unless_operator(tenant_of_key(b->state, credential.key, NULL));
 }
 
 uint64_t

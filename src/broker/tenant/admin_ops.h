@@ -37,10 +37,9 @@ struct admin_op {
  * access key that has the admin permission on "*" and no explicit max-admin-operations. */
 struct tenant *admin_op_tenant(const struct broker *b, const struct queue *q);
 
-/* Returns the tenant to charge for a task of q that was started with this credential,
+/* Returns the tenant to charge for a task that was started with this credential,
  * or NULL if the operator started the task. */
-struct tenant *
-admin_op_task_tenant(const struct broker *b, const struct queue *q, struct credential credential);
+struct tenant *admin_op_task_tenant(const struct broker *b, struct credential credential);
 
 /* Returns a number that identifies t for the fair scheduling of operations, or 0 if t is NULL. */
 uint64_t admin_op_owner(const struct tenant *t);

@@ -25,11 +25,6 @@ void
 authz_permissions_of(const struct broker *b, const struct client *c, struct access_key *ret_key)
 {
     *ret_key = (struct access_key){.rule_count = 0};
-    if (c->key == KEY_NONE) {
-        access_grant_only(ret_key, slice_from_text(c->lq->queue->name),
-                          ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE);
-        return;
-    }
     const struct stored_access *stored = access_find_number(b->state, c->key);
     if (stored == NULL)
         return;
@@ -65,7 +60,6 @@ authz_needed_for(enum admin_command command)
     case ADMIN_GETCFG:
     case ADMIN_AUDIT:
     case ADMIN_NOTIFICATIONS:
-    case ADMIN_REMOTE: /* Each remote command checks further permissions. */
         return ACCESS_TO_SEE;
     case ADMIN_GETMSGS:
     case ADMIN_GETMSG:
@@ -163,7 +157,7 @@ authz_covers_shared(const struct admin_fields *fields)
 bool
 authz_allow_parked(struct broker *b, const struct queue *q, const struct admin_fields *fields)
 {
-    struct credential credential = fields->remote.credential;
+    struct credential credential = fields->credential;
     uint8_t needed = authz_needed_for(fields->command);
     return permits(b, credential, q->name, ROLE_ADMIN, needed) &&
            (!authz_covers_shared(fields) || authz_allow_shared(b, credential, q, needed));

@@ -18,9 +18,8 @@ struct broker;
 struct client;
 struct queue;
 
-/* Stores the client's current permissions in ret_key, in the form of an access key
- * without secrets. If the client logged in with queue credentials, that key has no
- * id. */
+/* Stores the current permissions of the client's access key in ret_key, without its secrets. The
+ * result has no rules if that key does not exist. */
 void
 authz_permissions_of(const struct broker *b, const struct client *c, struct access_key *ret_key);
 /* Returns the id of the client's access key, which is borrowed until the key changes.
@@ -30,7 +29,7 @@ struct slice authz_key_id(const struct broker *b, const struct client *c);
 void authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor);
 /* Returns a mask of permissions, any one of which allows the command. */
 uint8_t authz_needed_for(enum admin_command command);
-/* Returns true if fields->remote.credential, which is an access key or the operator, still allows a
+/* Returns true if fields->credential, which is an access key or the operator, still allows a
  * request that broker_admin_request() has parked. */
 bool authz_allow_parked(struct broker *b, const struct queue *q, const struct admin_fields *fields);
 /* Returns true if the client may run the command on the queue that it logged in to. */

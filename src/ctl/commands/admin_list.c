@@ -273,12 +273,11 @@ list_messages(const struct options *o, struct page_cursor *p)
     if (code != CTL_DONE)
         return code;
     (void)snprintf(p->edge, sizeof p->edge, "%s", edge != NULL ? edge : "");
-    code = admin_begin(&a, o);
+    admin_init(&a, o);
     listing_begin(&l, p->is_dead ? &DEAD_LETTERS : &MESSAGES);
     const char *text = option_filter_text(o->filter);
     l.text = text != NULL ? text + strlen(FILTER_TEXT) : NULL;
-    if (code == CTL_DONE)
-        code = fetch_pages(&l, p, &a, count);
+    code = fetch_pages(&l, p, &a, count);
     listing_end(&l, o, code);
     admin_end(&a);
     return code;
@@ -297,7 +296,7 @@ ctl_dlq_list(const struct options *o, char **argv)
 {
     struct page_cursor pages = {.cmd = "getdlqmsgs", .is_dead = true};
     (void)argv;
-    enum ctl_exit code = filter_put(o, true, &pages.filter);
+    enum ctl_exit code = filter_put(o, &pages.filter);
     if (code == CTL_DONE)
         code = list_messages(o, &pages);
     bytes_fini(&pages.filter);
@@ -326,9 +325,8 @@ ctl_stats_live(const struct options *o, char **argv)
 {
     struct admin a;
     (void)argv;
-    enum ctl_exit code = admin_begin(&a, o);
-    if (code == CTL_DONE)
-        code = admin_send_request(&a, "getlivestats");
+    admin_init(&a, o);
+    enum ctl_exit code = admin_send_request(&a, "getlivestats");
     if (code == CTL_DONE)
         print_live(o, &a.fields);
     admin_end(&a);
@@ -370,11 +368,10 @@ run_day(const struct options *o,
     unsigned year = 0, month = 0, day = 0;
     if (!read_day(date, &year, &month, &day))
         return ctl_fail(o, CTL_USAGE, "invalid date '%s': use YYYY-MM-DD", date);
-    enum ctl_exit code = admin_begin(&a, o);
+    admin_init(&a, o);
     json_put_bool(&a.w, flag_name, flag);
     bytes_printf(&a.members, ",\"year\":%u,\"month\":%u,\"day\":%u", year, month, day);
-    if (code == CTL_DONE)
-        code = admin_send_request(&a, cmd);
+    enum ctl_exit code = admin_send_request(&a, cmd);
     listing_begin(&l, columns);
     if (code == CTL_DONE)
         (void)add_csv_rows(&l, &a.fields, UINT64_MAX);

@@ -11,7 +11,6 @@
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "ctl/commands/admin.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/login.h"
 
@@ -320,15 +319,29 @@ connect_all(struct bench *b)
 }
 
 static enum ctl_exit
-read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
+read_counters(const struct options *o, uint64_t counters[LIVE_COUNTERS])
 {
-    enum ctl_exit code = admin_begin(a, a->options);
-    if (code == CTL_DONE)
-        code = admin_send_request(a, "getlivestats");
-    struct slice csv = code == CTL_DONE ? reply_text(&a->fields, "csv") : slice_of(NULL, 0);
+    struct wsclient *c = NULL;
+    struct json_object fields;
+    struct slice reply;
+    enum ctl_exit code = login_connect(o, "admin", "", &c);
+    if (code != CTL_DONE)
+        return code;
+    json_object_init(&fields);
+    wsclient_send(c, slice_from_text("{\"cmd\":\"getlivestats\"}"), true);
+    enum status st = wsclient_wait(c, o->timeout_secs * 1000, &reply);
+    if (st != ST_OK)
+        code = ctl_fail_reply(o, st, wsclient_close_code(c), "no reply to getlivestats");
+    else if (!reply_parse(reply, &fields))
+        code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
+    else if (reply_code(&fields) != 0)
+        code = ctl_fail_refused(o, &fields);
+    struct slice csv = code == CTL_DONE ? reply_text(&fields, "csv") : slice_of(NULL, 0);
     for (size_t i = 0; i < LIVE_COUNTERS; i++)
         if (!decimal_parse(split_next(&csv, ','), UINT64_MAX, &counters[i]))
             counters[i] = 0;
+    json_object_fini(&fields);
+    wsclient_free(c);
     return code;
 }
 
@@ -337,13 +350,11 @@ read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
 static enum ctl_exit
 check_queue(const struct options *o)
 {
-    struct admin a = {.options = o};
     uint64_t n[LIVE_COUNTERS];
     char question[160];
     if (o->is_sure || o->is_copy)
         return CTL_DONE;
-    enum ctl_exit code = read_counters(&a, n);
-    admin_end(&a);
+    enum ctl_exit code = read_counters(o, n);
     if (code == CTL_USAGE || code == CTL_DENIED)
         return ctl_fail(o, code,
                         "cannot check whether the queue is in use without the admin "

@@ -149,22 +149,15 @@ request_page(struct reading *r)
     return admin_send_request(&r->admin, r->cmd);
 }
 
-/* Requests a page, after reconnecting if must_reconnect is set. Prints neither an error
- * nor a JSON error document. */
+/* Requests a page. Prints neither an error nor a JSON error document. */
 static enum ctl_exit
-try_page(const struct options *o, struct reading *r, bool must_reconnect)
+try_page(const struct options *o, struct reading *r)
 {
     struct options quiet = *o;
-    enum ctl_exit code = CTL_DONE;
     quiet.is_json = false;
     ctl_silence(o, true);
     r->admin.options = &quiet;
-    if (must_reconnect) {
-        admin_end(&r->admin);
-        code = admin_begin(&r->admin, &quiet);
-    }
-    if (code == CTL_DONE)
-        code = request_page(r);
+    enum ctl_exit code = request_page(r);
     r->admin.options = o;
     ctl_silence(o, false);
     return code;
@@ -183,7 +176,7 @@ is_transient(enum ctl_exit code)
 static enum ctl_exit
 next_page(const struct options *o, struct reading *r)
 {
-    if (try_page(o, r, false) == CTL_DONE)
+    if (try_page(o, r) == CTL_DONE)
         return CTL_DONE;
     uint64_t end_ms = now_monotonic_ms() + 1000 * o->reconnect_secs;
     uint64_t pause_ms = RETRY_MS;
@@ -192,7 +185,7 @@ next_page(const struct options *o, struct reading *r)
     while (now_monotonic_ms() + pause_ms < end_ms) {
         (void)poll(NULL, 0, (int)pause_ms);
         pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
-        code = try_page(o, r, true);
+        code = try_page(o, r);
         if (code == CTL_DONE)
             return CTL_DONE;
         /* A node that is shutting down returns CTL_FAILED, so treat that code as
@@ -212,9 +205,8 @@ run(const struct options *o, const char *cmd, const char *name)
     enum ctl_exit code = read_options(o, &r);
     if (code != CTL_DONE)
         return code;
-    code = admin_begin(&r.admin, o);
-    if (code == CTL_DONE)
-        code = request_page(&r);
+    admin_init(&r.admin, o);
+    code = request_page(&r);
     while (code == CTL_DONE) { /* Ends after the last event or when output fails. */
         bool has_more = reply_bool(&r.admin.fields, "more");
         print_page(o, &r);

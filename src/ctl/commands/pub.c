@@ -70,11 +70,10 @@ send_to_socket(const struct options *o,
                struct holdfast_publish_result *result)
 {
     struct admin a;
-    enum ctl_exit code = admin_begin(&a, o);
+    admin_init(&a, o);
     json_put_bool(&a.w, "extended", true);
     message_put(&a.w, m);
-    if (code == CTL_DONE)
-        code = admin_send_request(&a, "addmsg");
+    enum ctl_exit code = admin_send_request(&a, "addmsg");
     if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");

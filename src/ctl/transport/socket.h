@@ -6,6 +6,8 @@
 #include "base/json/json.h"
 #include "ctl/cli/options.h"
 
+#define CONTROL_SOCKET_DEFAULT "/run/holdfast/control.sock"
+
 /* A node's reply to a command. */
 struct control_reply {
     enum ctl_exit exit;

@@ -33,6 +33,9 @@ target_find(const struct options *o, struct target *target)
             return code;
     }
     target->url = first_of(o->url, target->context.url, "HOLDFAST_URL");
+    target->url_source = o->url != NULL                       ? "--url"
+                         : target->url == target->context.url ? "the context "
+                                                              : "HOLDFAST_URL";
     target->ca = first_of(o->ca, target->context.ca, "HOLDFAST_CA");
     target->host = first_of(o->host, target->context.host, "HOLDFAST_HOST");
     return CTL_DONE;
@@ -42,8 +45,10 @@ void
 target_prefer_admin_port(const struct options *o, struct target *target)
 {
     const char *url = or_null(getenv("HOLDFAST_ADMIN_URL"));
-    if (url != NULL && o->url == NULL && o->context == NULL && o->login_file == NULL)
+    if (url != NULL && o->url == NULL && o->context == NULL && o->login_file == NULL) {
         target->url = url;
+        target->url_source = "HOLDFAST_ADMIN_URL";
+    }
 }
 
 void

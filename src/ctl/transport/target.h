@@ -10,6 +10,8 @@
  * NULL if they are not set. */
 struct target {
     const char *url;
+    /* Where `url` comes from, for errors. The name of a context must follow "the context ". */
+    const char *url_source;
     const char *ca;
     const char *host;
     struct context context; /* Empty unless a context was loaded. */

@@ -29,6 +29,7 @@ struct control_conn {
     struct access_login login;
     /* The login or command that awaits its reply, or NULL. The connection owns it. */
     struct request *request;
+    struct bytes command;    /* The JSON text of that command. */
     uint64_t retry_until_ms; /* The time after which `request` is not retried. */
 };
 
@@ -41,8 +42,11 @@ control_conn_new(void)
 void
 control_conn_free(struct control_conn *c)
 {
-    if (c != NULL && c->request != NULL)
+    if (c == NULL)
+        return;
+    if (c->request != NULL)
         rpc_free(&c->request->rpc);
+    bytes_fini(&c->command);
     mem_free_secret(c);
 }
 
@@ -53,9 +57,9 @@ control_of(const struct stream *s)
 }
 
 /* Writes the reply to the pending request, resumes input and starts the idle timeout.
- * code is 0 for success. */
+ * code is 0 for success. `output` is the result or the error text of a command that has run, or NULL. */
 static void
-reply(struct stream *s, uint16_t code)
+reply(struct stream *s, uint16_t code, const struct bytes *output)
 {
     struct control_conn *c = control_of(s);
     struct request *r = c->request;
@@ -63,7 +67,13 @@ reply(struct stream *s, uint16_t code)
     r->reply.code = code;
     if (r->ends || code == FAILURE_LOGIN)
         r->reply.after = AFTER_CLOSE;
-    websocket_deliver(s, &r->rpc);
+    if (output == NULL) {
+        websocket_deliver(s, &r->rpc);
+    } else {
+        websocket_send_result(s, r, slice_of(output->data, output->size));
+        rpc_free(&r->rpc);
+    }
+    bytes_fini(&c->command);
     s->is_busy = false;
     s->pending_bytes = 0;
     s->due_ms = s->tick->now_ms + IDLE_MS;
@@ -94,9 +104,9 @@ check_key(struct stream *s)
     const struct access_key *key =
         access_log_in(keys, &control_of(s)->login, o->wall_ms_cb(o->context));
     if (key != NULL)
-        reply(s, s->ops->admit(s, key->number) ? 0 : FAILURE_QUOTA_CONNECTIONS);
+        reply(s, s->ops->admit(s, key->number) ? 0 : FAILURE_QUOTA_CONNECTIONS, NULL);
     else if (!retry_later(s))
-        reply(s, keys->may_be_old ? FAILURE_UNKNOWN : FAILURE_LOGIN);
+        reply(s, keys->may_be_old ? FAILURE_UNKNOWN : FAILURE_LOGIN, NULL);
     bool is_wrong = key == NULL && !keys->is_suspended;
     access_keys_put(keys);
     return is_wrong;
@@ -166,7 +176,7 @@ control_conn_log_in(struct stream *s, const struct ws_event *e)
     if (c->request == NULL)
         s->ending = ENDING_NO_MEMORY;
     else if (code != 0)
-        reply(s, code);
+        reply(s, code, NULL);
     else
         is_wrong = check_key(s);
     if (is_wrong || code == FAILURE_LOGIN)
@@ -186,17 +196,17 @@ send_command(struct stream *s)
     struct admin_request *q = mem_try_calloc(1, sizeof *q);
     struct mail_list rpcs = {NULL, NULL};
     if (q == NULL) {
-        reply(s, FAILURE_NO_MEMORY);
+        reply(s, FAILURE_NO_MEMORY, NULL);
         return;
     }
     q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = s->number};
     q->form = ADMIN_REQUEST_CONTROL;
     q->login = c->login;
     q->address = actor_address_of(stream_peer_host(s));
-    bytes_put_slice(&q->text, blob_slice(c->request->admin->remote.request));
+    bytes_put(&q->text, c->command.data, c->command.size);
     s->is_busy = true;
-    /* The command's text counts twice, because c->request and q each have a copy. */
-    s->pending_bytes = 2 * q->text.size + sizeof *q + sizeof *c->request->admin;
+    /* The command's text counts twice, because c and q each have a copy. */
+    s->pending_bytes = 2 * q->text.size + sizeof *q + sizeof *c->request;
     s->due_ms = UINT64_MAX; /* The dispatcher always replies by the command's deadline. */
     mail_list_add(&rpcs, &q->rpc.mail);
     o->put_cb(o->put_context, &rpcs);
@@ -206,35 +216,27 @@ void
 control_conn_request(struct stream *s, const struct ws_event *e)
 {
     const struct websocket_thread_context *context = s->thread_context;
-    const struct request_source source = {.conn = s->number, .role = ROLE_ADMIN};
     struct control_conn *c = control_of(s);
-    c->request = request_parse(context->parser, &source, e->opcode == WS_TEXT, e->payload);
+    c->request =
+        request_parse_control(context->parser, s->number, e->opcode == WS_TEXT, e->payload);
     c->retry_until_ms = s->tick->now_ms + LIMIT_LEADER_WAIT_MS;
-    if (c->request == NULL)
+    if (c->request == NULL) {
         s->ending = ENDING_NO_MEMORY;
-    else if (c->request->rpc.kind == RPC_ADMIN && !request_is_remote(c->request))
-        reply(s, FAILURE_COMMAND); /* The commands of the base protocol need a queue. */
-    else if (c->request->code != 0)
-        reply(s, c->request->code);
-    else
+    } else if (c->request->code != 0) {
+        reply(s, c->request->code, NULL);
+    } else {
+        bytes_put_slice(&c->command, e->payload);
         send_command(s);
+    }
 }
 
 void
 control_conn_deliver(struct stream *s, struct rpc_msg *rpc)
 {
     const struct admin_request *q = CONTAINER_OF(rpc, struct admin_request, rpc);
-    struct request *r = control_of(s)->request;
     bool is_transient = q->code == FAILURE_UNKNOWN || q->code == FAILURE_LOGINS;
-    if (!is_transient || !retry_later(s)) {
-        struct blob *output = blob_copy(slice_of(q->reply.data, q->reply.size));
-        if (q->code == 0)
-            r->admin->remote.result = output;
-        else
-            r->admin->remote.text = output;
-        r->reply.shape = REPLY_RESULT;
-        reply(s, q->code);
-    }
+    if (!is_transient || !retry_later(s))
+        reply(s, q->code, &q->reply);
     rpc_free(rpc);
 }
 

@@ -70,6 +70,8 @@ struct websocket {
 size_t websocket_upgrade(struct stream *s, const uint8_t *data, size_t size);
 /* Implements protocol.deliver(). Takes ownership of rpc. */
 void websocket_deliver(struct stream *s, struct rpc_msg *rpc);
+/* Writes the reply of reply_format_result(). Borrows r and output. */
+void websocket_send_result(struct stream *s, const struct request *r, struct slice output);
 
 /* Appends a small uncompressed frame to the output. */
 static inline void

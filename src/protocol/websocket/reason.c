@@ -60,15 +60,16 @@ reason_put(const struct request *request, struct bytes *out)
     const struct reply *reply = &request->reply;
     size_t before = out->size;
     char text[FAILURE_TEXT_BYTES];
-    if (request_is_remote(request) && request->admin->remote.text != NULL) {
-        bytes_put_slice(out, blob_slice(request->admin->remote.text));
-        return;
-    }
     switch (reply->code) {
     case FAILURE_JSON:
         if (reply->number != 0)
             bytes_put_text(out, "The binary message is not a valid batch for this role, or it has "
                                 "more than 1024 entries or 256 KiB.");
+        break;
+    case FAILURE_COMMAND:
+        if (reply->number != 0)
+            bytes_put_text(out, "Invalid command (cmd). A connection to a queue accepts no "
+                                "two-word commands. Use holdfastctl or the admin port.");
         break;
     case FAILURE_NO_DATA:
         bytes_put_text(out, "Invalid date, don't have data before ");

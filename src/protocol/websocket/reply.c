@@ -64,18 +64,24 @@ put_number_field(struct bytes *out, const char *before, uint64_t value)
 }
 
 static void
+put_code(const struct request *r, struct slice reason, struct bytes *out)
+{
+    put_number_field(out, "\"status\":\"Failure.\",\"code\":", r->reply.code);
+    bytes_put_text(out, ",\"reason\":\"");
+    json_escape(out, reason);
+    bytes_put_u8(out, '"');
+}
+
+static void
 put_failure(const struct request *r, bool is_extended, struct bytes *out)
 {
     struct bytes reason = {0};
-    put_number_field(out, "\"status\":\"Failure.\",\"code\":", r->reply.code);
-    bytes_put_text(out, ",\"reason\":\"");
     if (is_extended && r->reply.code == FAILURE_DELAY)
         bytes_put_text(&reason, REASON_EXTENDED_DELAY);
     else
         reason_put(r, &reason);
-    json_escape(out, slice_of(reason.data, reason.size));
+    put_code(r, slice_of(reason.data, reason.size), out);
     bytes_fini(&reason);
-    bytes_put_u8(out, '"');
     if (r->rpc.kind == RPC_TRANSACTION && r->reply.number != 0)
         put_number_field(out, ",\"index\":", r->reply.number - 1);
 }
@@ -329,18 +335,6 @@ put_history_report(const struct history_report *history_report, struct bytes *ou
     bytes_put_u8(out, '"');
 }
 
-static void
-put_result(const struct admin_remote *remote, struct bytes *out)
-{
-    bytes_put_text(out, SUCCESS ",\"result\":");
-    bytes_put_slice(out, blob_slice(remote->result));
-    if (remote->text == NULL)
-        return;
-    bytes_put_text(out, ",\"text\":\"");
-    json_escape(out, blob_slice(remote->text));
-    bytes_put_u8(out, '"');
-}
-
 /* Completes a successful reply. The reply to a login in extended mode ends with the
  * queue's settings. */
 static void
@@ -353,6 +347,19 @@ put_end(const struct request *r, struct bytes *out)
         put_number_field(out, ",\"consumer-timeout-secs\":", settings->consumer_timeout_secs);
         put_number_field(out, ",\"max-subscriber-capacity\":", settings->max_capacity);
         bytes_put_text(out, r->login->has_batches ? "},\"batch\":true" : "}");
+    }
+    bytes_put_u8(out, '}');
+}
+
+void
+reply_format_result(const struct request *request, struct slice output, struct bytes *out)
+{
+    put_begin(request, out);
+    if (request->reply.code == 0) {
+        bytes_put_text(out, SUCCESS ",\"result\":");
+        bytes_put_slice(out, output);
+    } else {
+        put_code(request, output, out);
     }
     bytes_put_u8(out, '}');
 }
@@ -417,9 +424,6 @@ reply_format_around(const struct request *request,
     case REPLY_BULK:
         put_bulk(reply, out);
         put_rest(request, out);
-        break;
-    case REPLY_RESULT:
-        put_result(&request->admin->remote, out);
         break;
     case REPLY_MEMBERS:
         bytes_put_text(out, SUCCESS ",");

@@ -41,6 +41,10 @@ reply_format(const struct request *request, const struct reply_names *names, str
     reply_format_around(request, names, NULL, out);
 }
 
+/* Appends the reply to a command on a control connection. `output` is the command's JSON result if
+ * request->reply.code is 0, and otherwise its error text. */
+void reply_format_result(const struct request *request, struct slice output, struct bytes *out);
+
 /* Appends a delivery, converting the message if another protocol published it. If gap is NULL,
  * nothing is left out. */
 void

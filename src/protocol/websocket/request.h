@@ -42,5 +42,12 @@ struct request *request_parse(struct request_parser *p,
                               const struct request_source *source,
                               bool is_text,
                               struct slice payload) MUST_USE;
+/* Checks a message that follows the login on a control connection, like request_parse(). The result
+ * has the kind RPC_REFUSED, and only carries the context. Its code is 0 if the message names a
+ * two-word command, whose fields the core thread parses (admin/json_request.h). */
+struct request *request_parse_control(struct request_parser *p,
+                                      uint64_t conn,
+                                      bool is_text,
+                                      struct slice payload) MUST_USE;
 
 #endif

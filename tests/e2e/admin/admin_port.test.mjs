@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Api, description } from "../lib/api.mjs";
 import { Cluster, until } from "../lib/harness.mjs";
+import { HttpConnection, httpRequest } from "../lib/sqs_smq.mjs";
 
 const NO_MESSAGE = "01900000-0000-7000-8000-000000000000";
 const commands = Object.keys(description.paths)
@@ -268,6 +269,58 @@ test("a backup is complete even after earlier downloads were aborted", async () 
   const { stream } = JSON.parse(answer);
   assert.ok(stream > 800000);
   assert.deepEqual(JSON.parse(rest.slice(stream)).json, { complete: true });
+});
+
+/** Queues 80 commands of a new key in a follower, and then two of the operator. Returns the statuses of the replies. */
+async function queueBehindPausedLeader(name) {
+  const busy = await until(() => api.withKey(name, `${name}-*:admin`));
+  await until(() => busy.ok("key/self"));
+  const open = () => HttpConnection.open(cluster.info.nodes[api.nodeId - 1].admin, { ca: cluster.ca });
+  const [first, second, ...clients] = await Promise.all(Array.from({ length: 2 + 80 }, open));
+  async function post(client, { id, secret }, path, fields) {
+    const request = httpRequest(
+      "POST",
+      `/v1/${path}`,
+      { authorization: `Bearer ${id}:${secret}` },
+      JSON.stringify(fields),
+    );
+    return (await client.ask(request).finally(() => client.drop())).status;
+  }
+  cluster.run("pause", String(leader));
+  const replies = clients.map((c, i) => post(c, busy.key, "topic/create", { name: `${name}-${i}` }));
+  await api.ok("node/health", {}); // The follower has read the earlier requests by the end of this one.
+  for (const c of clients.slice(0, 8)) c.drop(); // A command that has started outlasts its connection.
+  const rotation = post(first, api.key, "login/rotate", { queue: "secret-queue", role: "publisher" });
+  await api.ok("node/health", {});
+  const deletion = post(second, api.key, "key/delete", { name });
+  await api.ok("node/health", {});
+  cluster.run("resume", String(leader));
+  return { ofKey: await Promise.all(replies), ofOperator: [await rotation, await deletion] };
+}
+
+test("a key's queued commands neither delay the operator nor run after the key is deleted", async (t) => {
+  let name, statuses;
+  // If the pause causes an election, the commands fail or run early, and the attempt shows nothing.
+  for (let attempt = 0, paused; paused !== leader; attempt++) {
+    assert.ok(attempt < 10, "every pause has caused an election");
+    [name, paused] = [`busy${attempt}`, leader];
+    statuses = await queueBehindPausedLeader(name);
+    await until(() => api.ok("queue/declare", { name: `${name}-barrier` }));
+    leader = await cluster.waitLeader();
+    api = api.at((leader % 3) + 1);
+  }
+  const { ofKey, ofOperator } = statuses;
+  const { topics } = await api.ok("topic/list", { prefix: `${name}-` });
+  t.diagnostic(`${topics.length} of ${ofKey.length} topics were created`);
+  assert.deepEqual(ofOperator, [200, 200]);
+  assert.ok(ofKey.includes(401), `the operator has waited for all commands: ${ofKey}`);
+  assert.deepEqual(
+    topics.filter(({ topic }) => ofKey[topic.slice(`${name}-`.length)] === 401),
+    [],
+  );
+  const { events } = await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } });
+  const last = (action) => events.findLastIndex((event) => event.action === action);
+  assert.ok(last("topic.create") < last("key.delete"));
 });
 
 test("a stream survives a leadership transfer and a quorum loss, and the isolated node still replies", async () => {

@@ -6,6 +6,7 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
 import { Cluster, printed, program, until } from "../lib/harness.mjs";
 
 // A failed command is freed at once. With these settings glibc overwrites freed memory, so the node
@@ -91,7 +92,7 @@ test("every command survives names and ids that do not exist", async () => {
   assert.equal((await send(["subscription", "pause", "no-such-name"])).exit, 4);
 });
 
-test("a node exits cleanly while a command from a WebSocket client is hashing passwords", async (t) => {
+test("a node exits cleanly while a command from the admin port is hashing passwords", async (t) => {
   const { id, secret } = cluster.ctl(1, "key", "create", "creator", "--allow", "*:admin");
   await cluster.command("stop", "1");
   // With one worker thread the commands finish one after the other, so some of them outlast the node's shutdown.
@@ -102,12 +103,9 @@ test("a node exits cleanly while a command from a WebSocket client is hashing pa
   });
   const exited = once(node, "exit");
   t.after(() => node.kill("SIGKILL"));
-  const admins = [];
-  while (admins.length < 3) admins.push(await until(() => cluster.admin({ username: id, password: secret })));
-
-  const first = await Promise.any(admins.map((admin, i) => admin.ask({ cmd: "topic create", name: `late-${i}` })));
-  assert.equal(first.status, "Success.");
-  for (const admin of admins) admin.drop();
+  const api = new Api(cluster, 1, { id, secret });
+  await until(() => api.ok("topic/list"));
+  await Promise.any([0, 1, 2].map((i) => api.ok("topic/create", { name: `late-${i}` })));
   node.kill("SIGTERM");
   assert.deepEqual(await exited, [0, null]);
 });

@@ -126,10 +126,9 @@ test("any permission declares an existing queue, and only admin creates a queue"
   await until(() => c.closeCode !== undefined);
 });
 
-test("a queue's admin login can show only its own queue", async () => {
+test("a key can show only its own queue", async () => {
   ctl("queue", "declare", "private");
-  const c = await cluster.admin({ node: follower - 1 });
-  clients.push(c);
+  const c = await control(ctl("key", "create", "own", "--allow", "demo:publish,inspect,manage"));
   const show = (name) => c.ask({ cmd: "queue show", name });
   assert.equal((await result(show("demo"))).queue, "demo");
   const [existing, missing] = [await show("private"), await show("missing")];
@@ -158,8 +157,19 @@ test("a control connection requires an access key", async () => {
 
 test("a control connection runs only its four commands, in order, and limits their size", async () => {
   const c = await control();
-  for (const cmd of ["queue delete", "topic create", "key list", "getcfg", "purge", undefined])
+  for (const cmd of [
+    "queue delete",
+    "topic create",
+    "key list",
+    "admin request",
+    "queue  show",
+    "queue show\0",
+    "getcfg",
+    "purge",
+    undefined,
+  ])
     refused(await c.ask({ cmd, name: "demo" }), 400);
+  refused(await c.ask({ cmd: "queue show", name: "demo", context: {} }), 101);
   for (let context = 0; context < 20; context++)
     c.send({ context, cmd: context % 2 === 0 ? "queue show" : "nothing", name: "demo" });
   for (let context = 0; context < 20; context++) assert.equal((await c.reply()).context, context);

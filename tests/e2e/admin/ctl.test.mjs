@@ -17,7 +17,6 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import tls from "node:tls";
 import {
   EXIT,
   ctl,
@@ -30,7 +29,7 @@ import {
   table,
   testDocumentsWithJq,
 } from "../lib/ctl.mjs";
-import { cluster, logins, node, socket, wss } from "../lib/ctl_cluster.mjs";
+import { cluster, https, logins, node, socket, wss } from "../lib/ctl_cluster.mjs";
 import { program as programOf, root, sleep, until } from "../lib/harness.mjs";
 
 const canScript = hasProgram("script", "--version");
@@ -59,91 +58,30 @@ async function subUntilTimeout(...args) {
   return r;
 }
 
-test("queue show and queue set work over wss with the permissions of getcfg and setcfg", () => {
-  const json = (...args) => document(ctl(["queue", ...args, "--json"]), args.join(" "));
-  const settings = (queue) => json("show", queue, ...node()).settings;
-  const original = settings("demo");
-  const shown = json("show", "demo", ...wss());
-  assert.equal(shown.settings["max-tasks"], original["max-tasks"]);
-  assert.equal(shown.settings["log-level"], original["log-level"]);
-  assert.deepEqual(
-    ["max-ws-msg-len", "max-tasks"].map((setting) => shown.writable.includes(setting)),
-    [true, false],
-  );
-  const groups = (transport) =>
-    ctl(["queue", "show", "demo", ...transport])
-      .stdout.trim()
-      .split("\n\n")
-      .slice(1);
-  const remote = groups(wss());
-  assert.match(remote.pop(), /can change only these settings:\n {2}max-ws-msg-len +\d+KiB\n/);
-  assert.deepEqual(remote, groups(node()));
-
-  // Both transports print the same result for the same change.
-  for (const format of [[], ["--json"]]) {
-    const [here, there] = [node(), wss()].map((transport) => {
-      json("set", "demo", "stats-frequency-secs=600", "usage-frequency-secs=1800", ...node());
-      return ctl([
-        "queue",
-        "set",
-        "demo",
-        "stats-frequency-secs=300",
-        "usage-frequency-secs=60m",
-        ...transport,
-        ...format,
-      ]);
-    });
-    assert.deepEqual([there.status, there.stdout], [0, here.stdout]);
-  }
-  const changed = { ...original, "stats-frequency-secs": 300, "usage-frequency-secs": 3600 };
-  assert.deepEqual(settings("demo"), changed);
-
-  for (const [setting, exit] of [
-    ["max-tasks=7", EXIT.refused],
-    ["log-level=debug", EXIT.refused],
-    ["retention-secs=1", EXIT.usage],
-    ["cmd=1", EXIT.usage],
-    ["max-ws-msg-len=big", EXIT.usage],
-    ["max-ws-msg-len=1", EXIT.refused],
-    ["stats-frequency-secs=400", EXIT.usage],
-  ])
-    assert.equal(json("set", "demo", "stats-frequency-secs=900", setting, ...wss()).exit, exit, setting);
-
-  // The argument selects the queue, so the credentials of demo change neither queue.
-  json("create", "other", ...node());
-  const other = settings("other");
-  for (const url of [cluster.info.url, `${cluster.info.url}demo`])
-    assert.equal(json("set", "other", "stats-frequency-secs=900", "--url", url, ...wss().slice(2)).exit, EXIT.denied);
-  for (const invalid of ["", "demo HTTP/1.1\r\n", "demo?x"])
-    assert.equal(json("show", invalid, ...wss()).exit, EXIT.usage);
-  assert.deepEqual([settings("demo"), settings("other")], [changed, other]);
-  json("delete", "other", "--yes", ...node());
-});
-
-test("msg history over wss is repeated if the connection closes before the reply", async () => {
-  const id = ctl(["pub", "x", ...wss()]).stdout.trim();
-  const config = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8");
-  const file = (key) => readFileSync(config.match(new RegExp(`^tls-${key} = (\\S+)$`, "m"))[1]);
-  const url = new URL(cluster.info.url);
-  const port = Number(url.port);
-  let replies = 0;
-  // The proxy closes the connection instead of forwarding the first reply to the command, as a failover does.
-  const proxy = tls.createServer({ cert: file("cert"), key: file("key") }, (client) => {
-    const server = tls.connect({ host: "127.0.0.1", port, rejectUnauthorized: false });
-    client.pipe(server);
-    server.on("data", (data) => (data.includes(id) && ++replies === 1 ? client.destroy() : client.write(data)));
-    for (const [one, other] of [
-      [client, server],
-      [server, client],
-    ])
-      one.on("error", () => {}).on("close", () => other.destroy());
-  });
-  await new Promise((done) => proxy.listen(0, "127.0.0.1", done));
-  url.port = proxy.address().port;
-  const r = await ctlAsync(["msg", "history", id, "--json", "--url", url.href, ...wss().slice(2)]);
-  proxy.close();
-  assert.deepEqual([r.status, r.stderr, replies, document(r, "msg history").id], [0, "", 2, id]);
-  assert.equal(ctl(["msg", "delete", id, "--yes", ...wss()]).status, 0);
+test("an admin command rejects a wss URL from any source, and does not use the control socket instead", () => {
+  const { url, nodes, ca, access_key: key } = cluster.info;
+  const env = { HOLDFAST_CA: ca, HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}` };
+  const rejects = (source, args, more = {}) => {
+    for (const line of ["msg purge demo --yes", "queue list", "dlq redrive demo --all", "stats live", "audit"]) {
+      const r = ctl([...line.split(" "), ...args, "--json"], { env: { ...env, ...more } });
+      assert.equal(r.status, EXIT.usage, line);
+      assert.match(document(r, line).error, new RegExp(`${source}.*HOLDFAST_ADMIN_URL.*--socket`));
+    }
+  };
+  assert.equal(ctl(["pub", "kept", ...wss()]).status, 0);
+  assert.equal(ctl(["context", "set", "queue-only", ...wss()]).status, 0);
+  rejects("but --url has", ["--url", url], { HOLDFAST_ADMIN_URL: nodes[0].admin });
+  rejects("but HOLDFAST_URL has", [], { HOLDFAST_URL: url });
+  rejects("but HOLDFAST_ADMIN_URL has", [], { HOLDFAST_ADMIN_URL: url });
+  rejects("but the context queue-only has", ["--context", "queue-only"]);
+  rejects("does not take --login-file", wss());
+  rejects("needs the address", ["--ca", ca]);
+  assert.equal(ctl(["context", "use", "queue-only"]).status, 0);
+  rejects("but the context queue-only has", []);
+  const both = { ...env, HOLDFAST_URL: url, HOLDFAST_ADMIN_URL: nodes[0].admin };
+  for (const args of [[], node()])
+    assert.equal(document(ctl(["stats", "live", "--json", ...args], { env: both }), "stats live").messages, 1);
+  assert.equal(ctl(["context", "delete", "queue-only", "--yes"]).status, 0);
 });
 
 test("dlq list shows the reason and time, and accepts the same filters as a purge", async () => {
@@ -151,12 +89,12 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
   ctl(["dlq", "purge", "--yes", ...node()]);
   const moved = ctl(["pub", "a", "--key", "batch/7", ...wss()]).stdout.trim();
   const nacked = ctl(["pub", "b", ...wss()]).stdout.trim();
-  ctl(["dlq", "move", moved, ...wss()]);
+  ctl(["dlq", "move", moved, ...https()]);
   const subscriber = await cluster.subscriber(1);
   assert.equal((await subscriber.message()).id, nacked);
   await subscriber.ask({ id: nacked, ack: 0 });
   const list = (...more) =>
-    document(ctl(["dlq", "list", "--json", ...wss(), ...more]), "dlq list").messages.map((m) => [m.id, m.reason]);
+    document(ctl(["dlq", "list", "--json", ...https(), ...more]), "dlq list").messages.map((m) => [m.id, m.reason]);
   assert.deepEqual(list(), [
     [moved, "moved"],
     [nacked, "nack"],
@@ -167,22 +105,27 @@ test("dlq list shows the reason and time, and accepts the same filters as a purg
   assert.deepEqual(list("--filter", "older=1h"), []);
   assert.deepEqual(list("--count", "1", "--after", moved), [[nacked, "nack"]]);
   assert.deepEqual(list("--before", nacked), [[moved, "moved"]]);
-  const lines = ctl(["dlq", "list", ...wss()])
+  const lines = ctl(["dlq", "list", ...https()])
     .stdout.trimEnd()
     .split("\n");
   assert.match(lines[0], /^id +bytes +type +reason +dead since \(UTC\)$/);
   assert.match(lines[2], / nack +\d\d-\d\d \d\d:\d\d:\d\d$/);
   for (const line of lines) assert.ok(line.length <= 80, line);
-  for (const transport of [wss(), node()])
+  for (const command of [["purge", "--yes"], ["redrive", "--all"], ["list"]])
     for (const [filter, error] of [
       ["older=1.5h", /duration such as 1h/],
       ["older=soon", /number of seconds/],
       ["reson=nack", /reason=nack\|moved\|damaged\|attempts\|expired\|maxlen, older=DURATION/],
       ["reason=nak", /the reason must be nack/],
       ["key=a,key=b", /key= twice/],
+      ["reason=moved,reason=bogus", /reason= twice/],
+      ["reason=moved,reason=nack", /reason= twice/],
+      ["older=1,older=2", /older= twice/],
+      ["key=a,", /key=PUBLISHERKEY/],
+      ["", /key=PUBLISHERKEY/],
       ["key=", /key=PUBLISHERKEY/],
     ]) {
-      const r = ctl(["dlq", "purge", "--yes", "--json", "--filter", filter, ...transport]);
+      const r = ctl(["dlq", ...command, "--json", "--filter", filter, ...node()]);
       assert.equal(r.status, EXIT.usage, filter);
       assert.match(document(r, filter).error, error);
     }
@@ -353,7 +296,7 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.done, ["queue", "list", ...node()]],
     [EXIT.usage, ["queue", "delete", "demo", ...node()]],
     [EXIT.notFound, ["queue", "show", "nowhere", ...node()]],
-    [EXIT.notFound, ["msg", "get", "01a1c09f-62da-7000-a30b-0817c9a42e3f", ...wss()]],
+    [EXIT.notFound, ["msg", "get", "01a1c09f-62da-7000-a30b-0817c9a42e3f", ...https()]],
     [EXIT.notFound, ["data", "check", home]],
     ...[
       "data init --config",
@@ -383,14 +326,14 @@ test("each kind of failure has its exit code", async () => {
         "no,DNS:*",
       ],
     ],
-    [EXIT.notFound, ["stats", "live", ...wss(), "--ca", join(home, "nowhere")]],
-    [EXIT.failed, ["stats", "live", ...wss(), "--ca", logins]],
-    [EXIT.failed, ["stats", "live", ...wss(), "--login-file", cluster.info.ca]],
-    [EXIT.notFound, ["stats", "live", ...wss(), "--login-file", join(home, "nowhere")]],
-    [EXIT.notFound, ["stats", "live", "--context", "nowhere"]],
+    [EXIT.notFound, ["pub", "x", ...wss(), "--ca", join(home, "nowhere")]],
+    [EXIT.failed, ["pub", "x", ...wss(), "--ca", logins]],
+    [EXIT.failed, ["pub", "x", ...wss(), "--login-file", cluster.info.ca]],
+    [EXIT.notFound, ["pub", "x", ...wss(), "--login-file", join(home, "nowhere")]],
+    [EXIT.notFound, ["pub", "x", "--context", "nowhere"]],
     ...["ws://localhost/", "localhost:443", "wss://localhost:x/", "wss://"].map((url) => [
       EXIT.usage,
-      ["stats", "live", ...wss(), "--url", url],
+      ["pub", "x", ...wss(), "--url", url],
     ]),
     ...[
       ["msg", "get"],
@@ -402,25 +345,24 @@ test("each kind of failure has its exit code", async () => {
       ["dlq", "redrive"],
       ["msg", "list", "--after"],
       ["dlq", "list", "--before"],
-    ].map((c) => [EXIT.usage, [...c, "zz", ...wss()]]),
+    ].map((c) => [EXIT.usage, [...c, "zz", ...https()]]),
     [EXIT.usage, ["dlq", "redrive", "zz", ...node()]],
     [EXIT.usage, ["msg", "history", "zz", ...node()]],
     [EXIT.usage, ["top", "--count", "0", ...node()]],
-    [EXIT.usage, ["dlq", "list", "--count", "0", ...wss()]],
-    [EXIT.usage, ["queue", "set", "demo", "no-such-setting=1", ...wss()]],
-    [EXIT.usage, ["queue", "set", "demo", "stats-frequency-secs=300", "no-such-setting=1", ...wss()]],
+    [EXIT.usage, ["dlq", "list", "--count", "0", ...https()]],
+    [EXIT.usage, ["queue", "set", "demo", "no-such-setting=1", ...https()]],
+    [EXIT.usage, ["queue", "set", "demo", "stats-frequency-secs=300", "no-such-setting=1", ...https()]],
     [EXIT.notFound, ["cluster", "step-down", "--to", "9", ...node()]],
     [EXIT.refused, ["cluster", "format-version", "99", ...node()]],
     [
       EXIT.noLeader,
-      ["stats", "live", "--timeout", "1", "--url", `wss://127.0.0.1:${mute.address().port}/`, "--login-file", logins],
+      ["pub", "x", "--timeout", "1", "--url", `wss://127.0.0.1:${mute.address().port}/`, "--login-file", logins],
     ],
     [EXIT.exists, ["queue", "create", "demo", ...node()]],
     [EXIT.unreachable, ["queue", "list", "--socket", join(home, "none.sock")]],
-    [EXIT.unreachable, ["stats", "live", "--url", "wss://127.0.0.1:1/", "--login-file", logins]],
-    [EXIT.unreachable, ["stats", "live", "--url", cluster.info.url, "--login-file", logins]], // The server's CA is not trusted.
-    [EXIT.refused, ["queue", "set", "demo", "stats-frequency-secs=1", ...wss()]],
-    [EXIT.denied, ["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", wrong]],
+    [EXIT.unreachable, ["pub", "x", "--url", "wss://127.0.0.1:1/", "--login-file", logins]],
+    [EXIT.unreachable, ["pub", "x", "--url", cluster.info.url, "--login-file", logins]], // The server's CA is not trusted.
+    [EXIT.usage, ["queue", "set", "demo", "stats-frequency-secs=1", ...https()]],
     [EXIT.denied, ["pub", "x", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", wrong]],
     [EXIT.timeout, ["queue", "list", "--timeout", "1", "--socket", silent.path]],
   ]) {
@@ -455,7 +397,7 @@ test("an unreadable file gives the permission exit code in every command", (t) =
     ["data", "init", "--config", file],
     ["backup", "verify", file],
     ["restore", join(bin, "holdfastd"), "--config", file],
-    ["stats", "live", "--url", cluster.info.url, "--login-file", file],
+    ["pub", "x", "--url", cluster.info.url, "--login-file", file],
   ]) {
     const r = spawnSync(join(bin, "holdfastctl"), args, {
       encoding: "utf8",
@@ -470,11 +412,11 @@ test("an unreadable file gives the permission exit code in every command", (t) =
 
 test("an error names its cause and the fix", () => {
   const error = (...args) => document(ctl([...args, "--json"]), args.join(" ")).error;
-  assert.match(error("stats", "live", "--url", cluster.info.url, "--login-file", logins), /pass --ca FILE/);
+  assert.match(error("pub", "x", "--url", cluster.info.url, "--login-file", logins), /pass --ca FILE/);
   const clusterPort = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").match(
     /^cluster-listen = (\S+)$/m,
   )[1];
-  const there = (url, ca = cluster.info.ca) => error("stats", "live", "--url", url, "--ca", ca, "--login-file", logins);
+  const there = (url, ca = cluster.info.ca) => error("pub", "x", "--url", url, "--ca", ca, "--login-file", logins);
   assert.match(
     there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")),
     /cluster-ca\.pem did not issue the server's certificate: the issuer is 'Holdfast CA ca'/,
@@ -482,17 +424,14 @@ test("an error names its cause and the fix", () => {
   assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*websocket-listen/);
   assert.match(there(`${cluster.info.url}queues/demo`), /demo: the path is not the name of a queue or topic/);
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
-  assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
-  assert.match(
-    error("stats", "live", ...wss(), "--login-file", cluster.info.ca),
-    /ca\.pem: the file contains no login/,
-  );
+  assert.match(error("pub", "x", "--context", "nowhere"), /there is no context 'nowhere'/);
+  assert.match(error("pub", "x", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: the file contains no login/);
   assert.match(
     error("cluster", "format-version", "2", ...node()),
     /every member must be running a release that supports it/,
   );
   assert.match(
-    error("queue", "set", "demo", "stats-frequency=300", ...wss()),
+    error("queue", "set", "demo", "stats-frequency=300", ...https()),
     /no setting 'stats-frequency' \(stats-frequency-secs\?\)/,
   );
   assert.match(
@@ -529,14 +468,14 @@ test("all addresses are tried, and the first one that responds is used", async (
     cluster.info.url,
   ];
   const more = ["--ca", cluster.info.ca, "--login-file", logins];
-  assert.equal((await ctlAsync(["stats", "live", ...urls.flatMap((url) => ["--url", url]), ...more])).status, 0);
-  assert.equal((await ctlAsync(["stats", "live", "--url", urls.join(","), ...more])).status, 0);
+  assert.equal((await ctlAsync(["pub", "x", ...urls.flatMap((url) => ["--url", url]), ...more])).status, 0);
+  assert.equal((await ctlAsync(["pub", "x", "--url", urls.join(","), ...more])).status, 0);
   assert.equal((await ctlAsync(["context", "set", "many", "--url", urls.join(","), ...more])).status, 0);
-  assert.equal((await ctlAsync(["stats", "live", "--context", "many"])).status, 0);
-  assert.equal(ctl(["stats", "live", ...more], { env: { HOLDFAST_URL: urls.slice(1).join(" ") } }).status, 0);
-  const none = await ctlAsync(["stats", "live", "--url", urls[1], ...more, "--timeout", "1", "--json"]);
+  assert.equal((await ctlAsync(["pub", "x", "--context", "many"])).status, 0);
+  assert.equal(ctl(["pub", "x", ...more], { env: { HOLDFAST_URL: urls.slice(1).join(" ") } }).status, 0);
+  const none = await ctlAsync(["pub", "x", "--url", urls[1], ...more, "--timeout", "1", "--json"]);
   assert.equal(none.status, EXIT.noLeader);
-  assert.match(document(none, "stats live").error, /accepted the connection but sent nothing for 1 s/);
+  assert.match(document(none, "pub").error, /accepted the connection but sent nothing for 1 s/);
   assert.equal(ctl(["context", "delete", "many", "--yes"]).status, 0);
   silent.close();
 });
@@ -582,7 +521,7 @@ test("an attempt with no time left does not hide the errors of earlier attempts"
   await new Promise((done) => mute.listen(0, "127.0.0.1", done));
   t.after(() => mute.close());
   const url = `wss://127.0.0.1:${mute.address().port}/`;
-  const child = spawn(program, ["stats", "live", "--timeout", "2", "--url", url, "--login-file", logins], {
+  const child = spawn(program, ["pub", "x", "--timeout", "2", "--url", url, "--login-file", logins], {
     env: environment(),
     stdio: "ignore",
   });
@@ -702,12 +641,12 @@ test("the JSON of queue create and the text of login rotate work as a login file
   for (const args of [
     ["pub", "x"],
     ["sub", "--count", "1"],
-    ["stats", "live"],
+    ["bench", "--count", "1"],
   ])
     assert.equal(ctl([...args, ...transport]).status, 0, args.join(" "));
   writeFileSync(file, ctl(["login", "rotate", "publisher", "--queue", "made", "--yes", ...node()]).stdout);
   assert.equal(ctl(["pub", "x", ...transport]).status, 0);
-  assert.match(ctl(["stats", "live", ...transport]).stderr, /no login for the role admin in the file/);
+  assert.match(ctl(["sub", ...transport]).stderr, /no login for the role subscriber in the file/);
   writeFileSync(file, "publisher: x\n");
   assert.match(
     ctl(["pub", "x", ...transport]).stderr,
@@ -723,13 +662,13 @@ test("the JSON output of login rotate works as a login file, and a context keeps
   writeFileSync(file, rotated.stdout, { mode: 0o600 });
   const there = ["--url", cluster.info.url, "--ca", cluster.info.ca];
   assert.equal(ctl(["pub", "x", ...there, "--login-file", file]).status, 0);
-  assert.equal(ctl(["stats", "live", ...there, "--login-file", file]).status, EXIT.usage);
+  assert.equal(ctl(["sub", ...there, "--login-file", file]).status, EXIT.usage);
   assert.equal(ctl(["context", "set", "two", ...wss()]).status, 0);
   assert.equal(ctl(["pub", "x", "--context", "two"]).status, EXIT.denied);
   const set = document(ctl(["context", "set", "two", "--login-file", file, "--json"]), "context set");
   assert.deepEqual(set.logins, ["publisher", "subscriber", "admin"]);
   assert.equal(ctl(["pub", "x", "--context", "two"]).status, 0);
-  assert.equal(ctl(["stats", "live", "--context", "two"]).status, 0);
+  assert.equal(ctl(["sub", "--count", "1", "--context", "two"]).status, 0);
   assert.match(ctl(["context", "delete", "two", "--yes"]).stdout, /^context two is deleted\n$/);
   cluster.info.logins.publisher.password = JSON.parse(rotated.stdout).password;
   writeFileSync(logins, JSON.stringify(cluster.info.logins), { mode: 0o600 });
@@ -757,15 +696,15 @@ test("data init and cluster join report the created directory as text and as JSO
 test("tables have headers and human-readable times", () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["pub", "x", "--delay", "5400", ...wss()]);
-  const list = ctl(["msg", "list", ...wss()])
+  const list = ctl(["msg", "list", ...https()])
     .stdout.trimEnd()
     .split("\n");
   assert.match(list[0], /^id +bytes +delay +dur +type +received \(UTC\)$/);
   assert.match(list[1], / 1h(30m|29m) .* \d\d-\d\d \d\d:\d\d:\d\d$/);
   for (const line of list) assert.ok(line.length <= 80, line);
-  const [message] = JSON.parse(ctl(["msg", "list", "--json", ...wss()]).stdout).messages;
+  const [message] = JSON.parse(ctl(["msg", "list", "--json", ...https()]).stdout).messages;
   assert.ok(message.delay > 5000 && message.recdat > 1e9, "raw in the document");
-  const got = ctl(["msg", "get", message.id, ...wss()]).stdout;
+  const got = ctl(["msg", "get", message.id, ...https()]).stdout;
   assert.match(got, /^received +\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC$/m);
   assert.match(got, /^frame size +\d+ bytes$/m);
   assert.match(got, /^type +text$/m);
@@ -774,8 +713,8 @@ test("tables have headers and human-readable times", () => {
     ctl(["queue", "list", ...node()]).stdout,
     /^name +messages +in flight +retrying +dead +publishers +consumers /,
   );
-  assert.match(ctl(["stats", "day", ...wss()]).stdout, /^time \(UTC\) +messages +pubs +consumers +in flight /);
-  assert.match(ctl(["stats", "live", ...wss()]).stdout, /^consumers +\d+\n[^]*^in flight +\d+$/m);
+  assert.match(ctl(["stats", "day", ...https()]).stdout, /^time \(UTC\) +messages +pubs +consumers +in flight /);
+  assert.match(ctl(["stats", "live", ...https()]).stdout, /^consumers +\d+\n[^]*^in flight +\d+$/m);
   assert.match(got, /^delay +1h(30m|29m\d*s?)/m);
   assert.match(ctl(["login", "list", ...node()]).stdout, /^queue +role +username +connections\n/);
   assert.match(ctl(["cluster", "members", ...node()]).stdout, /^node +role +connected +lag +address\n +1 +leader +yes/);
@@ -792,7 +731,6 @@ test("a login comes from the environment, and never from an argument", () => {
     HOLDFAST_USERNAME: admin.username,
     HOLDFAST_PASSWORD: admin.password,
   };
-  assert.equal(ctl(["stats", "live"], { env }).status, 0);
   assert.equal(ctl(["pub", "x"], { env }).status, EXIT.denied);
   assert.equal(
     ctl(["pub", "x"], { env: { ...env, HOLDFAST_USERNAME: publisher.username, HOLDFAST_PASSWORD: publisher.password } })
@@ -801,10 +739,10 @@ test("a login comes from the environment, and never from an argument", () => {
   );
   // A login file overrides the environment. Without either, the command fails because it cannot prompt.
   assert.equal(ctl(["pub", "x", "--login-file", logins], { env }).status, 0);
-  const none = ctl(["stats", "live", "--json"], { env: { ...env, HOLDFAST_USERNAME: "" } });
+  const none = ctl(["pub", "x", "--json"], { env: { ...env, HOLDFAST_USERNAME: "" } });
   assert.equal(none.status, EXIT.usage);
-  assert.match(document(none, "stats live").error, /HOLDFAST_USERNAME/);
-  assert.match(ctl(["stats", "live"]).stderr, /the queue's address is required/);
+  assert.match(document(none, "pub").error, /HOLDFAST_USERNAME/);
+  assert.match(ctl(["pub", "x"]).stderr, /the queue's address is required/);
   for (const c of table()) assert.ok(!c.options.some((option) => /pass/.test(option)), name(c));
 });
 
@@ -819,37 +757,33 @@ test("contexts store the address and credentials in a file that only the owner c
   for (const args of [["list"], ["show", "one"], ["list", "--json"], ["show", "one", "--json"]])
     for (const { password } of Object.values(cluster.info.logins))
       assert.ok(!ctl(["context", ...args]).stdout.includes(password));
-  assert.equal(ctl(["stats", "live"]).status, EXIT.usage); // No context is selected yet.
-  assert.equal(ctl(["stats", "live", "--context", "one"]).status, 0);
+  assert.equal(ctl(["pub", "x"]).status, EXIT.usage); // No context is selected yet.
+  assert.equal(ctl(["pub", "x", "--context", "one"]).status, 0);
   assert.equal(ctl(["context", "use", "one"]).status, 0);
-  assert.equal(ctl(["stats", "live"]).status, 0);
   assert.equal(ctl(["pub", "x"]).status, 0);
-  // Commands that also support the control socket use the selected context too.
-  assert.equal(document(ctl(["dlq", "purge", "--yes", "--json"]), "dlq purge").queue, undefined);
-  assert.equal(ctl(["dlq", "purge", "--yes", "--context", "one"]).status, 0);
   assert.equal(ctl(["dlq", "purge", "--yes", ...node()]).status, 0);
   // The context's password is never sent to another address.
-  assert.equal(ctl(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca]).status, EXIT.usage);
+  assert.equal(ctl(["pub", "x", "--url", cluster.info.url, "--ca", cluster.info.ca]).status, EXIT.usage);
   assert.equal(
-    ctl(["stats", "live"], { env: { HOLDFAST_URL: cluster.info.url, HOLDFAST_CA: cluster.info.ca } }).status,
+    ctl(["pub", "x"], { env: { HOLDFAST_URL: cluster.info.url, HOLDFAST_CA: cluster.info.ca } }).status,
     EXIT.usage,
   );
   // Changing only the URL preserves the credentials.
   assert.equal(ctl(["context", "set", "one", "--url", "wss://127.0.0.1:1/"]).status, 0);
-  assert.equal(ctl(["stats", "live"]).status, EXIT.unreachable);
+  assert.equal(ctl(["pub", "x"]).status, EXIT.unreachable);
   assert.equal(ctl(["context", "set", "one", "--url", cluster.info.url]).status, 0);
-  assert.equal(ctl(["stats", "live"]).status, 0);
+  assert.equal(ctl(["pub", "x"]).status, 0);
   for (const mode of [0o640, 0o604, 0o620]) {
     chmodSync(file, mode);
-    const r = ctl(["stats", "live", "--json"]);
+    const r = ctl(["pub", "x", "--json"]);
     assert.equal(r.status, EXIT.denied);
-    assert.match(document(r, "stats live").error, /one\.json: other users may be able to read/);
+    assert.match(document(r, "pub").error, /one\.json: other users may be able to read/);
   }
   chmodSync(file, 0o600);
   for (const text of ['{"url":7}', "{}"]) {
     // These are invalid manual edits.
     writeFileSync(file, text);
-    assert.equal(ctl(["stats", "live", "--login-file", logins]).status, EXIT.failed, text);
+    assert.equal(ctl(["pub", "x", "--login-file", logins]).status, EXIT.failed, text);
   }
   assert.equal(ctl(["context", "delete", "one"]).status, EXIT.usage); // There is no terminal for the confirmation.
   assert.equal(ctl(["context", "delete", "one", "--yes"]).status, 0);
@@ -951,7 +885,7 @@ test("the purge prompt names the queue and the number of messages", { skip: !can
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["dlq", "purge", "--yes", ...node()]);
   const ids = ["a", "b", "c"].map((body) => ctl(["pub", body, ...wss()]).stdout.trim());
-  ctl(["dlq", "move", ids[2], ...wss()]);
+  ctl(["dlq", "move", ids[2], ...https()]);
   const no = async (args, question) => {
     const r = await onTerminal(args, 100, [[`${question} [y/N]`, "n\n"]]);
     assert.equal(r.status, EXIT.usage, r.out);
@@ -960,14 +894,14 @@ test("the purge prompt names the queue and the number of messages", { skip: !can
   await no(["msg", "purge", "--count", "1", ...node()], "Delete 1 waiting message from the queue demo?");
   await no(["dlq", "purge", ...node()], "Delete 1 dead letter from the queue demo?");
   await no(
-    ["dlq", "purge", "--filter", "reason=nack", ...wss()],
-    `Delete 0 dead letters matching 'reason=nack' from the queue at ${cluster.info.url}?`,
+    ["dlq", "purge", "--filter", "reason=nack", ...https()],
+    `Delete 0 dead letters matching 'reason=nack' from the queue demo?`,
   );
   assert.match(
     ctl(["msg", "purge", "--queue", "demo", "--filter", "key=a", ...node()]).stderr,
     /Delete the waiting messages matching 'key=a' from the queue demo\? Cannot ask/,
   );
-  const yes = await onTerminal(["msg", "purge", ...wss()], 100, [["Delete 2 waiting messages", "y\n"]]);
+  const yes = await onTerminal(["msg", "purge", ...https()], 100, [["Delete 2 waiting messages", "y\n"]]);
   assert.equal(yes.status, 0, yes.out);
   assert.match(yes.out, /purged: 2 messages/);
   const wrong = await onTerminal(["dlq", "purge", "--queue", "nowhere", ...node()], 100, []);
@@ -977,13 +911,13 @@ test("the purge prompt names the queue and the number of messages", { skip: !can
 });
 
 test("the password prompt does not echo", { skip: !canScript }, async () => {
-  const { username, password } = cluster.info.logins.admin;
-  const r = await onTerminal(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca], 100, [
+  const { username, password } = cluster.info.logins.publisher;
+  const r = await onTerminal(["pub", "demo", "x", "--url", cluster.info.url, "--ca", cluster.info.ca], 100, [
     ["Username: ", `${username}\n`],
     ["Password: ", `${password}\n`],
   ]);
   assert.equal(r.status, 0, r.out);
-  assert.match(r.out, /dead letters +\d/);
+  assert.match(r.out, /[0-9a-f]{8}-[0-9a-f]{4}-/);
   assert.ok(r.out.includes(username) && !r.out.includes(password));
 });
 

@@ -1,4 +1,4 @@
-// Runs every command of holdfastctl once, and compares the control socket with wss.
+// Runs every command of holdfastctl once, and compares the control socket with the admin port.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { constants, openSync, writeFileSync } from "node:fs";
@@ -16,7 +16,7 @@ import {
   testDocumentsWithJq,
   words,
 } from "../lib/ctl.mjs";
-import { cluster, node, wss } from "../lib/ctl_cluster.mjs";
+import { cluster, https, node, wss } from "../lib/ctl_cluster.mjs";
 
 /** Returns one invocation of every command: its name, its arguments, and its exit code if that is not 0. */
 function calls() {
@@ -198,14 +198,14 @@ test("every command prints one document with --json", () => {
   );
 });
 
-test("commands behave the same over the control socket and over wss", () => {
+test("commands behave the same over the control socket and over the admin port", () => {
   const publish = (body) => ctl(["pub", body, ...wss()]).stdout.trim();
-  const transports = [[...node(), "--queue", "demo"], wss()];
+  const transports = [node(), https()].map((transport) => [...transport, "--queue", "demo"]);
   const json = (...args) => document(ctl([...args, "--json"]), args.join(" "));
-  ctl(["msg", "purge", "--yes", ...wss()]);
+  ctl(["msg", "purge", "--yes", ...transports[0]]);
   for (const transport of transports) {
     const ids = [publish("a"), publish("b"), publish("c")];
-    for (const id of ids) assert.equal(ctl(["dlq", "move", id, ...wss()]).status, 0);
+    for (const id of ids) assert.equal(ctl(["dlq", "move", id, ...transport]).status, 0);
     assert.equal(json("dlq", "redrive", "--all", "--dry-run", ...transport).redriven, 3);
     assert.equal(json("dlq", "redrive", ids[0], ...transport).redriven, 1);
     assert.equal(json("dlq", "redrive", "--count", "1", ...transport).redriven, 1);
@@ -247,7 +247,7 @@ test("commands behave the same over the control socket and over wss", () => {
     ["dlq", "get", dead],
     ["stats", "day"],
     ["usage", "day", "--totals"],
-    ["msg", "get", dead, "--queue", "demo"],
+    ["msg", "get", dead],
     ["dlq", "get", "nonsense"],
     ["stats", "day", "1999-01-01"],
   ];
@@ -276,8 +276,8 @@ test("commands behave the same over the control socket and over wss", () => {
   assert.equal(ctl(["msg", "delete", added[0], "--yes", ...transports[0]]).status, 0);
   assert.equal(ctl(["dlq", "delete", dead, "--yes", ...transports[0]]).status, 0);
   assert.equal(ctl(["msg", "purge", "--yes", ...transports[0]]).status, 0);
-  assert.match(ctl(["msg", "list", ...node(), ...wss()]).stderr, /--socket cannot be combined with --url/);
-  assert.equal(ctl(["msg", "purge", "--queue", "absent", "--yes", ...wss()]).status, EXIT.refused);
+  assert.match(ctl(["msg", "list", ...node(), ...https()]).stderr, /--socket cannot be combined with --url/);
+  assert.equal(ctl(["msg", "purge", "--queue", "absent", "--yes", ...https()]).status, EXIT.notFound);
 });
 
 test("pub reports a read error, and does not publish the incomplete line", () => {

@@ -204,7 +204,7 @@ test("the CA file can be a pipe, and the time to read it is not part of a WebSoc
     });
   const silent = net.createServer((socket) => socket.on("error", () => {}).resume());
   const url = `wss://127.0.0.1:${await portOf(t, silent)}/`;
-  const error = await run(`stats live --url ${url} --login-file logins.json --timeout 1`, 1.5);
+  const error = await run(`bench --url ${url} --login-file logins.json --timeout 1`, 1.5);
   assert.match(error.message, /accepted the connection but sent nothing for 1 s/);
   assert.ifError(await run(`cluster leader --url ${follower.admin} --key-file access-key.json`, 0));
 });
@@ -301,7 +301,7 @@ test("each usage mistake is reported with its fix", async (t) => {
   await bad(`queue list --url https://${key.id}:${key.secret}@localhost`, EXIT.usage, /must not contain credentials/);
   for (const name of ["websocket", "cluster"])
     await bad(`queue list ${at(`https://localhost:${listen(name)}`)}`, EXIT.unreachable, /admin-listen/);
-  await bad(`queue list ${at(follower.url)}`, EXIT.usage, /connects to a node, not a queue/);
+  await bad(`queue list ${at(follower.url)}`, EXIT.usage, /needs an admin port, but --url has no https URL/);
   await bad(`queue list ${at(`${follower.admin},${follower.url}`)}`, EXIT.usage, /URLs cannot be mixed/);
   await bad(`msg list --url ${follower.admin} --login-file logins.json`, EXIT.usage, /--key-file/);
   // On a loaded machine, the timeout can expire during the TLS handshake.
@@ -383,7 +383,7 @@ test("key rotate updates the contexts that have the secret and a URL with which 
   assert.match((await ctl(`key rotate own --yes --socket ${follower.socket}`, env)).stderr, /context set NAME/);
 });
 
-test("a wss context runs a command on the named queue, and never on the queue of its address", async () => {
+test("with a wss context, pub uses the named queue, and never the queue of its address", async () => {
   const env = { XDG_CONFIG_HOME: path("wss-context") };
   const { origin } = new URL(follower.url);
   const count = async (queue) => (await json(`queue show --queue ${queue} ${remote}`)).messages;
@@ -397,15 +397,9 @@ test("a wss context runs a command on the named queue, and never on the queue of
     await good(`context set wss ${at(address)}`, env);
     await good("context use wss", env);
     const { id } = await json("pub named x", env);
-    await good(`dlq move named ${id}`, env);
-    assert.match(await good("dlq list named", env), new RegExp(id));
-    await good(`msg history named ${id}`, env);
-    assert.equal((await json("dlq redrive named --all", env)).redriven, 1);
-    await bad("msg purge absent --yes", EXIT.refused, /404|queue/, env);
-    await bad("msg purge  --yes", EXIT.usage, /not a valid name/, env);
-    assert.match((await ctl("msg purge named", env)).stderr, /the queue named\b/);
-    await good("msg purge named --yes", env);
-    assert.deepEqual([await count("named"), await count("kept")], [0, 1]);
+    await bad("pub absent x", EXIT.refused, /404|queue/, env);
+    assert.deepEqual([await count("named"), await count("kept")], [1, 1]);
+    await good(`msg delete named ${id} --yes ${remote}`);
   }
   await bad(`queue delete named --queue kept --yes ${remote}`, EXIT.usage, /usage/);
 });

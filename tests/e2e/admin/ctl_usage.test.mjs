@@ -107,7 +107,7 @@ test("an option that a command does not accept is rejected by name", () => {
       const given = values[option] === null ? `--${option}` : `--${option}=${values[option]}`;
       const r = ctl([...words(c), ...anyArguments(c), given, "--json"]);
       assert.equal(r.status, EXIT.usage, `${name(c)} ${given}: ${r.stdout}`);
-      assert.equal(document(r, name(c)).error, `${name(c)} does not take --${option}`);
+      assert.equal(document(r, name(c)).error.split(". Instead")[0], `${name(c)} does not take --${option}`);
     }
     round++;
   }
@@ -137,15 +137,23 @@ test("an unknown command, unknown option or extra argument prints one JSON error
     [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
     [["help", "nonsense"], /no command 'nonsense'/],
     [["completion", "csh"], /usage: holdfastctl completion/],
-    [["queue", "set", "demo", "a", ...unreachable], /not of the form SETTING=VALUE/],
     [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/],
-    [["stats", "day", "30.11.2026", ...unreachable], /invalid date/],
+    [["stats", "day", "30.11.2026"], /invalid date/],
   ]) {
     const r = ctl(["--json", ...args]);
     assert.equal(r.status, EXIT.usage, args.join(" "));
     assert.match(document(r, args.join(" ")).error, error);
     assert.match(r.stderr, /^holdfastctl: /);
   }
+});
+
+test("only pub, sub and bench connect to a queue", () => {
+  assert.deepEqual(
+    table()
+      .filter((c) => c.wss)
+      .map(name),
+    ["pub", "sub", "bench"],
+  );
 });
 
 test(

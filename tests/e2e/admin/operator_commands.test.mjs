@@ -407,7 +407,7 @@ test("holdfastctl distinguishes a cluster without a leader from a broken connect
     new Promise((done) =>
       execFile(
         program("ctl", "holdfastctl"),
-        ["stats", "live", "--url", url, "--ca", cluster.info.ca],
+        ["bench", "--count", "1", "--url", url, "--ca", cluster.info.ca],
         { env },
         (error, out, err) => done({ code: error?.code ?? 0, err }),
       ),

@@ -69,7 +69,23 @@ for (const [i, [name, body, encoding]] of BODIES.entries()) {
 
     const { id } = cluster.ctl(node.id, "msg", "list", "--queue", "demo").messages[0];
     check(ctl("--socket", node.socket, "msg", "get", id, "--queue", "demo").msg);
-    check(ctl("msg", "get", id, ...asClient()).msg);
+    check(
+      ctl(
+        "msg",
+        "get",
+        id,
+        ...[
+          "--url",
+          node.admin,
+          "--ca",
+          cluster.info.ca,
+          "--key-file",
+          `${cluster.dir}/access-key.json`,
+          "--queue",
+          "demo",
+        ],
+      ).msg,
+    );
     const api = new Api(cluster, node.id);
     const part = await api.administer("demo", { cmd: "getmsg", id, offset: MIB });
     assert.equal(part.body_bytes, body.length);

@@ -173,12 +173,21 @@ test("leases and long polls appear in the metrics, the status page and holdfastc
 
 test("a message's history shows its leases and the end of the current lease", async () => {
   const { MessageId } = await sqs(0, "SendMessage", { MessageBody: "told" });
-  const { socket, url } = cluster.info.nodes[0];
+  const { socket, admin } = cluster.info.nodes[0];
   const receive = async () => (await sqs(0, "ReceiveMessage", { VisibilityTimeout: 600 })).Messages[0].ReceiptHandle;
   function expect(...events) {
     for (const transport of [
       ["--socket", socket, "--queue", cluster.info.queue],
-      ["--url", url, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/logins.json`],
+      [
+        "--url",
+        admin,
+        "--ca",
+        cluster.info.ca,
+        "--key-file",
+        `${cluster.dir}/access-key.json`,
+        "--queue",
+        cluster.info.queue,
+      ],
     ]) {
       const history = JSON.parse(printed("msg", "history", MessageId, "--json", ...transport));
       assert.deepEqual(

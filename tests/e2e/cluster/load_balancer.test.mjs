@@ -55,9 +55,9 @@ test("every protocol and holdfastctl work through HAProxy, and the audit log has
   const amqp = await Connection.open(front.amqps, { key, tls: from(CLIENT) });
   await amqp.sender("by-amqp");
   await amqp.close();
-  const admin = await Client.open(front.url, cluster.ca, { ...from(CLIENT), headers: forged });
-  await admin.ask(cluster.login("admin", { username: key.id, password: key.secret }));
-  await admin.ask({ cmd: "topic create", name: "by-wss" });
+  const admin = await Client.open(`${front.url}$control`, cluster.ca, { ...from(CLIENT), headers: forged });
+  await admin.ask({ username: key.id, password: key.secret });
+  await admin.ask({ cmd: "topic declare", name: "by-wss" });
   await admin.drop();
   ctl("queue", "create", "by-tool");
   assert.deepEqual(addresses("by-sqs", "by-amqp", "topics/by-wss", "by-tool"), [CLIENT, CLIENT, CLIENT, "127.0.0.1"]);

@@ -8,6 +8,14 @@ import { Cluster } from "./harness.mjs";
 export let cluster, socket;
 export const logins = join(home, "logins.json");
 export const wss = () => ["--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", logins];
+export const https = () => [
+  "--url",
+  cluster.info.nodes[0].admin,
+  "--ca",
+  cluster.info.ca,
+  "--key-file",
+  join(cluster.dir, "access-key.json"),
+];
 export const node = () => ["--socket", socket];
 
 before(

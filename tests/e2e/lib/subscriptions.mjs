@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { createInterface } from "node:readline";
+import { Api } from "./api.mjs";
 import { Client, Cluster, program, until } from "./harness.mjs";
 
 /** A time that is earlier than every message of a test. */
@@ -64,13 +65,36 @@ export class Topics {
     return `${name}-topic`;
   }
 
-  /** Runs holdfastctl over WebSocket with the credentials of a role of `name`. */
-  remote(name, line, role = "admin") {
+  /** Runs pub or sub over WebSocket with the password of a role of `name`. */
+  remote(name, line, role) {
     const { username, password } = this.made[name].logins[role];
     return holdfastctl([...line.split(" "), "--url", this.url(name), "--ca", this.cluster.info.ca], {
       HOLDFAST_USERNAME: username,
       HOLDFAST_PASSWORD: password,
     });
+  }
+
+  /**
+   * Creates an access key and returns a client of the admin port that uses it. Its ask({ cmd, ...fields }) returns
+   * { result } or the error document, its ctl(line) runs holdfastctl, and `login` is its WebSocket login.
+   */
+  async withKey(id, rules) {
+    const { secret } = await this.ask(`key create ${id} --allow`, rules);
+    const ask = async ({ cmd, ...fields }) => {
+      const api = new Api(this.cluster, this.node + 1, { id, secret });
+      const { status, body } = await api.fetch("POST", `/v1/${cmd.replace(" ", "/")}`, {
+        body: JSON.stringify(fields),
+      });
+      return status === 200 ? { result: JSON.parse(body) } : { code: `HTTP ${status}`, ...JSON.parse(body) };
+    };
+    const ctl = (line) => {
+      const { nodes, ca } = this.cluster.info;
+      const env = { HOLDFAST_ACCESS_KEY: `${id}:${secret}` };
+      return holdfastctl([...line.split(" "), "--url", nodes[this.node].admin, "--ca", ca], env);
+    };
+    // A follower learns of the key later than the leader does.
+    await until(async () => (await ask({ cmd: "key self" })).result);
+    return { ask, ctl, login: { username: id, password: secret } };
   }
 
   show(name) {

@@ -126,10 +126,8 @@ test("the dlq commands find and redrive a subscription's paged-out dead letters"
   const found = await t.ask(`msg inspect ${ids[41]}`);
   assert.deepEqual([found.queue, found.state], ["cms", "dead"]);
   await t.json(`dlq redrive ${ids[40]} --queue cms`);
-  const admin = await t.client("cms", "admin");
-  const { result } = await admin.ask({ cmd: "dlq redrive", count: 5, filter: "key=k0" });
+  const result = await t.ask("dlq redrive --queue cms --count 5 --filter key=k0");
   assert.deepEqual([result.state, result.moved], ["finished", 5]);
-  await admin.drop();
   assert.equal((await t.json("dlq redrive --queue cms --all --dry-run")).redriven, COUNT - 6);
   await t.json("dlq redrive --queue cms --all");
   assert.deepEqual(await listed("msg list --queue cms --count 100"), ids);
@@ -234,26 +232,27 @@ test("the dlq commands need permission on a shared dead-letter queue, and the ba
   assert.equal(ids.length, COUNT);
   for (const verb of ["list", "groups", "redrive --all", "purge --yes"])
     await t.refused(7, /Specify the source queue/, `dlq ${verb} --queue pool`);
-  const withKey = async (username, ...rules) =>
-    t.client("other", "admin", { username, password: (await t.json(`key create ${username}`, ...rules)).secret });
+  const [narrow, wide] = [await t.withKey("narrow", "other:manage"), await t.withKey("wide", "*:manage")];
+  const redrive = { cmd: "dlq redrive", queue: "other", all: true, rate: 1 };
   const page = { cmd: "getdlqmsgs", after: "", count: 1 };
   const requests = [
     { ...page, details: true },
     { cmd: "getdlqmsg", id: ids[0], details: true },
     { cmd: "deldlqmsg", id: ids[0], details: true },
     { cmd: "purge", state: "dlq", count: 1 },
-    { cmd: "dlq redrive", all: true, rate: 1 },
   ];
   const [live] = await t.publish("other", numbered(1));
   const history = async (c, id) => (await c.ask({ cmd: "history", id, details: true })).state;
-  for (const c of [await t.client("other", "admin"), await withKey("narrow", "--allow", "other:manage")]) {
+  for (const c of [await t.client("other", "admin"), await t.client("other", "admin", narrow.login)]) {
     for (const request of requests) assert.equal((await c.ask(request)).code, 660, request.cmd);
     assert.equal((await c.ask(page)).csv, "");
     assert.deepEqual([await history(c, live), await history(c, ids[0])], ["waiting", undefined]);
   }
-  const wide = await withKey("wide", "--allow", "*:manage");
-  assert.equal(await history(wide, ids[0]), "dead");
-  for (const request of requests) assert.equal((await wide.ask(request)).code, undefined, request.cmd);
+  assert.equal((await narrow.ask(redrive)).code, 660);
+  const c = await t.client("other", "admin", wide.login);
+  assert.equal(await history(c, ids[0]), "dead");
+  for (const request of requests) assert.equal((await c.ask(request)).code, undefined, request.cmd);
+  assert.equal((await wide.ask(redrive)).code, undefined);
   await t.json("key set wide --allow other:manage");
   assert.equal((await t.json("task list --queue other")).tasks[0].state, "cancelled");
 });

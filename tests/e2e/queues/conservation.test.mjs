@@ -100,9 +100,20 @@ const OPERATIONS = {
     each: (q) => q.on.ask(`msg purge --queue ${q.name} --all`).then(purged),
     deletes: [...WAITING, "leased", "session"],
   },
-  "msg purge over WebSocket": {
+  "purge over WebSocket": {
     applies: (layout) => layout.lag,
-    each: async (q) => purged(JSON.parse((await q.on.remote(q.name, "msg purge --yes --json")).out)),
+    async each(q) {
+      const admin = await q.on.client(q.name, "admin");
+      const sum = { purged: 0 };
+      for (let reply = { more: true }; reply.more;) {
+        reply = await admin.ask({ cmd: "purge", state: "waiting", count: 1000, after: reply.last });
+        assert.equal(reply.code, undefined, reply.reason);
+        sum.purged += reply.count;
+        sum.remaining_archived = reply.lag;
+      }
+      await admin.drop();
+      return purged(sum);
+    },
     deletes: WAITING,
   },
   "dlq purge": { each: (q) => q.on.ask(`dlq purge --queue ${q.name}`).then(purged), deletes: ["dead"] },

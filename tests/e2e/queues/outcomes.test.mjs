@@ -39,10 +39,7 @@ test("an acknowledged message has its attempts, consumer, duration and last erro
   const job = await runJob("jobs", [{ ack: 0, retry: true, reason: "HTTP 500" }, { ack: 1 }]);
   assert.deepEqual([job.state, ...summary(job)], ["finished", "acked", 2, "pod-1", "HTTP 500"]);
   assert.ok(job.duration_ms >= 10);
-  assert.match(
-    (await t.remote("jobs", `msg history ${job.id}`)).out,
-    /acked, attempts 2, duration \d+ ms, consumer pod-1/,
-  );
+  assert.match((await t.ctl(`msg history jobs ${job.id}`)).out, /acked, attempts 2, duration \d+ ms, consumer pod-1/);
   await until(async () => {
     const { history: series } = await t.ask("queue inspect jobs");
     return series.handler_ms.includes(job.duration_ms) && series.failed_percent.some(Boolean);

@@ -104,17 +104,19 @@ test("D3 D4 a message is dead-lettered after max-deliveries, and blocks only its
 
 test("R2 a redrive of one message or of the oldest messages completes before the reply", async () => {
   const ids = await withDead("r2", 6);
-  const admin = await t.client("r2", "admin");
+  const admin = await t.withKey("r2", "r2:manage");
   assert.equal((await t.json("dlq redrive --queue r2 --count 2 --dry-run")).redriven, 2);
-  const { result } = await admin.ask({ cmd: "dlq redrive", count: 2 });
+  const { result } = await admin.ask({ cmd: "dlq redrive", queue: "r2", count: 2 });
   assert.deepEqual([result.state, result.moved], ["finished", 2]);
   await t.json(`dlq redrive ${ids[4]} --queue r2`);
   assert.deepEqual(await listed("msg", "r2"), [ids[0], ids[1], ids[4]]);
   await t.refused(4, /no such message/, `dlq redrive ${ids[4]} --queue r2`);
   await t.refused(2, /at most 1000/, "dlq redrive --queue r2 --count 1001");
   await t.refused(2, /specify the subscription/, "dlq redrive --queue r2.dlq --all");
-  assert.equal((await admin.ask({ cmd: "redrive", count: 1 })).code, 663);
-  assert.match((await t.remote("r2", "dlq redrive --all")).out, /finished: 3 of 3/);
+  const refusal = await (await t.client("r2", "admin")).ask({ cmd: "redrive", count: 1 });
+  assert.equal(refusal.code, 663);
+  assert.match(refusal.reason, /dlq redrive on the admin port/);
+  assert.match((await admin.ctl("dlq redrive r2 --all")).out, /finished: 3 of 3/);
 });
 
 test("R4 a redriven message follows newer messages of its key, unchanged and with a reset delivery count", async () => {
@@ -169,12 +171,10 @@ test("S1 a failed task reports the reason", async () => {
 
 test("L3 L4 tasks require manage on the subscription, and the topic's administrator sees them without the actor", async () => {
   await withDead("l4", 1);
-  const withKey = async (username, rules) =>
-    t.client("l4", "admin", { username, password: (await t.json(`key create ${username} --allow ${rules}`)).secret });
   const [vendor, reader, owner] = [
-    await withKey("vendor", "l4:manage"),
-    await withKey("reader", "l4:inspect,consume"),
-    await t.client("l4-topic", "admin"),
+    await t.withKey("vendor", "l4:manage"),
+    await t.withKey("reader", "l4:inspect,consume"),
+    await t.withKey("owner", "topics/l4-topic:publish,inspect,manage"),
   ];
   const tasks = [];
   for (const request of [
@@ -184,20 +184,24 @@ test("L3 L4 tasks require manage on the subscription, and the topic's administra
     for (const other of [reader, owner]) assert.equal((await other.ask(request)).code, 660);
     tasks.unshift((await vendor.ask(request)).result.task);
   }
-  const seen = await owner.ask({ cmd: "task list", text: true });
+  const seen = await owner.ask({ cmd: "task list" });
   assert.deepEqual(
     seen.result.tasks.map((r) => r.task),
     tasks,
   );
-  assert.doesNotMatch(JSON.stringify(seen), /vendor/);
-  const audit = async (c) => JSON.stringify(await c.ask({ cmd: "audit" }));
-  assert.match(await audit(vendor), /vendor/);
-  assert.match(await audit(owner), /replay/);
-  assert.doesNotMatch(await audit(owner), /vendor/);
+  assert.doesNotMatch(JSON.stringify([seen, await owner.ctl("task list")]), /vendor/);
+  const audit = async (name, login) =>
+    JSON.stringify(await (await t.client(name, "admin", login)).ask({ cmd: "audit" }));
+  assert.match(await audit("l4", vendor.login), /vendor/);
+  for (const login of [owner.login, {}]) {
+    assert.match(await audit("l4-topic", login), /replay/);
+    assert.doesNotMatch(await audit("l4-topic", login), /vendor/);
+  }
   assert.equal((await owner.ask({ cmd: "replay cancel", id: tasks[0] })).code, 660);
-  assert.equal((await (await t.cluster.admin()).ask({ cmd: "replay show", id: tasks[0] })).code, 607);
+  const stranger = await t.withKey("stranger", "demo:publish,inspect,manage");
+  assert.equal((await stranger.ask({ cmd: "replay show", id: tasks[0] })).code, 607);
   assert.equal((await owner.ask({ cmd: "subscription pause", name: "l4" })).result.state, "paused");
-  assert.equal((await vendor.ask({ cmd: "replay start", from: "1h ago" })).code, 637);
+  assert.equal((await vendor.ask({ cmd: "replay start", subscription: "l4", from: "1h ago" })).code, 637);
 });
 
 test("R1 L2 a full redrive and the daily counts survive a failover and a restart", async () => {

@@ -7,7 +7,7 @@ import https from "node:https";
 import { EXIT_EXISTS, EXIT_NOT_FOUND, EXIT_REFUSED, EXIT_USAGE, Failure, HANG_MS, control } from "./nodes.mjs";
 import { messageKey, messageKind, subject } from "./pools.mjs";
 import { toJson } from "./random.mjs";
-import { adminRequest, sendAdminRequest } from "./websocket.mjs";
+import { adminRequest } from "./websocket.mjs";
 
 // These commands have no OpenAPI operation. They take no arguments here, and other steps or tests cover them.
 const STREAM_COMMANDS = [
@@ -336,17 +336,10 @@ export class Admin {
     const { nodes, pools } = this.fuzzer;
     const queue = pools.name(random, command.noun === "admin" && random.chance(0.3) ? "topic" : "source");
     const fields = fromSchema({ random, pools, nodes, command, queue, schema: command.schema });
-    const transport = random.pick(["https", "https", "https", "control", "control", "websocket"]);
+    const transport = random.pick(["https", "https", "https", "https", "control", "control"]);
     let reply;
     if (transport === "control") {
       reply = await this.#sendArgv(random, toArgv(random, command, fields));
-    } else if (transport === "websocket" && ["topic", "subscription", "replay", "task", "dlq"].includes(command.noun)) {
-      const frame = await sendAdminRequest(
-        this.fuzzer,
-        random,
-        random.mutate({ cmd: `${command.noun} ${command.verb}`, ...fields, text: random.chance(0.5) }),
-      );
-      reply = { isOk: frame?.result !== undefined && frame.code === undefined, json: frame?.result };
     } else {
       const [node, key, body] = [nodes.pick(random), this.fuzzer.accessKey(random), toJson(random.mutate(fields))];
       this.fuzzer.log(`node ${node.id}, key ${key.id}: POST ${command.path} ${body}`);

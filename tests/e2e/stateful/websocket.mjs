@@ -153,7 +153,7 @@ function clientFor(fuzzer, random, role) {
 }
 
 /** Sends a request on an administrator's connection and returns the reply, or undefined if there was none. */
-export async function sendAdminRequest(fuzzer, random, request) {
+async function sendAdminRequest(fuzzer, random, request) {
   const client = await clientFor(fuzzer, random, "admin");
   return client && send(fuzzer, client, request);
 }

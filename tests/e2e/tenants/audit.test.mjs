@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Cluster, printed, program, until } from "../lib/harness.mjs";
+import { Client, Cluster, printed, program, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
@@ -62,7 +62,10 @@ test("A1 the audit log names the actor for every protocol", async () => {
     await connection.sender(name);
     await connection.close();
   }
-  await (await cluster.admin({ username: key.id, password: key.secret })).ask({ cmd: "topic create", name: "far" });
+  const control = await Client.open(`${follower.url}$control`, cluster.ca);
+  await control.ask({ username: key.id, password: key.secret });
+  await control.ask({ cmd: "topic declare", name: "far" });
+  await control.drop();
   assert.deepEqual(
     events("audit", "--after", start).map((e) => [e.action, e.name, e.by, e.who, e.via]),
     [
@@ -170,19 +173,13 @@ test("N1 a notification is pushed only to administrators that have subscribed", 
 });
 
 test("N1 notifications --follow neither loses nor repeats events during a failover", async (t) => {
-  const loginFile = join(cluster.dir, "admin.json");
-  writeFileSync(loginFile, JSON.stringify(cluster.login("admin")), { mode: 0o600 });
-  const asClient = [
-    "--url",
-    cluster.info.nodes.map((n) => n.url).join(),
-    "--ca",
-    cluster.info.ca,
-    "--login-file",
-    loginFile,
-  ];
+  const keyFile = join(cluster.dir, "follower.key");
+  writeFileSync(keyFile, JSON.stringify(ctl("key", "create", "follower", "--allow", "demo:inspect")), { mode: 0o600 });
+  const urls = cluster.info.nodes.map((n) => n.admin).join();
+  const asTenant = ["--url", urls, "--ca", cluster.info.ca, "--key-file", keyFile];
   const start = String(events("notifications").at(-1).number);
   const followed = await Promise.all(
-    [["--socket", leader.socket], ["--socket", follower.socket], asClient].map(async (transport) => {
+    [["--socket", leader.socket], ["--socket", follower.socket], asTenant].map(async (transport) => {
       const child = spawn(program("ctl", "holdfastctl"), ["notifications", "--follow", "--json", ...transport]);
       const seen = [];
       t.after(() => child.kill());
@@ -202,7 +199,7 @@ test("N1 notifications --follow neither loses nor repeats events during a failov
   assert.ok(all.length >= 3);
   const { previous, reason } = all.find(({ action }) => action === "cluster.leader").details;
   assert.deepEqual([previous, reason], [leader.id, "connection_lost"]);
-  // A queue's admin sees no events about the cluster.
+  // A key for one queue sees no events about the cluster.
   const expected = [all, all, all.filter(({ action }) => action !== "cluster.leader")];
   await until(() => followed.every((seen, i) => seen.length >= expected[i].length));
   assert.deepEqual(followed, expected);

@@ -69,12 +69,7 @@ test("only a key with admin on * can outlast its expiry", async () => {
     assert.equal(await team.status(`key/${verb}`, { name: "team", expires: "never" }), 403);
   assert.equal((await team.ok("queue/create", { name: "t1" })).logins, undefined);
   assert.equal(await team.status("login/rotate", { queue: "t1", role: "admin" }), 403);
-  const c = await Client.open(`${node.url}t1`, cluster.ca);
-  succeeds(await c.ask({ username: "team", password: team.key.secret, role: "admin", queuetype: "distribute" }));
-  const reply = await c.ask({ cmd: "topic create", name: "t2" });
-  succeeds(reply);
-  assert.doesNotMatch(JSON.stringify(reply), /"password"/);
-  await c.drop();
+  assert.doesNotMatch(JSON.stringify(await team.ok("topic/create", { name: "t2" })), /"password"/);
   const operator = await create("operator", "*:admin", "30d");
   await operator.ok("login/rotate", { queue: "t1", role: "admin" });
   await operator.ok("key/set", { name: "operator", expires: "never" });

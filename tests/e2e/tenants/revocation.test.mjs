@@ -265,12 +265,10 @@ const HOLDINGS = {
     },
   },
   replay: {
-    credentials: WEBSOCKET,
+    credentials: ["bearer"],
     async acquire(h) {
       await h.subscribe();
-      const c = await h.logIn("admin");
-      succeeds(await c.ask({ cmd: "replay start", subscription: h.name, from: "1h ago", rate: 1 }));
-      await c.drop();
+      await h.api.ok("replay/start", { subscription: h.name, from: "1h ago", rate: 1 });
       return () => h.taskIsCancelled();
     },
   },

@@ -33,13 +33,6 @@ async function withTwoTopics(name, { isDedicated = false, settings = [] } = {}) 
   return topics;
 }
 
-/** Returns an administrator's connection with a new access key that has these permissions. */
-async function withKey(username, rules) {
-  return t.client("demo", "admin", {
-    username,
-    password: (await run(`key create ${username} --allow`, `demo:inspect ${rules}`)).secret,
-  });
-}
 const codeOf = async (client, request) => (await client.ask(request)).code ?? 0;
 
 before(
@@ -217,8 +210,8 @@ test("L3 L4 binding requires both ends, and a topic's owner sees only the subscr
   await run("topic create shared-c");
   const bind = { cmd: "subscription bind", name: "shared", topic: "shared-c" };
   const [ofQueue, ofTopics] = [
-    await withKey("of-queue", "queues/shared:manage"),
-    await withKey("of-topics", `topics/${a}:admin topics/shared-c:admin`),
+    await t.withKey("of-queue", "queues/shared:manage"),
+    await t.withKey("of-topics", `topics/${a}:admin topics/shared-c:admin`),
   ];
   for (const client of [ofQueue, ofTopics]) assert.equal(await codeOf(client, bind), DENIED);
 
@@ -248,14 +241,14 @@ test("L3 L4 binding requires both ends, and a topic's owner sees only the subscr
       code,
       `${cmd} ${JSON.stringify(fields)}`,
     );
-  assert.equal(await codeOf(await withKey("of-both", "queues/shared:manage topics/shared-c:manage"), bind), 0);
+  assert.equal(await codeOf(await t.withKey("of-both", "queues/shared:manage topics/shared-c:manage"), bind), 0);
   assert.deepEqual(await topicsOf("shared"), [b, "shared-c"]);
 });
 
 test("L4 a delegate cannot take control of a dedicated queue through a topic of its own", async () => {
   const [, own] = await withTwoTopics("lent", { isDedicated: true });
   await run("topic create lent-c");
-  const delegate = await withKey("delegate", `queues/lent:manage topics/${own}:admin topics/lent-c:admin`);
+  const delegate = await t.withKey("delegate", `queues/lent:manage topics/${own}:admin topics/lent-c:admin`);
   for (const request of [
     { cmd: "subscription bind", topic: "lent-c" },
     { cmd: "subscription set", settings: { "max-replays-per-day": 0 } },
@@ -294,10 +287,10 @@ test("a subscription outlives its key unless the operator removes it", async () 
   const bind = async (client, topic) =>
     assert.equal(await codeOf(client, { cmd: "subscription bind", name: "watcher", topic }), 0);
   const creators = async () => (await run("subscription list --queue watcher")).subscriptions.map((s) => s.creator);
-  const spy = await withKey("spy", "watche*:manage");
+  const spy = await t.withKey("spy", "watche*:manage");
   for (const topic of topics) await bind(spy, topic);
-  await bind(await withKey("half", "watcher:manage"), topics[0]);
-  await bind(await withKey("heir", "watche*:manage"), topics[1]);
+  await bind(await t.withKey("half", "watcher:manage"), topics[0]);
+  await bind(await t.withKey("heir", "watche*:manage"), topics[1]);
   assert.deepEqual(await creators(), ["spy", "heir"]);
   await t.refused(7, /--unbind.*--keep-routes.*watched-a -> watcher/, "key set spy --allow watcher:manage");
   assert.match((await run("key show spy")).allow, /watche\*/);

@@ -73,10 +73,10 @@ test("P9 a dry run reports the count and duration, and delivers nothing", async 
     ["finished", 6, Math.max(6000, dry.ended_ms - dry.started_ms)],
   );
   assert.match(
-    (await t.remote("p", `replay start --from ${EARLY} --key k1 --dry-run`)).out,
+    (await t.ctl(`replay start p --from ${EARLY} --key k1 --dry-run`)).out,
     /2 messages would be replayed to p, .* at least [\d.]+ s/,
   );
-  const one = await t.remote("p", `replay start --from ${timeOf(news[1])} --to ${timeOf(news[2])} --dry-run`);
+  const one = await t.ctl(`replay start p --from ${timeOf(news[1])} --to ${timeOf(news[2])} --dry-run`);
   assert.match(one.out, /: 1 message would be replayed/);
   assert.equal((await t.show("p")).messages, 0);
 });

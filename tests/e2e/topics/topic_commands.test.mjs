@@ -1,10 +1,12 @@
-// Tests the topic and subscription commands and their permissions, over the control socket and over WebSocket.
+// Tests the topic and subscription commands and their permissions, on the control socket and on the admin port.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { until } from "../lib/harness.mjs";
+import { HttpConnection, httpRequest } from "../lib/sqs_smq.mjs";
 import { numbered, Topics } from "../lib/subscriptions.mjs";
 
 const DENIED = 660;
+const INVALID = "HTTP 400"; // A usage error has no code.
 let t;
 
 async function key(name, rules) {
@@ -79,34 +81,15 @@ test("an invalid command fails with an explanation and changes nothing", async (
   assert.deepEqual(await all(), was);
 });
 
-test("over wss the commands are the same, and are answered in order", async () => {
-  const c = await t.client("news", "admin", await key("maker", "news*:admin"));
-  const requests = [
-    { cmd: "getcfg" },
-    { cmd: "topic create", name: "news2" },
-    { cmd: "getlivestats" },
-    {
-      cmd: "subscription create",
-      settings: { "lease-secs": 9, "key-mode": "fair" },
-      topic: "news2",
-      kinds: "a",
-      name: "news2-a",
-    },
-    { cmd: "subscription show", name: "news2-a" },
-  ];
-  requests.forEach((request, context) => c.send({ ...request, context }));
-  const replies = [];
-  while (replies.length < requests.length) replies.push(await c.reply());
-  assert.deepEqual(
-    replies.map((r) => [r.context, r.status]),
-    requests.map((_, i) => [i, "Success."]),
-  );
-  assert.deepEqual(replies[4].result, await t.json("subscription show news2-a"));
-  assert.deepEqual([replies[4].result.kinds, replies[4].result.settings["key-mode"]], ["a", "fair"]);
-  assert.equal(
-    (await t.client("news2", "publisher", replies[1].result.logins.publisher)).loginReply.status,
-    "Success.",
-  );
+test("a key creates and deletes the topics and subscriptions that its rules cover", async () => {
+  const c = await t.withKey("maker", "news*:admin");
+  const { result: topic } = await c.ask({ cmd: "topic create", name: "news2" });
+  const settings = { "lease-secs": 9, "key-mode": "fair" };
+  await expect(c, [[0, { cmd: "subscription create", settings, topic: "news2", kinds: "a", name: "news2-a" }]]);
+  const { result: shown } = await c.ask({ cmd: "subscription show", name: "news2-a" });
+  assert.deepEqual(shown, await t.json("subscription show news2-a"));
+  assert.deepEqual([shown.kinds, shown.settings["key-mode"]], ["a", "fair"]);
+  assert.equal((await t.client("news2", "publisher", topic.logins.publisher)).loginReply.status, "Success.");
   await expect(c, [
     [DENIED, { cmd: "topic create", name: "other" }],
     [0, { cmd: "subscription delete", name: "news2-a" }],
@@ -115,13 +98,26 @@ test("over wss the commands are the same, and are answered in order", async () =
   ]);
 });
 
-test("invalid requests and operator-only commands are rejected over wss", async () => {
-  const c = await t.client("cms", "admin", await key("root", "*:admin,manage"));
+test("a connection to a queue rejects every two-word command in its turn, and names the admin port", async () => {
+  const names = (await t.ask("command list")).commands.map((usage) => usage.split(" ", 2).join(" "));
+  for (const login of [{}, await key("everything", "*:admin,manage")]) {
+    const c = await t.client("cms", "admin", login);
+    for (const cmd of [...names, "getcfg"]) c.send({ cmd, name: "cms", context: cmd });
+    for (const cmd of names) {
+      const { context, code, reason } = await c.reply();
+      assert.deepEqual([context, code], [cmd, 400]);
+      assert.match(reason, /admin port/);
+    }
+    assert.equal((await c.reply()).status, "Success.");
+    assert.equal((await c.ask({ cmd: "nothing" })).reason, "Invalid command (cmd).");
+    await expect(c, [[101, { cmd: "topic list", context: {} }]]);
+  }
+});
+
+test("a request with an invalid field is rejected", async () => {
+  const c = await t.withKey("root", "*:admin,manage");
   const many = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`s${i}`, 1]));
   await expect(c, [
-    ...["key create", "queue delete", "cluster step-down", "admin request", "topic  list", "topic list\0"].map(
-      (cmd) => [400, { cmd, name: "demo" }],
-    ),
     ...[
       { dryrun: true },
       { "dry-run": "yes" },
@@ -137,19 +133,18 @@ test("invalid requests and operator-only commands are rejected over wss", async 
       { name: "--dry-run" },
       { from: "é".repeat(999) },
       { from: ["now"] },
-    ].map((wrong) => [661, { cmd: "replay start", from: "1h ago", ...wrong }]),
+    ].map((wrong) => [INVALID, { cmd: "replay start", subscription: "cms", from: "1h ago", ...wrong }]),
     ...[{}, [], many, { "lease-secs": {} }, { "lease-secs": 1e30 }].map((settings) => [
-      661,
+      INVALID,
       { cmd: "subscription set", name: "cms", settings },
     ]),
     [631, { cmd: "subscription show", name: "é".repeat(999) }],
-    [101, { cmd: "topic list", context: {} }],
   ]);
   assert.deepEqual((await t.json("task list")).tasks, []);
 });
 
 test("an access key logs in as an administrator with its own permissions, until it is deleted", async () => {
-  const reader = await key("reader", "app:inspect");
+  const { login: reader, ask } = await t.withKey("reader", "app:inspect");
   const code = async (...args) => (await t.client(...args)).loginReply.code;
   assert.deepEqual(
     [
@@ -166,8 +161,8 @@ test("an access key logs in as an administrator with its own permissions, until 
     [DENIED, { cmd: "purge", state: "all", count: 1 }],
     [DENIED, { cmd: "addmsg", body: "x" }],
     [DENIED, { cmd: "setcfg", "max-ws-msg-len": 2048 }],
-    [DENIED, { cmd: "subscription set", name: "app", settings: { "lease-secs": 1 } }],
   ]);
+  await expect({ ask }, [[DENIED, { cmd: "subscription set", name: "app", settings: { "lease-secs": 1 } }]]);
   await t.json("key rotate reader --keep 600 --yes");
   await expect(c, [[0, { cmd: "getcfg" }]]);
   await t.json("key delete reader --yes");
@@ -176,8 +171,7 @@ test("an access key logs in as an administrator with its own permissions, until 
 });
 
 test("L4 a subscription's administrator cannot override the topic's owner or see other subscriptions", async () => {
-  for (const login of [{}, await key("vendor", "cms:manage")]) {
-    const c = await t.client("cms", "admin", login);
+  for (const c of [await t.withKey("vendor", "cms:manage"), await t.withKey("wider", "cms:publish,inspect,manage")]) {
     await expect(c, [
       [0, { cmd: "subscription set", name: "cms", settings: { "lease-secs": 90 } }],
       ...[
@@ -198,7 +192,7 @@ test("L4 a subscription's administrator cannot override the topic's owner or see
     );
     assert.deepEqual((await c.ask({ cmd: "topic list" })).result.topics, []);
   }
-  const c = await t.client("cms", "admin", await key("vendor-admin", "cms*:admin,manage"));
+  const c = await t.withKey("vendor-admin", "cms*:admin,manage");
   await expect(c, [[DENIED, { cmd: "subscription create", name: "cms2", topic: "news" }]]);
   const { kinds, prefix, settings } = await t.show("cms");
   assert.deepEqual(
@@ -207,8 +201,8 @@ test("L4 a subscription's administrator cannot override the topic's owner or see
   );
 });
 
-test("holdfastctl prints the same output over wss and over the control socket", async () => {
-  const remote = (line) => t.remote("news", line);
+test("holdfastctl prints the same output for a topic's manager and for the operator", async () => {
+  const { ctl: remote } = await t.withKey("editor", "topics/news:publish,inspect,manage");
   for (const line of [
     "subscription list",
     "subscription show app",
@@ -221,13 +215,16 @@ test("holdfastctl prints the same output over wss and over the control socket", 
 });
 
 test("confirmed commands survive a client disconnect and a node stop during other commands", async () => {
-  const login = await key("hasty", "*:admin");
-  const [gone, stays] = [await t.client("demo", "admin", login), await t.client("demo", "admin", login)];
-  gone.socket.send(JSON.stringify({ cmd: "topic create", name: "gone" }), () => gone.drop());
-  for (let i = 0; i < 100; i++) stays.send({ cmd: "topic create", name: `hasty${i}` });
-  const first = await stays.reply();
+  const { ask, login } = await t.withKey("hasty", "*:admin");
+  const headers = { authorization: `Bearer ${login.username}:${login.password}` };
+  const gone = await HttpConnection.open(t.cluster.info.nodes[0].admin, { ca: t.cluster.ca });
+  gone.socket.write(httpRequest("POST", "/v1/topic/create", headers, '{"name":"gone"}'), () => gone.drop());
+  const replies = Array.from({ length: 8 }, (_, i) =>
+    ask({ cmd: "topic create", name: `hasty${i}` }).catch(() => ({})),
+  );
+  assert.ok((await Promise.race(replies)).result);
   await t.cluster.command("stop", "1");
-  await stays.closed;
+  const confirmed = (await Promise.all(replies)).filter((reply) => reply.result);
   await t.cluster.command("start", "1");
-  for (const reply of [first, ...stays.frames]) await until(() => t.json(`topic show ${reply.result.queue}`));
+  for (const { result } of confirmed) await until(() => t.json(`topic show ${result.queue}`));
 });

@@ -54,7 +54,7 @@ test("a plain name reaches the topic only while no queue has the name", async ()
   assert.equal(await count("one"), 1);
 });
 
-test("a password applies only to the queue or topic that it was made for", async () => {
+test("a password or key applies only to the queue or topic that it was made for", async () => {
   await twins("two");
   for (const [own, other] of [
     ["two", "topics/two"],
@@ -64,9 +64,13 @@ test("a password applies only to the queue or topic that it was made for", async
     assert.ok(client.loginReply.code > 0, `the password of ${own} was accepted by ${other}`);
     await client.drop();
   }
-  assert.match((await t.remote("two", "topic show two")).err, /requires the monitor permission on 'topics\/two'/);
-  assert.match((await t.remote("topics/two", "subscription show two")).err, /requires the monitor permission on 'two'/);
-  assert.equal((await t.remote("topics/two", "topic show two")).code, 0);
+  const [ofQueue, ofTopic] = [
+    await t.withKey("of-queue", "queues/two:manage"),
+    await t.withKey("of-topic", "topics/two:manage"),
+  ];
+  assert.match((await ofQueue.ctl("topic show two")).err, /requires the monitor permission on 'topics\/two'/);
+  assert.match((await ofTopic.ctl("subscription show two")).err, /requires the monitor permission on 'two'/);
+  assert.equal((await ofTopic.ctl("topic show two")).code, 0);
 });
 
 test("a rule for queues or topics does not cover the other kind", async () => {

@@ -308,7 +308,10 @@ test("holdfastctl pub sets labels, and sub --json and msg get show them", () => 
   }
   assert.throws(() => at(topic, "pub", "one", "--kind", "a b"), /Invalid kind or topic/);
   const id = at(topic, "pub", "one", "--key", STORY.publisherkey, "--kind", STORY.kind, "--subject", STORY.topic);
-  assert.match(at(sub, "msg", "get", id), /^sequence +\d+\nkind +article\ntopic +news\/sport\naccepted +20.* UTC$/m);
+  assert.match(
+    printed("msg", "get", sub, id, "--socket", node.socket),
+    /^sequence +\d+\nkind +article\ntopic +news\/sport\naccepted +20.* UTC$/m,
+  );
   const { accepted_at, ...shown } = ofWebSocket(JSON.parse(at(sub, "sub", "--count", "1", "--json")));
   assert.deepEqual(shown, { ...STORY, id, sequence_number: ++sequence, deliveries: 1 });
 });

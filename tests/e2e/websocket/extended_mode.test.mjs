@@ -191,11 +191,10 @@ test("a delay and a retry may last a year", async () => {
 });
 
 test("a message key with special characters is delivered, and selects its message in a purge", async () => {
-  const made = ctl("queue", "create", "keys");
-  writeFileSync(`${cluster.dir}/keys.json`, JSON.stringify(made), { mode: 0o600 });
+  ctl("queue", "create", "keys");
   const transports = [
     ["--socket", node.socket, "--queue", "keys"],
-    ["--url", `${node.url}keys`, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/keys.json`],
+    ["--url", node.admin, "--ca", cluster.info.ca, "--key-file", `${cluster.dir}/access-key.json`, "--queue", "keys"],
   ];
   const publisherkey = '"Müller, Jo" <jo@example.org>\\,text=🐋,';
   const publisher = await logIn("keys", "publisher");

@@ -237,7 +237,6 @@ describe("failing handlers", { concurrency: true }, () => {
       [moved],
     );
     assert.equal((await t.json("msg search --queue full --state dead --filter", top[0].filter)).messages.length, 9);
-    assert.match((await t.remote("full", "dlq purge --yes --filter text=x")).err, /not available over WebSocket/);
     assert.equal((await t.json("dlq purge --queue full --yes --filter", top[0].filter)).purged, 9);
   });
 });

@@ -175,7 +175,7 @@ test("holdfastctl publishes and consumes with an access key, and the queue's siz
   ctl("pub", body, "--queue", "demo", "--key", "user@example.org");
   const keyFile = join(cluster.dir, "access-key.json");
   assert.match(
-    ctl("stats", "live", "--url", `${env.HOLDFAST_URL}/demo`, "--key-file", keyFile, "--json"),
+    ctl("stats", "live", "demo", "--url", cluster.info.nodes[0].admin, "--key-file", keyFile, "--json"),
     /"messages":1\b/,
   );
   assert.equal(ctl("sub", "--queue", "demo", "--count", "1", "--key-file", keyFile), `${body}\n`);

@@ -17,7 +17,18 @@ const byUrl = (queue = QUEUE) => [
   "--login-file",
   `${cluster.dir}/made.json`,
 ];
-const bothTransports = () => [byUrl(), ["--socket", node.socket, "--queue", QUEUE]];
+const bySocket = () => ["--socket", node.socket, "--queue", QUEUE];
+const byAdminPort = () => [
+  "--url",
+  node.admin,
+  "--ca",
+  cluster.info.ca,
+  "--key-file",
+  `${cluster.dir}/access-key.json`,
+  "--queue",
+  QUEUE,
+];
+const bothTransports = () => [byAdminPort(), bySocket()];
 
 async function succeed(client, request) {
   const reply = await client.ask(request);
@@ -69,7 +80,7 @@ test("attributes reach the subscriber and msg get", async () => {
 test("a message whose ttl has expired is not delivered", async () => {
   await succeed(publisher, { body: "occupies the subscriber" });
   await succeed(publisher, { body: "short", ttl: 1 });
-  for (const transport of bothTransports()) printed("pub", "short, of pub", "--ttl", "1", ...transport);
+  for (const transport of [byUrl(), bySocket()]) printed("pub", "short, of pub", "--ttl", "1", ...transport);
   printed("pub", "long", "--ttl", "3600", "--delay", "2", ...byUrl());
   await until(() => cluster.ctl(node.id, "queue", "show", QUEUE).delayed === 0);
   await settleNext();
@@ -131,6 +142,6 @@ test("reasons and the dedupid of a deleted message survive a failover", async ()
   await cluster.command("kill", String(await cluster.waitLeader()));
   publisher = await until(() => logIn("publisher"));
   assert.equal(await succeed(publisher, { body: "second", dedupid: "once" }), gone);
-  assert.throws(() => printed("msg", "get", gone, ...byUrl()));
+  assert.throws(() => printed("msg", "get", gone, ...bySocket()), /no such message/);
   assertDead(dead, "nack", "kept");
 });

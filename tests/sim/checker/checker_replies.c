@@ -342,7 +342,6 @@ reported_admin(struct checker *k,
     case ADMIN_AUDIT:
     case ADMIN_NOTIFICATIONS:
     case ADMIN_HISTORY:
-    case ADMIN_REMOTE:
         break;
     }
 }

@@ -57,7 +57,6 @@ fill(struct sim *s, struct op *op, struct admin_fields *fields)
     case ADMIN_AUDIT:
     case ADMIN_NOTIFICATIONS:
     case ADMIN_HISTORY:
-    case ADMIN_REMOTE:
         return false;
     case ADMIN_GETMSG:
     case ADMIN_DELMSG:

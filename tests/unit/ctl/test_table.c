@@ -23,7 +23,7 @@ START_TEST(definitions_are_consistent)
         ck_assert(!has_server || command_def_find(c->noun, c->verb) == c);
         ck_assert(has_server || (!c->is_api_only && c->reply == NULL));
         ck_assert(c->reply == NULL || c->reply_schema == NULL);
-        ck_assert(command_transports(c) != ON_WSS || c->prefers_wss);
+        ck_assert(!has_server || (c->handlers & HAS_WSS) == 0);
         ck_assert(c->is_api_only || !c->is_argv_only);
         ck_assert((c->permission.any_of != 0) == (c->permission.scope == PERMISSION_ON_ALL ||
                                                   c->permission.scope == PERMISSION_ON_QUEUE));

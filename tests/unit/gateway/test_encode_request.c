@@ -250,7 +250,7 @@ END_TEST
 START_TEST(an_admin_request_round_trips)
 {
     static const struct admin_fields sample = {
-        .command = ADMIN_REMOTE,
+        .command = ADMIN_NOTIFICATIONS,
         .has_subscribe = true,
         .subscribe_secs = 900,
         .flag = true,
@@ -270,10 +270,8 @@ START_TEST(an_admin_request_round_trips)
     struct request *r = request_of(RPC_ADMIN);
     memcpy(r->admin, &sample, sizeof sample);
     fill_publish(&r->admin->publish);
-    r->admin->remote.request = blob_copy(slice_from_text("{}"));
     struct request *decoded = round_trip(&r->rpc);
     expect_body(&r->admin->publish, &decoded->admin->publish);
-    expect_blob(&r->admin->remote.request, &decoded->admin->remote.request, 0);
     ck_assert_mem_eq(decoded->admin, r->admin, sizeof sample);
     free_both(r, decoded);
 }

@@ -250,13 +250,9 @@ START_TEST(a_command_reply_round_trips)
 {
     struct request *r = request_of(RPC_ADMIN, REPLY_MEMBERS);
     bytes_put_text(&r->admin->members, "\"a\":1");
-    r->admin->remote.result = blob_copy(slice_from_text("{}"));
-    r->admin->remote.text = blob_copy(slice_from_text(""));
     struct request *decoded = reply_to(r);
     ck_assert_uint_eq(decoded->admin->members.size, 5);
     ck_assert_mem_eq(decoded->admin->members.data, "\"a\":1", 5);
-    same_blob(&decoded->admin->remote.result, r->admin->remote.result);
-    same_blob(&decoded->admin->remote.text, r->admin->remote.text);
     expect_reply(decoded, r);
 }
 END_TEST

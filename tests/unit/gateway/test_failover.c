@@ -480,18 +480,6 @@ START_TEST(a_listener_gets_a_missed_notification)
 }
 END_TEST
 
-START_TEST(a_client_whose_command_may_have_run_is_closed)
-{
-    struct request *r = rig_admin(1, ADMIN_REMOTE);
-    r->admin->remote.request = blob_copy(slice_from_text("{}"));
-    rig_log_in(HOME, 1, ROLE_ADMIN);
-    rig->loses[HOME][OLD] = LOSES_CHANNEL;
-    rig_send(HOME, r);
-    rig_fail_over(NEXT);
-    expect_reported(HOME, "1:close");
-}
-END_TEST
-
 /* The old leader's entry reaches the next leader, but the old leader never receives the
  * acknowledgement. */
 START_TEST(the_clients_of_a_partitioned_leader_stay_connected)
@@ -707,7 +695,6 @@ failover_suite(void)
         a_multi_step_purge_is_not_repeated,
         a_client_with_a_revoked_password_is_not_reattached,
         a_listener_gets_a_missed_notification,
-        a_client_whose_command_may_have_run_is_closed,
         the_clients_of_a_partitioned_leader_stay_connected,
         a_presettled_link_of_the_old_leader_gets_its_pending_delivery,
     };

@@ -48,7 +48,7 @@ inject(struct rpc_msg *rpc)
     uint64_t gateway;
     ck_assert(
         gateway_leader_origin(rig_replica(OLD)->gateway_leader, HOME, &rpc->origin, &gateway));
-    replica_reply(rig_replica(OLD), rpc);
+    gateway_leader_deliver(rig_replica(OLD)->gateway_leader, rpc);
 }
 
 START_TEST(a_malformed_request_fails_in_its_turn)

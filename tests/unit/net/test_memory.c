@@ -833,22 +833,6 @@ START_TEST(a_disconnect_does_not_free_a_reservation)
 }
 END_TEST
 
-START_TEST(only_queries_among_the_two_word_commands_reserve_output)
-{
-    struct client admins[5];
-    open_with((struct net_memory){.pending_output_bytes = MIB});
-    rig_hold(&rig);
-    for (int i = 0; i < 4; i++)
-        send_as_admin(&admins[i],
-                      i < 2 ? "{\"cmd\":\"subscription list\"}" : "{\"cmd\":\"dlq redrive\"}");
-    wait_until_read(&admins[4], 4);
-    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 4);
-    rig_close(&rig); /* One request is still waiting for space in the output budget. */
-    for (int i = 0; i < 5; i++)
-        client_free(&admins[i]);
-}
-END_TEST
-
 Suite *
 suite_memory(void)
 {
@@ -873,7 +857,6 @@ suite_memory(void)
     tcase_add_test(t, blocked_publisher_does_not_stall_other_clients);
     tcase_add_test(t, large_reply_does_not_wait_behind_another_tenant);
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
-    tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, memory_of_an_unauthenticated_connection_is_limited);
     tcase_add_test(t, every_client_of_a_reconnect_storm_logs_in);
     tcase_add_test(t, slow_logins_keep_their_handshake_slots);

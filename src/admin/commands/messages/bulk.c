@@ -44,10 +44,13 @@ struct bulk_context {
 static bool
 read_reason(struct bulk *bulk, const char *value)
 {
-    for (uint8_t i = DEAD_NACK; i < DEAD_REASONS; i++)
-        if (strcmp(msg_history_dead_reason_name(i), value) == 0)
+    for (uint8_t i = DEAD_NACK; i < DEAD_REASONS; i++) {
+        if (strcmp(msg_history_dead_reason_name(i), value) == 0) {
             bulk->reasons |= (uint8_t)(1u << i);
-    return bulk->reasons != 0;
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool
@@ -73,92 +76,161 @@ read_condition(uint8_t out[LIMIT_MATCH_BYTES], uint16_t *size, const char *value
     return true;
 }
 
-/* Parses one NAME=VALUE term of --filter. */
-static bool
-read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
+enum term {
+    TERM_KEY,
+    TERM_MATCH,
+    TERM_ATTRIBUTE,
+    TERM_STATE,
+    TERM_ORIGIN,
+    TERM_REASON,
+    TERM_OLDER,
+    TERM_COUNT,
+};
+
+static const struct {
+    const char *prefix;
+    const char *rule; /* The error for an invalid value, or NULL if any value is valid. */
+    size_t max_bytes; /* 0 if only the rule limits the value. */
+} TERMS[TERM_COUNT] = {
+    [TERM_KEY] = {"key=", NULL, LIMIT_KEY_BYTES},
+    [TERM_MATCH] = {"match=", "it cannot be combined with --match", LIMIT_MATCH_BYTES},
+    [TERM_ATTRIBUTE] = {"attribute=", "use NAME=VALUE", LIMIT_MATCH_BYTES},
+    [TERM_STATE] = {"state=", "use state=delayed|retrying", 0},
+    [TERM_ORIGIN] = {"origin=", NULL, 0},
+    [TERM_REASON] = {"reason=",
+                     "the reason must be nack, moved, damaged, attempts, expired or maxlen", 0},
+    [TERM_OLDER] = {"older=", "use a positive number of seconds, or a duration such as 1h", 0},
+};
+
+/* Returns the term of a NAME=VALUE pair, or TERM_COUNT if the pair has no value or does not apply to
+ * the messages of `bulk`. */
+static enum term
+find_term(const struct bulk *bulk, const char *pair)
 {
-    char *value = strchr(pair, '=');
     bool is_dead = bulk->states == BULK_STATE_DEAD || bulk->is_forwarded;
-    if (value == NULL || value[1] == '\0')
-        return false;
-    *value++ = '\0';
-    if (strcmp(pair, "key") == 0) {
-        bulk->key = slice_from_text(value);
-        return bulk->key.size <= LIMIT_KEY_BYTES;
-    }
-    if (strcmp(pair, "match") == 0)
-        return read_condition(bulk->match.text, &bulk->match.text_size, value);
-    if (strcmp(pair, "attribute") == 0)
-        return strchr(value + 1, '=') != NULL &&
-               read_condition(bulk->match.attribute, &bulk->match.attribute_size, value);
-    if (bulk->is_promotion && strcmp(pair, "state") == 0) {
-        bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
-        return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
-    }
-    if (bulk->is_forwarded && strcmp(pair, "origin") == 0) {
-        bulk->origin = slice_from_text(strcmp(value, "*") == 0 ? "" : value);
-        return true;
-    }
-    if (is_dead && strcmp(pair, "reason") == 0)
-        return read_reason(bulk, value);
-    return is_dead && strcmp(pair, "older") == 0 && read_older(bulk, value, now_ms);
+    enum term term = 0;
+    while (term < TERM_COUNT && strncmp(pair, TERMS[term].prefix, strlen(TERMS[term].prefix)) != 0)
+        term++;
+    bool applies = term == TERM_STATE                          ? bulk->is_promotion
+                   : term == TERM_ORIGIN                       ? bulk->is_forwarded
+                   : term == TERM_REASON || term == TERM_OLDER ? is_dead
+                                                               : term != TERM_COUNT;
+    return applies && pair[strlen(TERMS[term].prefix)] != '\0' ? term : TERM_COUNT;
 }
 
+/* Stores the value of a term, which `bulk` may then refer to. Returns false if it is invalid. */
 static bool
-read_filters(struct bulk *bulk, struct filter_storage *storage, const char *filter, uint64_t now_ms)
+read_term(struct bulk *bulk, enum term term, const char *value, uint64_t now_ms)
 {
-    if (strlen(filter) >= sizeof storage->terms)
+    switch (term) {
+    case TERM_KEY:
+        bulk->key = slice_from_text(value);
+        return true;
+    case TERM_MATCH:
+        return read_condition(bulk->match.text, &bulk->match.text_size, value);
+    case TERM_ATTRIBUTE:
+        return strchr(value + 1, '=') != NULL &&
+               read_condition(bulk->match.attribute, &bulk->match.attribute_size, value);
+    case TERM_STATE:
+        bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
+        return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
+    case TERM_ORIGIN:
+        bulk->origin = slice_from_text(strcmp(value, "*") == 0 ? "" : value);
+        return true;
+    case TERM_REASON:
+        return read_reason(bulk, value);
+    case TERM_OLDER:
+        return read_older(bulk, value, now_ms);
+    case TERM_COUNT:
+        break;
+    }
+    return false;
+}
+
+static const char *
+allowed_terms(const struct bulk *bulk)
+{
+    if (bulk->states == BULK_STATE_DEAD)
+        return "reason=nack|moved|damaged|attempts|expired|maxlen, "
+               "older=DURATION, " FILTER_COMMON_TERMS " and text=TEXT, where text= must be last";
+    if (bulk->is_forwarded)
+        return "origin=QUEUE, reason=nack|attempts|expired|maxlen, "
+               "older=DURATION, " FILTER_COMMON_TERMS;
+    if (bulk->is_promotion)
+        return "state=delayed|retrying, " FILTER_COMMON_TERMS
+               " and text=TEXT, where text= must be last";
+    return FILTER_COMMON_TERMS;
+}
+
+/* Parses one NAME=VALUE pair of --filter. `seen` has a bit for each earlier term. On failure, sends
+ * an error reply, frees the command and returns false. */
+static bool
+read_filter(struct command *command, struct bulk *bulk, const char *pair, unsigned *seen)
+{
+    enum term term = find_term(bulk, pair);
+    if (term == TERM_COUNT) {
+        command_fail(command, EXIT_USAGE, "--filter '%s': use a comma-separated list of %s", pair,
+                     allowed_terms(bulk));
         return false;
-    memcpy(storage->terms, filter, strlen(filter) + 1);
-    const char *text = option_filter_text(storage->terms);
-    if (text != NULL && (bulk->states == BULK_STATE_DEAD || bulk->is_promotion)) {
-        storage->text = slice_from_text(text + strlen(FILTER_TEXT));
-        bulk->text = &storage->text;
-        storage->terms[text - storage->terms] = '\0';
     }
-    bool is_valid = filter[0] != '\0';
-    for (const char *at = storage->terms; is_valid && at != NULL && *at != '\0';) {
-        char *pair = storage->terms + (at - storage->terms);
-        at = option_read_term(at, pair);
-        is_valid = read_filter(bulk, pair, now_ms);
+    /* Two reasons are needed to tell the failures among forwarded messages from due work. */
+    bool may_repeat = term == TERM_REASON && bulk->is_forwarded;
+    if ((*seen & 1u << term) != 0 && !may_repeat) {
+        command_fail(command, EXIT_USAGE, "--filter contains %s twice", TERMS[term].prefix);
+        return false;
     }
-    return is_valid;
+    *seen |= 1u << term;
+    const char *value = pair + strlen(TERMS[term].prefix);
+    if (TERMS[term].max_bytes != 0 && strlen(value) > TERMS[term].max_bytes) {
+        command_fail(command, EXIT_USAGE, "--filter %s takes at most %zu bytes", TERMS[term].prefix,
+                     TERMS[term].max_bytes);
+        return false;
+    }
+    if (read_term(bulk, term, value, command_now_ms(command)))
+        return true;
+    command_fail(command, EXIT_USAGE, "--filter %s: %s", pair, TERMS[term].rule);
+    return false;
 }
 
 bool
 command_filters_origin(const struct command *command)
 {
-    struct bulk bulk = {.states = BULK_STATE_WAITING, .is_forwarded = true};
-    struct filter_storage storage;
-    const char *filter = command->options.filter;
-    return filter != NULL && read_filters(&bulk, &storage, filter, 0) && bulk.origin.data != NULL;
+    const char *origin = option_find_term(command->options.filter, TERMS[TERM_ORIGIN].prefix);
+    const char *text = option_filter_text(command->options.filter);
+    return origin != NULL && (text == NULL || origin < text);
 }
 
 bool
 command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filter_storage *storage)
 {
     const char *filter = command->options.filter;
-    uint64_t now_ms = command_now_ms(command);
     const char *match = command->options.match;
     if (match != NULL && !read_condition(bulk->match.text, &bulk->match.text_size, match)) {
         command_fail(command, EXIT_USAGE, "--match takes at most %d bytes", LIMIT_MATCH_BYTES);
         return false;
     }
-    if (filter == NULL || read_filters(bulk, storage, filter, now_ms))
+    if (filter == NULL)
         return true;
-    command_fail(command, EXIT_USAGE,
-                 "--filter takes a comma-separated list of %s. match= and attribute= may each "
-                 "occur once, with up to %d bytes",
-                 bulk->states == BULK_STATE_DEAD ? "reason=nack|moved|damaged|attempts|expired|"
-                                                   "maxlen, older=DURATION, " FILTER_COMMON_TERMS
-                                                   " and text=TEXT, where text= must be last"
-                 : bulk->is_forwarded ? "origin=QUEUE, reason=nack|attempts|expired|maxlen, "
-                                        "older=DURATION, " FILTER_COMMON_TERMS
-                 : bulk->is_promotion ? "state=delayed|retrying, " FILTER_COMMON_TERMS
-                                        " and text=TEXT, where text= must be last"
-                                      : FILTER_COMMON_TERMS,
-                 LIMIT_MATCH_BYTES);
-    return false;
+    if (strlen(filter) >= sizeof storage->terms) {
+        command_fail(command, EXIT_USAGE, "--filter takes at most %zu bytes",
+                     sizeof storage->terms - 1);
+        return false;
+    }
+    memcpy(storage->terms, filter, strlen(filter) + 1);
+    bool has_texts = bulk->states == BULK_STATE_DEAD || bulk->is_promotion;
+    const char *text = has_texts ? option_filter_text(storage->terms) : NULL;
+    if (text != NULL) {
+        storage->text = slice_from_text(text + strlen(FILTER_TEXT));
+        bulk->text = &storage->text;
+    }
+    unsigned seen = 0;
+    for (const char *at = storage->terms; at != NULL && at != text;) {
+        char *pair = storage->terms + (at - storage->terms);
+        at = option_read_term(at, pair);
+        if (!read_filter(command, bulk, pair, &seen))
+            return false;
+    }
+    return true;
 }
 
 static void

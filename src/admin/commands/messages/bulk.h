@@ -19,7 +19,7 @@ struct filter_storage {
 bool command_read_bulk_filter(struct command *command,
                               struct bulk *bulk,
                               struct filter_storage *storage) MUST_USE;
-/* Returns true if --filter is valid for a redrive and has the term origin=. That term is accepted
+/* Returns true if --filter has the term origin=. That term is accepted
  * only if the caller of command_read_bulk_filter() has set bulk->is_forwarded. */
 bool command_filters_origin(const struct command *command);
 /* Redrives or purges the messages that match the options. Takes ownership of the

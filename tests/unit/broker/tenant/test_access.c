@@ -343,7 +343,7 @@ START_TEST(a_request_that_waits_for_the_disk_ends_with_its_permission)
         ADMIN_DELMSG, &CONTAINER_OF(tree_first(&q->messages), struct message, in_ids)->id);
     segments_page_out(&w, q, 10, NULL);
     ck_assert_int_eq(set_key(&w, "k", "s", "demo:manage"), ST_OK);
-    r->admin->remote.credential = (struct credential){KEY_FIRST, 1};
+    r->admin->credential = (struct credential){KEY_FIRST, 1};
     ck_assert_int_eq(broker_admin_request(w.b, slice_from_text("demo"), r), ST_OK);
     ck_assert_int_eq(
         set_key(&w, "k", _i == 1 ? "t" : "s", _i == 2 ? "demo:inspect" : "demo:manage"), ST_OK);

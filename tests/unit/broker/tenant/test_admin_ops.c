@@ -132,10 +132,10 @@ END_TEST
 
 START_TEST(a_running_task_is_an_admin_op)
 {
-    const struct credential password = {KEY_NONE, 1};
-    const struct task_spec redrive = {.kind = TASK_REDRIVE, .credential = password, .rate = 1};
-    struct task_spec move = {.kind = TASK_MOVE, .credential = password, .rate = 1};
-    struct tenant *t = world_queue(&w)->tenant;
+    const struct credential anonymous = {.key = KEY_ANONYMOUS};
+    const struct task_spec redrive = {.kind = TASK_REDRIVE, .credential = anonymous, .rate = 1};
+    struct task_spec move = {.kind = TASK_MOVE, .credential = anonymous, .rate = 1};
+    struct tenant *t = w.state->anonymous;
     quota_set(&t->quotas, QUOTA_ADMIN_OPS, 1);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &redrive), 0);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), FAILURE_QUOTA_ADMIN_OPS);
@@ -144,7 +144,7 @@ START_TEST(a_running_task_is_an_admin_op)
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 1);
     world_commit(&w);
     world_fail_over(&w);
-    t = world_queue(&w)->tenant; /* The new leader has its own state. */
+    t = w.state->anonymous; /* The new leader has its own state. */
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 1);
     advance_ms(1100);
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_OPS], 0);
