@@ -63,30 +63,41 @@ add_amqp_urls(struct environment *e, const struct environment_source *s)
     add(e, "SPRING_RABBITMQ_ADDRESSES", e->spring_urls);
 }
 
+static const char *
+other_urls(const char *urls)
+{
+    const char *comma = urls != NULL ? strchr(urls, ',') : NULL;
+    return comma != NULL ? comma + 1 : NULL;
+}
+
 void
 environment_init(struct environment *e, const struct environment_source *s)
 {
     e->count = 0;
+    e->other_sqs_urls = other_urls(s->sqs_urls);
+    e->other_amqp_urls = other_urls(s->amqp_urls);
     add(e, "HOLDFAST_URL", s->websocket_urls);
     add(e, "HOLDFAST_ADMIN_URL", s->admin_urls);
     add(e, "HOLDFAST_ACCESS_KEY", s->key);
     add(e, "HOLDFAST_CA", s->ca);
     add(e, "HOLDFAST_HOST", s->host);
     add_amqp_urls(e, s);
-    if (s->sqs_url == NULL || s->sqs_url[0] == '\0')
+    if (s->sqs_urls == NULL || s->sqs_urls[0] == '\0')
         return;
-    add(e, "AWS_ENDPOINT_URL", s->sqs_url);
+    (void)snprintf(e->sqs_url, sizeof e->sqs_url, "%.*s", (int)strcspn(s->sqs_urls, ","),
+                   s->sqs_urls);
+    add(e, "AWS_ENDPOINT_URL", e->sqs_url);
     /* Also set the variables for SQS and SNS, because values inherited from the user's environment
      * would override AWS_ENDPOINT_URL. */
-    add(e, "AWS_ENDPOINT_URL_SQS", s->sqs_url);
-    add(e, "AWS_ENDPOINT_URL_SNS", s->sqs_url);
+    add(e, "AWS_ENDPOINT_URL_SQS", e->sqs_url);
+    add(e, "AWS_ENDPOINT_URL_SNS", e->sqs_url);
     add(e, "AWS_ACCESS_KEY_ID", s->key_id);
     add(e, "AWS_SECRET_ACCESS_KEY", s->secret);
     /* The AWS SDKs require a region, and differ in the variable that they read it from.
      * Version 1 of the AWS CLI reads only the second. */
     add(e, "AWS_REGION", s->region != NULL ? s->region : REGION);
     add(e, "AWS_DEFAULT_REGION", REGION);
-    if (strncmp(s->sqs_url, "https:", strlen("https:")) != 0)
+    if (strncmp(e->sqs_url, "https:", strlen("https:")) != 0)
         return;
     add(e, "AWS_CA_BUNDLE", s->ca);
     add(e, "NODE_EXTRA_CA_CERTS", s->ca); /* The SDK for JavaScript ignores AWS_CA_BUNDLE. */
@@ -117,6 +128,14 @@ environment_put_shell(const struct environment *e, struct bytes *out)
         put_word(out, e->variables[i].value);
         bytes_put_u8(out, '\n');
     }
+    if (e->other_sqs_urls != NULL)
+        bytes_printf(out, "# AWS_ENDPOINT_URL names one node. The others are %s\n",
+                     e->other_sqs_urls);
+    if (e->other_amqp_urls != NULL)
+        bytes_printf(out, "# AMQP_URL names one node. The others are %s\n", e->other_amqp_urls);
+    if (e->other_sqs_urls != NULL || e->other_amqp_urls != NULL)
+        bytes_put_text(out, "# For one name that outlives a node, see client-host in "
+                            "holdfast.conf(5).\n");
 }
 
 void

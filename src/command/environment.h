@@ -15,7 +15,7 @@ struct environment_source {
     const char *websocket_urls;
     const char *admin_urls;
     const char *amqp_urls; /* SCHEME://HOST:PORT of each node, separated by commas. */
-    const char *sqs_url;
+    const char *sqs_urls;  /* The AWS tools accept only one, and get the first. */
     const char *ca;
     const char *host;
     const char *key; /* ID:SECRET */
@@ -31,6 +31,10 @@ struct environment {
         const char *value;
     } variables[ENVIRONMENT_VARIABLES_MAX];
     size_t count;
+    /* The URLs of further nodes, which do not fit into AWS_ENDPOINT_URL and AMQP_URL, or NULL. */
+    const char *other_sqs_urls;
+    const char *other_amqp_urls;
+    char sqs_url[ENVIRONMENT_URL_BYTES];
     /* These values contain the secret. */
     char amqp_url[ENVIRONMENT_URL_BYTES];
     char celery_urls[ENVIRONMENT_URLS_BYTES];
@@ -40,7 +44,8 @@ struct environment {
 /* Lists the variables in e, which borrows the strings of s. */
 void environment_init(struct environment *e, const struct environment_source *s);
 
-/* Appends a line "export NAME=VALUE" for each variable, quoted for a POSIX shell. */
+/* Appends a line "export NAME=VALUE" for each variable, quoted for a POSIX shell. If a variable names
+ * only one of several nodes, a comment lists the others. */
 void environment_put_shell(const struct environment *e, struct bytes *out);
 
 /* Writes the variables as the object "env". */

@@ -15,6 +15,7 @@
 #include "config/keys.h"
 #include "protocol/websocket/handshake.h"
 
+#include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -110,6 +111,15 @@ config_is_address(const char *text)
     return strlen(text) < ADDRESS_TEXT_MAX && address_parse(text, &address) == ST_OK;
 }
 
+bool
+config_is_host(const char *text)
+{
+    struct in6_addr v6;
+    size_t size = strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._");
+    return (text[size] == '\0' && size > 0 && size <= CONFIG_HOST_BYTES) ||
+           inet_pton(AF_INET6, text, &v6) == 1;
+}
+
 /* Returns true if a client can select this queue name as the first label of a host
  * name. */
 static bool
@@ -183,6 +193,7 @@ reject_value(struct reading *r, const struct key *key, const char *value)
     static const char *const wanted[] = {
         [KEY_TEXT] = "a non-empty string",
         [KEY_ADDRESS] = "HOST:PORT",
+        [KEY_HOST] = "a host name or an IP address, without a port",
         [KEY_QUEUE] = "a queue name",
         [KEY_LABEL] = "at most 64 bytes of printable text",
         [KEY_SWITCH] = "yes or no",
@@ -322,6 +333,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
         is_valid = true;
         break;
     case KEY_ADDRESS:
+    case KEY_HOST:
     case KEY_QUEUE:
     case KEY_LABEL:
     case KEY_TEXT:
@@ -329,6 +341,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
         *(char **)field = mem_copy_text(value);
         is_valid = value[0] == '\0'           ? !key->is_required
                    : key->type == KEY_ADDRESS ? config_is_address(value)
+                   : key->type == KEY_HOST    ? config_is_host(value)
                    : key->type == KEY_QUEUE   ? is_queue(value)
                    : key->type == KEY_LABEL   ? is_label(value)
                                               : true;
@@ -672,7 +685,7 @@ config_free(struct config *c)
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS || KEYS[i].type == KEY_QUEUE ||
             KEYS[i].type == KEY_TEXT_LIST || KEYS[i].type == KEY_LABEL ||
-            KEYS[i].type == KEY_SECRET_FILE)
+            KEYS[i].type == KEY_HOST || KEYS[i].type == KEY_SECRET_FILE)
             mem_free(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
             mem_free_secret(*text_field(c, &KEYS[i]));
@@ -852,6 +865,7 @@ config_complete(struct config *c, char *error, size_t error_size)
         (void)snprintf(c->control_socket, size, "%s/control.sock", c->data_dir);
     }
     set_default(&c->default_queue, "");
+    set_default(&c->client_host, "");
     set_default(&c->queue_domain, "");
     complete_cluster_name(c);
     set_default(&c->allowed_origins, "");

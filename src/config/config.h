@@ -98,6 +98,7 @@ struct config {
     char *cluster_cert;
     char *cluster_key;
     char *default_queue;
+    char *client_host;
     char *queue_domain;
     char *definitions; /* The file that the node applies at startup, or NULL. */
     char *allowed_origins;
@@ -181,5 +182,11 @@ enum status config_complete(struct config *c, char *error, size_t error_size) MU
 
 /* Returns true if text is a numeric loopback address with a port. */
 bool config_is_loopback(const char *text);
+
+#define CONFIG_HOST_BYTES 253
+
+/* Returns true if text is a host name of at most CONFIG_HOST_BYTES or an IP address, without a port
+ * or brackets. */
+bool config_is_host(const char *text);
 
 #endif

@@ -7,6 +7,7 @@
 enum key_type {
     KEY_TEXT,
     KEY_ADDRESS,    /* HOST:PORT. Can be empty if the key is optional. */
+    KEY_HOST,       /* A host name or an IP address, or empty. */
     KEY_QUEUE,      /* A queue name, or empty. */
     KEY_LABEL,      /* A short text for people, or empty. */
     KEY_SECRET,     /* Text that no message may show. */

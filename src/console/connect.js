@@ -7,10 +7,10 @@ import { CLIENT_NAMES, snippet } from "./snippets.js";
 
 let chosen = CLIENT_NAMES[0];
 
-/** Returns the ports of the node that served this page, by the configuration keys of their listeners. */
-export async function loadPorts() {
-  const { listeners } = await runCommand("node/ports");
-  return Object.fromEntries(listeners.map(({ key, port }) => [key, port]));
+/** Returns the addresses that clients should use, as lists of HOST:PORT by the configuration keys of the listeners. */
+export async function loadAddresses() {
+  const { listeners } = await runCommand("node/ports", { host: location.hostname.replace(/[[\]]/g, "") });
+  return Object.fromEntries(listeners.map(({ key, addresses }) => [key, addresses]));
 }
 
 function tab(client) {
@@ -28,16 +28,24 @@ const codeBlock = (label, intro, text) =>
     h("pre", { tabindex: 0, role: "region", "aria-label": label }, text),
   );
 
-/** Returns the connection code with a tab for each client. ports is the result of loadPorts(). */
-export function connectionCode(name, kind, ports) {
+const singleNodeNote = (otherUrls) =>
+  h(
+    "p.soft",
+    `This client takes one address, so it depends on one node. The others are ${otherUrls.join(" and ")}. `,
+    "To avoid that, give all nodes one DNS name, and set ",
+    h("code", "client-host"),
+    " in holdfast.conf.",
+  );
+
+/** Returns the connection code with a tab for each client. addresses is the result of loadAddresses(). */
+export function connectionCode(name, kind, addresses) {
   const target = {
     name,
-    host: location.hostname,
-    ports,
+    addresses,
     publishes: ["queue", "topic"].includes(kind),
     consumes: kind !== "topic",
   };
-  const { missing, needs, install, setup, code } = snippet(chosen, target);
+  const { missing, needs, install, setup, code, otherUrls } = snippet(chosen, target);
   return [
     h("div.tabs", { role: "group", "aria-label": "Client" }, CLIENT_NAMES.map(tab)),
     missing
@@ -46,6 +54,7 @@ export function connectionCode(name, kind, ports) {
           install && codeBlock("Installation", "Install the library in your project's directory.", install),
           codeBlock("Setup", "Create an access key, then insert its secret and the path of the cluster's CA.", setup),
           codeBlock("Program", `Run this program, which needs ${needs}.`, code),
+          otherUrls.length > 0 && singleNodeNote(otherUrls),
         ],
   ];
 }
@@ -53,7 +62,10 @@ export function connectionCode(name, kind, ports) {
 export function openConnectDialog(name, kind) {
   openDialog({
     title: `Connect to ${name}`,
-    load: loadPorts,
-    view: (ports) => [ports && connectionCode(name, kind, ports), buttonRow(closeButton("Close", { autofocus: true }))],
+    load: loadAddresses,
+    view: (addresses) => [
+      addresses && connectionCode(name, kind, addresses),
+      buttonRow(closeButton("Close", { autofocus: true })),
+    ],
   });
 }

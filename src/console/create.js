@@ -1,6 +1,6 @@
 // The dialogs that create and delete queues, topics and subscriptions.
 import { runCommand } from "./api.js";
-import { connectionCode, loadPorts } from "./connect.js";
+import { connectionCode, loadAddresses } from "./connect.js";
 import { h } from "./dom.js";
 import { route } from "./format.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
@@ -11,9 +11,9 @@ function showCreated(created) {
   const { queue: name, kind, logins } = created;
   openDialog({
     title: `Created ${name}`,
-    load: loadPorts,
-    view: (ports) => [
-      h("div", ports && connectionCode(name, kind, ports)),
+    load: loadAddresses,
+    view: (addresses) => [
+      h("div", addresses && connectionCode(name, kind, addresses)),
       logins && [
         h("h3", "Passwords for the base protocol"),
         h("p.soft", "Clients with an access key do not need these passwords. They are shown only once."),

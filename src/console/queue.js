@@ -2,7 +2,7 @@
 // failed messages with their actions. Charts, consumers and topics follow, and the settings are at the side.
 import { runCommand, may } from "./api.js";
 import { bar, queueCharts } from "./charts.js";
-import { connectionCode, loadPorts, openConnectDialog } from "./connect.js";
+import { connectionCode, loadAddresses, openConnectDialog } from "./connect.js";
 import { confirmEndSession, consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
 import { deadLetterFinder, deadLetters, deadText, heldDeadLetters, messageCount } from "./dead-letters.js";
@@ -154,7 +154,7 @@ function setupButtons(queue) {
 }
 
 export function queueScreen(name) {
-  let ports;
+  let addresses;
   // The order of the messages and the charts is chosen once, so that it does not change under the pointer.
   let startsWithMessages;
   const findDeadLetters = deadLetterFinder();
@@ -168,7 +168,7 @@ export function queueScreen(name) {
     const queue = await runCommand("queue/inspect", { name });
     const [dead] = await Promise.all([findDeadLetters(queue), schedules.load()]);
     startsWithMessages ??= dead.total + queue.retrying > 0 || Boolean(queue.forwarded);
-    if (isUnused(queue)) ports ??= await loadPorts();
+    if (isUnused(queue)) addresses ??= await loadAddresses();
     // The server omits the message keys if the access key has no permission to read messages.
     const [page, finished] = queue.keys ? await Promise.all([messages.load(queue, dead), outcomes.load()]) : [];
     return { queue, dead, page, finished };
@@ -209,7 +209,7 @@ export function queueScreen(name) {
       : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages."));
     const activity =
       isUnused(queue) && dead.total === 0
-        ? section("Connect a client", null, h("div.column", connectionCode(name, queue.kind, ports)))
+        ? section("Connect a client", null, h("div.column", connectionCode(name, queue.kind, addresses)))
         : h("section", queueCharts(queue, !dead.holder));
     return h(
       "div.split.queue",

@@ -1,7 +1,7 @@
 // The connection code for a queue, subscription or topic. tests/console runs these programs.
 //
-// A target is { name, host, ports, publishes, consumes }. ports maps the configuration keys of the node's listeners to
-// their ports. Names consist of letters, digits, hyphens, underscores and dots, so they need no escaping.
+// A target is { name, addresses, publishes, consumes }. addresses maps the configuration key of each listener to a list
+// of HOST:PORT. Names consist of letters, digits, hyphens, underscores and dots, so they need no escaping.
 
 const lines = (...parts) =>
   parts
@@ -171,12 +171,16 @@ const INSTALL = {
 
 const WEBSOCKET = { "websocket-listen": "wss" };
 
-/** `listeners` has the server listeners that a client can use, in order of preference, each with its URL scheme. */
+/**
+ * `listeners` has the server listeners that a client can use, in order of preference, each with its URL scheme.
+ * `takesList` is set if the client accepts the URLs of several nodes.
+ */
 const CLIENTS = {
   Python: {
     needs: "the holdfast-client package",
     install: lines(INSTALL.python, ". venv/bin/activate"),
     listeners: WEBSOCKET,
+    takesList: true,
     setup: environment,
     code: python,
   },
@@ -184,6 +188,7 @@ const CLIENTS = {
     needs: "the holdfast-mq package",
     install: INSTALL.javascript,
     listeners: WEBSOCKET,
+    takesList: true,
     setup: environment,
     code: javascript,
   },
@@ -210,14 +215,16 @@ const CLIENTS = {
 export const CLIENT_NAMES = Object.keys(CLIENTS);
 
 /**
- * Returns { needs, install, setup, code } for one client. install and setup are shell commands, and only Holdfast's own
- * libraries have install. If the node has no listener for the client, returns { missing } with the configuration key
- * that would enable it.
+ * Returns { needs, install, setup, code, otherUrls } for one client. install and setup are shell commands, and only
+ * Holdfast's own libraries have install. otherUrls has the nodes that the code does not name, because the client takes
+ * one URL. If the node has no listener for the client, returns { missing } with the configuration key that would enable
+ * it.
  */
 export function snippet(client, target) {
-  const { needs, install, listeners, setup, code } = CLIENTS[client];
-  const key = Object.keys(listeners).find((candidate) => target.ports[candidate]);
+  const { needs, install, listeners, takesList, setup, code } = CLIENTS[client];
+  const key = Object.keys(listeners).find((candidate) => target.addresses[candidate]?.length);
   if (!key) return { missing: Object.keys(listeners)[0] };
-  const url = `${listeners[key]}://${target.host}:${target.ports[key]}`;
-  return { needs, install, setup: setup(target, url), code: code(target, url) };
+  const urls = target.addresses[key].map((address) => `${listeners[key]}://${address}`);
+  const [url, ...otherUrls] = takesList ? [urls.join()] : urls;
+  return { needs, install, setup: setup(target, url), code: code(target, url), otherUrls };
 }

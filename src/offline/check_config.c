@@ -143,11 +143,23 @@ check_read(const struct config *c)
     return is_valid;
 }
 
+static bool
+check_listen(const struct config *c)
+{
+    struct bytes errors = {0};
+    bool is_valid = config_listen_check(c, LISTEN_CHECK_MACHINE, &errors);
+    if (!is_valid)
+        (void)fprintf(stderr, "holdfastd: %s: %.*s\n", c->file, (int)errors.size,
+                      (const char *)errors.data);
+    bytes_fini(&errors);
+    return is_valid;
+}
+
 int
 config_check(const struct config *c, const char *user)
 {
     struct config_user as;
-    bool is_valid = config_listen_check(c);
+    bool is_valid = check_listen(c);
     if (config_user_become(c, user, &as) != ST_OK)
         return EXIT_FAILED;
     is_valid = check_read(c) && is_valid;

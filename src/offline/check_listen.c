@@ -23,17 +23,16 @@ struct binding {
 };
 
 struct bindings {
-    const struct config *config;
     struct binding items[BINDINGS_MAX];
     size_t count;
-    bool is_valid;
+    enum listen_check extent;
+    struct bytes *errors;
 };
 
 static void
 report_error(struct bindings *p, const char *key, const char *text, const char *what)
 {
-    (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", p->config->file, key, text, what);
-    p->is_valid = false;
+    bytes_printf(p->errors, "%s%s: %s: %s", p->errors->size > 0 ? "; " : "", key, text, what);
 }
 
 /* Resolves host and adds a binding for each of its addresses. If is_numeric is true,
@@ -80,6 +79,10 @@ add_cluster(struct bindings *p, const char *text)
         add(p, binding, "::", a.port, true);
         return;
     }
+    struct sockaddr_storage numeric;
+    /* A name may resolve only on the node's machine. */
+    if (p->extent == LISTEN_CHECK_VALUES && address_numeric(&a, &numeric) != ST_OK)
+        return;
     add(p, binding, a.host, a.port, false);
     if (p->count == first + 1)
         p->items[first].is_dual = p->items[first].at.storage.ss_family == AF_INET6;
@@ -174,15 +177,16 @@ check_machine(struct bindings *p)
 }
 
 bool
-config_listen_check(const struct config *c)
+config_listen_check(const struct config *c, enum listen_check extent, struct bytes *errors)
 {
-    struct bindings p = {.config = c, .is_valid = true};
+    struct bindings p = {.extent = extent, .errors = errors};
     for (size_t id = 0; id < LISTENER_COUNT; id++)
         for (size_t i = 0; i < c->listen[id].count; i++)
             add_plain(&p, LISTENER_INFO[id].key, c->listen[id].addresses[i]);
     add_cluster(&p, c->cluster_listen);
     add_plain(&p, "metrics-listen", c->metrics_listen);
     check_ports(&p);
-    check_machine(&p);
-    return p.is_valid;
+    if (extent == LISTEN_CHECK_MACHINE)
+        check_machine(&p);
+    return errors->size == 0;
 }

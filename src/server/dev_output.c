@@ -37,7 +37,7 @@ describe(const struct dev *d, struct endpoints_text *t)
         .websocket_urls = t->urls[DEV_WEBSOCKET],
         .admin_urls = t->urls[DEV_ADMIN],
         .amqp_urls = t->urls[DEV_AMQP],
-        .sqs_url = t->urls[DEV_SQS],
+        .sqs_urls = t->urls[DEV_SQS],
         .ca = d->config->cluster_ca,
         .key = d->key,
         .key_id = t->key_id,

@@ -4,7 +4,8 @@
  *   --dev [OPTION]...                  run a single node for development (dev.h)
  *   --config FILE                      run a node
  *   --config FILE --check-config       check the configuration
- *   --config FILE --check-values       check only the keys and their values
+ *   --config FILE --check-values       check only the keys, their values and the ports
+ *   ... --check-values --here          also check that this machine has the listen addresses
  *   --config FILE --init               create the data directory of a new cluster
  *   --config FILE --join               create the data directory of a joining node
  *   --config FILE --recover            make this node the only member
@@ -32,6 +33,7 @@
 #include "base/version.h"
 #include "metrics/process.h"
 #include "offline/check_config.h"
+#include "offline/check_listen.h"
 #include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/init.h"
@@ -78,6 +80,7 @@ struct arguments {
     bool is_check;
     const char *user; /* The user for --check-config, or NULL for the node's user. */
     bool is_value_check;
+    bool is_here;
     const char *key_file; /* The file with backup.admin_key, or NULL. */
     bool is_init;
     bool is_join;
@@ -105,6 +108,7 @@ read_options(int argc, char **argv, struct arguments *a)
         {"config", .value = &a->config},
         {"check-config", .is_given = &a->is_check},
         {"check-values", .is_given = &a->is_value_check},
+        {"here", .is_given = &a->is_here},
         {"key-file", .value = &a->key_file},
         {"user", .value = &a->user},
         {"init", .is_given = &a->is_init},
@@ -360,6 +364,19 @@ report_config_error(const struct arguments *a, const char *error)
         log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting", log_quote(error));
 }
 
+/* Completes --check-values after the configuration has been read. holdfastctl reports the errors. */
+static int
+check_values(const struct arguments *a, const struct config *c)
+{
+    struct bytes errors = {0};
+    bool is_valid =
+        config_listen_check(c, a->is_here ? LISTEN_CHECK_MACHINE : LISTEN_CHECK_VALUES, &errors);
+    if (!is_valid)
+        (void)fwrite(errors.data, 1, errors.size, stdout);
+    bytes_fini(&errors);
+    return is_valid ? 0 : 1;
+}
+
 static int
 print_openapi(void)
 {
@@ -417,7 +434,9 @@ main(int argc, char **argv)
         code = join_cluster(c, arguments.invite, arguments.data.is_json);
     else if (arguments.is_recovery)
         code = recover(&arguments.data);
-    else if (!arguments.is_value_check && c != NULL)
+    else if (arguments.is_value_check && c != NULL)
+        code = check_values(&arguments, c);
+    else if (c != NULL)
         code = arguments.is_check ? config_check(c, arguments.user) : run_configured(c);
     config_free(c);
     return code;

@@ -114,7 +114,8 @@ describe("the console", () => {
     await tab.fill({ Name: "demo" });
     await tab.click("Create");
     await tab.sees("shown only once");
-    await tab.sees(`HOLDFAST_URL=wss://localhost:${new URL(served.url).port}`);
+    const nodes = [served, ...cluster.info.nodes.filter(({ id }) => id !== served.id)];
+    await tab.sees(`HOLDFAST_URL=${nodes.map(({ url }) => url.slice(0, -1)).join()}`);
     await tab.examineIfFull("new-queue-logins");
     const [, password] = (await tab.dialog.innerText()).match(/demo-subscriber\s+(\w+)/);
     await tab.link("Open the queue").click();

@@ -60,6 +60,32 @@ describe_declaration(const struct creation *c)
     json_object_end(&w);
 }
 
+/* The text has the passwords only on request, because it often ends up in the log of a script. */
+static void
+put_logins(const struct creation *c, struct json_writer *w)
+{
+    struct command *command = c->command;
+    json_object_begin(w, "logins");
+    for (int i = 0; i < ROLE_COUNT; i++) {
+        const char *role = command_role_name((enum login_role)i);
+        json_object_begin(w, role);
+        json_put_string(w, "username", c->names[i]);
+        json_put_string(w, "password", c->passwords[i]);
+        json_object_end(w);
+        if (command->options.shows_logins)
+            bytes_printf(&command->text, "\n%-10s  username %s  password %s", role, c->names[i],
+                         c->passwords[i]);
+    }
+    json_object_end(w);
+    if (command->options.shows_logins)
+        bytes_put_text(&command->text, "\nThe passwords are shown only once.");
+    else
+        bytes_printf(&command->text,
+                     "\nClients use it with an access key. If a WebSocket client needs a password "
+                     "instead, run\n'holdfastctl login rotate %s ROLE'.",
+                     c->stored_name);
+}
+
 static void
 describe_creation(const struct creation *c)
 {
@@ -79,28 +105,21 @@ describe_creation(const struct creation *c)
         (void)snprintf(host, sizeof host, "%s%s%s", c->name,
                        config->queue_domain[0] != '\0' ? "." : "", config->queue_domain);
         json_put_string(&w, "host", host);
+        if (command->options.shows_logins && config->queue_domain[0] != '\0')
+            bytes_printf(&command->text, "\n%-10s  %s", "host name", host);
     } else {
         char path[STORED_NAME_BYTES + 2];
         (void)snprintf(path, sizeof path, "/%s", c->stored_name);
         json_put_string(&w, "path", path);
     }
+    if (command->options.shows_logins)
+        bytes_printf(&command->text, "\n%-10s  /%s", "path", c->stored_name);
+    if (caller_may_get_passwords(command))
+        put_logins(c, &w);
+    else if (command->options.shows_logins)
+        bytes_put_text(&command->text,
+                       "\nIt has no logins, because this caller may not get passwords.");
     put_note(c, &w);
-    if (!caller_may_get_passwords(command)) {
-        json_object_end(&w);
-        return;
-    }
-    json_object_begin(&w, "logins");
-    bytes_printf(&command->text,
-                 "\nClients use it with an access key. If a WebSocket client needs a password "
-                 "instead, run\n'holdfastctl login rotate %s ROLE'.",
-                 c->stored_name);
-    for (int i = 0; i < ROLE_COUNT; i++) {
-        json_object_begin(&w, command_role_name((enum login_role)i));
-        json_put_string(&w, "username", c->names[i]);
-        json_put_string(&w, "password", c->passwords[i]);
-        json_object_end(&w);
-    }
-    json_object_end(&w);
     json_object_end(&w);
 }
 

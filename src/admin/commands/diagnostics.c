@@ -22,17 +22,20 @@
 #include "broker/core/message_history.h"
 #include "broker/core/work.h"
 #include "broker/manage/name_walk.h"
+#include "cluster/address.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/dead_route.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
 #include "node/certificates.h"
+#include "node/members.h"
 #include "queue/message/bulk.h"
 #include "queue/topic/subscription.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define TASKS_LISTED   20
 /* The time for which a task remains listed after it ends. */
@@ -230,21 +233,95 @@ handle_node_health(struct command *command)
     command_done(command);
 }
 
-/* Reports only ports. A client needs a host name that the certificate contains, which the
+static bool
+is_loopback_host(const char *host)
+{
+    return strcasecmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0 ||
+           strcmp(host, "::1") == 0;
+}
+
+/* Returns true if `host` is the host of a member, rather than a name that only the caller knows. */
+static bool
+is_member_host(const struct rlog_members *members, const char *host)
+{
+    struct address a;
+    for (uint32_t i = 0; i < members->count; i++)
+        if (address_parse(members->members[i].address, &a) == ST_OK &&
+            (strcasecmp(a.host, host) == 0 || (is_loopback_host(a.host) && is_loopback_host(host))))
+            return true;
+    return false;
+}
+
+static void
+put_client_address(struct json_writer *w, const char *host, long port)
+{
+    char text[CONFIG_HOST_BYTES + sizeof "[]:65535"];
+    if (port <= 0 || port > UINT16_MAX)
+        return;
+    (void)snprintf(text, sizeof text, strchr(host, ':') != NULL ? "[%s]:%ld" : "%s:%ld", host,
+                   port);
+    json_put_string(w, NULL, text);
+}
+
+/* Writes the addresses that clients should use for this node's listener on `port`, given that the
+ * caller has reached the cluster at `host`. holdfast-diagnostics(7) has the rule. The other members
+ * are not asked for their ports, because the list must include those that are down. */
+static void
+put_client_addresses(const struct node *n, const char *host, long port, struct json_writer *w)
+{
+    struct rlog_members members;
+    struct address own = {.host = ""};
+    struct address a;
+    node_members(n, &members);
+    if (n->config->client_host[0] != '\0' || !is_member_host(&members, host)) {
+        put_client_address(w, n->config->client_host[0] != '\0' ? n->config->client_host : host,
+                           port);
+        return;
+    }
+    for (uint32_t i = 0; i < members.count; i++)
+        if (members.members[i].id == n->config->node_id &&
+            address_parse(members.members[i].address, &own) == ST_OK)
+            put_client_address(w, is_loopback_host(own.host) ? host : own.host, port);
+    for (uint32_t i = 0; i < members.count; i++) {
+        if (members.members[i].id == n->config->node_id ||
+            address_parse(members.members[i].address, &a) != ST_OK)
+            continue;
+        long shift = strcasecmp(a.host, own.host) == 0
+                         ? strtol(a.port, NULL, 10) - strtol(own.port, NULL, 10)
+                         : 0;
+        put_client_address(w, is_loopback_host(a.host) ? host : a.host, port + shift);
+    }
+}
+
+/* Reports no listen address. A client needs a host name that the certificate contains, which the
  * listen address usually is not. */
 void
 handle_node_ports(struct command *command)
 {
+    const struct config *config = command->node->config;
+    const char *host = command->args[0];
+    if (host != NULL && !config_is_host(host)) {
+        command_fail(command, EXIT_USAGE,
+                     "the host must be a name or an IP address, without a port");
+        return;
+    }
     struct json_writer w = command_begin_json(command);
+    json_put_string(&w, "client_host", config->client_host);
     json_array_begin(&w, "listeners");
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
-        const struct config_listen *listen = &command->node->config->listen[id];
+        const struct config_listen *listen = &config->listen[id];
         const char *colon = listen->count > 0 ? strrchr(listen->addresses[0], ':') : NULL;
         if (colon == NULL)
             continue;
+        long port = strtol(colon + 1, NULL, 10);
         json_object_begin(&w, NULL);
         json_put_string(&w, "key", LISTENER_INFO[id].key);
-        json_put_u64(&w, "port", strtoul(colon + 1, NULL, 10));
+        json_put_u64(&w, "port", (uint64_t)port);
+        if (host != NULL) {
+            json_array_begin(&w, "addresses");
+            put_client_addresses(command->node, host, port, &w);
+            json_array_end(&w);
+        }
         json_object_end(&w);
     }
     json_array_end(&w);

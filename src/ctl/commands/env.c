@@ -34,27 +34,26 @@ find_and_print(const struct options *o)
     char key[sizeof https->key];
     if (https->ca != NULL && realpath(https->ca, ca) == NULL)
         return ctl_fail_file(o, https->ca);
-    enum ctl_exit code = listeners_find(o, "websocket-listen", "wss", websocket);
+    enum ctl_exit code = listeners_find_for_clients(o, "websocket-listen", "wss", websocket);
     /* There is no fallback to amqp-listen, on which a login would reveal the secret. */
     if (code == CTL_DONE)
-        code = listeners_find(o, "amqp-tls-listen", "amqps", amqp);
+        code = listeners_find_for_clients(o, "amqp-tls-listen", "amqps", amqp);
     if (code == CTL_DONE)
-        code = listeners_find(o, "sqs-tls-listen", "https", sqs);
+        code = listeners_find_for_clients(o, "sqs-tls-listen", "https", sqs);
     if (code == CTL_DONE && sqs[0] == '\0')
-        code = listeners_find(o, "sqs-listen", "http", sqs);
+        code = listeners_find_for_clients(o, "sqs-listen", "http", sqs);
     if (code != CTL_DONE)
         return code;
     if (sqs[0] == '\0')
         ctl_note(o, "the AWS variables are omitted, because the nodes have no sqs-tls-listen");
     else if (!dial_is_https(sqs))
         ctl_note(o, "the AWS endpoint is not encrypted, because the nodes have no sqs-tls-listen");
-    sqs[strcspn(sqs, ",")] = '\0'; /* The AWS tools accept only one endpoint. */
     (void)snprintf(key, sizeof key, "%s:%s", https->key.id, https->key.secret);
     const struct environment_source source = {
         .websocket_urls = websocket,
         .admin_urls = https->urls,
         .amqp_urls = amqp,
-        .sqs_url = sqs,
+        .sqs_urls = sqs,
         .ca = ca,
         .host = https->host,
         .key = key,

@@ -134,6 +134,8 @@ put_install(const struct setup_dir *d,
 static void
 put_access(const struct setup_dir *d, struct bytes *text)
 {
+    char shared[PATH_MAX];
+    setup_config_get(d->settings, "client-host", shared);
     bytes_printf(text,
                  "\n\nThen check the cluster:\n  holdfastctl --context %s "
                  "status\n\nConsole:     https://",
@@ -141,8 +143,8 @@ put_access(const struct setup_dir *d, struct bytes *text)
     setup_put_address(d->founders.nodes[0].host, setup_config_port(d->settings, "admin-listen"),
                       text);
     bytes_put_text(text, "/\nAMQP:        amqps://ID:SECRET@");
-    setup_put_address(d->founders.nodes[0].host, setup_config_port(d->settings, "amqp-tls-listen"),
-                      text);
+    setup_put_address(shared[0] != '\0' ? shared : d->founders.nodes[0].host,
+                      setup_config_port(d->settings, "amqp-tls-listen"), text);
     bytes_printf(text, "\nAccess key:  %s/admin.key (ID:SECRET)", d->path);
     if (setup_exists(d->path, "ca.pem"))
         bytes_printf(text, "\nClients' CA: %s/ca.pem", d->path);
@@ -237,7 +239,7 @@ create_again(const struct options *o, struct setup_dir *d, const struct setup_no
                         d->path);
     char settings[SETUP_SETTINGS_BYTES];
     memcpy(settings, d->settings, sizeof settings);
-    if ((code = setup_settings_update(o, settings)) != CTL_DONE)
+    if ((code = setup_settings_update(o, o->node_settings, settings)) != CTL_DONE)
         return code;
     const char *option = strcmp(settings, d->settings) != 0 ? "set" : find_changed_option(o, d);
     if (option != NULL)

@@ -176,14 +176,15 @@ setup_config_generate(const struct bundle *b, const char *root, struct bytes *ou
 }
 
 enum ctl_exit
-setup_config_check(const struct options *o, const char *config)
+setup_config_check(const struct options *o, const char *config, bool is_here)
 {
     char path[SETUP_NAME_BYTES];
     struct bytes error = {0};
     int fd = setup_share(config, path);
     if (fd < 0)
         return ctl_fail_file(o, "a temporary file");
-    const char *arguments[] = {"holdfastd", "--check-values", "--config", path, NULL};
+    const char *arguments[] = {"holdfastd", "--check-values",          "--config",
+                               path,        is_here ? "--here" : NULL, NULL};
     enum ctl_exit code = daemon_run(o, arguments, &error);
     if (error.size > 0)
         code = ctl_fail(o, CTL_USAGE, "holdfast.conf would be invalid: %.*s", (int)error.size,
@@ -222,9 +223,11 @@ setup_settings_find_invalid(const char *settings)
 }
 
 enum ctl_exit
-setup_settings_update(const struct options *o, char settings[SETUP_SETTINGS_BYTES])
+setup_settings_update(const struct options *o,
+                      const char *changes,
+                      char settings[SETUP_SETTINGS_BYTES])
 {
-    const char *given = o->node_settings != NULL ? o->node_settings : "";
+    const char *given = changes != NULL ? changes : "";
     const char *line = setup_settings_find_invalid(given);
     struct bytes all = {0};
     if (line != NULL)

@@ -27,13 +27,17 @@ void setup_config_generate(const struct bundle *b, const char *root, struct byte
 /* Appends a copy of config in which `settings` replace the earlier settings. Another line for the
  * same key is a comment for as long as the setting exists. */
 void setup_config_apply(const char *config, const char *settings, struct bytes *out);
-/* Lets holdfastd check the keys and values of a configuration, and prints any error. */
-enum ctl_exit setup_config_check(const struct options *o, const char *config) MUST_USE;
+/* Lets holdfastd check the keys, values and ports of a configuration, and prints any error. If
+ * is_here is true, this machine must also have the listen addresses. */
+enum ctl_exit
+setup_config_check(const struct options *o, const char *config, bool is_here) MUST_USE;
 
 /* Returns the first line that is malformed or sets a key that setup manages itself, or NULL. */
 const char *setup_settings_find_invalid(const char *settings);
-/* Applies --set to settings, and prints any error. An empty value removes a setting. */
+/* Applies `changes`, which has the form of settings or is NULL, and prints any error. An empty value
+ * removes a setting. */
 enum ctl_exit setup_settings_update(const struct options *o,
+                                    const char *changes,
                                     char settings[SETUP_SETTINGS_BYTES]) MUST_USE;
 
 #endif

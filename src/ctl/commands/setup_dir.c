@@ -411,10 +411,36 @@ set_certs(const struct options *o, struct setup_dir *d, const char *certs)
     return CTL_DONE;
 }
 
+/* Lets the setting client-host follow --dns. It is removed if --dns has removed its name, and a
+ * missing one becomes the first added name that can stand for all nodes. */
+static enum ctl_exit
+update_client_host(const struct options *o, struct setup_dir *d, char *earlier_names)
+{
+    char host[PATH_MAX];
+    char line[sizeof "client-host=\n" + PATH_MAX];
+    setup_config_get(d->settings, "client-host", host);
+    size_t size = strlen(host);
+    if (size > 0 &&
+        (find_name(earlier_names, host, size) == NULL || find_name(d->dns, host, size) != NULL))
+        return CTL_DONE;
+    host[0] = '\0';
+    for (const char *name = o->dns; *name != '\0' && host[0] == '\0'; name += strspn(name, ", ")) {
+        size = strcspn(name, ", ");
+        (void)snprintf(host, sizeof host, "%.*s", (int)size, name);
+        if (!setup_is_host(host) || setup_nodes_index(&d->nodes, host) < d->nodes.count)
+            host[0] = '\0';
+        name += size;
+    }
+    (void)snprintf(line, sizeof line, "client-host=%s\n", host);
+    return setup_settings_update(o, line, d->settings);
+}
+
 enum ctl_exit
 setup_dir_configure(const struct options *o, struct setup_dir *d)
 {
     const char *certs = o->certs != NULL ? o->certs : d->certs;
+    char earlier_names[sizeof d->dns];
+    memcpy(earlier_names, d->dns, sizeof earlier_names);
     if (o->queue_domain != NULL && !setup_is_host(o->queue_domain))
         return ctl_fail(o, CTL_USAGE,
                         "'%.200s' is not a valid --queue-domain: use a domain name such "
@@ -428,8 +454,10 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
     if (o->days != 0)
         d->days = o->days;
     enum ctl_exit code = certs[0] != '\0' ? set_certs(o, d, certs) : CTL_DONE;
+    if (code == CTL_DONE && o->dns != NULL)
+        code = update_client_host(o, d, earlier_names);
     if (code == CTL_DONE)
-        code = setup_settings_update(o, d->settings);
+        code = setup_settings_update(o, o->node_settings, d->settings);
     if (code == CTL_DONE)
         code = load_ca(o, d, "cluster-ca", &d->cluster_ca);
     if (code == CTL_DONE && !uses_system_ca(d))
@@ -546,7 +574,7 @@ check_bundle(const struct options *o, const struct setup_dir *d, const struct by
     enum ctl_exit code = CTL_DONE;
     if (invalid == NULL && o->node_settings != NULL) {
         setup_config_generate(&parsed, "", &config);
-        code = setup_config_check(o, text_of(&config));
+        code = setup_config_check(o, text_of(&config), false);
     }
     bytes_fini(&config);
     bundle_fini(&parsed);

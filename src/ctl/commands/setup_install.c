@@ -441,7 +441,8 @@ check_config(struct install *in)
     else
         return CTL_DONE;
     if (!in->is_configured || strcmp(old, (const char *)in->new_config.data) != 0)
-        return setup_config_check(in->o, (const char *)in->new_config.data);
+        return setup_config_check(in->o, (const char *)in->new_config.data,
+                                  !in->o->has_no_host_check);
     bytes_clear(&in->new_config);
     return CTL_DONE;
 }

@@ -1,7 +1,7 @@
 /* Finds client listeners with the command "node ports". Nodes with the same admin port form a group
  * and are assumed to have the same listeners. Any member answers for its group, so a node that is
- * down causes no delay and remains in the result. Host names never come from a reply, so the access
- * key is sent only to hosts that the user has named. */
+ * down causes no delay and remains in the result. holdfastctl connects to no host from a reply, so
+ * it sends the access key only to hosts that the user has named. */
 #include "ctl/transport/listeners.h"
 
 #include "ctl/cli/answer.h"
@@ -105,6 +105,65 @@ listeners_find(const struct options *o,
     }
     ctl_silence(o, false);
     return has_reply ? CTL_DONE : ctl_fail(o, code, "%s", o->state->silenced);
+}
+
+static bool
+has_url(const char *urls, struct slice url)
+{
+    struct slice listed;
+    while (dial_next_url(&urls, &listed))
+        if (slice_equal(listed, url))
+            return true;
+    return false;
+}
+
+/* Appends the URL of each HOST:PORT in the JSON array `addresses` that urls lacks. */
+static void
+append_missing(char urls[DIAL_URLS_MAX], const char *scheme, struct slice addresses)
+{
+    struct slice element;
+    while (reply_next(&addresses, &element) && element.size >= 2) {
+        char url[DIAL_URLS_MAX];
+        size_t used = strlen(urls);
+        /* An address needs no escapes, so it is the text between the quotes. */
+        (void)snprintf(url, sizeof url, "%s://%.*s", scheme, (int)element.size - 2,
+                       (const char *)element.data + 1);
+        if (!has_url(urls, slice_from_text(url)) && used + 1 + strlen(url) < DIAL_URLS_MAX)
+            (void)snprintf(urls + used, DIAL_URLS_MAX - used, "%s%s", used > 0 ? "," : "", url);
+    }
+}
+
+enum ctl_exit
+listeners_find_for_clients(const struct options *o,
+                           const char *key,
+                           const char *scheme,
+                           char ret_urls[DIAL_URLS_MAX])
+{
+    const char *at = o->state->https->urls;
+    struct options plain = control_plain_options(o);
+    struct dial_address first;
+    struct control_reply reply;
+    struct json_object listener;
+    struct slice element;
+    enum ctl_exit code = listeners_find(o, key, scheme, ret_urls);
+    if (code != CTL_DONE || ret_urls[0] == '\0' || !next_address(&at, &first))
+        return code;
+    code = control_request(&plain, WORDS("node", "ports", first.host), &reply);
+    if (code != CTL_DONE)
+        return code;
+    json_object_init(&listener);
+    for (struct slice rest = reply_array(&reply.fields, "listeners");
+         reply_next(&rest, &element);) {
+        if (!reply_parse(element, &listener) ||
+            !slice_equal_text(reply_text(&listener, "key"), key))
+            continue;
+        if (reply_text(&reply.fields, "client_host").size > 0)
+            ret_urls[0] = '\0';
+        append_missing(ret_urls, scheme, reply_array(&listener, "addresses"));
+    }
+    json_object_fini(&listener);
+    control_reply_fini(&reply);
+    return CTL_DONE;
 }
 
 /* `members` is the array from "cluster members". Several members can have the same host. */

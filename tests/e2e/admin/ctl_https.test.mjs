@@ -331,7 +331,9 @@ test("env prints variables that a shell and holdfastctl accept", async () => {
   const options = { cwd: cluster.dir, env: { ASAN_OPTIONS: process.env.ASAN_OPTIONS } };
   const { stdout } = await promisify(execFile)("/bin/sh", ["-c", script, program("ctl", "holdfastctl")], options);
   const { env } = JSON.parse(stdout);
-  assert.equal(new URL(env.HOLDFAST_URL).port, new URL(follower.url).port);
+  // The command was given only the follower, which therefore comes first.
+  const nodes = [follower, ...cluster.info.nodes.filter(({ id }) => id !== follower.id)];
+  assert.equal(env.HOLDFAST_URL, nodes.map(({ url }) => url.slice(0, -1)).join());
   assert.equal(new URL(env.AWS_ENDPOINT_URL).href, new URL(follower.sqs_tls).href);
   assert.equal(env.AMQP_URL, `amqps://${key.id}:${key.secret}@${new URL(follower.amqps).host}`);
   assert.deepEqual(
@@ -350,6 +352,40 @@ test("env gives all nodes to the AMQP clients that accept a list", async () => {
     urls.map((url) => new URL(url).port).sort(),
     cluster.info.nodes.map(({ amqps }) => new URL(amqps).port).sort(),
   );
+});
+
+test("env lists the nodes that a variable with one address omits", async () => {
+  const { stdout } = await promisify(execFile)(program("ctl", "holdfastctl"), `env ${remote}`.split(" "), {
+    cwd: cluster.dir,
+    env: environment(),
+  });
+  for (const node of cluster.info.nodes.filter(({ id }) => id !== follower.id)) {
+    assert.match(stdout, new RegExp(`^# AWS_ENDPOINT_URL .*${node.sqs_tls}`, "m"));
+    assert.match(stdout, new RegExp(`^# AMQP_URL .*${node.amqps}`, "m"));
+  }
+});
+
+test("env gives every client the cluster's one name", async (t) => {
+  const named = await Cluster.up({ nodes: 1, set: { "client-host": "mq.example.net" } });
+  t.after(() => named.down());
+  const [node] = named.info.nodes;
+  const args = `env --json ${at(node.admin)}`.split(" ");
+  const options = { cwd: named.dir, env: environment() };
+  const { env } = JSON.parse((await promisify(execFile)(program("ctl", "holdfastctl"), args, options)).stdout);
+  assert.deepEqual(
+    [env.HOLDFAST_URL, env.AWS_ENDPOINT_URL, env.AMQP_URL].map((url) => new URL(url).host),
+    [node.url, node.sqs_tls, node.amqps].map((url) => `mq.example.net:${new URL(url).port}`),
+  );
+  assert.equal(env.HOLDFAST_ADMIN_URL, node.admin);
+});
+
+test("queue create prints passwords only with --logins", async () => {
+  assert.doesNotMatch(await good(`queue create quiet ${remote}`), /password \w{20}/);
+  const text = await good(`queue create loud --logins ${remote}`);
+  assert.match(text, /^host name +loud\.q\.localhost\npath +\/loud$/m);
+  for (const role of ["publisher", "subscriber", "admin"])
+    assert.match(text, new RegExp(`^${role} +username loud-${role} +password \\w{20,}$`, "m"));
+  for (const name of ["quiet", "loud"]) await good(`queue delete ${name} --yes ${remote}`);
 });
 
 test("env omits a dead host that is no member, and keeps another name of a member", async () => {

@@ -251,6 +251,35 @@ test("settings reach every node, and renew keeps the earlier settings, names and
   assert.deepEqual([names(), values(a, "drain-secs")], [["lb2"], ["9"]]);
 });
 
+test("setup rejects listen addresses with which a node would not start", () => {
+  const [a] = HOSTS;
+  const set = (text) => ["--set", text];
+  rejects([...CREATE, ...set("websocket-listen=:443")], /websocket-listen: :443: expected an IP address/);
+  rejects([...CREATE, ...set("amqp-tls-listen=mq.example.net:5671")], /expected an IP address/);
+  rejects([...CREATE, ...set("websocket-listen=0.0.0.0:9453")], /already used by websocket-listen/);
+  rejects([...CREATE, ...set("metrics-listen=9523")], /already used by admin-listen/);
+  // The operator's machine need not have a node's address.
+  setUp([a], ...set("websocket-listen=192.0.2.1:443"));
+  rejects(["setup", "renew", a, ...set("websocket-listen=:443"), ...VIA], /expected an IP address/);
+  rejects(["setup", "renew", a, ...set("websocket-listen=192.0.2.2:443"), ...VIA], /192.0.2.2.* Nothing was changed/);
+  must(["setup", "renew", a, ...set("websocket-listen=0.0.0.0:443"), ...VIA]);
+});
+
+test("the first name of --dns that can stand for all nodes becomes their client-host", () => {
+  const [a] = HOSTS;
+  const clientHost = () => /^client-host = (.*)/m.exec(read(`${a}/etc/holdfast/holdfast.conf`))?.[1];
+  const renew = (...options) => (must(["setup", "renew", a, ...options, ...VIA]), clientHost());
+  const names = ["--dns", `${a},*.example.net,mq.example.net,other.example.net`];
+  setUp([a], ...names);
+  assert.equal(clientHost(), "mq.example.net");
+  assert.match(must([...CREATE, ...names]), /amqps:\/\/ID:SECRET@mq.example.net:5671/);
+  assert.equal(renew("--dns", "third.example.net"), "mq.example.net");
+  assert.equal(renew("--dns", "-mq.example.net,new.example.net"), "new.example.net");
+  assert.equal(renew("--dns", "-new.example.net"), undefined);
+  assert.equal(renew("--set", "client-host=other.example.net"), "other.example.net");
+  rejects(["setup", "renew", a, "--set", "client-host=mq:443", ...VIA], /without a port/);
+});
+
 test("--set configures sign-in, and a definitions file that exists only on the nodes", () => {
   const [a] = HOSTS;
   const settings = [
