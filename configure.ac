@@ -69,7 +69,7 @@ AS_IF([test "x$enable_fuzz" = xyes],
    hf_fuzz_flags=
    hf_TRY_CFLAG([-fsanitize=fuzzer-no-link], [hf_fuzz_flags])
    AS_IF([test -z "$hf_fuzz_flags"],
-     [AC_MSG_ERROR([the compiler has no libFuzzer: use CC=clang; if that is what this is, run deploy/install-deps test])])
+     [AC_MSG_ERROR([the compiler has no libFuzzer: use CC=clang; if that is what this is, run deploy/install-deps extra])])
    HF_SANITIZE="-fsanitize=fuzzer-no-link"])
 AS_IF([test -n "$enable_sanitizers"],
   [HF_SANITIZE="$HF_SANITIZE -fsanitize=$enable_sanitizers -fno-omit-frame-pointer"

@@ -8,7 +8,7 @@ name: holdfast
 
 x-container: &container
   image: ${HOLDFAST_IMAGE:-localhost/holdfast:0.1.0}
-  # if unpublished
+  # if unpublished: pull
   # The service `setup` builds the image, so no registry is asked for it.
   pull_policy: never
   # end
@@ -42,7 +42,7 @@ services:
   # to the volume `secrets`. The private keys of the certificate authorities are not among those files.
   setup:
     <<: *container
-    # if unpublished
+    # if unpublished: build
     build:
       context: ../..
       dockerfile: deploy/container/Containerfile

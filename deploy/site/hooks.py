@@ -1,6 +1,7 @@
 """The MkDocs hooks that assemble the documentation site.
 
-The site contains docs/, the man pages, and every file of the repository that they reach through links. MkDocs knows
+The site contains docs/, the man pages, and the other files of the repository to which a page for users links. Any
+other link into the sources leads to the repository, or is shown as text while the project has no address. MkDocs knows
 each file by its path in the repository, so it resolves and checks the same relative links that work in a source tree.
 The home page is README.md, and the navigation comes from the lists in docs/README.md. A warning fails the build.
 """
@@ -25,6 +26,8 @@ THEME_IMAGES = ("src/console/page/icon.svg", "docs/console-dark.png")
 IMAGES = (".gif", ".png", ".svg")
 # The names of hidden files, and of directories that builds and package managers create. The site omits them.
 UNPUBLISHED = re.compile(r"^build(/|-[^/]*/|$)|(^|/)(\.[^/]*|node_modules|__pycache__|site-packages)(/|$)")
+# The pages for users. Contributors have a clone, so their pages need no copies of the sources.
+FOR_USERS = re.compile(r"README\.md|docs/(?!internals/|CONTRIBUTING|RELEASING).*\.md|src/client/.*\.md")
 TAB_TITLES = {"python": "Python", "js": "JavaScript"}
 STACKED_COLUMNS_MIN = 4
 # The weights of pages in search results. The first matching prefix applies, and the default is 1.
@@ -99,9 +102,10 @@ def linked_paths(page):
 
 def site_paths():
     paths = required_pages()
-    for path in paths:  # The list grows until it contains the targets of all links.
+    for path in paths:  # The list grows, because the pages of the libraries link to their examples.
         if path.endswith(".md"):
-            paths += [target for target in linked_paths(path) if target not in paths]
+            targets = [target for target in linked_paths(path) if FOR_USERS.fullmatch(path) or target.endswith(IMAGES)]
+            paths += [target for target in targets if target not in paths]
     return paths
 
 
@@ -194,8 +198,22 @@ def language_tabs(match):
     return "".join(tab(title, match[language]) for language, title in TAB_TITLES.items())
 
 
+def without_source_links(markdown, page, config, files):
+    """Returns the text with its links to sources that the site omits replaced. A broken link stays, and is reported."""
+
+    def replace(link):
+        path, anchor = markdown_page.resolve(page.file.src_uri, link["address"])
+        if files.get_file_from_path(path) or not is_publishable(path):
+            return link[0]
+        if not config.repo_url:
+            return link["text"]
+        return f"[{link['text']}]({config.repo_url}/tree/HEAD/{path}{'#' + anchor if anchor else ''})"
+
+    return re.sub(r"\[(?P<text>[^][]+)\]\((?![a-z]+:)(?P<address>[^)\s]+)\)", replace, markdown)
+
+
 def on_page_markdown(markdown, page, config, files):
-    markdown = markdown_page.visible(markdown)
+    markdown = without_source_links(markdown_page.visible(markdown), page, config, files)
     if page.file.src_uri == HOME:  # Each subsection becomes a tab.
         return re.sub(r"^### (.*)\n((?:(?!##).*\n)*)", lambda match: tab(*match.groups()), markdown, flags=re.M)
     blocks = (rf"(?P<{language}>^```{language}\n(?:(?!```).*\n)*```\n)" for language in TAB_TITLES)

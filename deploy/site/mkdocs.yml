@@ -1,10 +1,7 @@
 # The configuration of the documentation site, which deploy/build-docs builds.
 # It has no list of pages, because hooks.py derives the navigation from the lists in docs/README.md.
 site_name: Holdfast
-# if published
-#~ site_url: https://holdfast.example/docs/
-#~ repo_url: https://holdfast.example
-#~ repo_name: Repository
+# if unpublished: addresses
 # end
 edit_uri: ""
 docs_dir: ../../docs

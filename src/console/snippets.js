@@ -154,14 +154,8 @@ const amqp091Environment = (target, url) =>
 const amqpEnvironment = (target) =>
   lines(keyCommand(target), "export HOLDFAST_ACCESS_KEY=my-app:SECRET", "export HOLDFAST_CA=ca.pem");
 
-// deploy/packaging/sync-project switches between these two definitions.
-// if published
-//~ const INSTALL = {
-//~   python: "python3 -m venv venv && venv/bin/pip install holdfast-client",
-//~   javascript: "npm init -y && npm install holdfast-mq",
-//~ };
-// end
-// if unpublished
+// deploy/packaging/sync-project replaces this definition when the project is published.
+// if unpublished: install
 const CLONE = "clone=/path/to/holdfast  # The library is in no registry yet, so it comes from a clone.";
 const INSTALL = {
   python: lines(CLONE, 'python3 -m venv venv && venv/bin/pip install "$clone/src/client/python"'),

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
@@ -100,6 +100,12 @@ test("links lead from a Markdown page into a man page, and on to another", async
   await arrivesAt("man/holdfastctl.8.html#max-deliveries");
   await page.locator("article").getByRole("link", { name: "holdfast-retries(7)" }).first().click();
   await page.getByRole("heading", { level: 1, name: "holdfast-retries(7)" }).waitFor();
+});
+
+test("the site has the sources that a guide links to, and not those of the contributors' pages", () => {
+  const hasPage = (path) => existsSync(join(root, "build/site/source", path));
+  assert.ok(hasPage("deploy/haproxy/haproxy.cfg.html") && hasPage("src/client/examples/worker.c.html"));
+  assert.ok(!hasPage("deploy/install-deps.html") && !hasPage("src/broker/index.html"));
 });
 
 test("pages fit a desktop and a phone", async () => {

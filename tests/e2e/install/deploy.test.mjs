@@ -126,10 +126,15 @@ test("install-deps names the missing packages of each distribution", () => {
   assert.equal(missing("ID=arch\n", withoutYajl).status, 1);
   assert.equal(missing("ID=arch\n", { "pkg-config": "true" }).status, 0);
   const nothingInstalled = { "dpkg-query": "false" };
-  assert.match(missing("ID=debian\n", nothingInstalled, "test").stderr, /missing: gcc .* chromium/);
-  assert.doesNotMatch(missing("ID=debian\n", nothingInstalled, "test").stderr, /clang-tidy|llvm/);
+  assert.match(missing("ID=debian\n", nothingInstalled, "extra").stderr, /missing: gcc .* chromium/);
+  assert.match(missing("ID=debian\n", nothingInstalled, "test").stderr, /missing: gcc .* check /);
+  assert.doesNotMatch(
+    missing("ID=debian\n", nothingInstalled, "test").stderr,
+    /chromium|haproxy|valgrind|golang|clang-rt/,
+  );
+  assert.doesNotMatch(missing("ID=debian\n", nothingInstalled, "extra").stderr, /clang-tidy|llvm/);
   assert.match(missing("ID=debian\n", nothingInstalled, "analysis").stderr, /clang-tidy llvm chromium/);
-  assert.match(missing("ID=ubuntu\nID_LIKE=debian\n", nothingInstalled, "test").stderr, /missing: gcc (?!.*chromium)/);
+  assert.match(missing("ID=ubuntu\nID_LIKE=debian\n", nothingInstalled, "extra").stderr, /missing: gcc (?!.*chromium)/);
 });
 
 test("both programs and the nodes report the same version", async () => {

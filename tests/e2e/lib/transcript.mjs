@@ -9,6 +9,7 @@
 //   first line, and it is interrupted at the next heading. The outputs of several such commands are compared together
 //   and in any order, because either of two workers may get a message.
 // - A block that follows the comment <!-- not run --> is skipped.
+// - A `text` block that follows another comment is left to the test.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -20,7 +21,7 @@ import { program, root, until } from "./harness.mjs";
 
 const WAIT_MS = 120000;
 const POLL_MS = 300;
-const PARTS = /^(?<heading>## .*?$)|^(?<skip><!-- not run -->\n+)?```(?<language>\w+)\n(?<code>.*?)^```$/gms;
+const PARTS = /^(?<heading>## .*?$)|^(?:<!-- (?<marker>[^\n]*) -->\n+)?```(?<language>\w+)\n(?<code>.*?)^```$/gms;
 const VARYING = [
   /(?<=^[0-9a-f-]{36} +)\d+ |\b\d+ bytes\b|\d+ +\d+(?= +queue +-$)/g, // sizes, also in lists of messages and queues
   /\bconsumer \S+:\d+/g, // process names
@@ -50,6 +51,8 @@ function assertOutput(command, printed, shown) {
 
 /** A new user's home directory with the client libraries, and the variables that the commands so far have set. */
 export class Reader {
+  /** The output of all commands that have ended. */
+  printed = [];
   #terminals = [];
   #node;
 
@@ -94,16 +97,21 @@ export class Reader {
     assert.equal(status, 0, [script, ...job.lines, job.errors].join("\n"));
     const variables = readFileSync(saved, "utf8").matchAll(/([^=]+)=([^\0]*)\0/g);
     for (const [, name, value] of variables) this.env[name] = value;
+    this.printed.push(...job.lines);
     return job.lines;
   }
 
-  /** Follows the page, whose path is relative to the repository. `edit` can adapt each command to the test. */
-  async follow(page, edit = (command) => command) {
+  /**
+   * Follows the page, whose path is relative to the repository. `edit` can adapt each command to the test.
+   * `onText` gets the comment and the contents of each `text` block that follows a comment.
+   */
+  async follow(page, edit = (command) => command, onText = () => {}) {
     let commands = 0;
     for (const { groups } of readFileSync(join(root, page), "utf8").matchAll(PARTS)) {
-      const { heading, skip, language, code } = groups;
+      const { heading, marker, language, code } = groups;
       if (heading) await this.#checkTerminals();
-      else if (skip) continue;
+      else if (marker === "not run") continue;
+      else if (marker && language === "text") await onText(marker, code);
       else if (language === "sh") await this.run(edit(code));
       else if (language === "console") commands += await this.#followTranscript(code, edit);
       else this.#saveProgram(code);
