@@ -134,8 +134,8 @@ environment_put_shell(const struct environment *e, struct bytes *out)
     if (e->other_amqp_urls != NULL)
         bytes_printf(out, "# AMQP_URL names one node. The others are %s\n", e->other_amqp_urls);
     if (e->other_sqs_urls != NULL || e->other_amqp_urls != NULL)
-        bytes_put_text(out, "# For one name that outlives a node, see client-host in "
-                            "holdfast.conf(5).\n");
+        bytes_put_text(out,
+                       "# To give all nodes one name, run: holdfastctl setup renew --dns NAME\n");
 }
 
 void

@@ -7,11 +7,8 @@ import { CLIENT_NAMES, snippet } from "./snippets.js";
 
 let chosen = CLIENT_NAMES[0];
 
-/** Returns the addresses that clients should use, as lists of HOST:PORT by the configuration keys of the listeners. */
-export async function loadAddresses() {
-  const { listeners } = await runCommand("node/ports", { host: location.hostname.replace(/[[\]]/g, "") });
-  return Object.fromEntries(listeners.map(({ key, addresses }) => [key, addresses]));
-}
+/** Returns the reply of `node ports`, with the addresses that clients should use. */
+export const loadAddresses = () => runCommand("node/ports", { host: location.hostname.replace(/[[\]]/g, "") });
 
 function tab(client) {
   function choose() {
@@ -31,8 +28,12 @@ const codeBlock = (label, intro, text) =>
 const singleNodeNote = (otherUrls) =>
   h(
     "p.soft",
-    `This client takes one address, so it depends on one node. The others are ${otherUrls.join(" and ")}. `,
-    "To avoid that, give all nodes one DNS name, and set ",
+    otherUrls.length > 0
+      ? `This client takes one address, so it depends on one node. The others are ${otherUrls.join(" and ")}. `
+      : "The program uses this console's host. Unless that leads to all nodes, the program depends on one of them. ",
+    "To give all nodes one DNS name, run ",
+    h("code", "holdfastctl setup renew --dns NAME"),
+    ", or set ",
     h("code", "client-host"),
     " in holdfast.conf.",
   );
@@ -41,11 +42,12 @@ const singleNodeNote = (otherUrls) =>
 export function connectionCode(name, kind, addresses) {
   const target = {
     name,
-    addresses,
+    addresses: Object.fromEntries(addresses.listeners.map((listener) => [listener.key, listener.addresses])),
     publishes: ["queue", "topic"].includes(kind),
     consumes: kind !== "topic",
   };
-  const { missing, needs, install, setup, code, otherUrls } = snippet(chosen, target);
+  const { missing, needs, install, setup, code, urlCount, otherUrls } = snippet(chosen, target);
+  const namesOneNode = urlCount === 1 && addresses.members > 1 && !addresses.client_host;
   return [
     h("div.tabs", { role: "group", "aria-label": "Client" }, CLIENT_NAMES.map(tab)),
     missing
@@ -54,7 +56,7 @@ export function connectionCode(name, kind, addresses) {
           install && codeBlock("Installation", "Install the library in your project's directory.", install),
           codeBlock("Setup", "Create an access key, then insert its secret and the path of the cluster's CA.", setup),
           codeBlock("Program", `Run this program, which needs ${needs}.`, code),
-          otherUrls.length > 0 && singleNodeNote(otherUrls),
+          namesOneNode && singleNodeNote(otherUrls),
         ],
   ];
 }

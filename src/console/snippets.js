@@ -209,10 +209,10 @@ const CLIENTS = {
 export const CLIENT_NAMES = Object.keys(CLIENTS);
 
 /**
- * Returns { needs, install, setup, code, otherUrls } for one client. install and setup are shell commands, and only
- * Holdfast's own libraries have install. otherUrls has the nodes that the code does not name, because the client takes
- * one URL. If the node has no listener for the client, returns { missing } with the configuration key that would enable
- * it.
+ * Returns { needs, install, setup, code, urlCount, otherUrls } for one client. install and setup are shell commands, and
+ * only Holdfast's own libraries have install. urlCount is the number of URLs that the client gets, and otherUrls has the
+ * remaining ones. If the node has no listener for the client, returns { missing } with the configuration key that would
+ * enable it.
  */
 export function snippet(client, target) {
   const { needs, install, listeners, takesList, setup, code } = CLIENTS[client];
@@ -220,5 +220,12 @@ export function snippet(client, target) {
   if (!key) return { missing: Object.keys(listeners)[0] };
   const urls = target.addresses[key].map((address) => `${listeners[key]}://${address}`);
   const [url, ...otherUrls] = takesList ? [urls.join()] : urls;
-  return { needs, install, setup: setup(target, url), code: code(target, url), otherUrls };
+  return {
+    needs,
+    install,
+    setup: setup(target, url),
+    code: code(target, url),
+    urlCount: urls.length - otherUrls.length,
+    otherUrls,
+  };
 }

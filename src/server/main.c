@@ -196,7 +196,8 @@ parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
         return false;
     if (ret_arguments->backup.file != NULL)
         return has_valid_backup_arguments(ret_arguments);
-    if (ret_arguments->user != NULL && !ret_arguments->is_check)
+    if ((ret_arguments->user != NULL && !ret_arguments->is_check) ||
+        (ret_arguments->is_here && !ret_arguments->is_value_check))
         return false;
     if (ret_arguments->data.index != 0)
         return ret_arguments->config != NULL && ret_arguments->data.dir == NULL;

@@ -116,6 +116,10 @@ describe("the console", () => {
     await tab.sees("shown only once");
     const nodes = [served, ...cluster.info.nodes.filter(({ id }) => id !== served.id)];
     await tab.sees(`HOLDFAST_URL=${nodes.map(({ url }) => url.slice(0, -1)).join()}`);
+    await tab.click("SQS");
+    await tab.sees(`The others are ${nodes[1].sqs_tls} and ${nodes[2].sqs_tls}.`);
+    await tab.examineIfFull("new-queue-one-address");
+    await tab.click("Python");
     await tab.examineIfFull("new-queue-logins");
     const [, password] = (await tab.dialog.innerText()).match(/demo-subscriber\s+(\w+)/);
     await tab.link("Open the queue").click();

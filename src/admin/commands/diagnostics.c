@@ -306,7 +306,10 @@ handle_node_ports(struct command *command)
         return;
     }
     struct json_writer w = command_begin_json(command);
+    struct rlog_members members;
+    node_members(command->node, &members);
     json_put_string(&w, "client_host", config->client_host);
+    json_put_u64(&w, "members", members.count);
     json_array_begin(&w, "listeners");
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
         const struct config_listen *listen = &config->listen[id];

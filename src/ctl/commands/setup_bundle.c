@@ -41,8 +41,8 @@ static const char *const FIELD_NAMES[BUNDLE_FIELDS] = {
 
 /* --- Lists of nodes --- */
 
-static bool
-is_ip_address(const char *text)
+bool
+setup_is_ip_address(const char *text)
 {
     struct in6_addr a;
     return inet_pton(AF_INET, text, &a) == 1 || inet_pton(AF_INET6, text, &a) == 1;
@@ -52,7 +52,7 @@ bool
 setup_is_host(const char *text)
 {
     size_t size = strlen(text);
-    if (is_ip_address(text))
+    if (setup_is_ip_address(text))
         return true;
     return size <= SETUP_HOST_BYTES && strspn(text, ALPHANUMERIC) > 0 &&
            strspn(text, ALPHANUMERIC "-._") == size && strspn(text, "0123456789.") < size &&
@@ -305,8 +305,8 @@ has_name(X509 *cert, const char *name, bool is_node)
 {
     unsigned flags =
         X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | (is_node ? X509_CHECK_FLAG_NO_WILDCARDS : 0u);
-    return is_ip_address(name) ? X509_check_ip_asc(cert, name, 0) == 1
-                               : X509_check_host(cert, name, 0, flags, NULL) == 1;
+    return setup_is_ip_address(name) ? X509_check_ip_asc(cert, name, 0) == 1
+                                     : X509_check_host(cert, name, 0, flags, NULL) == 1;
 }
 
 static bool

@@ -62,6 +62,8 @@ void bundle_fini(struct bundle *b);
 /* Returns true if text is an IP address or a host name without a wildcard, and has at
  * most SETUP_HOST_BYTES bytes. Such a text contains no shell syntax. */
 bool setup_is_host(const char *text);
+/* Returns true if text is an IPv4 or IPv6 address without brackets. */
+bool setup_is_ip_address(const char *text);
 /* Parses "ID=HOST:PORT,...". Returns false if text is malformed or has too many nodes. */
 bool setup_nodes_parse(const char *text, struct setup_nodes *ret_nodes) MUST_USE;
 /* Appends the nodes in the format of setup_nodes_parse(), with a terminating NUL. */

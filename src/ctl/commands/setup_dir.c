@@ -411,36 +411,63 @@ set_certs(const struct options *o, struct setup_dir *d, const char *certs)
     return CTL_DONE;
 }
 
-/* Lets the setting client-host follow --dns. It is removed if --dns has removed its name, and a
- * missing one becomes the first added name that can stand for all nodes. */
+/* Copies the last name in --dns that could stand for all nodes to ret_name, and returns the number of
+ * such names. An IP address usually belongs to one machine. */
+static size_t
+count_shared_names(const char *names, const struct setup_nodes *nodes, char ret_name[PATH_MAX])
+{
+    size_t count = 0;
+    char host[PATH_MAX];
+    for (const char *name = names; *name != '\0'; name += strspn(name, ", ")) {
+        size_t size = strcspn(name, ", ");
+        (void)snprintf(host, sizeof host, "%.*s", (int)size, name);
+        name += size;
+        if (!setup_is_host(host) || setup_is_ip_address(host) ||
+            strcasecmp(host, "localhost") == 0 || setup_nodes_index(nodes, host) < nodes->count)
+            continue;
+        memcpy(ret_name, host, sizeof host);
+        count++;
+    }
+    return count;
+}
+
+/* Applies --set, and keeps the setting client-host among the certificate's names. That setting is
+ * removed if --dns removes its name. If it is missing, it becomes the only shared name in --dns. */
 static enum ctl_exit
-update_client_host(const struct options *o, struct setup_dir *d, char *earlier_names)
+update_settings(const struct options *o, struct setup_dir *d)
 {
     char host[PATH_MAX];
     char line[sizeof "client-host=\n" + PATH_MAX];
+    size_t count = 0;
+    enum ctl_exit code = CTL_DONE;
     setup_config_get(d->settings, "client-host", host);
-    size_t size = strlen(host);
-    if (size > 0 &&
-        (find_name(earlier_names, host, size) == NULL || find_name(d->dns, host, size) != NULL))
-        return CTL_DONE;
-    host[0] = '\0';
-    for (const char *name = o->dns; *name != '\0' && host[0] == '\0'; name += strspn(name, ", ")) {
-        size = strcspn(name, ", ");
-        (void)snprintf(host, sizeof host, "%.*s", (int)size, name);
-        if (!setup_is_host(host) || setup_nodes_index(&d->nodes, host) < d->nodes.count)
-            host[0] = '\0';
-        name += size;
+    if (o->dns != NULL && find_name(d->dns, host, strlen(host)) == NULL) {
+        count = count_shared_names(o->dns, &d->nodes, host);
+        (void)snprintf(line, sizeof line, "client-host=%s\n", count == 1 ? host : "");
+        code = setup_settings_update(o, line, d->settings);
     }
-    (void)snprintf(line, sizeof line, "client-host=%s\n", host);
-    return setup_settings_update(o, line, d->settings);
+    if (code == CTL_DONE)
+        code = setup_settings_update(o, o->node_settings, d->settings);
+    setup_config_get(d->settings, "client-host", host);
+    if (code != CTL_DONE)
+        return code;
+    if (setup_is_host(host) && !change_names(d->dns, sizeof d->dns, host))
+        return ctl_fail(o, CTL_USAGE, "the server certificate has no room for %s", host);
+    if (count > 0 && host[0] != '\0')
+        ctl_note(o,
+                 "clients will get %s as the name of all nodes: change that with --set "
+                 "client-host=NAME",
+                 host);
+    else if (count > 1)
+        ctl_note(o, "if one of the names in --dns leads to all nodes, give it to clients with "
+                    "'setup renew --set client-host=NAME'");
+    return CTL_DONE;
 }
 
 enum ctl_exit
 setup_dir_configure(const struct options *o, struct setup_dir *d)
 {
     const char *certs = o->certs != NULL ? o->certs : d->certs;
-    char earlier_names[sizeof d->dns];
-    memcpy(earlier_names, d->dns, sizeof earlier_names);
     if (o->queue_domain != NULL && !setup_is_host(o->queue_domain))
         return ctl_fail(o, CTL_USAGE,
                         "'%.200s' is not a valid --queue-domain: use a domain name such "
@@ -454,10 +481,8 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
     if (o->days != 0)
         d->days = o->days;
     enum ctl_exit code = certs[0] != '\0' ? set_certs(o, d, certs) : CTL_DONE;
-    if (code == CTL_DONE && o->dns != NULL)
-        code = update_client_host(o, d, earlier_names);
     if (code == CTL_DONE)
-        code = setup_settings_update(o, o->node_settings, d->settings);
+        code = update_settings(o, d);
     if (code == CTL_DONE)
         code = load_ca(o, d, "cluster-ca", &d->cluster_ca);
     if (code == CTL_DONE && !uses_system_ca(d))

@@ -265,18 +265,20 @@ test("setup rejects listen addresses with which a node would not start", () => {
   must(["setup", "renew", a, ...set("websocket-listen=0.0.0.0:443"), ...VIA]);
 });
 
-test("the first name of --dns that can stand for all nodes becomes their client-host", () => {
+test("the only name of --dns that can stand for all nodes becomes their client-host", () => {
   const [a] = HOSTS;
   const clientHost = () => /^client-host = (.*)/m.exec(read(`${a}/etc/holdfast/holdfast.conf`))?.[1];
   const renew = (...options) => (must(["setup", "renew", a, ...options, ...VIA]), clientHost());
-  const names = ["--dns", `${a},*.example.net,mq.example.net,other.example.net`];
+  const names = ["--dns", `${a},*.example.net,mq.example.net,192.0.2.1,localhost`];
   setUp([a], ...names);
   assert.equal(clientHost(), "mq.example.net");
   assert.match(must([...CREATE, ...names]), /amqps:\/\/ID:SECRET@mq.example.net:5671/);
   assert.equal(renew("--dns", "third.example.net"), "mq.example.net");
   assert.equal(renew("--dns", "-mq.example.net,new.example.net"), "new.example.net");
   assert.equal(renew("--dns", "-new.example.net"), undefined);
-  assert.equal(renew("--set", "client-host=other.example.net"), "other.example.net");
+  assert.equal(renew("--dns", "n1.example.net,n2.example.net"), undefined, "each name may lead to one node");
+  assert.equal(renew("--set", "client-host=mq.example.org"), "mq.example.org");
+  assert.ok(certificate(`${a}/etc/holdfast/server.pem`).checkHost("mq.example.org"));
   rejects(["setup", "renew", a, "--set", "client-host=mq:443", ...VIA], /without a port/);
 });
 
